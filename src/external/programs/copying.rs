@@ -1,32 +1,70 @@
 //! Writes the [`Files`] of a node to the disk.
 //!
 //! A volume gets the files of the image only while it is empty, as in Docker. Any other file is written again if the
-//! user has changed it since the last start.
+//! user has changed it since the last start. Under `cluster compose`, a [`Copier`] decides that by the contents.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, Metadata, Permissions};
 use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use super::Program;
 use super::files::{Entry, Files, OutputPath, remove_all, within};
 use super::mounts::{Owner, RealMount, is_empty};
 use crate::base::waiting::explain_wait;
-use crate::os::namespaces::resolve_in;
+use crate::external::namespaces::resolve_in;
+use crate::model::wire::services::SavedFile;
+
+/// Gives a service of `cluster compose` its files, and keeps what it has changed in them.
+pub(crate) trait Copier: std::fmt::Debug + Send + Sync {
+    fn copy(
+        &self,
+        program: &Program,
+        root: &Path,
+        data: &Path,
+        scope: Scope,
+    ) -> io::Result<Vec<SavedFile>>;
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Scope {
+    All,
+    /// The container has its files, so only its bind mounts can be outdated.
+    Mounts,
+}
+
+type Update<'a> = &'a mut dyn FnMut() -> io::Result<()>;
 
 impl Files {
     /// Makes the copy at `root`. If `data` has outlived an earlier cluster, the copy keeps what the node has written.
     pub(crate) fn copy(&self, root: &Path, data: &Path) -> io::Result<()> {
         let awaited = format!("the copy of the files into {}", root.display());
-        explain_wait(&awaited, || self.write_copy(root, data))
+        explain_wait(&awaited, || self.write_copy(root, data, None))
     }
 
-    fn write_copy(&self, root: &Path, data: &Path) -> io::Result<()> {
+    /// Like [`copy`](Self::copy), but leaves each entry that [has an original](Self::has_original) to `update`.
+    pub(crate) fn copy_with(&self, root: &Path, data: &Path, update: Update) -> io::Result<()> {
+        let awaited = format!("the copy of the files into {}", root.display());
+        explain_wait(&awaited, || self.write_copy(root, data, Some(update)))
+    }
+
+    /// Whether the entry is copied from the image or from the user's files, and lies in no volume.
+    pub(crate) fn has_original(&self, path: &Path, entry: &Entry) -> bool {
+        let is_copied = |target| self.copied_binds().any(|(mount, _)| mount.target == target);
+        !matches!(entry, Entry::Text(_) | Entry::Data) && self.mount_of(path).is_none_or(is_copied)
+    }
+
+    fn write_copy(&self, root: &Path, data: &Path, mut update: Option<Update>) -> io::Result<()> {
         if !data.exists() && root.exists() {
             remove_all(root)?;
         }
         let predates_copies = data.exists() && !root.exists();
         let full_volumes = self.full_volumes(root);
+
+        if let Some(update) = &mut update {
+            update()?;
+        }
 
         for (path, entry) in self.entries() {
             let mount = self.mount_of(path);
@@ -36,11 +74,12 @@ impl Files {
             }
 
             let target = within(root, path);
-            if self.stays_as_it_is(path, entry, &target) {
+            let is_updated = update.is_some() && self.has_original(path, entry);
+            if is_updated || self.is_of_later_image(path, entry) && target.exists() {
                 continue;
             }
 
-            if mount == Some(path) || *entry == Entry::Data {
+            if mount == Some(path) || matches!(entry, Entry::Data | Entry::Text(_)) {
                 // It may lie in a volume that lacks the folders above it.
                 fs::create_dir_all(target.parent().unwrap_or(root))?;
             }
@@ -51,11 +90,11 @@ impl Files {
         self.make_outputs(root, data, predates_copies)
     }
 
-    /// Whether `target` belongs to a container of an earlier image. Texts such as `/etc/hosts` are ours.
-    fn stays_as_it_is(&self, path: &Path, entry: &Entry, target: &Path) -> bool {
+    /// Whether the entry comes from a later image than the container. Texts such as `/etc/hosts` are ours.
+    pub(crate) fn is_of_later_image(&self, path: &Path, entry: &Entry) -> bool {
         let is_of_image =
             matches!(entry, Entry::File(_) | Entry::Directory) && !self.is_in_bind_mount(path);
-        self.has_older_container && is_of_image && target.exists()
+        self.has_older_container && is_of_image
     }
 
     /// Makes the folder of each real volume, and gives an empty one the files of the image.
@@ -139,7 +178,7 @@ impl Files {
     }
 
     /// Writes the `entry` that the container has at `path` to `target`.
-    fn place(
+    pub(crate) fn place(
         &self,
         path: &Path,
         entry: &Entry,
@@ -167,21 +206,23 @@ impl Files {
                 // An editor may have removed its temporary file since the list was made.
                 Entry::File(origin) if !origin.exists() => Ok(()),
                 Entry::File(origin) => self.place_file(path, origin, target, root),
-                Entry::Link(other) | Entry::InnerLink(other) if self.is_root() => {
-                    symlink(other, target)
+                Entry::Link(other) | Entry::InnerLink(other) => {
+                    symlink(self.link_target(path, other, root), target)
                 }
-                Entry::Link(other) => {
-                    symlink(self.confined_target(path).unwrap_or(other.clone()), target)
-                }
-                Entry::InnerLink(other) => symlink(
-                    self.confined_target(path).unwrap_or(within(root, other)),
-                    target,
-                ),
                 Entry::Text(text) => fs::write(target, text),
                 Entry::Data => symlink(data, target),
             }
         };
         write().map_err(|error| io::Error::other(format!("{}: {error}", path.display())))
+    }
+
+    /// Returns the target in the copy at `root`, for the link from `path` to `other`.
+    pub(crate) fn link_target(&self, path: &Path, other: &Path, root: &Path) -> PathBuf {
+        match self.get(path) {
+            _ if self.is_root() => other.to_owned(),
+            Some(Entry::InnerLink(_)) => self.confined_target(path).unwrap_or(within(root, other)),
+            _ => self.confined_target(path).unwrap_or(other.to_owned()),
+        }
     }
 
     fn place_file(&self, path: &Path, origin: &Path, target: &Path, root: &Path) -> io::Result<()> {
@@ -240,16 +281,8 @@ fn make_room(entry: &Entry, target: &Path, is_mount: bool) -> io::Result<bool> {
         return Ok(fs::remove_dir(target).is_ok());
     }
 
-    let changed = |file: &Metadata| (file.ctime(), file.ctime_nsec());
-    // A mounted file moves between its containers, and each move counts as a change.
-    let written = if is_mount {
-        (present.mtime(), present.mtime_nsec())
-    } else {
-        changed(&present)
-    };
-
     let is_outdated = match entry {
-        Entry::File(origin) => fs::metadata(origin).is_ok_and(|file| changed(&file) > written),
+        Entry::File(origin) => is_newer(origin, &present, is_mount),
         _ => true,
     };
     if present.is_dir() || !is_outdated {
@@ -258,6 +291,19 @@ fn make_room(entry: &Entry, target: &Path, is_mount: bool) -> io::Result<bool> {
 
     fs::remove_file(target)?;
     Ok(true)
+}
+
+/// Whether `origin` has changed after its `present` copy.
+pub(crate) fn is_newer(origin: &Path, present: &Metadata, is_mount: bool) -> bool {
+    let changed = |file: &Metadata| (file.ctime(), file.ctime_nsec());
+    // A mounted file moves between its containers, and each move counts as a change.
+    let written = if is_mount {
+        (present.mtime(), present.mtime_nsec())
+    } else {
+        changed(present)
+    };
+
+    fs::metadata(origin).is_ok_and(|file| changed(&file) > written)
 }
 
 /// The scripts of a virtual environment name it by its absolute path, so a copy of `pip` would change the original.

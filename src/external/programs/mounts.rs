@@ -8,8 +8,8 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::files::Files;
-use crate::os::namespaces::{OWN_FOLDER, resolve_in};
+use super::files::{Entry, Files};
+use crate::external::namespaces::{OWN_FOLDER, resolve_in};
 
 /// A mount may show the whole machine, so the search for other projects reads only this many entries of it.
 const MOST_SEARCHED: usize = 20_000;
@@ -64,6 +64,32 @@ pub(crate) enum Owner {
 }
 
 impl Files {
+    /// Returns each bind mount that is a copy of the user's files, with its source.
+    pub(crate) fn copied_binds(&self) -> impl Iterator<Item = (&Mount, &Path)> {
+        self.mounts.iter().filter_map(|mount| match &mount.source {
+            Source::Bind(source) if !mount.holds_data && self.real_mounts.is_empty() => {
+                Some((mount, source.as_path()))
+            }
+            _ => None,
+        })
+    }
+
+    /// Whether `path` lies in the mount at `target`, and nothing covers it.
+    pub(crate) fn shows(&self, target: &Path, path: &Path) -> bool {
+        let is_covered = |above: &Path| {
+            let is_tmpfs = self.tmpfs.iter().any(|tmpfs| tmpfs.target == above);
+            is_tmpfs && above.starts_with(target) || self.get(above) == Some(&Entry::Data)
+        };
+        self.mount_of(path) == Some(target) && !path.ancestors().any(is_covered)
+    }
+
+    /// Whether the mount at `target` would show `path`, but its `source` has no such file.
+    pub(crate) fn lacks_source(&self, path: &Path, target: &Path, source: &Path) -> bool {
+        let inside = path.strip_prefix(target).unwrap_or(path);
+        let origin = PathBuf::from_iter(source.iter().chain(inside));
+        self.shows(target, path) && origin.symlink_metadata().is_err()
+    }
+
     /// Returns our own folder, and those of other projects below the real mounts. The paths have no links.
     pub(crate) fn folders_to_hide(&self) -> Vec<PathBuf> {
         let mut folders = Vec::from_iter(self.own_folder.clone());

@@ -17,10 +17,13 @@ use std::{fs, io};
 
 use super::containers::remove_if_present;
 use super::down::parts_of;
+use super::manifest::Content;
 use super::places::Use;
 use super::records::List;
 use super::{KEPT, Volumes, encoded};
-use crate::programs::{PYTHON_CACHE, Source};
+use crate::base::shell::quote_path;
+use crate::external::programs::mounts::is_empty;
+use crate::external::programs::{PYTHON_CACHE, Source};
 
 const COPY: &str = "copy";
 
@@ -60,7 +63,21 @@ impl Volumes {
         ))
     }
 
-    /// A file that the user has deleted must also leave the copy. The containers must have their mounts.
+    /// The files of a copy that is gone must not count as deleted by its service. No copy may be lent.
+    pub(super) fn forget_removed_copies(&self, uses: &[Use], list: &List) -> io::Result<()> {
+        for used in uses.iter().filter(|used| used.part.is_none()) {
+            let is_gone = match list.lent.get(&used.place) {
+                Some(folder) => !self.has(folder),
+                None => is_empty(&self.data().join(&used.place)),
+            };
+            if is_gone {
+                remove_if_present(&self.manifest_of(used.service, used.mount))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Follows the user's changes by their times, in each copy that has no manifest yet. The containers must have their mounts.
     pub(super) fn remove_deleted_files(&self, uses: &[Use], list: &mut List) -> io::Result<()> {
         for used in uses
             .iter()
@@ -72,6 +89,9 @@ impl Volumes {
 
             let present = files_of_user(used);
             let earlier = list.copied_files.insert(self.copy_folder(used), present);
+            if self.manifest_of(used.service, used.mount).exists() {
+                continue;
+            }
 
             for (path, copied) in earlier.unwrap_or_default() {
                 // A mounted file has an empty path, and `join` would add a slash.
@@ -107,6 +127,10 @@ impl Volumes {
             };
         };
 
+        if copy.modified()? == file.copied && source.modified()? != file.copied {
+            return fs::remove_file(&file.copy);
+        }
+
         let is_source_newer =
             (source.ctime(), source.ctime_nsec()) > (copy.mtime(), copy.mtime_nsec());
         if !is_written || !is_source_newer || is_unchanged(&file.copy, &file.source)? {
@@ -138,20 +162,30 @@ impl Volumes {
         Ok(())
     }
 
-    /// Says where the services write in place of the user's folders.
-    pub(super) fn describe_lent_binds(&self, uses: &[Use], list: &List) -> Vec<String> {
+    /// Says where the services write in place of the user's folders. `old_data` has the folders that outlived a `down`.
+    pub(super) fn describe_lent_binds(
+        &self,
+        uses: &[Use],
+        list: &List,
+        old_data: &[PathBuf],
+    ) -> Vec<String> {
         let mut notes = Vec::new();
 
         for used in uses.iter().filter(|used| used.part.is_none()) {
             if let Source::Bind(source) = &used.mount.source
                 && let Some(folder) = list.lent.get(&used.place)
             {
+                let folder = self.folder.join(folder);
+                if old_data.contains(&folder) {
+                    notes.push(self.warn_of_old_data(used.service, source, &folder));
+                }
+
                 notes.push(format!(
                     "note: {} writes to {}, in place of {}; after `down`, that data is in {}",
                     used.service,
                     self.shown(&self.data().join(&used.place)),
                     self.shown(source),
-                    self.shown(&self.folder.join(folder))
+                    self.shown(&folder)
                 ));
             }
         }
@@ -166,6 +200,16 @@ impl Volumes {
             }
         }
         notes
+    }
+
+    fn warn_of_old_data(&self, service: &str, source: &Path, folder: &Path) -> String {
+        let source = self.shown(source);
+        let folder = quote_path(Path::new(&self.shown(folder)));
+
+        format!(
+            "warning: {service} keeps using its old data in place of {source}, even if you have removed yours; \
+             to start without it, type after `down`: rm -r {folder}"
+        )
     }
 }
 
@@ -196,7 +240,12 @@ fn is_unchanged(copy: &Path, source: &Path) -> io::Result<bool> {
     }
     if !found.is_dir() {
         let original = source.metadata()?;
-        return Ok(found.len() == original.len() && found.modified()? == original.modified()?);
+        if !found.is_file() || found.modified()? != original.modified()? {
+            return Ok(false);
+        }
+
+        // Two writes within one tick of the file system's clock get the same time.
+        return Ok(original.is_file() && Content::of_file(copy)? == Content::of_file(source)?);
     }
 
     for entry in fs::read_dir(copy)? {

@@ -1,0 +1,50 @@
+//! Gives a program its files before it starts.
+//!
+//! A revived node finds its copy as it left it, unless a wipe has removed its data directory. Only under `cluster compose`
+//! does each start bring the bind mounts up to date.
+
+use std::{fs, io};
+
+use tokio::task::spawn_blocking;
+
+use crate::external::processes::node::Environment;
+use crate::external::programs::{Program, Scope};
+use crate::hosts::cluster::warnings::Warning;
+
+impl Environment {
+    pub(in crate::external::processes) async fn copy_files(
+        &self,
+        program: &Program,
+        position: usize,
+        needs_copy: bool,
+    ) -> io::Result<()> {
+        let root = self.root(position);
+        let data = self.directory(position);
+        let scope = if needs_copy || !data.exists() {
+            Scope::All
+        } else {
+            Scope::Mounts
+        };
+
+        let Some(copier) = self.spec.copier.clone() else {
+            return match program.files.clone() {
+                Some(files) if scope == Scope::All => {
+                    spawn_blocking(move || files.copy(&root, &data)).await?
+                }
+                _ => fs::create_dir_all(data),
+            };
+        };
+
+        let service = program.alias.clone().unwrap_or_default();
+        let program = program.clone();
+        let saved = spawn_blocking(move || copier.copy(&program, &root, &data, scope)).await??;
+
+        for file in saved {
+            let service = service.clone();
+            // `warn` would keep only the first one.
+            self.warnings
+                .send_modify(|all| all.push(Warning::Conflict { service, file }));
+        }
+        Ok(())
+    }
+}
