@@ -361,7 +361,7 @@ ENV PORT=8000\nCMD shop-tool && exec python -m http.server $PORT",
         let text = project.exits_without_namespaces(1, &format!("{up} --build -- true"));
         assert_has(
             &text,
-            "\nprod\n$ false\ncluster: the build of Dockerfile failed",
+            "\nprod\n$ false\ncluster: service a: the build of Dockerfile failed",
         );
         // The image of this build also serves a system with namespaces.
         assert_has(

@@ -14,12 +14,12 @@ use serde::Deserialize;
 
 use super::cache::Cache;
 use super::running::Sandbox;
-use crate::compose::Env;
-use crate::compose::dockerfile::Image;
-use crate::compose::dockerfile::steps::Run;
-use crate::compose::service::Build;
-use crate::programs::files::within;
-use crate::programs::{Entry, Files};
+use crate::external::compose::Env;
+use crate::external::compose::dockerfile::Image;
+use crate::external::compose::dockerfile::steps::Run;
+use crate::external::compose::service::Build;
+use crate::external::programs::files::within;
+use crate::external::programs::{Entry, Files};
 
 pub(super) const TOOLS: &str = "/.cluster/tools";
 /// This variable exists only during a build.
@@ -93,7 +93,11 @@ pub(super) fn library_path() -> String {
 }
 
 /// Adds the variables with which a service finds what its build has installed.
-pub(in crate::compose) fn complete_variables(files: &Files, image: &Image, env: &mut Env) {
+pub(in crate::external::compose) fn complete_variables(
+    files: &Files,
+    image: &Image,
+    env: &mut Env,
+) {
     if let Some(home) = &image.home {
         env.entry("HOME".to_owned()).or_insert(home.clone());
     }

@@ -3,6 +3,7 @@
 //! ```text
 //! .cluster-build/layers/9c41…/        a layer: the whole root directory after one step
 //!                images/1f0c93aa.json a tag: which layer is the last good image of one `build`
+//!                generation-5be2d1c0  changes with each `--no-cache` of one `build`
 //!                downloads/           what the package managers keep for later builds
 //! ```
 //!
@@ -16,15 +17,18 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::{BuiltImage, make_folder};
+use super::{BuiltImage, build_key, key_in};
 use crate::base::shell::quote_path;
 use crate::base::waiting::explain_wait;
-use crate::compose::runs::RESULTS;
-use crate::hosts::processes::StartError;
-use crate::programs::Files;
-use crate::programs::files::remove_all;
+use crate::external::compose::Project;
+use crate::external::compose::runs::RESULTS;
+use crate::external::compose::service::Build;
+use crate::external::programs::Files;
+use crate::external::programs::files::remove_all;
+use crate::hosts::cluster::StartError;
 
-/// The text of this file is part of each hash.
+/// The text of this file is part of each hash. Earlier versions had one for all builds,
+/// which counts until a build has its own.
 const GENERATION: &str = "generation";
 const DRAFT: &str = "draft";
 
@@ -45,16 +49,9 @@ pub(super) struct Tag {
 pub(super) struct Cache {
     folder: PathBuf,
     tag_file: PathBuf,
-}
-
-/// Makes the next build of a project run all its steps. The last images stay until then.
-pub(in crate::compose) fn forget_steps(project: &Path) -> io::Result<()> {
-    make_folder(project)?;
-
-    let file = project.join(RESULTS).join(GENERATION);
-    let text = fs::read_to_string(&file).unwrap_or_default();
-    let generation: u64 = text.parse().unwrap_or(0);
-    fs::write(file, (generation + 1).to_string())
+    generation_file: PathBuf,
+    /// Only a build that succeeds stores it.
+    new_generation: Option<String>,
 }
 
 /// Makes the next `up` of a project build again. That build may still use the layers.
@@ -78,10 +75,18 @@ fn read_tag(file: &Path) -> Option<Tag> {
 }
 
 impl Cache {
-    pub(super) fn new(project: &Path, image_name: &str) -> Cache {
-        let folder = project.join(RESULTS);
+    pub(super) fn new(project: &Project, build: &Build) -> Cache {
+        let folder = project.directory.join(RESULTS);
+        // A project that the user has moved must find its layers again.
+        let context = build.context.strip_prefix(&project.directory);
+        let relative_key = key_in(context.unwrap_or(&build.context), build);
+
         Cache {
-            tag_file: folder.join("images").join(format!("{image_name}.json")),
+            tag_file: folder
+                .join("images")
+                .join(format!("{}.json", build_key(build))),
+            generation_file: folder.join(format!("{GENERATION}-{relative_key}")),
+            new_generation: project.new_generation.clone(),
             folder,
         }
     }
@@ -110,7 +115,13 @@ impl Cache {
     }
 
     pub(super) fn generation(&self) -> String {
-        fs::read_to_string(self.folder.join(GENERATION)).unwrap_or_default()
+        if let Some(generation) = &self.new_generation {
+            return generation.clone();
+        }
+
+        let own = fs::read_to_string(&self.generation_file);
+        let stored = own.or_else(|_| fs::read_to_string(self.folder.join(GENERATION)));
+        stored.unwrap_or_default()
     }
 
     pub(super) fn layer(&self, name: &str) -> PathBuf {
@@ -150,6 +161,9 @@ impl Cache {
         let draft = self.tag_file.with_extension("new");
         fs::write(&draft, serde_json::to_vec(tag)?)?;
         fs::rename(draft, &self.tag_file)?;
+        if let Some(generation) = &self.new_generation {
+            fs::write(&self.generation_file, generation)?;
+        }
 
         let files = fs::read_dir(images)?.flatten();
         let tags = files.filter_map(|file| read_tag(&file.path()));

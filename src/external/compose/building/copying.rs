@@ -13,16 +13,16 @@ use hmac_sha256::Hash;
 use super::base::TOOLS;
 use super::mount_points::MountPoints;
 use crate::base::waiting::explain_wait;
-use crate::compose::dockerfile::is_in_bin;
-use crate::compose::dockerfile::mode::{self, Mode};
-use crate::compose::dockerfile::steps::{CopyStep, is_base_directory};
-use crate::compose::layers::{Layers, Omissions};
-use crate::compose::service::Build;
-use crate::compose::{paths, patterns};
-use crate::os::namespaces::resolve_in;
+use crate::external::compose::dockerfile::is_in_bin;
+use crate::external::compose::dockerfile::mode::{self, Mode};
+use crate::external::compose::dockerfile::steps::{CopyStep, is_base_directory};
+use crate::external::compose::layers::{Layers, Omissions};
+use crate::external::compose::service::Build;
+use crate::external::compose::{paths, patterns};
+use crate::external::namespaces::resolve_in;
+use crate::external::programs::files::{remove_all, within};
+use crate::external::programs::{Entry, Files, machine};
 use crate::os::process::find_program;
-use crate::programs::files::{remove_all, within};
-use crate::programs::{Entry, Files, machine};
 
 /// An image installs its packages below these, and our build puts them into [`TOOLS`].
 const PACKAGE_ROOTS: [&str; 3] = ["/usr/lib", "/usr/local", "/usr/bin"];
@@ -168,6 +168,18 @@ impl Selection {
         Ok(())
     }
 
+    /// Adds all that a `COPY --from` takes, which includes packages and the permissions of directories.
+    pub(super) fn add_results_to(&self, hash: &mut Hash) -> io::Result<()> {
+        for item in &self.items {
+            match item {
+                Item::File { name, origin } => add_file(hash, name, origin)?,
+                Item::Directory { contents, .. } => add_tree(hash, contents)?,
+                Item::Packages(tools) => add_tree(hash, &Files::of_tree(tools)?)?,
+            }
+        }
+        Ok(())
+    }
+
     pub(super) fn write(&self, copy: &CopyStep, writer: &mut Writer) -> io::Result<()> {
         let mode = copy.mode.as_ref();
         for item in &self.items {
@@ -265,6 +277,16 @@ fn find_in_stage(root: &Path, source: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(Vec::new())
 }
 
+fn add_tree(hash: &mut Hash, tree: &Files) -> io::Result<()> {
+    for (path, entry) in tree.entries() {
+        match entry {
+            Entry::File(origin) => add_file(hash, path, origin)?,
+            other => hash.update(format!("{:?}", (path, other, tree.mode(path)))),
+        }
+    }
+    Ok(())
+}
+
 fn add_file(hash: &mut Hash, name: &Path, origin: &Path) -> io::Result<()> {
     // An editor may have removed its temporary file since the list was made.
     let Ok(mut file) = File::open(origin) else {
@@ -290,7 +312,7 @@ fn add_file(hash: &mut Hash, name: &Path, origin: &Path) -> io::Result<()> {
 }
 
 /// Copies a layer or a volume into an empty folder.
-pub(in crate::compose) fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
+pub(in crate::external::compose) fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
     explain_wait("a copy of many files", || write_tree(from, to))
 }
 

@@ -34,13 +34,12 @@ use super::runs::RESULTS;
 use super::service::Build;
 use crate::base::error_code::ErrorCode;
 use crate::base::text::clean_lines;
-use crate::hosts::processes::StartError;
-use crate::os::namespaces;
-use crate::programs::Files;
+use crate::external::namespaces;
+use crate::external::programs::Files;
+use crate::hosts::cluster::StartError;
 pub(super) use base::complete_variables;
 use cache::Cache;
 pub(crate) use cache::forget_images;
-pub(super) use cache::forget_steps;
 pub(super) use copying::copy_tree;
 pub(super) use leftovers::remove_left_settings;
 pub(super) use mount_points::MountPoints;
@@ -81,9 +80,12 @@ fn checksum(text: &str) -> String {
 }
 
 /// Returns a name that all services with the same `build` share.
-fn image_name(build: &Build) -> String {
+pub(super) fn build_key(build: &Build) -> String {
+    key_in(&build.context, build)
+}
+
+fn key_in(context: &Path, build: &Build) -> String {
     let Build {
-        context,
         file_name,
         target,
         args,
@@ -91,7 +93,7 @@ fn image_name(build: &Build) -> String {
     } = build;
 
     // Two services may have different inline Dockerfiles.
-    let inline = (!context.join(file_name).is_file()).then_some(&build.text);
+    let inline = (!build.context.join(file_name).is_file()).then_some(&build.text);
     checksum(&format!("{:?}", (context, file_name, target, args, inline)))
 }
 
@@ -104,6 +106,13 @@ fn failed_build(why: String) -> StartError {
     StartError::failed(ErrorCode::BuildFailed, why, hint)
 }
 
+fn name_services(mut error: StartError, build: &Build) -> StartError {
+    if let StartError::Invalid { message, .. } | StartError::Failed { message, .. } = &mut error {
+        *message = format!("{}: {message}", build.describe_services());
+    }
+    error
+}
+
 /// Lets `build` use its image, and builds that if `building` asks for it.
 pub(super) fn apply(
     building: Building,
@@ -111,9 +120,12 @@ pub(super) fn apply(
     mount_points: &MountPoints,
     project: &mut Project,
 ) -> Result<(), StartError> {
-    let name = image_name(build);
+    let name = build_key(build);
     if let Some(done) = project.builds.get(&name) {
-        *build = done.clone();
+        *build = Build {
+            name: build.name.clone(),
+            ..done.clone()
+        };
         return Ok(());
     }
 
@@ -126,11 +138,15 @@ pub(super) fn apply(
     }
 
     let job = Job {
-        cache: Cache::new(&project.directory, &name),
+        cache: Cache::new(project, build),
         dockerfile,
         mount_points,
     };
-    job.apply(building, build, project)?;
+    let applied = project.noting_for(&build.clone(), |project| {
+        job.apply(building, build, project)
+    });
+    applied.map_err(|error| name_services(error, build))?;
+
     project.builds.insert(name, build.clone());
     Ok(())
 }
@@ -214,7 +230,7 @@ impl Job<'_> {
                 if may_be_done || layers::may_be_built_by_hand(build, self.dockerfile.image()) =>
             {
                 project.note(format!(
-                    "warning: {why}; so the services run their folder as it is, with what you have built by hand"
+                    "warning: {why}; so the services run their directory as it is, with what you have built by hand"
                 ));
                 Ok(())
             }

@@ -9,6 +9,8 @@
 //! COPY . .                new key                                  changes the draft
 //! RUN npm run build       new key                                  changes the draft, which becomes a layer
 //! ```
+//!
+//! A `COPY --from` has two keys: see [`KeyKind`].
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,13 +27,13 @@ use super::running::Sandbox;
 use super::show;
 use crate::base::text::cut;
 use crate::base::waiting::explain_wait;
-use crate::compose::dockerfile::Dockerfile;
-use crate::compose::dockerfile::mode::OWNER_KEEPS_RIGHTS;
-use crate::compose::dockerfile::steps::{Action, CopyStep, Origin, Run, Step};
-use crate::compose::service::Build;
-use crate::os::namespaces::{Bind, resolve_in};
-use crate::programs::Files;
-use crate::programs::causes::{self, LikelyCause};
+use crate::external::compose::dockerfile::Dockerfile;
+use crate::external::compose::dockerfile::mode::OWNER_KEEPS_RIGHTS;
+use crate::external::compose::dockerfile::steps::{Action, CopyStep, Origin, Run, Step};
+use crate::external::compose::service::Build;
+use crate::external::namespaces::{Bind, resolve_in};
+use crate::external::programs::Files;
+use crate::external::programs::causes::{self, LikelyCause};
 
 const SHOWN_CHARACTERS: usize = 200;
 const OUTSIDE: &str =
@@ -54,6 +56,15 @@ impl From<io::Error> for Failure {
     }
 }
 
+/// What stands for another stage in the key of a step that copies from it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum KeyKind {
+    /// All that the stage is made of. This tells without a build whether an image may be outdated.
+    Sources,
+    /// The copied files, as in Docker. This names the layers.
+    Results,
+}
+
 pub(super) struct Stages<'a> {
     dockerfile: &'a Dockerfile,
     build: &'a Build,
@@ -62,7 +73,7 @@ pub(super) struct Stages<'a> {
     /// What does not count for the keys.
     ignored: Option<&'a MountPoints>,
     /// The key after each step, by the number of the stage.
-    keys: RefCell<BTreeMap<usize, Vec<String>>>,
+    keys: RefCell<BTreeMap<(usize, KeyKind), Vec<String>>>,
     warnings: RefCell<BTreeSet<String>>,
 }
 
@@ -117,16 +128,17 @@ impl<'a> Stages<'a> {
         let sources = self.sources()?;
         let sources_of_user = self.sources_of_user(points)?;
 
-        if let Err(failure) = self.build_stage(self.dockerfile.chosen) {
+        let result = self.build_stage(self.dockerfile.chosen).inspect_err(|_| {
             // A step may have failed for lack of what we have left out.
-            self.warnings().iter().for_each(|warning| show(warning));
-            return Err(failure);
-        }
+            for warning in self.warnings() {
+                show(&self.build.attribute(&warning));
+            }
+        })?;
 
         let keys = Vec::from_iter(self.keys.borrow().values().flatten().cloned());
         let layers = keys.iter().chain([&sources]);
         Ok(Tag {
-            image: self.layer_name(&sources),
+            image: result.file_name().unwrap_or_default().display().to_string(),
             layers: layers.map(|key| self.layer_name(key)).collect(),
             sources,
             sources_of_user,
@@ -149,11 +161,14 @@ impl<'a> Stages<'a> {
     }
 
     fn last_key(&self, stage: usize) -> Result<String, Failure> {
-        Ok(self.keys(stage)?.pop().unwrap_or_default())
+        Ok(self
+            .keys(stage, KeyKind::Sources)?
+            .pop()
+            .unwrap_or_default())
     }
 
-    fn keys(&self, stage: usize) -> Result<Vec<String>, Failure> {
-        if let Some(known) = self.keys.borrow().get(&stage) {
+    fn keys(&self, stage: usize, kind: KeyKind) -> Result<Vec<String>, Failure> {
+        if let Some(known) = self.keys.borrow().get(&(stage, kind)) {
             return Ok(known.clone());
         }
 
@@ -167,6 +182,12 @@ impl<'a> Stages<'a> {
             for copy in step.action.copies() {
                 match copy.from {
                     Origin::Context => self.select_in_context(copy)?.add_to(&mut hash, ignored)?,
+                    Origin::Stage(other) if kind == KeyKind::Results => {
+                        let selection = Selection::in_stage(copy, &self.build_stage(other)?);
+                        let added =
+                            selection.and_then(|selection| selection.add_results_to(&mut hash));
+                        added.map_err(|error| self.failed_step(step, &error))?;
+                    }
                     Origin::Stage(other) => hash.update(self.last_key(other)?),
                     Origin::Outside => self.warn_of_outside(step),
                 }
@@ -174,7 +195,7 @@ impl<'a> Stages<'a> {
             keys.push(hexadecimal(hash));
         }
 
-        self.keys.borrow_mut().insert(stage, keys.clone());
+        self.keys.borrow_mut().insert((stage, kind), keys.clone());
         Ok(keys)
     }
 
@@ -203,24 +224,19 @@ impl<'a> Stages<'a> {
 
     /// Returns the layer with the result of a stage.
     fn build_stage(&self, stage: usize) -> Result<PathBuf, Failure> {
-        let keys = self.keys(stage)?;
-        let result = self.layer(&self.last_key(stage)?);
+        // Earlier versions named each layer by its sources. Another name would replace their containers.
+        let by_sources = self.layer(&self.last_key(stage)?);
+        if by_sources.exists() {
+            return Ok(by_sources);
+        }
+
+        let keys = self.keys_of_layers(stage)?;
+        let result = self.layer(keys.last().map_or("", String::as_str));
         if result.exists() {
             return Ok(result);
         }
 
-        // The other stages come first, so that the steps appear in the order of the file.
         let steps = &self.dockerfile.stages[stage].steps;
-        let first_new = self.last_known(&keys).map_or(0, |position| position + 1);
-        for copy in steps[first_new..]
-            .iter()
-            .flat_map(|step| step.action.copies())
-        {
-            if let Origin::Stage(other) = copy.from {
-                self.build_stage(other)?;
-            }
-        }
-
         let draft = self.cache.draft()?;
         let known = self.last_known(&keys);
         match known {
@@ -233,7 +249,10 @@ impl<'a> Stages<'a> {
                 step.text.lines().next().unwrap_or_default(),
                 SHOWN_CHARACTERS,
             );
-            let place = format!("{}:{}", self.build.file_name, step.line);
+            let place = format!(
+                "[{}] {}:{}",
+                self.build.name.builder, self.build.shown_file, step.line
+            );
             if Some(position) <= known {
                 show(&format!("{place} {text} (unchanged)"));
                 continue;
@@ -253,6 +272,17 @@ impl<'a> Stages<'a> {
             draft.become_layer(&result)?;
         }
         Ok(result)
+    }
+
+    /// Builds the stages that this one copies from. Without any, both kinds are equal, so the context is read once.
+    fn keys_of_layers(&self, stage: usize) -> Result<Vec<String>, Failure> {
+        let steps = self.dockerfile.stages[stage].steps.iter();
+        let mut copies = steps.flat_map(|step| step.action.copies());
+
+        if copies.any(|copy| matches!(copy.from, Origin::Stage(_))) {
+            return self.keys(stage, KeyKind::Results);
+        }
+        self.keys(stage, KeyKind::Sources)
     }
 
     /// Returns the position of the last step that has a layer.
@@ -278,10 +308,7 @@ impl<'a> Stages<'a> {
         };
 
         match performed {
-            Err(Failure::System(error)) => Err(Failure::Step {
-                why: self.describe_failure(step, &error.to_string(), &[]),
-                may_be_done: false,
-            }),
+            Err(Failure::System(error)) => Err(self.failed_step(step, &error)),
             other => other,
         }
     }
@@ -359,10 +386,17 @@ impl<'a> Stages<'a> {
         })
     }
 
+    fn failed_step(&self, step: &Step, error: &io::Error) -> Failure {
+        Failure::Step {
+            why: self.describe_failure(step, &error.to_string(), &[]),
+            may_be_done: false,
+        }
+    }
+
     fn describe_failure(&self, step: &Step, end: &str, causes: &[LikelyCause]) -> String {
         let mut why = format!(
             "the build of {} failed in line {} ({end})",
-            self.build.file_name, step.line
+            self.build.shown_file, step.line
         );
         for cause in causes {
             why += &format!("; {cause}");

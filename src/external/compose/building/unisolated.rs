@@ -18,26 +18,26 @@ use std::{fs, io};
 use tokio::process::Command;
 
 use super::{
-    Building, cache, checksum, failed_build, image_name, invalid_context, lent_modes, make_folder,
+    Building, build_key, cache, checksum, failed_build, invalid_context, lent_modes, make_folder,
     settings, show,
 };
 use crate::base::shell::quote_path;
 use crate::base::text::clean_lines;
-use crate::compose::layers::{Layers, Omissions};
-use crate::compose::runs::RESULTS;
-use crate::compose::service::Build;
-use crate::compose::{Project, dockerfile};
-use crate::hosts::processes::StartError;
-use crate::programs::Files;
-use crate::programs::files::remove_all;
-use crate::programs::home::{confine, use_tools};
+use crate::external::compose::layers::{Layers, Omissions};
+use crate::external::compose::runs::RESULTS;
+use crate::external::compose::service::Build;
+use crate::external::compose::{Project, dockerfile};
+use crate::external::programs::Files;
+use crate::external::programs::files::remove_all;
+use crate::external::programs::home::{confine, use_tools};
+use crate::hosts::cluster::StartError;
 
 pub(super) const OUTDATED: &str =
     "warning: the nodes run the last build, and your files have changed since; add --build";
 
 fn folder_of(build: &Build, project: &Project) -> PathBuf {
     let images = project.directory.join(RESULTS).join("images");
-    images.join(image_name(build))
+    images.join(build_key(build))
 }
 
 fn lock(project: &Project) -> io::Result<fs::File> {
@@ -123,10 +123,10 @@ pub(super) fn use_last(
 pub(super) fn build(build: &mut Build, project: &Project, cause: &str) -> Result<(), StartError> {
     let left_out = dockerfile::image(build).map(|image| image.left_out);
     for command in left_out.unwrap_or_default() {
-        show(&format!(
-            "warning: left out of {}, because it could change your machine: {command}",
-            build.file_name
-        ));
+        let warning = format!(
+            "warning: left out of the build, because it could change your machine: {command}"
+        );
+        show(&build.attribute(&warning));
     }
     if !has_lines(build) {
         return Ok(());
@@ -137,7 +137,7 @@ pub(super) fn build(build: &mut Build, project: &Project, cause: &str) -> Result
     let context = context_of(build, &mut omissions)?;
     let warnings = omissions.warnings(&build.context);
     for line in warnings.iter().chain(&omissions.note(&build.context)) {
-        show(line);
+        show(&build.attribute(line));
     }
 
     let sources = checksum_of_sources(build, &context);
@@ -154,7 +154,7 @@ pub(super) fn build(build: &mut Build, project: &Project, cause: &str) -> Result
 
         show(&format!(
             "building {} in a copy, {}\nthis is no sandbox: your files are not isolated from the lines, because this system allows no namespaces: {cause}",
-            build.file_name,
+            build.shown_file,
             quote_path(folder.strip_prefix(&project.directory).unwrap_or(&folder))
         ));
         rebuild(build, &context, &folder, &sources)
@@ -172,7 +172,7 @@ pub(super) fn build(build: &mut Build, project: &Project, cause: &str) -> Result
 fn describe_failure(build: &Build, status: ExitStatus) -> String {
     let why = format!(
         "the build of {} failed at the last line above ({status})",
-        build.file_name
+        build.shown_file
     );
 
     let dockerfile = dockerfile::read(build);

@@ -24,8 +24,8 @@ use super::patterns::{self, Ignore};
 use super::runs::RESULTS;
 use super::service::Build;
 use super::{Project, paths};
+use crate::external::programs::{Entry, Files, OutputPath};
 use crate::os::text_file;
-use crate::programs::{Entry, Files, OutputPath};
 use choosing::has_name;
 pub(super) use choosing::may_be_built_by_hand;
 use modes::Added;
@@ -144,10 +144,16 @@ impl Layers {
         }
 
         self.missing.push(copy.place(&copy.origin, false));
+
+        // The context may be our copy of the user's folder.
+        let source = copy
+            .origin
+            .strip_prefix(&build.context)
+            .unwrap_or(&copy.origin);
         project.note(format!(
             "warning: {} copies {}, which does not exist",
             build.file_name,
-            copy.origin.display()
+            source.display()
         ));
     }
 
@@ -197,7 +203,7 @@ impl Layers {
             if is_result && self.is_excluded(&origin) && !self.files.contains(&inside) {
                 self.add(&inside, &origin, 0, false)?;
                 project.note(format!(
-                    "note: the build has not made {}, so the services get the one in your folder",
+                    "note: the build has not made {}, so the services get the one in your directory",
                     inside.display()
                 ));
             }
@@ -261,6 +267,41 @@ impl Layers {
         // Each mount has limits of its own.
         self.size = Size::default();
         self.add(target, source, 0, false)
+    }
+
+    /// Follows the files that the user has added to the copied bind mounts, or removed, since `files` was listed.
+    pub(super) fn list_mounts_again(files: &mut Files) {
+        let earlier = files.clone();
+
+        for (mount, source) in earlier.copied_binds() {
+            let target = &mount.target;
+            for (path, entry) in earlier.entries_in(target) {
+                if matches!(entry, Entry::File(_) | Entry::Link(_))
+                    && earlier.lacks_source(path, target, source)
+                {
+                    files.remove(path);
+                }
+            }
+
+            let mut listing = Layers {
+                own_folder: earlier.own_folder.clone(),
+                ..Layers::default()
+            };
+            if let Err(error) = listing.add(target, source, 0, false) {
+                tracing::debug!(%error, "a mount has outgrown its limits, so some new files stay out");
+            }
+
+            for (path, entry) in listing.files.entries() {
+                // Such a directory may hold a mount, and what the service wrote.
+                let hides_directory = matches!(entry, Entry::Link(_)) && earlier.is_directory(path);
+                if earlier.shows(target, path)
+                    && !hides_directory
+                    && earlier.get(path) != Some(entry)
+                {
+                    files.insert(path, entry.clone());
+                }
+            }
+        }
     }
 
     /// Lists what a real mount shows, because the choice of the program depends on it. Nothing of it is copied, so it has

@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 use super::choosing::has_name;
 use super::walking::{MAX_BYTES, MAX_ENTRIES};
 use crate::base::text::join;
-use crate::compose::runs::RESULTS;
+use crate::external::compose::runs::RESULTS;
 
 const SHOWN_PATHS: usize = 5;
 
 /// All paths are those of the machine.
 #[derive(Default)]
-pub(in crate::compose) struct Omissions {
+pub(in crate::external::compose) struct Omissions {
     /// Directories of dependencies or results. The build gets an empty one.
     pub(super) too_large: BTreeSet<PathBuf>,
     pub(super) unreadable: BTreeSet<PathBuf>,
@@ -22,11 +22,11 @@ pub(in crate::compose) struct Omissions {
 
 impl Omissions {
     /// Describes the omissions that a service is likely to notice. The user must read these at each start.
-    pub(in crate::compose) fn warnings(&self, context: &Path) -> Vec<String> {
+    pub(in crate::external::compose) fn warnings(&self, context: &Path) -> Vec<String> {
         let mut warnings = Vec::new();
         for directory in &self.too_large {
             warnings.push(format!(
-                "warning: {} is too large to copy (over {} MiB or {MAX_ENTRIES} files), so the build gets an empty folder; \
+                "warning: {} is too large to copy (over {} MiB or {MAX_ENTRIES} files), so the build gets an empty directory; \
                 list it or its large files in .dockerignore, and mount what the program needs of them",
                 shown(directory, context),
                 MAX_BYTES >> 20
@@ -42,7 +42,7 @@ impl Omissions {
     }
 
     /// Describes the other omissions. Nearly each project has some, so only the step that copies names them.
-    pub(in crate::compose) fn note(&self, context: &Path) -> Option<String> {
+    pub(in crate::external::compose) fn note(&self, context: &Path) -> Option<String> {
         // Python makes the first again, and the second is ours.
         let is_users = |path: &&PathBuf| !has_name(path, &["__pycache__", RESULTS]);
         let paths = list(self.skipped.iter().filter(is_users), context)?;

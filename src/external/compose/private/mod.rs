@@ -18,7 +18,7 @@ use super::container::{self, Container};
 use super::service::DeclaredService;
 use super::{Members, Project, in_service, literals};
 use crate::base::text::join;
-use crate::programs::{BorrowedVolume, Isolation, Placement, Program};
+use crate::external::programs::{BorrowedVolume, Isolation, Placement, Program};
 use addresses::AddressPlan;
 
 /// Docker has its DNS server at this address. Here nothing listens there, so an unknown name fails at once.
@@ -150,7 +150,7 @@ impl Project {
     fn note_services_beside(&mut self, beside: &[Program]) {
         if !beside.is_empty() && !self.only_runs {
             self.note(format!(
-                "note: these services are no nodes, so they run without faults: {}; to choose the nodes yourself: cluster up --compose . --services NAMES",
+                "note: these services are not nodes, so they run without faults: {}; to choose the nodes yourself: cluster up --compose . --services NAMES",
                 join(beside.iter().map(|service| &service.id), ", ")
             ));
         }

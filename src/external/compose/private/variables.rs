@@ -6,9 +6,9 @@
 use std::path::Path;
 
 use crate::base::text::join;
-use crate::compose::Project;
-use crate::compose::container::Container;
-use crate::compose::literals::{self, OwnFile};
+use crate::external::compose::Project;
+use crate::external::compose::container::Container;
+use crate::external::compose::literals::{self, OwnFile};
 
 const DEFAULT_PORT: u16 = 4000;
 const DEFAULT_DATA: &str = "/.cluster/data";
@@ -40,7 +40,7 @@ fn add_required(own: &mut Container, project: &mut Project) {
         };
         own.env.insert(name.to_owned(), value);
         project.note(format!(
-            "note: the code needs the variable {name}, so cluster sets it; Docker would not"
+            "note: the code of service {} needs the variable {name}, so cluster sets it; Docker would not", own.name
         ));
     }
 }
