@@ -323,7 +323,7 @@ mod private_networks {
         former.stop();
 
         project.up("");
-        assert_has(&project.run("status"), "are no nodes: store");
+        assert_has(&project.run("status"), "are not nodes: store");
         assert_eq!(project.get("a", "/view"), "value=x");
 
         project.run("compose down");

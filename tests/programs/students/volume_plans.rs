@@ -54,8 +54,11 @@ fn check_start(network: Network) {
     project.run("stop");
 
     define("");
-    assert_has(&project.exits(1, "compose start"), "up -d a");
-    assert_has(&project.exits(1, "start shop"), "up -d a");
+    for start in ["compose start", "start shop"] {
+        assert_has(&project.run(start), "up -d a");
+        assert_eq!(project.get("a", "/app/own"), "x");
+        project.run("stop");
+    }
 
     define("PASSWORD: secret");
     edit_code(&project);

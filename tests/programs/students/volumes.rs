@@ -265,7 +265,7 @@ mod private_networks {
 
         define("command: sleep 600");
         project.up("");
-        assert_has(&project.run("status"), "are no nodes: c");
+        assert_has(&project.run("status"), "are not nodes: c");
 
         assert_eq!(project.get("a", "/data"), "value=x");
     }

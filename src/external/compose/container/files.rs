@@ -10,13 +10,13 @@ use anyhow::{Result, anyhow};
 
 use super::{Container, Unfit};
 use crate::base::event::event_text::Lang;
-use crate::compose::dockerfile::Image;
-use crate::compose::layers::Layers;
-use crate::compose::private::images;
-use crate::compose::service::{Build, DeclaredService};
-use crate::compose::{Project, building, paths};
-use crate::programs::files::within;
-use crate::programs::{BuildLines, Entry};
+use crate::external::compose::dockerfile::Image;
+use crate::external::compose::layers::Layers;
+use crate::external::compose::private::images;
+use crate::external::compose::service::{Build, DeclaredService};
+use crate::external::compose::{Project, building, paths};
+use crate::external::programs::files::within;
+use crate::external::programs::{BuildLines, Entry};
 
 /// What is installed in the user's home directory, and has no variable that leads a tool there.
 const HOME_PACKAGES: [&str; 3] = [".gem", ".local/share/gem", "Library/Python"];
@@ -39,7 +39,9 @@ impl Container {
         let machine_has_program =
             self.server.is_some() || (project.is_private && images::is_plain(service));
         if let Some(build) = &service.build {
-            self.add_image(service, build, image, &mut layers, project)?;
+            project.noting_for(build, |project| {
+                self.add_image(service, build, image, &mut layers, project)
+            })?;
         } else if !machine_has_program {
             self.use_mounted_program(service, project)?;
         }
@@ -121,7 +123,9 @@ impl Container {
         };
 
         let mut volumes = service.volumes.iter();
-        if self.command.is_empty() || !volumes.any(|volume| self.has_program_in(volume)) {
+        let is_mounted = volumes.any(|volume| self.has_program_in(volume));
+        let is_installed = project.runs_plain_images && images::is_plain(service);
+        if self.command.is_empty() || !(is_mounted || is_installed) {
             return Err(Unfit::InImage(image.clone()));
         }
 

@@ -5,10 +5,10 @@ use serde_json::Value;
 
 use super::findings::{Findings, Keys, own_keys};
 use super::mounts::is_path;
-use crate::compose::keys::is_misspelling;
-use crate::compose::service::has_active_profile;
-use crate::compose::{Project, scalars};
-use crate::programs::Source;
+use crate::external::compose::keys::is_misspelling;
+use crate::external::compose::service::has_active_profile;
+use crate::external::compose::{Project, scalars};
+use crate::external::programs::Source;
 
 const OF_VOLUME: Keys = Keys {
     prefix: "volume.",
@@ -20,22 +20,21 @@ const OF_EXTERNAL: Keys = Keys {
     read: &["name"],
     harmless: &[],
 };
-const USE_A_FOLDER: &str =
-    "so the data lies in .cluster-build; to choose its place, mount a folder such as ./data:/data";
+const USE_A_FOLDER: &str = "so the data is in .cluster-build; to choose its location, mount a directory such as ./data:/data";
 
-pub(in crate::compose) struct DeclaredVolume {
+pub(in crate::external::compose) struct DeclaredVolume {
     /// `Named` or `External`.
-    pub(in crate::compose) source: Source,
-    /// See [`Mount::former_name`](crate::programs::Mount::former_name).
-    pub(in crate::compose) former_name: Option<String>,
+    pub(in crate::external::compose) source: Source,
+    /// See [`Mount::former_name`](crate::external::programs::Mount::former_name).
+    pub(in crate::external::compose) former_name: Option<String>,
     /// Otherwise Docker puts the name of the project before the key.
-    pub(in crate::compose) has_name: bool,
+    pub(in crate::external::compose) has_name: bool,
     pub(super) findings: Findings,
 }
 
 impl Project {
     /// Fills `declared_volumes`. This fails only if a `name` or an `external` needs a variable that is not set.
-    pub(in crate::compose) fn declare_volumes(&mut self, file: &Value) -> Result<()> {
+    pub(in crate::external::compose) fn declare_volumes(&mut self, file: &Value) -> Result<()> {
         let volumes = &file["volumes"];
         if file.get("volumes").is_some() && !volumes.is_object() {
             let warning = "warning: the top-level `volumes` is no map, so it declares nothing; write `NAME:` for each volume";
@@ -55,7 +54,10 @@ impl Project {
     }
 
     /// Returns the names of the volumes that `down -v` removes.
-    pub(in crate::compose) fn removable_volumes(&mut self, file: &Value) -> Result<Vec<String>> {
+    pub(in crate::external::compose) fn removable_volumes(
+        &mut self,
+        file: &Value,
+    ) -> Result<Vec<String>> {
         self.declare_volumes(file)?;
 
         for (key, declared) in &self.declared_volumes {
@@ -83,7 +85,7 @@ impl Project {
     }
 
     /// Adds each volume that `file` mounts to its top-level `volumes`. A path stays out, because it means a bind mount.
-    pub(in crate::compose) fn add_undeclared_volumes(&mut self, file: &mut Value) {
+    pub(in crate::external::compose) fn add_undeclared_volumes(&mut self, file: &mut Value) {
         // The misspelled key may declare them as external.
         if own_keys(file).any(|key| is_misspelling(key, "volumes")) {
             return;
@@ -101,7 +103,7 @@ impl Project {
     }
 
     /// Returns the services whose profiles are on.
-    pub(in crate::compose) fn active_services(&mut self, file: &Value) -> Vec<String> {
+    pub(in crate::external::compose) fn active_services(&mut self, file: &Value) -> Vec<String> {
         let mut services = self.service_entries(file);
         services.retain(|(_, entry)| has_active_profile(entry, self).unwrap_or(true));
         services.into_iter().map(|(name, _)| name).collect()

@@ -23,14 +23,17 @@ use super::records::{LIST, List, State, StoredRecords};
 use super::{KEPT, Volumes, with_part};
 use crate::base::error_code::ErrorCode;
 use crate::base::shell::quote_path;
-use crate::compose::building;
-use crate::compose::plan::{Action, Plan};
-use crate::hosts::processes::layout::{forget_ports, mark_as_own, stored_engine, stored_network};
-use crate::hosts::processes::{EngineSpec, StartError};
+use crate::external::compose::building;
+use crate::external::compose::plan::{Action, Plan};
+use crate::external::processes::EngineSpec;
+use crate::external::processes::layout::{
+    forget_ports, mark_as_own, stored_engine, stored_network,
+};
+use crate::external::programs::files::remove_all;
+use crate::external::programs::mounts::is_empty;
+use crate::external::programs::{Program, Source};
+use crate::hosts::cluster::StartError;
 use crate::model::wire::programs::Networking;
-use crate::programs::files::remove_all;
-use crate::programs::mounts::is_empty;
-use crate::programs::{Program, Source};
 
 /// Replaces nothing but an empty folder, or the link that stands for `DATA_DIR` in a volume.
 pub(super) fn move_folder(from: &Path, to: &Path) -> io::Result<()> {
@@ -93,11 +96,11 @@ impl Volumes {
     }
 
     /// Returns the Compose file of the last start, until `down`.
-    pub(in crate::compose) fn last_file(&self) -> Option<PathBuf> {
+    pub(in crate::external::compose) fn last_file(&self) -> Option<PathBuf> {
         Some(self.project.join(self.list().ok()?.file?))
     }
 
-    pub(in crate::compose) fn last_services(&self) -> Vec<String> {
+    pub(in crate::external::compose) fn last_services(&self) -> Vec<String> {
         self.list().unwrap_or_default().services
     }
 
@@ -122,6 +125,9 @@ impl Volumes {
         state: &State,
         plan: &Plan,
     ) -> Result<Vec<String>, StartError> {
+        let mut old_data = Vec::from_iter(self.folders_in(KEPT));
+        old_data.retain(|folder| !is_empty(folder));
+
         let prepared = self.try_prepare(spec, file, state, plan);
         let list = prepared.map_err(|error| self.failed(&error))?;
 
@@ -129,7 +135,7 @@ impl Volumes {
         let uses = uses(&services);
 
         let mut notes = self.describe_mounts(&services);
-        notes.extend(self.describe_lent_binds(&uses, &list));
+        notes.extend(self.describe_lent_binds(&uses, &list, &old_data));
         notes.extend(self.describe_unnamed_volumes());
         notes.extend(self.describe_unused_volumes(&uses));
         notes.extend(self.describe_copies());
@@ -137,7 +143,7 @@ impl Volumes {
         Ok(notes)
     }
 
-    pub(in crate::compose) fn failed(&self, error: &io::Error) -> StartError {
+    pub(in crate::external::compose) fn failed(&self, error: &io::Error) -> StartError {
         let why = format!("cannot use {}: {error}", quote_path(&self.folder));
         let hint = "stop the project, and check that you may write there";
         StartError::failed(ErrorCode::Disk, why, hint)
@@ -205,12 +211,15 @@ impl Volumes {
         self.bring_back(&list.services)?;
 
         let uses = uses(services);
+        self.follow_anonymous_volumes(services, &uses, list)?;
+
         let mut lent = uses.clone();
         lent.retain(|used| self.needs_lending(used));
         list.has_copies = uses.iter().any(|used| !used.is_real);
 
         // With the list, the next command would take what a mount covers for the data of that mount.
         self.choose_folders(&lent, list);
+        self.forget_removed_copies(&uses, list)?;
         self.make_owed_copies(&lent, list)?;
         self.hide_below_mounts(&lent, list)?;
         self.write(list)?;
@@ -344,6 +353,10 @@ impl Volumes {
             last = self.choose_folder(used, uses, list);
             let of_target = with_part(&last, &used.mount.target.to_string_lossy());
             if self.has(&of_target) || !taken.insert(last.clone()) {
+                // This mount may have had the plain folder until the file got another mount of its source.
+                if self.is_copy(used) {
+                    list.owed_copies.insert(of_target.clone());
+                }
                 last = of_target;
             }
             list.lent.insert(used.place.clone(), last.clone());
@@ -379,7 +392,11 @@ impl Volumes {
     fn make_owed_copies(&self, uses: &[Use], list: &mut List) -> io::Result<()> {
         for used in uses {
             let own = &list.lent[&used.place];
-            let common = self.common_folder(used.service, used.mount);
+            let common = if self.is_copy(used) {
+                self.copy_folder(used)
+            } else {
+                self.common_folder(used.service, used.mount)
+            };
             if !list.owed_copies.remove(own) || self.has(own) || !self.has(&common) {
                 continue;
             }

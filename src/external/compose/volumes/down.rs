@@ -11,21 +11,22 @@ use super::folders::WAITING;
 use super::places::{Use, uses};
 use super::records::{List, State};
 use super::{ANONYMOUS, KEPT, NAMED, Volumes};
-use crate::compose::plan::{Command, File, Names, Plan};
-use crate::hosts::processes::{EngineSpec, StartError};
-use crate::programs::Program;
-use crate::programs::Source;
-use crate::programs::files::remove_all;
-use crate::programs::mounts::is_empty;
-use crate::programs::removal::{StoredVolume, remove_volumes};
+use crate::external::compose::plan::{Command, File, Names, Plan};
+use crate::external::processes::EngineSpec;
+use crate::external::programs::Program;
+use crate::external::programs::Source;
+use crate::external::programs::files::remove_all;
+use crate::external::programs::mounts::is_empty;
+use crate::external::programs::removal::{StoredVolume, remove_volumes};
+use crate::hosts::cluster::StartError;
 
 /// What the file allows a command to remove.
 #[derive(Default)]
 pub(crate) struct Removal {
     /// Absent if the file cannot be read.
-    pub(in crate::compose) services: Option<Vec<String>>,
+    pub(in crate::external::compose) services: Option<Vec<String>>,
     /// By the names that the user has written.
-    pub(in crate::compose) volumes: Vec<String>,
+    pub(in crate::external::compose) volumes: Vec<String>,
 }
 
 /// What is left of a project after `down`.
@@ -130,6 +131,7 @@ impl Volumes {
         for service in services {
             self.save_former_copies(service, list)?;
             self.remove_waiting(service)?;
+            list.anonymous.remove(service);
         }
         Ok(())
     }

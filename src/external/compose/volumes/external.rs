@@ -14,7 +14,7 @@ use super::containers::move_folder;
 use super::places::Use;
 use super::records::List;
 use super::{NAMED, Volumes, encoded, with_part};
-use crate::programs::mounts::is_empty;
+use crate::external::programs::mounts::is_empty;
 
 impl Volumes {
     /// All volumes must be in their folders. `stored` is the list of the last start.
@@ -47,7 +47,7 @@ impl Volumes {
         let describe = |folder: &PathBuf| {
             let folder = self.shown(&self.folder.join(folder));
             format!(
-                "note: {folder} has earlier data of a volume that is external now; take what you need, and remove that folder"
+                "note: {folder} has earlier data of a volume that is external now; take what you need, and remove that directory"
             )
         };
         folders.iter().map(describe).collect()

@@ -18,12 +18,14 @@ use super::folders::Folders;
 use super::places::Use;
 use super::records::List;
 use super::{KEPT, NAMED, Volumes, encoded, with_part};
-use crate::programs::Source;
-use crate::programs::mounts::is_empty;
+use crate::external::programs::Source;
+use crate::external::programs::mounts::is_empty;
 
 const FORMER_LIST: &str = "volumes.json";
 /// No volume can have this name, because a name has its `+` encoded.
 const COPIES: &str = "kept/+copies";
+/// A file system allows 255 bytes, and a number may follow.
+const LONGEST_NAME: usize = 245;
 
 #[derive(Deserialize)]
 struct FormerList {
@@ -205,23 +207,28 @@ impl Volumes {
         service: &str,
         target: &Path,
     ) -> io::Result<()> {
-        let name = format!("{}@{}", encoded(service), encoded(target));
+        move_folder(place, &self.place_for_saved(service, target))
+    }
+
+    pub(super) fn place_for_saved(&self, service: &str, target: &Path) -> PathBuf {
+        let mut name = format!("{}@{}", encoded(service), encoded(target));
+        name.truncate(LONGEST_NAME);
         let first = self.folder.join(COPIES).join(name);
 
         let mut saved = first.clone();
         let mut number = 1;
-        while saved.exists() {
+        while saved.symlink_metadata().is_ok() {
             number += 1;
             saved = with_part(&first, &number.to_string());
         }
-        move_folder(place, &saved)
+        saved
     }
 
     pub(super) fn describe_copies(&self) -> Option<String> {
         let folder = self.folder.join(COPIES);
         let shown = self.shown(&folder);
         folder.exists().then(|| format!(
-            "note: {shown} has the former copies of your bind mounts, with what the services wrote there; take what you need, and remove that folder"
+            "note: {shown} has the former copies of your files, with what the services wrote there; take what you need, and remove that directory"
         ))
     }
 

@@ -18,11 +18,13 @@ use std::{fs, io};
 use percent_encoding::percent_decode;
 
 use super::containers::{move_contents, move_folder, remove_if_present};
-use super::places::Use;
+use super::places::{Use, uses};
 use super::records::List;
 use super::{DATA, Volumes, encoded};
-use crate::programs::Source;
-use crate::programs::mounts::is_empty;
+use crate::external::compose::State;
+use crate::external::processes::EngineSpec;
+use crate::external::programs::Source;
+use crate::external::programs::mounts::is_empty;
 
 const HIDDEN: &str = "hidden";
 
@@ -93,6 +95,35 @@ impl Volumes {
     fn move_to_hidden(&self, path: &Path) -> io::Result<()> {
         let hidden = self.folder.join(HIDDEN).join(encoded(path));
         move_contents(&self.folder.join(path), &hidden)
+    }
+
+    /// Warns of each new named volume that covers files of a kept container.
+    pub(crate) fn describe_covered_files(&self, spec: &EngineSpec, state: &State) -> Vec<String> {
+        let describe = |used: &Use| {
+            let volume = used.mount.full_name.as_ref()?;
+            let record = state.records.get(used.service)?;
+            if record.configuration.is_none() || record.volumes.contains(volume) {
+                return None;
+            }
+
+            let path = Path::new(DATA).join(&used.place);
+            let place = if used.is_real {
+                self.folder.join(path)
+            } else {
+                self.folder.join(HIDDEN).join(encoded(&path))
+            };
+            if is_empty(&place) {
+                return None;
+            }
+
+            Some(format!(
+                "warning: the new volume {volume} hides the directory {} of service {}; until `up` or `down` removes the container, its files are in {}",
+                used.mount.target.display(),
+                used.service,
+                self.shown(&place)
+            ))
+        };
+        uses(&spec.services()).iter().filter_map(describe).collect()
     }
 
     /// Replaces what each mount has left by the files that it has hidden.

@@ -6,6 +6,7 @@
 //!     anonymous/node1@%2Fdata the anonymous volume of node1 at /data; `down` removes this folder
 //!     kept/…                  external volumes, and data in place of a bind mount; no command removes this folder
 //!     data/                   the files of the containers
+//!     copied/…                the manifest of each copy of a bind mount
 //!     waiting/…               the containers of services that the cluster does not have
 //! ```
 //!
@@ -14,12 +15,14 @@
 //! its own, such as `volumes/orders@node2`. A service that has such a folder goes on using it.
 //!
 //! [`Volumes`] owns all these folders, and carries out the part of a plan that concerns them: `containers` before a start,
-//! and `down` for a removal. `records` stores what the next plan needs.
+//! and `down` for a removal. `records` stores what the next plan needs, and `images` follows the names of images.
 //!
 //! `folders` and `names` say where a container and a volume lie, and `places` where a service has its mounts. `copies`
 //! keeps what a service writes to a bind mount, and `hidden` what a mount covers. `migration`, with `former` and
-//! `external`, opens the data of earlier versions.
+//! `external`, opens the data of earlier versions. `updates`, with `manifest`, brings the user's changes into a container,
+//! and `anonymous` follows a changed `VOLUME` line.
 
+mod anonymous;
 mod containers;
 mod copies;
 mod down;
@@ -27,19 +30,23 @@ mod external;
 mod folders;
 mod former;
 mod hidden;
+mod images;
+mod manifest;
 mod migration;
 mod names;
 mod places;
 mod real;
 mod records;
+mod updates;
 
 use std::path::{Path, PathBuf};
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 
 use super::runs::RESULTS;
-use crate::programs::{Mount, Source};
+use crate::external::programs::{Mount, Source};
 pub(crate) use down::{Remains, Removal};
+pub(crate) use images::ImageUses;
 pub(crate) use records::State;
 
 const DATA: &str = "data";
@@ -50,6 +57,7 @@ const KEPT: &str = "kept";
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
 /// The volumes and the containers of one project.
+#[derive(Debug)]
 pub(crate) struct Volumes {
     /// The folder of the Compose file.
     project: PathBuf,
@@ -64,6 +72,10 @@ fn encoded(text: impl AsRef<Path>) -> String {
         Some(rest) => format!("%2E{rest}"),
         None => name,
     }
+}
+
+fn anonymous_folder(service: &str, target: &Path) -> PathBuf {
+    Path::new(ANONYMOUS).join(format!("{}@{}", encoded(service), encoded(target)))
 }
 
 /// Returns `folder` with one more part in its name.
@@ -110,10 +122,7 @@ impl Volumes {
                 Path::new(NAMED).join(encoded(self.folder_name(written, mount)))
             }
             Source::External(name) => Path::new(KEPT).join(encoded(name)),
-            Source::Anonymous => {
-                let name = format!("{}@{}", encoded(service), encoded(&mount.target));
-                Path::new(ANONYMOUS).join(name)
-            }
+            Source::Anonymous => anonymous_folder(service, &mount.target),
             Source::Bind(path) => {
                 // The user may move the project.
                 let inside = path.strip_prefix(&self.project).unwrap_or(path);

@@ -13,20 +13,20 @@ use std::collections::BTreeMap;
 use std::io;
 
 use super::Volumes;
-use crate::compose::{PROJECT_NAME, Project};
-use crate::programs::Source;
+use crate::external::compose::{PROJECT_NAME, Project};
+use crate::external::programs::Source;
 
 const NAMES: &str = "names.json";
 
 #[derive(Clone)]
-pub(in crate::compose) struct VolumeName {
+pub(in crate::external::compose) struct VolumeName {
     /// Its `name`, or else its key.
-    pub(in crate::compose) written: String,
-    pub(in crate::compose) full: String,
+    pub(in crate::external::compose) written: String,
+    pub(in crate::external::compose) full: String,
 }
 
 impl Project {
-    pub(in crate::compose) fn volume_name(&self, key: &str) -> VolumeName {
+    pub(in crate::external::compose) fn volume_name(&self, key: &str) -> VolumeName {
         if let Some(declared) = self.declared_volumes.get(key)
             && declared.has_name
             && let Source::Named(name) | Source::External(name) = &declared.source
@@ -45,7 +45,7 @@ impl Project {
     }
 
     /// Returns the declared volumes that are not external.
-    pub(in crate::compose) fn volume_names(&self) -> Vec<VolumeName> {
+    pub(in crate::external::compose) fn volume_names(&self) -> Vec<VolumeName> {
         let declared = self.declared_volumes.iter();
         let own = declared.filter(|(_, volume)| matches!(volume.source, Source::Named(_)));
         own.map(|(key, _)| self.volume_name(key)).collect()
@@ -54,7 +54,7 @@ impl Project {
 
 impl Volumes {
     /// Whether an earlier version has made the folders.
-    pub(in crate::compose) fn lacks_names(&self) -> bool {
+    pub(in crate::external::compose) fn lacks_names(&self) -> bool {
         self.folder.exists() && !self.has(NAMES.as_ref())
     }
 
@@ -64,7 +64,10 @@ impl Volumes {
     }
 
     /// Chooses a folder for each of the `volumes` that has none yet.
-    pub(in crate::compose) fn assign_folders(&self, volumes: &[VolumeName]) -> io::Result<()> {
+    pub(in crate::external::compose) fn assign_folders(
+        &self,
+        volumes: &[VolumeName],
+    ) -> io::Result<()> {
         if !self.folder.exists() {
             return Ok(());
         }

@@ -6,13 +6,17 @@ use std::path::{Path, PathBuf};
 
 use super::{ANONYMOUS, KEPT, NAMED, Volumes};
 use crate::base::text::join;
-use crate::compose::container::Container;
-use crate::programs::mounts::is_empty;
-use crate::programs::{Mount, Owner, Program, RealMount, Source};
+use crate::external::compose::container::Container;
+use crate::external::programs::mounts::is_empty;
+use crate::external::programs::{Mount, Owner, Program, RealMount, Source};
 
 impl Volumes {
     /// Gives each container its real mounts. The first `nodes` are the nodes.
-    pub(in crate::compose) fn mount_all(&self, containers: &mut [Container], nodes: usize) {
+    pub(in crate::external::compose) fn mount_all(
+        &self,
+        containers: &mut [Container],
+        nodes: usize,
+    ) {
         for container in containers.iter_mut() {
             let mounts = container.files.mounts.iter();
             let real = mounts.map(|mount| self.real_mount(&container.name, mount));
@@ -64,7 +68,7 @@ impl Volumes {
     }
 
     /// Lists the folders that have data of volumes. A service may have such a folder among its own files.
-    pub(in crate::compose) fn describe_stored_data(&self) -> Option<String> {
+    pub(in crate::external::compose) fn describe_stored_data(&self) -> Option<String> {
         let kinds = [NAMED, KEPT, ANONYMOUS].map(|kind| fs::read_dir(self.folder.join(kind)));
         let entries = kinds.into_iter().flatten().flatten().flatten();
         let mut folders = BTreeSet::from_iter(entries.map(|entry| entry.path()));
@@ -102,7 +106,7 @@ impl Volumes {
         match &mount.source {
             Source::Bind(_) if real.owner == Owner::User => None,
             Source::Bind(path) if path.exists() || real.origin.exists() => Some(format!(
-                "note: {service} goes on using its data in {folder}, in place of {0}; to use {0}, move that data there, and remove its folder",
+                "note: {service} keeps using its data in {folder}, in place of {0}; to use {0}, move that data there, and remove its directory",
                 self.shown(path)
             )),
             Source::Bind(path) => Some(format!(
@@ -110,7 +114,7 @@ impl Volumes {
                 path.display()
             )),
             Source::Named(name) | Source::External(name) if real.origin != common => Some(format!(
-                "note: {service} goes on using its own copy of the volume {name}; to share that volume, move what you need from {folder} to {}, and remove the first folder",
+                "note: {service} keeps using its own copy of the volume {name}; to share that volume, move what you need from {folder} to {}, and remove the first directory",
                 self.shown(&common)
             )),
             Source::Named(_) | Source::External(_) | Source::Anonymous => None,

@@ -13,14 +13,15 @@ use std::{fs, io};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::Volumes;
 use super::migration::{Made, complete_images};
 use super::places::uses;
-use crate::compose::plan::{
+use super::{ImageUses, Volumes};
+use crate::external::compose::plan::{
     self, Action, Command, Digest, File, Names, Plan, Record, Records, Refusal,
 };
-use crate::hosts::processes::{EngineSpec, StartError};
-use crate::programs::Program;
+use crate::external::processes::EngineSpec;
+use crate::external::programs::Program;
+use crate::hosts::cluster::StartError;
 
 pub(super) const LIST: &str = "containers.json";
 const IMAGES: &str = "images.json";
@@ -49,8 +50,12 @@ pub(super) struct List {
     pub(super) loaded: StoredRecords,
     /// The user's files in each copy of a bind mount, with their times, by the folder of that copy.
     pub(super) copied_files: BTreeMap<PathBuf, BTreeMap<String, SystemTime>>,
+    /// The targets of the anonymous volumes of each container.
+    pub(super) anonymous: BTreeMap<String, BTreeSet<PathBuf>>,
     /// The own folders of those services that have lost a common folder to another one.
     pub(super) owed_copies: BTreeSet<PathBuf>,
+    /// See [`Volumes::deferred_builds`].
+    pub(super) deferred_builds: Names,
     /// What an earlier version has noted about containers that have not started since.
     pub(super) made: BTreeMap<String, Made>,
 }
@@ -71,6 +76,13 @@ struct RecordFields {
     volumes: Names,
     #[serde(skip)]
     is_running: bool,
+}
+
+impl List {
+    pub(super) fn image_of(&self, service: &str) -> Option<Digest> {
+        let StoredRecord(record) = self.records.as_ref()?.0.get(service)?;
+        Some(record.image)
+    }
 }
 
 impl StoredRecords {
@@ -97,6 +109,7 @@ pub(crate) struct State {
     /// What the process of the cluster runs if it starts a service.
     pub(crate) loaded: Records,
     pub(crate) is_of_earlier_version: bool,
+    pub(crate) image_uses: ImageUses,
     pub(super) images: Images,
 }
 
@@ -104,10 +117,12 @@ impl State {
     pub(crate) fn plan(&self, command: &Command) -> Result<Plan, Refusal> {
         let mut file = self.file.clone();
         let mut records = self.records.clone();
-        let has_built = matches!(command, Command::Up(up) if up.build);
+        let rebuilt = self.rebuilt_by(command);
 
         for (name, record) in &mut records {
-            if !has_built && let Some(service) = file.services.get_mut(name) {
+            if !rebuilt.contains(name)
+                && let Some(service) = file.services.get_mut(name)
+            {
                 service.image = match self.images.get(name) {
                     Some(last) => last.unwrap_or(service.image),
                     None => record.image,
@@ -131,7 +146,7 @@ impl Volumes {
     /// `running` has the services that run now.
     pub(crate) fn state(&self, file: File, running: &Names) -> Result<State, StartError> {
         let list = self.list().map_err(|error| self.failed(&error))?;
-        let images = self.images(&list).map_err(|error| self.failed(&error))?;
+        let mut images = self.images(&list).map_err(|error| self.failed(&error))?;
         let loaded = list.loaded.to_records();
 
         let mut records = match &list.records {
@@ -140,7 +155,7 @@ impl Volumes {
         };
         complete_images(&mut records, &list, &file);
 
-        // `cluster revive` starts a service without any plan.
+        // The control server starts a service without any plan.
         for (position, name) in list.services.iter().enumerate() {
             if running.contains(name) || self.numbered(position).has_started() {
                 let record = loaded.get(name).cloned().unwrap_or_default();
@@ -149,6 +164,11 @@ impl Volumes {
         }
         for (name, record) in &mut records {
             record.is_running = running.contains(name);
+
+            // It has run without its build, so the next `up` must replace it.
+            if list.deferred_builds.contains(name) {
+                images.entry(name.clone()).or_default();
+            }
         }
 
         Ok(State {
@@ -156,6 +176,7 @@ impl Volumes {
             records,
             loaded,
             is_of_earlier_version: list.records.is_none(),
+            image_uses: ImageUses::default(),
             images,
         })
     }
@@ -211,25 +232,26 @@ impl Volumes {
         records: Records,
         list: &mut List,
     ) -> io::Result<()> {
+        let new = plan.services(&[Action::Create, Action::Replace]);
+
         let mut images = state.images.clone();
         images.retain(|name, last| {
             let own = records.get(name).map(|record| record.image);
-            let is_new = matches!(
-                plan.actions.get(name),
-                Some(Action::Create | Action::Replace)
-            );
-
             let present = state.file.services.get(name).map(|service| service.image);
-            own.is_some() && own != last.or(present) && !is_new
+            own.is_some() && own != last.or(present) && !new.contains(name)
         });
+
+        list.deferred_builds
+            .extend(state.image_uses.deferred.clone());
+        list.deferred_builds.retain(|name| !new.contains(name));
 
         list.records = Some(StoredRecords::new(records));
         self.write(list)?;
         self.write_images(&images)
     }
 
-    /// Notes the results of `compose build`, by the names of the services.
-    pub(crate) fn note_images(&self, built: BTreeMap<String, Digest>) -> Result<(), StartError> {
+    /// Notes the results of a build, by the names of the services.
+    pub(super) fn note_images(&self, built: BTreeMap<String, Digest>) -> Result<(), StartError> {
         if !self.has_data() {
             return Ok(());
         }
@@ -242,24 +264,12 @@ impl Volumes {
         write().map_err(|error| self.failed(&error))
     }
 
-    /// Notes that `up --build` has built the services of `plan`. An earlier build must not count as their last one.
-    pub(crate) fn note_build_of(&self, state: &mut State, plan: &Plan) -> Result<(), StartError> {
-        let mut built = BTreeMap::new();
-        for name in plan.actions.keys() {
-            if let Some(last) = state.images.get_mut(name)
-                && let Some(service) = state.file.services.get(name)
-            {
-                *last = Some(service.image);
-                built.insert(name.clone(), service.image);
-            }
-        }
-        self.note_images(built)
-    }
-
     /// Keeps a later build away from the files of the containers that were made before it.
-    pub(in crate::compose) fn protect_containers<'a>(
+    /// The `unbuilt` services have a `RUN`, but no stored image.
+    pub(in crate::external::compose) fn protect_containers<'a>(
         &self,
         services: impl Iterator<Item = &'a mut Program>,
+        unbuilt: &Names,
     ) -> Result<(), StartError> {
         let state = self.state(File::default(), &Names::new())?;
 
@@ -267,7 +277,10 @@ impl Volumes {
             if let (Some(name), Some(files)) = (&service.alias, &mut service.files)
                 && let Some(record) = state.records.get(name)
                 && record.image != files.origin.image
-                && (files.is_built || files.tools.is_some() || state.images.contains_key(name))
+                && (files.is_built
+                    || files.tools.is_some()
+                    || unbuilt.contains(name)
+                    || state.images.contains_key(name))
             {
                 Arc::make_mut(files).has_older_container = true;
             }
