@@ -3,18 +3,20 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
+use std::time::SystemTime;
 
 use super::building::{self, Building, MountPoints};
 use super::container::Container;
 use super::network::{Mounts, Request};
 use super::plan::{Digest, File, Names, Service};
 use super::service::DeclaredService;
-use super::volumes::Volumes;
+use super::volumes::{ImageUses, Volumes};
 use super::{
-    Compose, Located, Project, check_names, dockerfile, file_in, refusal, selection,
+    Compose, Located, Project, check_names, dockerfile, file_in, in_service, refusal, selection,
     shell_variables,
 };
-use crate::hosts::processes::StartError;
+use crate::hosts::cluster::StartError;
 
 const HINT_FOR_COMPOSE: &str =
     "correct that; for what only Docker or Podman can do, see: cluster manual compose";
@@ -39,13 +41,25 @@ pub(super) fn load_for(
     let mut project = open_for(request, file, is_private).map_err(invalid)?;
     let services = project.read_services(file).map_err(invalid)?;
     project.check_storage(file, &services).map_err(invalid)?;
-    let services = with_images(services, building, &mut project)?;
+
+    let scope = request.plain_run.as_ref().map(|run| run.scope.clone());
+    let wanted = scope.unwrap_or_default().select(&services);
+    let services = with_images(services, building, &wanted, &mut project)?;
+    let unbuilt = unbuilt(&services);
+
     let folder = project.directory.clone();
     let mut compose = project.finish(file, &services).map_err(invalid)?;
+    compose.images.deferred = &unbuilt - &wanted;
 
     if let Some(run) = &request.plain_run {
+        compose.copier = Some(Arc::new(Volumes::new(&folder, run.name.as_str())));
+
         let programs = compose.nodes.iter_mut().chain(&mut compose.beside);
-        Volumes::new(&folder, run.name.as_str()).protect_containers(programs)?;
+        Volumes::new(&folder, run.name.as_str()).protect_containers(programs, &unbuilt)?;
+
+        for program in compose.nodes.iter().chain(&compose.beside) {
+            compose.images.note_mounts(program);
+        }
     }
 
     // A user who names a file with several nodes needs no other one.
@@ -103,6 +117,7 @@ fn open_for(request: &Request, file: &Path, is_private: bool) -> anyhow::Result<
 fn with_images(
     services: Vec<DeclaredService>,
     building: Building,
+    wanted: &Names,
     project: &mut Project,
 ) -> Result<Vec<DeclaredService>, StartError> {
     building::remove_left_settings(&project.directory);
@@ -111,20 +126,44 @@ fn with_images(
 
     for mut service in services {
         let built = match &mut service.build {
-            Some(build) => building::apply(building, build, &mount_points, project),
+            Some(build) if build.services.iter().any(|name| wanted.contains(name)) => {
+                building::apply(building, build, &mount_points, project)
+            }
+            Some(build) => building::apply(Building::Last, build, &mount_points, project),
             None => Ok(()),
         };
 
         match built {
             Ok(()) => ready.push(service),
             Err(why) if service.is_node => return Err(why),
-            Err(why) => project.note(format!(
-                "warning: left out: service {}: {why}",
-                service.name
-            )),
+            Err(why) => project.note(format!("warning: left out: {why}")),
         }
     }
     Ok(ready)
+}
+
+/// Returns the services that have a `RUN`, but no stored image.
+fn unbuilt(services: &[DeclaredService]) -> Names {
+    let mut names = Names::new();
+    for service in services {
+        if let Some(build) = &service.build
+            && build.image.is_none()
+            && dockerfile::read(build).is_ok_and(|dockerfile| dockerfile.has_runs())
+        {
+            names.insert(service.name.clone());
+        }
+    }
+    names
+}
+
+/// The services for which a command may build.
+#[derive(Clone, Default)]
+pub(crate) struct BuildScope {
+    /// An empty set stands for all.
+    pub(crate) services: Names,
+    pub(crate) no_deps: bool,
+    /// These need their images in any case, because a new process may start them again.
+    pub(crate) containers: Names,
 }
 
 /// What to build.
@@ -141,6 +180,7 @@ pub(crate) struct Built {
     pub(crate) notes: Vec<String>,
     /// By the names of the services.
     pub(crate) images: BTreeMap<String, Digest>,
+    pub(crate) uses: ImageUses,
 }
 
 impl BuildOrder<'_> {
@@ -148,6 +188,17 @@ impl BuildOrder<'_> {
         let all = Vec::from_iter(services.iter().map(|service| service.name.clone()));
         check_names(self.services, &all)?;
 
+        let scope = BuildScope {
+            services: self.services.iter().cloned().collect(),
+            no_deps: self.no_deps,
+            containers: Names::new(),
+        };
+        Ok(scope.select(services))
+    }
+}
+
+impl BuildScope {
+    fn select(&self, services: &[DeclaredService]) -> Names {
         let mut file = File::default();
         for declared in services {
             let dependencies = declared.settings.dependencies.keys().cloned().collect();
@@ -158,10 +209,9 @@ impl BuildOrder<'_> {
             file.services.insert(declared.name.clone(), service);
         }
 
-        let named = self.services.iter().cloned().collect();
-        Ok(file
-            .select(&named, self.no_deps)
-            .expect("the names are checked"))
+        // The plan reports an unknown name.
+        let selected = file.select(&self.services, self.no_deps);
+        &selected.unwrap_or_default() | &self.containers
     }
 }
 
@@ -177,18 +227,21 @@ pub(crate) fn build(located: &Located, order: &BuildOrder) -> Result<Built, Star
     let mut services = project.read_services(&located.file).map_err(invalid)?;
     let names = order.select(&services)?;
     let mount_points = MountPoints::of(&services);
-    services.retain(|service| names.contains(&service.name));
+    let declared = ImageUses::of(&services);
+    let rebuilt = declared.rebuilt_with(&names);
+    services.retain(|service| rebuilt.contains(&service.name));
 
     if !order.uses_cache {
-        building::forget_steps(&project.directory)
-            .map_err(|error| StartError::system("cannot leave out the cache", &error))?;
+        project.new_generation = Some(format!("{:?}", SystemTime::now()));
     }
 
     // The notes so far are about running the services, and nothing runs here.
-    project.notes.clear();
+    project.notes = declared.describe_skipped(&(&names - &rebuilt));
     for service in &mut services {
         if let Some(build) = &mut service.build {
-            dockerfile::read(build).map_err(invalid)?;
+            dockerfile::read(build)
+                .map_err(in_service(&service.name))
+                .map_err(invalid)?;
             building::apply(Building::Now, build, &mount_points, &mut project)?;
         }
     }
@@ -201,5 +254,10 @@ pub(crate) fn build(located: &Located, order: &BuildOrder) -> Result<Built, Star
             images.insert(service.name.clone(), image);
         }
     }
-    Ok(Built { notes, images })
+    let uses = ImageUses::of(&services);
+    Ok(Built {
+        notes,
+        images,
+        uses,
+    })
 }

@@ -16,8 +16,8 @@ use super::volumes::{Removal, Volumes};
 use super::{FILE_NAMES, PROJECT_NAME, Project, file_in, read, refusal, shell_variables, yaml};
 use crate::base::shell::quote_path;
 use crate::client::registry::ClusterName;
-use crate::compose::plan::{File, Service};
-use crate::hosts::processes::StartError;
+use crate::external::compose::plan::{File, Service};
+use crate::hosts::cluster::StartError;
 
 const OVERRIDES: [&str; 4] = [
     "compose.override.yml",
@@ -355,7 +355,7 @@ fn files_of_variable(here: &Path) -> Vec<PathBuf> {
 fn nearest_file(here: &Path) -> Result<PathBuf, StartError> {
     here.ancestors().find_map(file_in).ok_or_else(|| {
         let why = "neither this folder nor one above it has a compose.yaml or a docker-compose.yml";
-        let hint = "go to the folder of your project; for the built-in store, type: cluster up";
+        let hint = "change to your project's directory; for the built-in store, type: cluster up";
         StartError::invalid(why.to_owned(), hint)
     })
 }

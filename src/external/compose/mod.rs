@@ -1,4 +1,4 @@
-//! Reads a Compose project and builds its images. Each service becomes a [`Program`], which `hosts/processes` runs.
+//! Reads a Compose project and builds its images. Each service becomes a [`Program`], which `external/processes` runs.
 //!
 //! `network` chooses between private networks and a shared one. `loading` then takes these steps:
 //!
@@ -46,18 +46,20 @@ mod words;
 mod yaml;
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use crate::hosts::processes::{EngineSpec, Rereader, StartError};
+use crate::external::processes::{EngineSpec, Rereader};
+pub(crate) use crate::external::programs::env_file::shell_variables;
+use crate::external::programs::env_file::{self, Env};
+use crate::external::programs::{Copier, Program, variables};
+use crate::hosts::cluster::StartError;
 use crate::os::text_file;
-pub(crate) use crate::programs::env_file::shell_variables;
-use crate::programs::env_file::{self, Env};
-use crate::programs::{Program, variables};
 pub(crate) use building::{Building, forget_images};
-pub(crate) use loading::{BuildOrder, build};
+pub(crate) use loading::{BuildOrder, BuildScope, Built, build};
 pub(crate) use located::{Located, is_same_file};
 pub(crate) use network::{Mounts, PlainRun, Request};
 use project::Project;
-pub(crate) use volumes::{Remains, State};
+pub(crate) use volumes::{ImageUses, Remains, State};
 
 const FILE_NAMES: [&str; 4] = [
     "compose.yaml",
@@ -76,12 +78,15 @@ pub(crate) struct Compose {
     beside: Vec<Program>,
     /// What the user must read before the nodes start: what is missing, and what differs from Docker.
     pub(crate) notes: Vec<String>,
+    pub(crate) images: ImageUses,
     /// On a shared network: says which file of the project names a path of this machine.
     shared_path: Option<String>,
     /// Present if a failed start may change to private networks.
     fallback: Option<Request>,
     /// Present under `cluster compose`.
     rereader: Option<Rereader>,
+    /// Present under `cluster compose`.
+    copier: Option<Arc<dyn Copier>>,
 }
 
 /// The services that run.
@@ -110,6 +115,7 @@ impl Compose {
 
         let mut spec = EngineSpec::of_services(self.nodes, self.beside);
         spec.rereader = self.rereader;
+        spec.copier = self.copier;
         if let Some(request) = self.fallback {
             spec.fallback = Some(request.into_fallback(self.notes, keeps_ports).into());
         }

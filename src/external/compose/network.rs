@@ -1,17 +1,18 @@
 //! Chooses the kind of network for a project, if the user has not.
 //!
 //! A project gets the shared network, unless rewriting refuses it or its code names a path of this machine. If it then
-//! fails to start, `hosts/processes/fallback.rs` tries private networks.
+//! fails to start, `external/processes/fallback.rs` tries private networks.
 
 use std::fmt;
 use std::path::PathBuf;
 
 use super::loading::load_for;
-use super::{Building, Compose, Env};
+use super::{BuildScope, Building, Compose, Env};
 use crate::client::registry::ClusterName;
-use crate::hosts::processes::{Fallback, PrivateProject, Rereader, StartError};
+use crate::external::namespaces;
+use crate::external::processes::{Fallback, PrivateProject, Rereader};
+use crate::hosts::cluster::StartError;
 use crate::model::wire::programs::Networking;
-use crate::os::namespaces;
 
 /// What the user has asked to run.
 #[derive(Clone)]
@@ -32,6 +33,7 @@ pub(crate) struct Request {
 pub(crate) struct PlainRun {
     pub(crate) name: ClusterName,
     pub(crate) mounts: Mounts,
+    pub(crate) scope: BuildScope,
 }
 
 #[derive(Clone, Copy, PartialEq)]

@@ -174,7 +174,6 @@ fn plan_start(
     if plan.actions.is_empty() {
         return Err(Refusal::NoContainers);
     }
-    refuse_changed(file, records, plan.services(&[Action::Start]))?;
     Ok(plan)
 }
 
@@ -210,7 +209,7 @@ fn plan_down(file: &File, records: &Records, volumes: bool, remove_orphans: bool
     plan
 }
 
-/// A record has only a hash, so a container can start only while the file still has its configuration.
+/// A record has only a hash, so a container that runs would get other settings, although no command has named it.
 fn refuse_changed(file: &File, records: &Records, mut starting: Names) -> Result<(), Refusal> {
     starting.retain(|name| !records[name].fits(&file.services[name]));
 
@@ -269,6 +268,11 @@ impl Plan {
 
             let record = match action {
                 Action::Leave => old,
+                // The next `up` must still see the change.
+                Action::Start if !old.fits(&file.services[name]) => Record {
+                    is_running: true,
+                    ..old
+                },
                 Action::Start | Action::Restart => Record {
                     image: old.image,
                     ..new()

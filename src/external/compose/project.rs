@@ -13,13 +13,13 @@ use super::keys::Level;
 use super::service::{self, Build, DeclaredService};
 use super::storage::DeclaredVolume;
 use super::variables::Interpolator;
-use super::volumes::Volumes;
+use super::volumes::{ImageUses, Volumes};
 use super::{
     Compose, Env, Members, PROJECT_NAME, env_file, lifecycle, read, scalars, shared, yaml,
 };
 use crate::base::text::join;
 use crate::client::registry::ClusterName;
-use crate::hosts::processes::layout::most_nodes;
+use crate::external::processes::layout::most_nodes;
 
 /// What the services of one file share.
 #[derive(Default)]
@@ -28,6 +28,8 @@ pub(super) struct Project {
     pub(super) is_private: bool,
     /// Whether `cluster compose` runs it.
     pub(super) only_runs: bool,
+    /// Whether the machine's shell or interpreter stands in for a plain image, although the network is shared.
+    pub(super) runs_plain_images: bool,
     /// The variables of the shell and of `.env`.
     pub(super) variables: Env,
     pub(super) interpolator: Interpolator,
@@ -44,6 +46,8 @@ pub(super) struct Project {
     pub(super) named_networks: BTreeMap<String, String>,
     /// Each `build` that has its image, by the name of that image. Services usually share one.
     pub(super) builds: BTreeMap<String, Build>,
+    /// Present if the builds must run all their steps. It becomes part of the names of their layers.
+    pub(super) new_generation: Option<String>,
     /// Present if the mounts are real.
     pub(super) volumes: Option<Volumes>,
     /// See [`yaml::pasting_mistake`]. It may be the cause of any error, so each error names it.
@@ -112,7 +116,9 @@ impl Project {
         self.declare_volumes(&file)?;
         self.declare_networks(&file["networks"])?;
 
-        let services = self.select(entries)?;
+        let mut services = self.select(entries)?;
+        service::separate_rival_builds(&mut services, self);
+
         let count = services.len();
         let most = most_nodes(self.is_private);
         if !(1..=most).contains(&count) {
@@ -193,6 +199,8 @@ impl Project {
             shared_path: self.shared_path.take(),
             fallback: None,
             rereader: None,
+            copier: None,
+            images: ImageUses::of(services),
             notes: self.into_notes(),
         })
     }
@@ -222,6 +230,21 @@ impl Project {
         if !self.notes.contains(&text) {
             self.notes.push(text);
         }
+    }
+
+    /// Runs `step`, and lets each of its notes name the services and the file of `build`.
+    pub(super) fn noting_for<T>(
+        &mut self,
+        build: &Build,
+        step: impl FnOnce(&mut Project) -> T,
+    ) -> T {
+        let known = self.notes.len();
+        let result = step(self);
+
+        for note in self.notes.split_off(known) {
+            self.note(build.attribute(&note));
+        }
+        result
     }
 
     fn into_notes(self) -> Vec<String> {

@@ -10,10 +10,14 @@ use anyhow::{Result, bail};
 use serde_json::{Map, Value};
 
 use super::container::{Container, Unfit};
+use super::private::images;
 use super::service::{self, DeclaredService};
 use super::{Project, in_service};
 use crate::base::shell::quote_path;
 use crate::base::text::join;
+
+const PLAIN_IMAGE_NOTE: &str = "note: this machine can stand in for an image such as python or alpine, without a sandbox; \
+    list every service to run with: up --services NAMES";
 
 impl Project {
     pub(super) fn select(&mut self, entries: Map<String, Value>) -> Result<Vec<DeclaredService>> {
@@ -37,6 +41,7 @@ impl Project {
             directory: self.directory.clone(),
             variables: self.variables.clone(),
             is_private: self.is_private,
+            runs_plain_images: self.runs_plain_images,
             ..Project::default()
         }
     }
@@ -75,6 +80,7 @@ fn select_chosen(
         }
     }
 
+    project.runs_plain_images = project.only_runs;
     service::share_builds(&mut services, &others);
     Ok(services)
 }
@@ -101,10 +107,21 @@ fn select_runnable(
     }
     service::share_builds(&mut services, &[]);
 
+    // Beside other programs, a plain image is usually a setup script, which should not run without a sandbox.
+    let is_whole_file = left_out.is_empty() && project.omitted.is_empty();
+    let are_all_plain = services
+        .iter()
+        .all(|service| images::is_plain(service) && needs_docker(service, project).is_some());
+    project.runs_plain_images = project.only_runs && is_whole_file && are_all_plain;
+
     let mut runnable = Vec::new();
+    let mut has_left_out_plain_image = false;
     for service in services {
         match needs_docker(&service, project) {
-            Some(unfit) => left_out.push(unfit),
+            Some(unfit) => {
+                has_left_out_plain_image |= images::is_plain(&service);
+                left_out.push(unfit);
+            }
             None => runnable.push(service),
         }
     }
@@ -113,6 +130,10 @@ fn select_runnable(
         return Err(left_out.remove(0).why);
     }
     leave_out(left_out, project);
+
+    if has_left_out_plain_image && project.only_runs {
+        project.note(PLAIN_IMAGE_NOTE.to_owned());
+    }
     Ok(runnable)
 }
 

@@ -259,6 +259,10 @@ impl Files {
         targets.chain(&self.same_paths).cloned()
     }
 
+    pub(crate) fn remove(&mut self, path: &Path) {
+        self.entries.remove(path);
+    }
+
     pub(crate) fn empty(&mut self, directory: &Path) {
         if self.has_contents(directory) {
             self.entries

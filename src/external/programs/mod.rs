@@ -1,5 +1,5 @@
 //! Describes the programs that a user brings. `compose` makes such descriptions from a Compose file, and
-//! `hosts/processes` runs them.
+//! `external/processes` runs them.
 //!
 //! A [`Program`] has [`Files`], [`ServiceSettings`] and a [`Placement`]. The placement holds the command for one kind of
 //! network: [`Rewritten`] for the shared one, or [`Isolation`] for a private one.
@@ -29,6 +29,7 @@ pub(crate) mod variables;
 use crate::base::types::NodeId;
 
 pub(crate) use build_lines::BuildLines;
+pub(crate) use copying::{Copier, Scope, is_newer};
 pub(crate) use files::{Entry, Files, OutputPath};
 pub(crate) use isolation::{BorrowedVolume, Isolation};
 pub(crate) use mounts::{Mount, Owner, RealMount, Source, Tmpfs};
@@ -36,7 +37,7 @@ pub(crate) use origin::{Origin, PYTHON_CACHE};
 pub(crate) use program::{Placement, Program};
 pub(crate) use removal::AnonymousVolumes;
 pub(crate) use rewritten::{FixedPath, Part, PortUse, Rewritten, Text};
-pub(crate) use settings::{Condition, DEFAULT_STOP_GRACE, Dependency, Restart, ServiceSettings};
+pub(crate) use settings::{Condition, Dependency, Restart, ServiceSettings};
 
 /// The nodes of a cluster that runs a user's programs.
 #[derive(Debug, Clone)]

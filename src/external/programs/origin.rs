@@ -45,6 +45,24 @@ impl Files {
         hasher.finalize().into()
     }
 
+    /// Covers the image without its files below bind mounts. Returns `None` if it has no others.
+    pub(crate) fn hash_visible_image(&self) -> Option<u64> {
+        let visible = Vec::from_iter(
+            self.origins()
+                .filter(|(path, _)| !self.is_in_bind_mount(path)),
+        );
+        if visible.is_empty() {
+            return None;
+        }
+
+        let mut hasher = Hasher::new();
+        for (path, origin) in visible {
+            path.hash(&mut hasher);
+            add_file(origin, &mut hasher).unwrap_or_default();
+        }
+        Some(Origin::with_files(self.origin.image, hasher.finalize()))
+    }
+
     pub(super) fn is_in_bind_mount(&self, path: &Path) -> bool {
         let innermost = self
             .mounts

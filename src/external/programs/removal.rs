@@ -105,12 +105,16 @@ impl Files {
         })
     }
 
-    /// Follows a move of the copy to `root`. Its scripts may name the former path, so the next start must write them again.
+    /// Whether [`forget_root`](Self::forget_root) may replace the file at `path`.
+    fn may_name_root(&self, path: &Path) -> bool {
+        !self.is_root() && path.parent().is_some_and(|parent| parent.ends_with("bin"))
+    }
+
+    /// Follows a move of the copy to `root`. Its scripts may name the former path, so we write them again.
     pub(crate) fn forget_root(&self, root: &Path) -> io::Result<()> {
         for (path, entry) in self.entries() {
-            let is_program = path.parent().is_some_and(|parent| parent.ends_with("bin"));
             let is_in_volume = |mount: &Mount| mount.holds_data && path.starts_with(&mount.target);
-            if !is_program
+            if !self.may_name_root(path)
                 || !matches!(entry, Entry::File(_))
                 || self.mounts.iter().any(is_in_volume)
             {
@@ -120,7 +124,8 @@ impl Files {
             let copy = within(root, path);
             if copy.canonicalize().is_ok_and(|real| real == copy) && names_folder_above(&copy, root)
             {
-                fs::remove_file(copy)?;
+                fs::remove_file(&copy)?;
+                self.place(path, entry, &copy, root, root)?;
             }
         }
         Ok(())

@@ -5,9 +5,6 @@ use std::time::Duration;
 
 use crate::model::wire::services::PublishedPort;
 
-/// Docker waits this long between SIGTERM and SIGKILL.
-pub(crate) const DEFAULT_STOP_GRACE: Duration = Duration::from_secs(10);
-
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ServiceSettings {
     /// Its `container_name`, or else the name that Compose makes up, such as `lab-node1-1`.

@@ -8,9 +8,9 @@ use anyhow::{Context, Result, bail};
 use super::steps::{Action, Step};
 use super::syntax::{Instruction, exec_form, first_word, split_flags};
 use super::{Dockerfile, Image};
-use crate::compose::service::Build;
-use crate::compose::{Env, paths};
-use crate::programs::variables::Interpolator;
+use crate::external::compose::service::Build;
+use crate::external::compose::{Env, paths};
+use crate::external::programs::variables::Interpolator;
 
 pub(super) struct Builder<'a> {
     pub(super) build: &'a Build,
@@ -98,7 +98,7 @@ impl<'a> Builder<'a> {
             return Ok(self.image.position);
         };
         let Some(stage) = self.stage(target) else {
-            bail!("{} has no stage {target}", self.build.file_name);
+            bail!("{} has no stage {target}", self.build.shown_file);
         };
         Ok(stage.position)
     }

@@ -152,7 +152,7 @@ pub(super) fn image(build: &Build) -> Result<Image> {
 }
 
 pub(super) fn read(build: &Build) -> Result<Dockerfile> {
-    let file = &build.file_name;
+    let file = &build.shown_file;
     let escape = syntax::escape_character(&build.text);
     let instructions = syntax::instructions(&build.text, escape);
     if instructions.len() > MAX_INSTRUCTIONS {

@@ -14,14 +14,14 @@ const EXECUTE: u32 = 0o111;
 const OPERATORS: [char; 3] = ['+', '-', '='];
 
 #[derive(Clone)]
-pub(in crate::compose) enum Mode {
+pub(in crate::external::compose) enum Mode {
     Number(u32),
     Changes(Vec<Change>),
 }
 
 /// One operator with its letters: `go-w`.
 #[derive(Debug, Clone)]
-pub(in crate::compose) struct Change {
+pub(in crate::external::compose) struct Change {
     /// The bits of the users before the operator.
     affected: u32,
     operator: char,
@@ -51,7 +51,7 @@ impl Mode {
     }
 
     /// Returns the permissions that a file or a directory gets, if it has had `present`.
-    pub(in crate::compose) fn apply(&self, present: u32, is_directory: bool) -> u32 {
+    pub(in crate::external::compose) fn apply(&self, present: u32, is_directory: bool) -> u32 {
         match self {
             Mode::Number(bits) => *bits,
             Mode::Changes(changes) => {
@@ -63,7 +63,7 @@ impl Mode {
 }
 
 /// Adds the rights without which the owner could not use a file or a directory.
-pub(in crate::compose) fn usable(bits: u32, is_directory: bool) -> u32 {
+pub(in crate::external::compose) fn usable(bits: u32, is_directory: bool) -> u32 {
     if is_directory {
         bits | 0o700
     } else {
@@ -72,7 +72,7 @@ pub(in crate::compose) fn usable(bits: u32, is_directory: bool) -> u32 {
 }
 
 /// Explains the difference that [`usable`] makes.
-pub(in crate::compose) const OWNER_KEEPS_RIGHTS: &str = "note: despite --chmod, the owner can still read each file and change each folder, as root can in Docker";
+pub(in crate::external::compose) const OWNER_KEEPS_RIGHTS: &str = "note: despite --chmod, the owner can still read each file and change each directory, as root can in Docker";
 
 fn changes(text: &str) -> Option<Vec<Change>> {
     let mut changes = Vec::new();

@@ -21,8 +21,9 @@ use super::keys::Level;
 use super::storage::{self, Findings, Storage};
 use super::{Env, Project, lifecycle, scalars, words};
 use crate::base::text::join;
-use crate::programs::ServiceSettings;
-pub(super) use builds::share_builds;
+use crate::external::programs::ServiceSettings;
+pub(crate) use builds::ImageName;
+pub(super) use builds::{separate_rival_builds, share_builds};
 use values::texts;
 pub(super) use values::{items, text};
 pub(super) use volumes::warn_of_shared_volumes;
@@ -57,6 +58,11 @@ pub(super) struct DeclaredService {
 pub(super) struct Build {
     pub(super) context: PathBuf,
     pub(super) file_name: String,
+    /// The Dockerfile as the user finds it from the project's folder.
+    pub(super) shown_file: String,
+    /// All services with this build, for messages.
+    pub(super) services: Vec<String>,
+    pub(super) name: ImageName,
     /// The text of the Dockerfile.
     pub(super) text: String,
     pub(super) target: Option<String>,
@@ -138,7 +144,7 @@ impl DeclaredService {
             hostname: text(entry, "hostname")?.unwrap_or(name.to_owned()),
             links: texts(entry, "links")?,
             image: text(entry, "image")?,
-            build: builds::read(&entry["build"], project)?,
+            build: builds::read(name, entry, project)?,
             entrypoint: command(entry, "entrypoint", project)?,
             command: command(entry, "command", project)?,
             working_dir: text(entry, "working_dir")?,
