@@ -13,7 +13,7 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, join_all};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
-use socket2::SockRef;
+use socket2::{SockRef, Socket};
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
@@ -31,9 +31,9 @@ use crate::base::debug_log::OrLog;
 use crate::base::sync::Mutex;
 use crate::base::types::NodeId;
 use crate::base::{own_connections, task};
+use crate::external::namespaces::PrivateNetwork;
+use crate::external::stores::postgres::protocol::Postgres;
 use crate::hosts::cluster::sockets::{ReservedPort, port_taken};
-use crate::os::namespaces::PrivateNetwork;
-use crate::stores::postgres::protocol::Postgres;
 
 /// Further connections wait in the backlog of the port.
 const MAX_CONNECTIONS: usize = 4096;
@@ -48,6 +48,8 @@ pub(crate) struct Front {
     address: SocketAddr,
     route: Arc<Route>,
     state: tokio::sync::Mutex<State>,
+    /// Whether its node has opened it. An unpublished front stays closed all the same.
+    is_wanted: AtomicBool,
     _gone: DropGuard,
 }
 
@@ -92,6 +94,8 @@ pub(super) struct Route {
 struct HttpConnection {
     serving: BoxFuture<'static, ()>,
     is_held: Arc<AtomicBool>,
+    /// A duplicate of the sender's socket, if the proxy closes gracefully.
+    socket: Option<Socket>,
 }
 
 impl Future for HttpConnection {
@@ -126,6 +130,7 @@ impl Front {
                 gone,
             }),
             state: State::Closed(port.keep_if_refusing()).into(),
+            is_wanted: AtomicBool::new(false),
         })
     }
 
@@ -166,6 +171,11 @@ impl Front {
 
     /// Accepts connections from now on. An open front stays as it is.
     pub(crate) async fn open(&self) -> io::Result<()> {
+        self.is_wanted.store(true, Ordering::Relaxed);
+        if self.route.is_unpublished() {
+            return Ok(());
+        }
+
         let mut state = self.state.lock().await;
         let State::Closed(port) = &mut *state else {
             return Ok(());
@@ -186,8 +196,22 @@ impl Front {
         Ok(())
     }
 
-    /// Resets all connections but those with a held message, and refuses new ones. Keeps the port.
+    /// Closes or opens the front after [`Proxy::set_published`].
+    pub(crate) async fn refresh(&self) -> io::Result<()> {
+        if !self.is_wanted.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+
+        if self.route.is_unpublished() {
+            self.close().await;
+        }
+        self.open().await
+    }
+
+    /// Ends all connections but those with a held message, and refuses new ones. Keeps the port.
     pub(crate) async fn close(&self) {
+        self.is_wanted.store(false, Ordering::Relaxed);
+
         let mut state = self.state.lock().await;
         *state = match std::mem::replace(&mut *state, State::Closed(None)) {
             State::Open(stop, task) => {
@@ -207,6 +231,11 @@ impl Front {
 }
 
 impl Route {
+    fn is_unpublished(&self) -> bool {
+        self.senders == Senders::One(Sender::Client)
+            && self.proxy.unpublished.lock().contains(&self.node)
+    }
+
     pub(super) async fn connect(&self) -> io::Result<TcpStream> {
         let backend = *self.backend.lock();
         let connected = match self.dialer.get() {
@@ -228,6 +257,7 @@ impl Route {
     }
 
     async fn accept(self: Arc<Self>, listener: TcpListener, mut stopped: oneshot::Receiver<()>) {
+        let is_graceful = self.proxy.closes_gracefully.load(Ordering::Relaxed);
         let mut connections = JoinSet::new();
         // These share one task. With a task for each, the scheduler would reorder the requests on a healthy link.
         let mut in_order = FuturesUnordered::new();
@@ -242,8 +272,9 @@ impl Route {
                         prepare(&stream);
                         if let Senders::One(sender) = &self.senders {
                             let is_held = Arc::<AtomicBool>::default();
+                            let socket = is_graceful.then(|| SockRef::from(&stream).try_clone().ok()).flatten();
                             let serving = http::serve(self.clone(), sender.clone(), stream, is_held.clone()).boxed();
-                            in_order.push(HttpConnection { serving, is_held });
+                            in_order.push(HttpConnection { serving, is_held, socket });
                         } else {
                             connections.spawn(self.clone().serve(stream, source).boxed());
                         }
@@ -255,12 +286,53 @@ impl Route {
                 },
             }
         }
-        // A held message is on its link, not in the node. So it outlives a kill, and can reach the next process.
-        let held = in_order
+
+        if is_graceful {
+            drop(listener);
+            let processes = self.proxy.groups.borrow().get(&self.node).cloned();
+            task::spawn(self.drain(in_order, processes.unwrap_or_default()));
+        } else {
+            self.keep_only_held(in_order);
+        }
+        connections.shutdown().await;
+    }
+
+    /// Carries `connections` until `processes` are gone, so that the kernel resets those with unread bytes. The others
+    /// end with EOF.
+    async fn drain(
+        self: Arc<Self>,
+        mut connections: FuturesUnordered<HttpConnection>,
+        processes: Vec<u32>,
+    ) {
+        let mut groups = self.proxy.groups.subscribe();
+        while !processes.is_empty() && !self.is_unpublished() {
+            tokio::select! {
+                biased;
+                Some(()) = connections.next() => {}
+                _ = groups.wait_for(|groups| groups.get(&self.node) != Some(&processes)) => break,
+                () = self.gone.cancelled() => break,
+            }
+        }
+
+        // A reset may have arrived between the last poll of the connections and the end of the processes.
+        while connections.next().now_or_never().flatten().is_some() {}
+
+        for connection in &connections {
+            if let Some(socket) = &connection.socket {
+                socket
+                    .set_linger(None)
+                    .or_log("make a socket close gracefully");
+            }
+        }
+        self.keep_only_held(connections);
+    }
+
+    /// A held message is on its link, not in the node. So it outlives a kill, and can reach the next process.
+    fn keep_only_held(&self, connections: FuturesUnordered<HttpConnection>) {
+        let held = connections
             .into_iter()
             .filter(|it| it.is_held.load(Ordering::Relaxed));
         task::spawn(self.gone.clone().run_until_cancelled_owned(join_all(held)));
-        connections.shutdown().await;
     }
 
     async fn serve(self: Arc<Self>, mut stream: TcpStream, source: SocketAddr) {

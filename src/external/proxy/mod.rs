@@ -21,11 +21,11 @@ mod switch;
 #[cfg(all(test, target_os = "linux"))]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use tokio::sync::{Semaphore, watch};
@@ -38,8 +38,8 @@ use crate::hosts::cluster::sockets::ReservedPort;
 use crate::model::recording::Recorder;
 use crate::model::recording::http_messages::PeerTraffic;
 
+use crate::external::stores::postgres::protocol::Postgres;
 use crate::os::sockets;
-use crate::stores::postgres::protocol::Postgres;
 pub(crate) use front::Front;
 pub(crate) use front::Senders;
 pub(crate) use gate::Gate;
@@ -70,6 +70,9 @@ pub(crate) struct Proxy {
     /// See [`PeerTraffic::answers`].
     answers: Mutex<BTreeMap<Option<u16>, u64>>,
     opened_in_cuts: AtomicU64,
+    closes_gracefully: AtomicBool,
+    /// The nodes whose fronts for clients stay closed, even while they run.
+    unpublished: Mutex<BTreeSet<NodeId>>,
 }
 
 impl Proxy {
@@ -86,6 +89,8 @@ impl Proxy {
             leaks: leaks::Leaks::default(),
             answers: Mutex::default(),
             opened_in_cuts: AtomicU64::new(0),
+            closes_gracefully: AtomicBool::new(false),
+            unpublished: Mutex::default(),
         })
     }
 
@@ -129,6 +134,21 @@ impl Proxy {
     /// Records the HTTP messages between nodes from now on. The first recorder stays.
     pub(crate) fn record_into(&self, recorder: Recorder) {
         let _ = self.recorder.set(recorder);
+    }
+
+    /// Lets the connections of a closed front end with EOF, as those of a container do. Otherwise they are reset.
+    pub(crate) fn close_gracefully(&self) {
+        self.closes_gracefully.store(true, Ordering::Relaxed);
+    }
+
+    /// An open front obeys this only after [`Front::refresh`].
+    pub(crate) fn set_published(&self, node: &NodeId, is_published: bool) {
+        let mut unpublished = self.unpublished.lock();
+        if is_published {
+            unpublished.remove(node);
+        } else {
+            unpublished.insert(node.clone());
+        }
     }
 
     fn set_beside(&self, services: Vec<NodeId>) {

@@ -26,7 +26,7 @@ const WITH_GATEWAY: &str = "
 
 impl Lab {
     /// Runs `script` in a shell that has typed the line of `compose env`.
-    fn shell(&self, script: &str) -> assert_cmd::assert::Assert {
+    pub(super) fn shell(&self, script: &str) -> assert_cmd::assert::Assert {
         let mut command = Command::new("bash");
         clean(&mut command, self.home.path());
         command.args([
@@ -231,4 +231,23 @@ fn debug_log_tells_the_start_and_keeps_secrets() {
     let output = lab.run("compose logs");
     assert!(!output.contains("cluster-debug"), "{output}");
     lab.run("compose down");
+}
+
+#[test]
+#[ignore = "needs user namespaces"]
+fn docker_builds_a_service_before_its_first_start() {
+    let lab = Lab::new(
+        "
+  a: {build: .}
+  b: {build: {context: ., args: {NAME: b}}}
+  c: {build: {context: ., args: {NAME: c}}}",
+    );
+    let dockerfile = "FROM busybox\nARG NAME\nRUN touch /made-$NAME\nCMD [\"sleep\", \"600\"]";
+    lab.write("Dockerfile", dockerfile);
+    lab.run("compose --network private up -d a");
+
+    lab.shell("docker start lab-b-1; docker restart lab-c-1")
+        .success();
+    lab.run("compose exec b cat /made-b");
+    lab.run("compose exec c cat /made-c");
 }
