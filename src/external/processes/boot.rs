@@ -10,29 +10,30 @@ use crate::base::debug_log::OrLog;
 use crate::base::error_code::ErrorCode;
 use crate::base::task::join_few;
 use crate::base::types::NodeId;
-use crate::hosts::cluster::ClusterOptions;
+use crate::external::processes::EngineSpec;
+use crate::external::processes::failure::NodeFailure;
+use crate::external::processes::host::ProcessHost;
+use crate::external::processes::layout::{Layout, ReservedFronts, loopback};
+use crate::external::processes::node::{Environment, NodeProcesses};
+use crate::external::processes::own_program::{
+    ROUTES_HINT, SERVICE_HINT, START_HINT, with_private_advice,
+};
+use crate::external::processes::private::{self, Private};
+use crate::external::processes::programs::guardian_for;
+use crate::external::processes::recipe::{CLIENT_PORT, Client};
+use crate::external::processes::services::Services;
+use crate::external::processes::startup::{self, POLL_INTERVAL, Step};
+use crate::external::processes::template::{NodePorts, PortPair};
+use crate::external::programs::files::has_changed;
+use crate::external::proxy::Proxy;
+use crate::external::stores::routes::{HttpNode, RoutesClient, TrialError};
+use crate::external::stores::{etcd, postgres, program, redis};
 use crate::hosts::cluster::boot::random_seed;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::net::Network;
-use crate::hosts::processes::failure::NodeFailure;
-use crate::hosts::processes::host::ProcessHost;
-use crate::hosts::processes::layout::{Layout, ReservedFronts, loopback};
-use crate::hosts::processes::node::{Environment, NodeProcesses};
-use crate::hosts::processes::own_program::{
-    ROUTES_HINT, SERVICE_HINT, START_HINT, with_private_advice,
-};
-use crate::hosts::processes::private::{self, Private};
-use crate::hosts::processes::programs::guardian_for;
-use crate::hosts::processes::recipe::{CLIENT_PORT, Client};
-use crate::hosts::processes::services::Services;
-use crate::hosts::processes::startup::{self, POLL_INTERVAL, Step};
-use crate::hosts::processes::template::{NodePorts, PortPair};
-use crate::hosts::processes::{EngineSpec, StartError};
-use crate::hosts::proxy::Proxy;
+use crate::hosts::cluster::{ClusterOptions, StartError};
 use crate::os::process::{self, OutputLog};
-use crate::programs::files::has_changed;
-use crate::stores::routes::{HttpNode, RoutesClient, TrialError};
-use crate::stores::{Endpoint, StoreClient, StoreClients, etcd, postgres, program, redis};
+use crate::stores::{Endpoint, StoreClient, StoreClients};
 
 /// The nodes of a cluster, while its boot holds their locks.
 type Nodes<'a> = [MutexGuard<'a, NodeProcesses>];
@@ -80,6 +81,9 @@ async fn prepare_host(
         net.carried().begin();
     }
     let proxy = Proxy::new(net.clone());
+    if spec.only_runs() {
+        proxy.close_gracefully();
+    }
     if let Some(recorder) = &options.recorder {
         proxy.record_into(recorder.clone());
     }
@@ -133,6 +137,7 @@ fn failed(spec: &EngineSpec, failure: NodeFailure) -> StartError {
     } else {
         spec.with_advice(hint)
     };
+    let failure = Box::new(failure);
     StartError::Node { failure, hint }
 }
 
@@ -200,6 +205,7 @@ async fn check_running(environment: &Environment, nodes: &Nodes<'_>) -> Result<(
                 SERVICE_HINT
             };
             let hint = environment.spec.with_advice(hint);
+            let failure = Box::new(failure);
             return Err(StartError::Node { failure, hint });
         }
         if environment.spec.own_programs.is_some() {

@@ -13,13 +13,14 @@ use rustix::io::Errno;
 use crate::base::event::event_text::{Lang, say};
 use crate::base::text::join;
 use crate::base::types::NodeId;
-use crate::hosts::processes::node::Environment;
+use crate::external::processes::node::Environment;
+use crate::external::programs::BuildLines;
+use crate::external::programs::causes::{self, LikelyCause};
+use crate::hosts::cluster::StartError;
 use crate::os::process::describe_exit_in;
-use crate::programs::BuildLines;
-use crate::programs::causes::{self, LikelyCause};
 use crate::stores::ProbeFailure;
 
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) struct NodeFailure {
     pub(super) node: Option<NodeId>,
     pub(super) cause: Box<Cause>,
@@ -89,6 +90,13 @@ impl From<String> for NodeFailure {
 }
 
 impl NodeFailure {
+    pub(crate) fn of(error: &StartError) -> Option<&NodeFailure> {
+        match error {
+            StartError::Node { failure, .. } => failure.downcast_ref(),
+            _ => None,
+        }
+    }
+
     /// Whether the program is at fault, and not the lack of a port, a directory or a process.
     pub(crate) fn blames_program(&self) -> bool {
         // Under Docker, the program would have had these files.

@@ -23,14 +23,14 @@ use crate::base::debug_log::OrLog;
 use crate::base::error_code::ErrorCode;
 use crate::base::text::{clean, clean_lines, cut};
 use crate::base::types::Role;
-use crate::hosts::cluster::ClusterOptions;
+use crate::external::processes::EngineSpec;
+use crate::external::processes::boot::boot_once;
+use crate::external::processes::failure::{Cause, NodeFailure};
+use crate::external::processes::own_program::TRY_PRIVATE;
+use crate::external::programs::{OwnPrograms, Program, Rewritten};
 use crate::hosts::cluster::host::NodeHost;
-use crate::hosts::processes::boot::boot_once;
-use crate::hosts::processes::failure::Cause;
-use crate::hosts::processes::own_program::TRY_PRIVATE;
-use crate::hosts::processes::{EngineSpec, StartError};
+use crate::hosts::cluster::{ClusterOptions, StartError};
 use crate::model::wire::data::NodeStatus;
-use crate::programs::{OwnPrograms, Program, Rewritten};
 
 /// How long the second try may take after the first one has waited in vain. A project that is broken on both networks
 /// must not make its user wait twice.
@@ -296,10 +296,7 @@ fn may_come_from_network(error: &StartError) -> bool {
 }
 
 fn cause_of(error: &StartError) -> Option<&Cause> {
-    match error {
-        StartError::Node { failure, .. } => Some(&failure.cause),
-        _ => None,
-    }
+    NodeFailure::of(error).map(|failure| &*failure.cause)
 }
 
 fn second_limit(shared_error: &StartError, waited: Duration) -> Duration {
@@ -349,9 +346,9 @@ fn without_advice(mut error: StartError) -> StartError {
 
 /// Returns the cause in one line.
 fn summarize(error: &StartError) -> String {
-    let text = match error {
-        StartError::Node { failure, .. } => failure.summary(),
-        _ => "the trial of the routes fails there".to_owned(),
+    let text = match NodeFailure::of(error) {
+        Some(failure) => failure.summary(),
+        None => "the trial of the routes fails there".to_owned(),
     };
     let line = text.lines().next().unwrap_or_default();
     clean(&cut(line, MAX_CAUSE_CHARACTERS))

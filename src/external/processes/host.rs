@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::select_all;
+use signal_hook::consts::{SIGCONT, SIGKILL, SIGTERM};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::DropGuard;
 
@@ -15,6 +16,14 @@ use crate::base::rng::Rng;
 use crate::base::sync::Mutex as SyncMutex;
 use crate::base::task::{self, join_few};
 use crate::base::types::{NodeId, Term};
+use crate::external::monitor::Monitor;
+use crate::external::processes::description;
+use crate::external::processes::failure::NodeFailure;
+use crate::external::processes::node::{Environment, NodeProcesses};
+use crate::external::processes::services::{Runner, Wish};
+use crate::external::processes::slot::Slot;
+use crate::external::processes::startup::POLL_INTERVAL;
+use crate::external::processes::tasks::Tasks;
 use crate::hosts::cluster::boot::random_seed;
 use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::host::NodeHost;
@@ -22,14 +31,6 @@ use crate::hosts::cluster::net::Network;
 use crate::hosts::cluster::process_control::{ProcessControl, ServiceControl};
 use crate::hosts::cluster::warnings::Warning;
 use crate::hosts::cluster::{BootError, ClusterOptions};
-use crate::hosts::monitor::Monitor;
-use crate::hosts::processes::description;
-use crate::hosts::processes::failure::NodeFailure;
-use crate::hosts::processes::node::{Environment, NodeProcesses};
-use crate::hosts::processes::services::{Runner, Wish};
-use crate::hosts::processes::slot::Slot;
-use crate::hosts::processes::startup::POLL_INTERVAL;
-use crate::hosts::processes::tasks::Tasks;
 use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault, of_links};
 use crate::model::wire::control::{ClusterInfo, KeptData, LostTotals};
@@ -627,5 +628,41 @@ impl ServiceControl for ProcessHost {
 
     fn entrance(&self, id: &NodeId) -> Result<Entrance, EngineError> {
         self.environment.entrance(self.slot(id)?.position)
+    }
+
+    async fn signal(&self, caller: &Caller, id: &NodeId, signal: i32) -> Result<(), EngineError> {
+        let slot = self.slot(id)?;
+        let processes = slot.take_turn(caller).await?;
+        let Some(process) = processes.running.first() else {
+            return Err(self.core.node_is_dead(id));
+        };
+
+        // Only `unpause` ends a pause, because that is a registered fault.
+        if processes.is_paused && signal == SIGCONT {
+            return Ok(());
+        }
+
+        // `restart` does not undo a signal that asks for the end.
+        if matches!(signal, SIGKILL | SIGTERM) {
+            self.environment
+                .services
+                .announce(slot.position, Wish::Stop);
+        }
+        process.signal(signal);
+        Ok(())
+    }
+
+    async fn set_published(&self, id: &NodeId, is_published: bool) -> Result<(), EngineError> {
+        if !self.environment.spec.only_runs() {
+            return Ok(());
+        }
+
+        let processes = self.slot(id)?.processes.lock().await;
+        self.environment.proxy.set_published(id, is_published);
+        for front in processes.fronts.values() {
+            let refreshed = front.refresh().await;
+            refreshed.map_err(|error| system(id, "cannot open its ports", error))?;
+        }
+        Ok(())
     }
 }

@@ -13,14 +13,14 @@ use serde::{Deserialize, Serialize};
 use crate::base::error_code::ErrorCode;
 use crate::base::shell::quote_path;
 use crate::base::text::format_count;
+use crate::external::processes::own_program::further_port;
+use crate::external::processes::programs::{check_reach, temporary_directory};
+use crate::external::processes::recipe::CLIENT_PORT;
+use crate::external::processes::template::{NodePorts, PortPair};
+use crate::external::processes::{EngineSpec, stored_range};
 use crate::hosts::cluster::boot::{random_seed, reserve_port};
 use crate::hosts::cluster::sockets::ReservedPort;
-use crate::hosts::cluster::{BootError, ClusterOptions};
-use crate::hosts::processes::own_program::further_port;
-use crate::hosts::processes::programs::{check_reach, temporary_directory};
-use crate::hosts::processes::recipe::CLIENT_PORT;
-use crate::hosts::processes::template::{NodePorts, PortPair};
-use crate::hosts::processes::{EngineSpec, StartError, stored_range};
+use crate::hosts::cluster::{BootError, ClusterOptions, StartError};
 use crate::model::wire::programs::Networking;
 use crate::os::desktop_files;
 use crate::os::process::{Guardian, User};
@@ -150,7 +150,7 @@ fn reserve_client_port(
     position: usize,
     port: u16,
 ) -> Result<ReservedPort, StartError> {
-    let reserved = reserve_port(loopback(port), spec.id(position).as_str());
+    let reserved = reserve_port(loopback(port), &spec.name_for_user(position));
 
     // `cluster compose` has no flag that chooses other ports.
     let is_fixed = spec.only_runs() && is_published(spec, position);
@@ -167,6 +167,16 @@ fn reserve_client_port(
         ),
         error => error.into(),
     })
+}
+
+/// Fails if a node could not get its published port, even after `freed` have become free.
+pub(crate) fn check_published_ports(spec: &EngineSpec, freed: &[u16]) -> Result<(), StartError> {
+    for (position, node) in spec.listed_nodes().unwrap_or_default().iter().enumerate() {
+        if let Some(port) = node.published_port.filter(|port| !freed.contains(port)) {
+            reserve_client_port(spec, position, port)?;
+        }
+    }
+    Ok(())
 }
 
 /// Says what to do if we cannot listen on a port that a Compose file publishes.

@@ -12,8 +12,8 @@ use crate::model::wire::data::Consistency;
 use crate::model::wire::store::{ClientCapabilities, Promise, Timers};
 use crate::model::wire::triggers::Protocol;
 
-/// A TOML file for `--engine`, in UTF-8 and of at most 1 MiB. It says how to start the nodes of a database. A recipe
-/// runs programs with your rights, so read a recipe from someone else before you use it.
+/// A TOML file for `--engine`, in UTF-8 and of at most 1 MiB. It describes how to start the nodes of a database. A recipe
+/// runs programs with your privileges, so read a recipe from someone else before you use it.
 ///
 /// `command`, `prepare`, `setup`, `env`, `files`, `creates` and `ready` may contain variables. `{{port.NAME}}` is the
 /// private port on which a process listens. `{{front.NAME}}` is the proxy port that leads to it. Give only proxy ports
@@ -36,7 +36,7 @@ pub(crate) struct Recipe {
     /// the first line of its output.
     #[serde(default)]
     pub(super) version: Vec<String>,
-    /// How the addresses that `up` prints begin. Default: `tcp`, for `tcp://…`.
+    /// The URL scheme of the addresses that `up` prints. Default: `tcp`, for `tcp://…`.
     #[serde(default = "tcp")]
     pub(super) scheme: String,
     /// The URL that `up` prints for a port, if `scheme` is not enough. `{{address}}` is the host and the port, as in `{
@@ -70,10 +70,10 @@ pub(crate) struct Recipe {
     /// How `cluster` reads and writes. Without it, faults and logs work, but `put`, `get` and `chaos` do not, and
     /// `cluster` cannot show which node leads.
     pub(super) client: Option<Client>,
-    /// What `cluster chaos` demands of the database. Set each part that the database guarantees to true.
+    /// The guarantees that `cluster chaos` checks. Set each one that the database provides to true.
     #[serde(default)]
     pub(super) promise: PromiseRecipe,
-    /// How slow the database is. Each time is from `1ms` to `1h`.
+    /// The failover time and the timeouts. Each is from `1ms` to `1h`.
     #[serde(default)]
     pub(super) timers: TimersRecipe,
 }
@@ -110,7 +110,7 @@ pub(crate) struct ProcessRecipe {
     late_ports: Vec<String>,
     /// Environment variables for the process. No shell reads them.
     pub(super) env: BTreeMap<String, String>,
-    /// The process does not inherit environment variables whose names begin with one of these texts.
+    /// The process does not inherit environment variables whose names begin with one of these prefixes.
     pub(super) unset: Vec<String>,
     /// The text of each file that `cluster` writes into the directory of the node, if the file is missing. The name of
     /// a file is made of ASCII letters, digits, `-`, `_` and `.`.
@@ -147,7 +147,7 @@ pub(super) struct Ready {
     /// The text to send. Default: nothing.
     #[serde(default)]
     pub(super) send: String,
-    /// The process is ready when its answer contains one of these texts.
+    /// The process is ready when its response contains one of these strings.
     pub(super) expect: Vec<String>,
 }
 
@@ -194,7 +194,7 @@ pub(super) enum Client {
     Postgres {},
     /// The HTTP API that your own node offers by default.
     Chapter {
-        /// Whether the nodes also offer linearizable reads, as the level `raft` demands.
+        /// Whether the nodes also offer linearizable reads, as the `raft` level requires.
         #[serde(default)]
         raft: bool,
     },
@@ -220,7 +220,7 @@ pub(super) struct ClientProgram {
     #[cfg_attr(test, schemars(with = "Vec<String>"))]
     #[cfg_attr(test, schemars(extend("items" = {"enum": ["local", "leader", "linearizable"]})))]
     reads: Vec<Consistency>,
-    /// The program can write a key on the condition that the key has a certain version. It then gets `cas` requests,
+    /// The program supports compare-and-set on the version of a key. It then gets `cas` requests,
     /// and its responses to reads and writes have `version`.
     compare_and_set: bool,
     /// The program can write at any node, and not only at the leader.
@@ -251,15 +251,15 @@ impl ClientProgram {
 #[cfg_attr(test, schemars(rename = "Promise"))]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub(super) struct PromiseRecipe {
-    /// The database behaves as if there were only one copy of the data. This includes `no-lost-acks`.
+    /// Linearizability: the database behaves as if it had a single replica. This includes `no-lost-acks`.
     pub(super) linearizable: bool,
-    /// No write is lost after the database has told the client that it succeeded.
+    /// No acknowledged write is lost.
     no_lost_acks: bool,
     /// No two nodes lead in the same term. A term is a number that grows with each election.
     pub(super) one_leader_per_term: bool,
-    /// Some time after the last fault, the nodes have equal data.
+    /// Eventual consistency: the replicas converge after the last fault.
     pub(super) converges: bool,
-    /// The promise in your own words. Default: a list of the parts that are true.
+    /// The guarantees in your own words. Default: a list of those that are true.
     pub(super) text: Option<String>,
 }
 
@@ -276,7 +276,7 @@ pub(super) struct TimersRecipe {
     #[serde(deserialize_with = "duration")]
     #[cfg_attr(test, schemars(with = "String"))]
     pub(super) failover: Duration,
-    /// The time that the nodes get to agree after the last fault. Default: `60s`.
+    /// The time limit for the replicas to converge after the last fault. Default: `60s`.
     #[serde(deserialize_with = "duration")]
     #[cfg_attr(test, schemars(with = "String"))]
     pub(super) settle: Duration,

@@ -11,13 +11,14 @@ use std::time::Duration;
 use crate::base::event::event_text::Lang;
 use crate::base::template;
 use crate::base::text::cut;
-use crate::hosts::processes::commands::Prepared;
-use crate::hosts::processes::recipe::{Client, ProcessRecipe, Recipe, SETTINGS};
-use crate::hosts::processes::template::{NodePorts, PortPair, Variables};
-use crate::hosts::processes::{Fallback, Rereader, StartError};
-use crate::programs::{OwnPrograms, Program};
-use crate::stores::known::{self, BUILT_IN};
-use crate::stores::routes::Routes;
+use crate::external::processes::commands::Prepared;
+use crate::external::processes::recipe::{Client, ProcessRecipe, Recipe, SETTINGS};
+use crate::external::processes::template::{NodePorts, PortPair, Variables};
+use crate::external::processes::{Fallback, Rereader};
+use crate::external::programs::{Copier, OwnPrograms, Program};
+use crate::external::stores::known::{self, BUILT_IN};
+use crate::external::stores::routes::Routes;
+use crate::hosts::cluster::StartError;
 
 /// The longest recipe, in bytes.
 const MAX_RECIPE: u64 = 1 << 20;
@@ -44,6 +45,7 @@ pub(crate) struct EngineSpec {
     pub(crate) fallback: Option<Arc<Fallback>>,
     /// Present under `cluster compose`, which only runs the services.
     pub(crate) rereader: Option<Rereader>,
+    pub(crate) copier: Option<Arc<dyn Copier>>,
     /// What the client of the kind `Chapter` sends.
     pub(super) routes: Arc<Routes>,
     /// Whether programs that lack the chapter's status run without a store client.
@@ -65,6 +67,7 @@ impl EngineSpec {
             beside: Vec::new(),
             fallback: None,
             rereader: None,
+            copier: None,
             routes: Routes::chapter().into(),
             may_lack_status: false,
             lang: Lang::En,

@@ -5,10 +5,10 @@
 
 use std::ops::RangeInclusive;
 
-use crate::hosts::processes::StartError;
+use crate::hosts::cluster::StartError;
 
 const VARIABLE: &str = "CLUSTER_STORED_PORTS";
-/// The proxy notices a port that a node has leaked only if it has five digits (`hosts/proxy/leaks.rs`).
+/// The proxy notices a port that a node has leaked only if it has five digits (`external/proxy/leaks.rs`).
 const LOWEST_PORT: u16 = 10_000;
 
 /// Returns `None` if the user has named no range.

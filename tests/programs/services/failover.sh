@@ -27,7 +27,7 @@ expect 'replica-1  | stored one' "$last_lines"
 expect lab_default "$(docker network ls)"
 docker network disconnect lab_default lab-primary-1
 expect 'one from replica' "$(curl -s "$gateway/value")"
-fails 28 curl -s -m 0.3 "$primary/value"
+fails 7 curl -s "$primary/value"
 fails 1 docker network disconnect lab_default lab-primary-1
 docker network connect lab_default lab-primary-1
 expect 'one from primary' "$(curl -s "$gateway/value")"

@@ -3,6 +3,8 @@
 //! The tests in this file use a shared network, so that they run on any system. `private_networks` has the others.
 
 mod private_networks;
+mod signals_and_sockets;
+mod starts;
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -129,6 +131,32 @@ fn runs_any_service(up: &str) {
 #[test]
 fn service_needs_no_port_and_no_protocol() {
     runs_any_service(SHARED_UP);
+}
+
+#[test]
+fn shared_network_runs_a_plain_image_only_alone_or_on_request() {
+    let web =
+        "\n  web: {image: 'python:3', command: python3 -m http.server 8000, ports: ['@0:8000']}";
+    let lab = Lab::new(web);
+
+    lab.run(&format!("{SHARED_UP} --wait"));
+    assert_has(&lab.get(0, "/"), "Directory listing");
+    lab.run("compose down");
+
+    lab.fill(&format!(
+        "{web}\n  worker: {{build: ., command: sleep 600}}"
+    ));
+    let started = lab.run(SHARED_UP);
+    assert_has(&started, "only Docker runs their images: web");
+    assert_has(&started, "up --services NAMES");
+    lab.run("compose down");
+
+    lab.fill(&format!("{web}\n  db: {{image: 'postgres:16'}}"));
+    assert_has(&lab.exits(2, SHARED_UP), "only Docker runs images");
+
+    lab.run(&format!("{SHARED_UP} --services web"));
+    lab.await_states("web=running");
+    lab.run("compose down");
 }
 
 fn replaces_only_what_has_changed(up: &str) {

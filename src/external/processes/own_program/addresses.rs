@@ -13,14 +13,15 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use crate::hosts::processes::EngineSpec;
-use crate::hosts::processes::layout::{link_port, loopback};
-use crate::hosts::processes::node::NodeProcesses;
-use crate::hosts::proxy::Proxy;
+use crate::external::processes::EngineSpec;
+use crate::external::processes::layout::{link_port, loopback};
+use crate::external::processes::node::NodeProcesses;
+use crate::external::programs::Rewritten;
+use crate::external::proxy::Proxy;
 
 impl EngineSpec {
     /// Whether the node needs a front for its own address. That front has the name of a link from the node to itself.
-    pub(in crate::hosts::processes) fn has_shared_front(&self, position: usize) -> bool {
+    pub(in crate::external::processes) fn has_shared_front(&self, position: usize) -> bool {
         let Some(node) = self.rewritten_nodes().get(position).copied() else {
             return false;
         };
@@ -41,10 +42,22 @@ impl NodeProcesses {
     }
 
     /// Returns the port of the shared front of the node at `position`, if this node may use it.
-    pub(in crate::hosts::processes) fn shared_front(&self, position: usize) -> Option<u16> {
+    pub(in crate::external::processes) fn shared_front(&self, position: usize) -> Option<u16> {
         let pair = self.environment.layout.nodes[position].get(&link_port(position))?;
         let is_wanted = position == self.position || self.environment.spec.shares_addresses();
         (is_wanted && !self.binding_mark().exists()).then_some(pair.front)
+    }
+
+    /// Whether an address of this node becomes one text in its `own` settings, and another one for its peers.
+    pub(super) fn has_two_addresses(&self, own: &Rewritten) -> bool {
+        let spec = &self.environment.spec;
+        let mut nodes = spec.rewritten_nodes();
+        nodes.retain(|node| node.reaches(self.position));
+
+        let is_named_by_both = own.reaches(self.position) && nodes.len() > 1;
+        let is_same = spec.shares_addresses() && self.shared_front(self.position).is_some();
+        let binds = |port: &u16| self.further_mark(*port).exists();
+        is_named_by_both && !is_same || own.further_ports.keys().any(binds)
     }
 
     /// `port` is the private port of this node.

@@ -1,6 +1,7 @@
 //! Runs a user's own program as each node, under the chapter's contract or with the user's routes.
 
 mod addresses;
+mod copying;
 mod further_ports;
 mod start;
 mod warnings;
@@ -10,14 +11,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::base::types::NodeId;
-use crate::hosts::processes::recipe::{Client, Recipe};
-use crate::hosts::processes::spec::read_routes;
-use crate::hosts::processes::{EngineSpec, StartError};
+use crate::external::processes::EngineSpec;
+use crate::external::processes::recipe::{Client, Recipe};
+use crate::external::processes::spec::read_routes;
+use crate::external::programs::{OwnPrograms, Placement, Program, Rewritten};
+use crate::external::stores::routes::Routes;
+use crate::hosts::cluster::StartError;
 use crate::model::faults::target::Target;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::programs::{Networking, Programs, ProjectStart};
-use crate::programs::{OwnPrograms, Placement, Program, Rewritten};
-use crate::stores::routes::Routes;
 
 pub(super) use further_ports::{further_port, is_further_port};
 pub(super) use start::{ask_for_status, with_own_directory};
@@ -35,7 +37,7 @@ pub(super) const TRY_PRIVATE: &str =
 
 /// Adds [`TRY_PRIVATE`] to `hint`, unless this system would refuse that.
 pub(super) fn with_private_advice(hint: &str) -> String {
-    match crate::os::namespaces::check() {
+    match crate::external::namespaces::check() {
         Ok(()) => format!("{hint}; {TRY_PRIVATE}"),
         Err(_) => hint.to_owned(),
     }
@@ -221,6 +223,17 @@ impl EngineSpec {
     pub(super) fn rewritten_nodes(&self) -> Vec<&Rewritten> {
         let nodes = self.listed_nodes().unwrap_or_default();
         nodes.iter().filter_map(Program::rewritten).collect()
+    }
+
+    /// A user of `cluster compose` knows a service by its key in the file, whatever its `NODE_ID` is.
+    pub(super) fn name_for_user(&self, position: usize) -> String {
+        let nodes = self.listed_nodes().unwrap_or_default();
+        let service = nodes.iter().chain(&self.beside).nth(position);
+
+        match service.and_then(|service| service.alias.as_ref()) {
+            Some(name) if self.only_runs() => name.clone(),
+            _ => self.id(position).to_string(),
+        }
     }
 
     pub(crate) fn id(&self, position: usize) -> NodeId {

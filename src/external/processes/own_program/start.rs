@@ -14,14 +14,14 @@ use tracing::debug;
 use crate::base::debug_log::OrLog;
 use crate::base::types::NodeId;
 use crate::base::{own_connections, task};
+use crate::external::processes::boot::{Side, routes_client};
+use crate::external::processes::failure::{Cause, NodeFailure};
+use crate::external::processes::layout::{claim_port, is_unused, link_port, loopback};
+use crate::external::processes::node::{Environment, NodeProcesses, command_for};
+use crate::external::processes::recipe::{CLIENT_PORT, ProcessRecipe};
+use crate::external::programs::{Part, Program, Rewritten, Text, files, home};
 use crate::hosts::cluster::warnings::Warning;
-use crate::hosts::processes::boot::{Side, routes_client};
-use crate::hosts::processes::failure::{Cause, NodeFailure};
-use crate::hosts::processes::layout::{claim_port, is_unused, link_port, loopback};
-use crate::hosts::processes::node::{Environment, NodeProcesses, command_for};
-use crate::hosts::processes::recipe::{CLIENT_PORT, ProcessRecipe};
 use crate::os::sockets;
-use crate::programs::{Part, Program, Rewritten, Text, files, home};
 use crate::stores::ProbeFailure;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -47,7 +47,7 @@ impl NodeProcesses {
     }
 
     /// Starts the program, and opens its fronts as soon as it listens.
-    pub(in crate::hosts::processes) async fn start_program(
+    pub(in crate::external::processes) async fn start_program(
         &mut self,
         node: &Program,
         rewritten: &Rewritten,
@@ -79,6 +79,10 @@ impl NodeProcesses {
             .await
             .map_err(|error| self.problem(format!("cannot keep its ports: {error}")))?;
         if environment.spec.only_runs() {
+            if self.has_two_addresses(rewritten) {
+                environment.warn_about(self.position, Warning::OwnAddressDiffers);
+            }
+
             // Its runner sends the setup once the program listens.
             return self.open_fronts(recipe).await;
         }
@@ -92,7 +96,7 @@ impl NodeProcesses {
     }
 
     /// The variables of a setup are the id of this node, and the address of each node by its id or its service.
-    pub(in crate::hosts::processes) async fn send_setup(&self, port: u16) -> Result<(), String> {
+    pub(in crate::external::processes) async fn send_setup(&self, port: u16) -> Result<(), String> {
         let (spec, count) = (&self.environment.spec, self.environment.layout.nodes.len());
         if !spec.has_routes() {
             return Ok(());
@@ -124,7 +128,8 @@ impl NodeProcesses {
     ) -> Result<SocketAddr, NodeFailure> {
         let environment = self.environment.clone();
         let former = environment.proxy.leaks.private_port(&self.id);
-        self.prepare_directory(node, former.is_none() || self.needs_copy)
+        environment
+            .copy_files(node, self.position, former.is_none() || self.needs_copy)
             .await
             .map_err(|error| self.problem(format!("cannot make its directory: {error}")))?;
         self.needs_copy = false;
@@ -175,7 +180,7 @@ impl NodeProcesses {
     }
 
     /// With `stdin_open`, the program never reads the end of its input. Otherwise the caller gets `input` back.
-    pub(in crate::hosts::processes) fn keep_input(
+    pub(in crate::external::processes) fn keep_input(
         &mut self,
         input: Option<ChildStdin>,
         node: &Program,
@@ -190,15 +195,6 @@ impl NodeProcesses {
 
     fn root(&self) -> PathBuf {
         self.environment.root(self.position)
-    }
-
-    /// A revived node finds its copy as it left it, unless a wipe has removed its data directory.
-    async fn prepare_directory(&self, node: &Program, is_boot: bool) -> io::Result<()> {
-        let (root, data) = (self.root(), self.directory());
-        match node.files.clone().filter(|_| is_boot || !data.exists()) {
-            Some(files) => tokio::task::spawn_blocking(move || files.copy(&root, &data)).await?,
-            None => std::fs::create_dir_all(data),
-        }
     }
 
     /// Ends a program that has bound its shared front. It may have stored addresses that its next start does not get.
@@ -355,13 +351,13 @@ impl NodeProcesses {
     }
 
     /// Returns the port of a service in a shared network, if it listens.
-    pub(in crate::hosts::processes) async fn find_shared_port(&self) -> Option<u16> {
+    pub(in crate::external::processes) async fn find_shared_port(&self) -> Option<u16> {
         let address = find_listener(self.backend(CLIENT_PORT).port()).await?;
         self.warn_if_public().await;
         Some(address.port())
     }
 
-    pub(in crate::hosts::processes) async fn cause_of_closed_port(
+    pub(in crate::external::processes) async fn cause_of_closed_port(
         &self,
         waited: Duration,
     ) -> Cause {
@@ -386,7 +382,7 @@ impl NodeProcesses {
     }
 
     /// Fails if the program has ended. With the `port` that it should open, looks for a complaint about another one.
-    pub(in crate::hosts::processes) async fn check_running(
+    pub(in crate::external::processes) async fn check_running(
         &self,
         port: Option<u16>,
     ) -> Result<(), NodeFailure> {
@@ -409,7 +405,7 @@ impl NodeProcesses {
     }
 
     /// Waits for a status that the store client can read. Returns a warning instead, if the program may go without.
-    pub(in crate::hosts::processes) async fn wait_for_status(
+    pub(in crate::external::processes) async fn wait_for_status(
         &self,
     ) -> Result<Option<Warning>, NodeFailure> {
         let answer = tokio::select! {
@@ -432,23 +428,27 @@ impl NodeProcesses {
         Ok(lack)
     }
 
-    pub(in crate::hosts::processes) async fn warn_if_public(&self) {
+    pub(in crate::external::processes) async fn warn_if_public(&self) {
         let listeners = self.environment.proxy.listeners(&self.id).await;
         if let Some(public) = listeners
             .iter()
             .find(|address| address.ip().is_unspecified())
         {
-            self.environment.warn(Warning::AllAddresses(public.ip()));
+            self.environment
+                .warn_about(self.position, Warning::AllAddresses(public.ip()));
         }
     }
 
-    pub(in crate::hosts::processes) async fn program_failure(&self, cause: Cause) -> NodeFailure {
+    pub(in crate::external::processes) async fn program_failure(
+        &self,
+        cause: Cause,
+    ) -> NodeFailure {
         self.with_output(self.recipe(), cause).await
     }
 }
 
 /// Asks a node for the chapter's status until it gives one, or has had enough time for that.
-pub(in crate::hosts::processes) async fn ask_for_status(
+pub(in crate::external::processes) async fn ask_for_status(
     environment: &Environment,
     node: &NodeId,
 ) -> Result<(), ProbeFailure> {
@@ -493,7 +493,7 @@ async fn find_listener(port: u16) -> Option<SocketAddr> {
 }
 
 /// Appends the directory of this program, so that `cluster node` works before `cluster` is installed.
-pub(in crate::hosts::processes) fn with_own_directory(path: &OsStr) -> Option<OsString> {
+pub(in crate::external::processes) fn with_own_directory(path: &OsStr) -> Option<OsString> {
     let own = std::env::current_exe().ok()?.parent()?.to_owned();
     std::env::join_paths(std::env::split_paths(path).chain([own])).ok()
 }

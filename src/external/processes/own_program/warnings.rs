@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use crate::base::text::{clean, cut, join};
 use crate::base::types::NodeId;
+use crate::external::monitor::Monitor;
+use crate::external::processes::node::Environment;
 use crate::hosts::cluster::warnings::Warning;
-use crate::hosts::monitor::Monitor;
-use crate::hosts::processes::node::Environment;
 
 const QUOTED_LINES: usize = 3;
 const QUOTED_CHARACTERS: usize = 100;
@@ -24,7 +24,19 @@ const UNKNOWN_HOST: [&str; 8] = [
 const SEARCHED_LINES: usize = 50;
 
 impl Environment {
-    pub(in crate::hosts::processes) fn program_warnings(
+    /// Like [`Self::warn`], with the name of the service under `cluster compose`.
+    pub(in crate::external::processes) fn warn_about(&self, position: usize, warning: Warning) {
+        if !self.spec.only_runs() {
+            return self.warn(warning);
+        }
+
+        self.warn(Warning::OfService {
+            name: self.spec.name_for_user(position),
+            warning: Box::new(warning),
+        });
+    }
+
+    pub(in crate::external::processes) fn program_warnings(
         &self,
         monitor: Option<&Arc<Monitor>>,
     ) -> Vec<Warning> {
@@ -57,20 +69,21 @@ impl Environment {
     }
 
     fn warn_of_unknown_hosts(&self) {
-        for node in (0..self.layout.nodes.len()).map(|position| self.spec.id(position)) {
+        for position in 0..self.layout.nodes.len() {
+            let node = self.spec.id(position);
             let name = &self.spec.recipe.processes[0].name;
             let lines = self.output.latest(&node, name, SEARCHED_LINES);
             if lines
                 .iter()
                 .any(|line| UNKNOWN_HOST.iter().any(|sign| line.contains(sign)))
             {
-                self.warn(Warning::UnknownHost(node));
+                self.warn_about(position, Warning::UnknownHost(node));
             }
         }
     }
 
     /// A warning takes one line.
-    pub(in crate::hosts::processes) fn quote(&self, node: &NodeId) -> String {
+    pub(in crate::external::processes) fn quote(&self, node: &NodeId) -> String {
         let mut lines = self
             .output
             .latest(node, &self.spec.recipe.processes[0].name, QUOTED_LINES);

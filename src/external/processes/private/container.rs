@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 use tokio::process::Command;
 
 use super::Isolated;
-use crate::hosts::processes::node::{Environment, remove_unset};
-use crate::hosts::processes::own_program::with_own_directory;
+use crate::external::namespaces::{Bind, Plan, resolve_in};
+use crate::external::processes::node::{Environment, remove_unset};
+use crate::external::processes::own_program::with_own_directory;
+use crate::external::programs::removal::remove_volumes;
+use crate::external::programs::{BorrowedVolume, Files, files, home, machine};
 use crate::model::engine::EngineError;
 use crate::model::wire::services::Entrance;
-use crate::os::namespaces::{Bind, Plan, resolve_in};
-use crate::programs::removal::remove_volumes;
-use crate::programs::{BorrowedVolume, Files, files, home, machine};
 
 /// A container does not have these variables of the user's shell.
 const SHELL_VARIABLES: [&str; 8] = [
@@ -44,7 +44,7 @@ impl Environment {
     }
 
     /// Makes all volumes before any service starts, because services may share them.
-    pub(in crate::hosts::processes) fn make_volumes(&self) -> io::Result<()> {
+    pub(in crate::external::processes) fn make_volumes(&self) -> io::Result<()> {
         for service in self.services.all() {
             let Some(isolation) = service.description.isolation() else {
                 continue;
@@ -62,7 +62,7 @@ impl Environment {
     }
 
     /// Empties the real volumes of a node. Its copies go with its data directory.
-    pub(in crate::hosts::processes) fn wipe_volumes(&self, position: usize) -> io::Result<()> {
+    pub(in crate::external::processes) fn wipe_volumes(&self, position: usize) -> io::Result<()> {
         let Some(service) = self.services.get(position) else {
             return Ok(());
         };
@@ -173,11 +173,14 @@ impl Environment {
         let files = service.program.files.clone().unwrap_or_default();
         let first_word = service.isolation.command[0].clone();
         let root = self.root(position);
-        let data = self.directory(position);
+
+        let needs_copy = needs_copy || !self.directory(position).exists();
+        if needs_copy {
+            self.copy_files(&service.program, position, true).await?;
+        }
 
         let prepare = move || {
-            if needs_copy || !data.exists() {
-                files.copy(&root, &data)?;
+            if needs_copy {
                 files.fill_volumes()?;
             }
             make_missing_origins(&files, &root)?;
@@ -207,7 +210,7 @@ impl Environment {
     }
 
     /// Returns what `docker exec` needs to start a further command inside a service.
-    pub(in crate::hosts::processes) fn entrance(
+    pub(in crate::external::processes) fn entrance(
         &self,
         position: usize,
     ) -> Result<Entrance, EngineError> {

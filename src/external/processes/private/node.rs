@@ -13,16 +13,16 @@ use tracing::debug;
 
 use super::Isolated;
 use crate::base::task;
+use crate::external::namespaces::RunningMark;
+use crate::external::processes::failure::{Cause, NodeFailure};
+use crate::external::processes::layout::{explain_published_port, loopback};
+use crate::external::processes::node::NodeProcesses;
+use crate::external::processes::recipe::CLIENT_PORT;
+use crate::external::programs::Restart;
 use crate::hosts::cluster::boot::reserve_port;
 use crate::hosts::cluster::sockets::ReservedPort;
 use crate::hosts::cluster::warnings::Warning;
-use crate::hosts::processes::failure::{Cause, NodeFailure};
-use crate::hosts::processes::layout::{explain_published_port, loopback};
-use crate::hosts::processes::node::NodeProcesses;
-use crate::hosts::processes::recipe::CLIENT_PORT;
 use crate::model::wire::services::PublishedPort;
-use crate::os::namespaces::RunningMark;
-use crate::programs::Restart;
 
 /// The front through which `cluster` itself observes the node, whatever the faults of clients are.
 const OBSERVER: &str = "observer";
@@ -34,7 +34,7 @@ const RESTART_DELAY: Duration = Duration::from_millis(300);
 
 /// What the search for the port for clients has seen during one start, while that port was still closed.
 #[derive(Default)]
-pub(in crate::hosts::processes) struct PortSearch {
+pub(in crate::external::processes) struct PortSearch {
     /// Since when the program listens on any other port.
     any_port: Option<Instant>,
     /// Since when it listens on another port that the file publishes.
@@ -44,7 +44,7 @@ pub(in crate::hosts::processes) struct PortSearch {
 impl PortSearch {
     /// Whether the service has served another of its published ports for a while. Its start then counts as complete,
     /// although the port that we took for the one of its clients is closed.
-    pub(in crate::hosts::processes) fn has_other_published_port(&self) -> bool {
+    pub(in crate::external::processes) fn has_other_published_port(&self) -> bool {
         self.published_port
             .is_some_and(|since| since.elapsed() > OTHER_PORT_DELAY)
     }
@@ -52,7 +52,7 @@ impl PortSearch {
 
 impl NodeProcesses {
     /// Starts a node that must serve its clients, and returns once it does.
-    pub(in crate::hosts::processes) async fn start_private(
+    pub(in crate::external::processes) async fn start_private(
         &mut self,
         service: &Isolated,
     ) -> Result<(), NodeFailure> {
@@ -95,7 +95,7 @@ impl NodeProcesses {
     }
 
     /// Starts a service, and does not wait for its port.
-    pub(in crate::hosts::processes) async fn start_private_service(
+    pub(in crate::external::processes) async fn start_private_service(
         &mut self,
         service: &Isolated,
     ) -> Result<(), NodeFailure> {
@@ -105,7 +105,7 @@ impl NodeProcesses {
     }
 
     /// Returns the port of a service if it listens, and then opens the way to it.
-    pub(in crate::hosts::processes) async fn open_found_port(
+    pub(in crate::external::processes) async fn open_found_port(
         &mut self,
         service: &Isolated,
         search: &mut PortSearch,
@@ -163,7 +163,8 @@ impl NodeProcesses {
         debug!(service = %self.id, %backend, "the service listens for clients");
         self.client_port = Some(backend.port());
         if backend.ip().is_loopback() {
-            self.environment.warn(Warning::OnlyLoopback);
+            self.environment
+                .warn_about(self.position, Warning::OnlyLoopback);
         }
 
         if !self.fronts.contains_key(OBSERVER) {
@@ -271,7 +272,7 @@ impl NodeProcesses {
         (port.is_none() || waited > OTHER_PORT_DELAY).then_some(other)
     }
 
-    pub(in crate::hosts::processes) fn unreachable(
+    pub(in crate::external::processes) fn unreachable(
         &self,
         service: &Isolated,
         waited: Duration,

@@ -7,15 +7,15 @@ use std::sync::Arc;
 use tokio::time::timeout;
 
 use super::{PortHistory, Problem, ProblemKind, SHORT_START, TrackedService, api};
-use crate::hosts::processes::host::ProcessHost;
-use crate::hosts::processes::node::Environment;
+use crate::external::processes::host::ProcessHost;
+use crate::external::processes::node::Environment;
 use crate::model::wire::programs::ProjectStart;
 use crate::model::wire::services::ServiceState;
 
 impl ProcessHost {
     /// Starts the services of `cluster compose`, and returns at once, so that commands can reach them. The store then
     /// tells how the start goes on.
-    pub(in crate::hosts::processes) fn run_project(self: &Arc<Self>) {
+    pub(in crate::external::processes) fn run_project(self: &Arc<Self>) {
         self.start_runners();
 
         let environment = self.environment.clone();
@@ -33,7 +33,7 @@ impl ProcessHost {
     }
 
     /// Starts the services beside the nodes of a judge, and waits for those that should open a port.
-    pub(in crate::hosts::processes) async fn start_beside(&self) -> Result<(), String> {
+    pub(in crate::external::processes) async fn start_beside(&self) -> Result<(), String> {
         let environment = &self.environment;
         let beside = environment.layout.nodes.len()..self.slots.len();
         let servers = Vec::from_iter(
@@ -84,10 +84,11 @@ impl Environment {
         }
     }
 
-    /// Finds a service that can never start, or a node that has ended for good before it served its published port.
+    /// Finds a service that can never start, or a node that has failed for good before it served its published port.
     fn early_failure<'a>(&self, all: &'a [TrackedService]) -> Option<&'a Problem> {
         let has_failed = |(position, service): &(usize, &TrackedService)| {
-            let has_ended = service.state == ServiceState::Exited && service.problem.is_some();
+            let has_ended =
+                service.state == ServiceState::Exited && service.has_problem(ProblemKind::Ended);
             let is_missed = service.is_published() && service.port != PortHistory::HasListened;
             service.has_problem(ProblemKind::Blocked)
                 || self.is_node(*position) && has_ended && is_missed
@@ -100,7 +101,9 @@ impl Environment {
 
 /// Returns the first problem, if some services have failed and no other one lives.
 fn total_failure(all: &[TrackedService]) -> Option<&Problem> {
-    let has_failed = |service: &&TrackedService| service.has_problem(ProblemKind::Ended);
+    let has_failed = |service: &&TrackedService| {
+        service.has_problem(ProblemKind::Ended) || service.has_problem(ProblemKind::Finished)
+    };
     let lives = |service: &TrackedService| service.state.is_active() && !has_failed(&service);
     if all.iter().any(lives) {
         return None;

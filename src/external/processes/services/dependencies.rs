@@ -5,9 +5,9 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::{ProblemKind, TrackedService};
-use crate::hosts::processes::node::Environment;
+use crate::external::processes::node::Environment;
+use crate::external::programs::Condition;
 use crate::model::wire::services::ServiceState;
-use crate::programs::Condition;
 
 /// Docker takes a while to start the next container, and many projects rely on that. So a service waits until its
 /// dependency listens, but not for longer than this: the dependency may in turn wait for the service.
@@ -15,7 +15,7 @@ const HEAD_START: Duration = Duration::from_secs(2);
 
 impl Environment {
     /// The error says which dependency has failed, and how.
-    pub(in crate::hosts::processes) async fn await_dependencies(
+    pub(in crate::external::processes) async fn await_dependencies(
         &self,
         position: usize,
     ) -> Result<(), String> {
@@ -24,7 +24,7 @@ impl Environment {
 
     /// Like [`await_dependencies`](Self::await_dependencies), but only for those that must complete. A later start
     /// needs no others.
-    pub(in crate::hosts::processes) async fn await_jobs(
+    pub(in crate::external::processes) async fn await_jobs(
         &self,
         position: usize,
     ) -> Result<(), String> {
@@ -74,6 +74,15 @@ impl Environment {
             // A node of a judge never completes.
             Condition::Healthy | Condition::Completed => {
                 let settled = self.await_service(other, TrackedService::has_settled).await;
+                let has_finished =
+                    settled.state == ServiceState::Exited && settled.exit_code == Some(0);
+                if condition == Condition::Healthy && has_finished {
+                    let name = settled.name();
+                    return Err(format!(
+                        "it waits for the health of {name}, which has exited with 0"
+                    ));
+                }
+
                 check(&settled, "the health")
             }
         }
@@ -107,11 +116,13 @@ impl Environment {
 
 fn check(dependency: &TrackedService, awaited: &str) -> Result<(), String> {
     match &dependency.problem {
-        Some(problem) if problem.kind != ProblemKind::Closed => Err(format!(
-            "it waits for {awaited} of {}, which has failed:\n  {}",
-            dependency.name(),
-            problem.explanation
-        )),
+        Some(problem) if matches!(problem.kind, ProblemKind::Blocked | ProblemKind::Ended) => {
+            Err(format!(
+                "it waits for {awaited} of {}, which has failed:\n  {}",
+                dependency.name(),
+                problem.explanation
+            ))
+        }
         _ => Ok(()),
     }
 }

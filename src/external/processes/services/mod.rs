@@ -25,9 +25,9 @@ use std::time::{Duration, SystemTime};
 use tokio::sync::watch;
 use tracing::debug;
 
-use crate::hosts::processes::node::Environment;
+use crate::external::processes::node::Environment;
+use crate::external::programs::{Condition, Program};
 use crate::model::wire::services::ServiceState;
-use crate::programs::{Condition, Program};
 
 pub(crate) use replace::Rereader;
 pub(super) use runner::Runner;
@@ -89,6 +89,8 @@ enum ProblemKind {
     /// A service in its `depends_on` has failed.
     Blocked,
     Ended,
+    /// It has ended with 0, and has never opened its published port. It may be a job.
+    Finished,
     /// It runs, but nothing listens behind its published ports.
     Closed,
 }

@@ -3,10 +3,10 @@
 use super::{ProblemKind, TrackedService};
 use crate::base::text::cut;
 use crate::base::types::NodeId;
+use crate::external::processes::host::ProcessHost;
+use crate::external::processes::node::Environment;
 use crate::hosts::cluster::clock::rfc3339;
 use crate::hosts::cluster::warnings::Warning;
-use crate::hosts::processes::host::ProcessHost;
-use crate::hosts::processes::node::Environment;
 use crate::model::engine::EngineError;
 use crate::model::wire::services::{PublishedPort, ServiceRow, ServiceState};
 
@@ -14,7 +14,7 @@ use crate::model::wire::services::{PublishedPort, ServiceRow, ServiceState};
 const COMMAND_CHARACTERS: usize = 20;
 
 impl ProcessHost {
-    pub(in crate::hosts::processes) fn service_rows(&self) -> Vec<ServiceRow> {
+    pub(in crate::external::processes) fn service_rows(&self) -> Vec<ServiceRow> {
         let all = self.environment.services.all();
         let row = |position| self.service_row(position, &all);
         (0..all.len()).map(row).collect()
@@ -64,7 +64,7 @@ impl ProcessHost {
 
 impl Environment {
     /// Fails if a wipe would remove an external volume. Under a judge, such a volume is only a temporary copy.
-    pub(in crate::hosts::processes) fn check_wipe(
+    pub(in crate::external::processes) fn check_wipe(
         &self,
         position: usize,
     ) -> Result<(), EngineError> {
@@ -96,15 +96,16 @@ impl Environment {
         ports
     }
 
-    pub(in crate::hosts::processes) fn warnings_of_services(&self) -> Vec<Warning> {
+    pub(in crate::external::processes) fn warnings_of_services(&self) -> Vec<Warning> {
         let mut warnings = Vec::new();
 
-        for service in self.services.all() {
+        for (position, service) in self.services.all().into_iter().enumerate() {
             // A judge publishes no port of a service beside the nodes.
             let matters = self.spec.only_runs() || !service.has_problem(ProblemKind::Closed);
             if matters && let Some(problem) = service.problem {
                 warnings.push(Warning::ServiceFails {
                     service: service.description.id.clone(),
+                    name: self.spec.name_for_user(position),
                     problem: problem.summary,
                 });
             }
@@ -113,7 +114,7 @@ impl Environment {
     }
 
     /// Returns the services in the `depends_on` of `id` that are left out.
-    pub(in crate::hosts::processes) fn missing_dependencies(&self, id: &NodeId) -> Vec<String> {
+    pub(in crate::external::processes) fn missing_dependencies(&self, id: &NodeId) -> Vec<String> {
         let all = self.services.all();
         let own = all.iter().filter(|service| service.description.id == *id);
         let names = own.flat_map(|service| service.description.settings.dependencies.keys());

@@ -13,12 +13,12 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{PortHistory, Problem, ProblemKind, TrackedService};
 use crate::base::event::Event;
 use crate::base::event::event_text::Lang;
+use crate::external::processes::failure::NodeFailure;
+use crate::external::processes::node::{Environment, NodeProcesses};
+use crate::external::processes::private::PortSearch;
+use crate::external::processes::slot::Slot;
+use crate::external::processes::tasks::Tasks;
 use crate::hosts::cluster::core::ClusterCore;
-use crate::hosts::processes::failure::NodeFailure;
-use crate::hosts::processes::node::{Environment, NodeProcesses};
-use crate::hosts::processes::private::PortSearch;
-use crate::hosts::processes::slot::Slot;
-use crate::hosts::processes::tasks::Tasks;
 use crate::model::wire::services::ServiceState;
 
 /// How often we look for the port of a service: during its start, and afterwards.
@@ -30,9 +30,11 @@ const LONGEST_DELAY: Duration = Duration::from_secs(60);
 const LONG_RUN: Duration = Duration::from_secs(10);
 /// The exit code of shells for a program that cannot start.
 const CANNOT_START: i32 = 127;
+const SHARED_NETWORK: &str = "the shared network is a possible cause: there, a program must take its PORT, its peers \
+    and its paths from variables or arguments";
 
 #[derive(Clone)]
-pub(in crate::hosts::processes) struct Runner {
+pub(in crate::external::processes) struct Runner {
     pub(super) slot: Arc<Slot>,
     core: Arc<ClusterCore>,
     environment: Arc<Environment>,
@@ -42,7 +44,7 @@ pub(in crate::hosts::processes) struct Runner {
 }
 
 impl Runner {
-    pub(in crate::hosts::processes) fn new(
+    pub(in crate::external::processes) fn new(
         slot: Arc<Slot>,
         core: Arc<ClusterCore>,
         environment: Arc<Environment>,
@@ -93,7 +95,7 @@ impl Runner {
     }
 
     /// Starts the service at the user's wish, whatever its dependencies do.
-    pub(in crate::hosts::processes) async fn start_now(&self, processes: &mut NodeProcesses) {
+    pub(in crate::external::processes) async fn start_now(&self, processes: &mut NodeProcesses) {
         self.change(|service| {
             service.restarts = 0;
             service.problem = None;
@@ -104,7 +106,7 @@ impl Runner {
     }
 
     /// Waits for the result of a start. The error says how the service has failed.
-    pub(in crate::hosts::processes) async fn await_start(&self) -> Result<(), String> {
+    pub(in crate::external::processes) async fn await_start(&self) -> Result<(), String> {
         let position = self.slot.position;
         let has_result = |all: &[TrackedService]| all[position].state != ServiceState::Starting;
         let service = self
@@ -114,8 +116,10 @@ impl Runner {
             .await
             .swap_remove(position);
 
+        let has_failed =
+            service.state == ServiceState::Exited && service.has_problem(ProblemKind::Ended);
         match service.problem {
-            Some(problem) if service.state == ServiceState::Exited => Err(problem.summary),
+            Some(problem) if has_failed => Err(problem.summary),
             _ => Ok(()),
         }
     }
@@ -225,13 +229,16 @@ impl Runner {
 
         let service = self.service();
         let policy = service.description.settings.restart;
-        let may_restart = has_run && self.environment.spec.only_runs();
+        let may_restart = has_run && self.environment.spec.only_runs() && service.wish.is_none();
         let restarts = may_restart && policy.applies(exit_code, service.restarts);
 
         // A job may end with success, but a service with a published port is meant to serve.
         let has_served = !service.is_published() || service.port == PortHistory::HasListened;
-        let has_failed = exit_code != 0 || !has_served && self.slot.is_node();
-        let problem = has_failed.then(|| self.problem(ProblemKind::Ended, failure));
+        let problem = match exit_code {
+            0 if has_served || !self.slot.is_node() => None,
+            0 => Some(self.problem(ProblemKind::Finished, failure)),
+            _ => Some(self.problem(ProblemKind::Ended, failure)),
+        };
 
         self.change(|service| {
             service.state = if restarts {
@@ -273,13 +280,30 @@ impl Runner {
     }
 
     fn problem(&self, kind: ProblemKind, failure: NodeFailure) -> Problem {
-        let failure = failure.with_advice(&self.environment);
-        let quoted = self.environment.quote(&self.slot.id);
+        let spec = &self.environment.spec;
+        let mut failure = failure.with_advice(&self.environment);
+        // The name of the service stands in place of its id.
+        failure.node = None;
 
+        let name = spec.name_for_user(self.slot.position);
+        let mut explanation = format!("{name}: {}", failure.describe(Lang::En));
+        let mut summary = failure.in_one_line(&self.environment.quote(&self.slot.id));
+
+        // Each library has its own words for a taken port, so the output cannot rule that out.
+        let service = self.service();
+        let is_start =
+            service.state == ServiceState::Starting || service.port != PortHistory::HasListened;
+        if is_start && !spec.is_private() {
+            explanation += &format!("\n  {SHARED_NETWORK}");
+            summary += &format!("; {SHARED_NETWORK}");
+        }
+
+        // A stack trace must not lead the user to edit our copy of a file.
+        let copy = format!("{}/", self.environment.root(self.slot.position).display());
         Problem {
             kind,
-            summary: failure.in_one_line(&quoted),
-            explanation: failure.describe(Lang::En),
+            summary: summary.replace(&copy, "/"),
+            explanation: explanation.replace(&copy, "/"),
         }
     }
 }
