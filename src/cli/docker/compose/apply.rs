@@ -3,6 +3,8 @@
 //! A running cluster follows the plan while its other services run on. But it has made its networks, ports and mounts
 //! at its start. If the plan needs other ones, `boot` starts a new process.
 
+use tracing::debug;
+
 use super::boot::{Reading, Setup};
 use super::project::{Project, RunningProject, file_of};
 use crate::base::error_code::ErrorCode;
@@ -12,8 +14,9 @@ use crate::cli::run::down;
 use crate::cli::run::started::Started;
 use crate::cli::shared::CliError;
 use crate::client::registry;
-use crate::compose::plan::{Action, Command, Names, Plan, Refusal};
-use crate::compose::{self, State, is_same_file};
+use crate::external::compose::plan::{Action, Command, Names, Plan, Refusal};
+use crate::external::compose::{self, State, is_same_file};
+use crate::external::processes::layout::check_published_ports;
 use crate::model::wire::services::{Replaced, Replacement, ReplacementKind};
 
 const OTHER_SHAPE: &str = "the project has other services, ports or mounts now";
@@ -27,9 +30,19 @@ pub(super) enum Outcome {
 
 impl Project {
     pub(super) fn plan(&self, state: &State, command: &Command) -> Result<Plan, CliError> {
-        state
-            .plan(command)
-            .map_err(|refusal| self.explain(refusal, state))
+        let plan = state.plan(command);
+        let mut plan = plan.map_err(|refusal| self.explain(refusal, state))?;
+
+        // `start` may have given a container the settings of an edit that the user has undone since.
+        if matches!(command, Command::Up(_)) {
+            for name in plan.services(&[Action::Leave]) {
+                let loaded = state.loaded.get(&name);
+                if loaded.is_some_and(|loaded| !loaded.fits(&state.file.services[&name])) {
+                    plan.actions.insert(name, Action::Restart);
+                }
+            }
+        }
+        Ok(plan)
     }
 
     pub(super) fn explain(&self, refusal: Refusal, state: &State) -> CliError {
@@ -64,14 +77,20 @@ impl Project {
         running: Option<&RunningProject>,
     ) -> Result<Outcome, CliError> {
         let Some(running) = running else {
+            self.check_ports(reading, &[])?;
             return self.boot(reading, &reading.plan, setup).await;
         };
 
         let cause = self.cause_for_new_process(reading, setup, running);
         if cause.is_none() && self.renew(reading, running).await? {
-            return self
-                .start_planned(&reading.plan, setup.waits_for_leader())
-                .await;
+            let starting = self.start_planned(&reading.plan, setup.waits_for_leader());
+            return match starting.await {
+                Err(error) if setup.expects_exit => {
+                    debug!(?error, "a service has ended during its start");
+                    Ok(Outcome::Changed)
+                }
+                outcome => outcome,
+            };
         }
 
         let cause = format!(
@@ -84,12 +103,18 @@ impl Project {
             self.explain(refusal, state)
                 .context("this change needs a new start of all services that run")
         })?;
+        self.check_ports(reading, &running.ports())?;
 
         self.note(&format!(
             "note: {cause}; those that are off stay off, unless you have asked for them"
         ));
         down::end(&running.cluster, setup.grace.duration(), &self.global).await?;
         self.boot(reading, &plan, setup).await
+    }
+
+    fn check_ports(&self, reading: &Reading, own_ports: &[u16]) -> Result<(), CliError> {
+        let checked = check_published_ports(&reading.spec, own_ports);
+        checked.map_err(|error| CliError::from(error).context(&self.file_name()))
     }
 
     /// The text can follow "because".
@@ -139,7 +164,11 @@ impl Project {
     }
 
     /// Lets the cluster prepare the containers. Returns false if it cannot, and has changed nothing.
-    async fn renew(&self, reading: &Reading, running: &RunningProject) -> Result<bool, CliError> {
+    pub(super) async fn renew(
+        &self,
+        reading: &Reading,
+        running: &RunningProject,
+    ) -> Result<bool, CliError> {
         let Reading { state, plan, .. } = reading;
         if state.is_of_earlier_version {
             return running.replace_changed(plan).await;
@@ -186,6 +215,7 @@ impl Project {
             }
         }
 
+        self.warn_of_other_settings(&plan.services(&[Action::Start]), state);
         self.describe_orphans(state, plan, "up -d");
     }
 
@@ -208,6 +238,14 @@ impl Project {
 }
 
 impl RunningProject {
+    /// Returns the ports for clients that the end of this process frees.
+    fn ports(&self) -> Vec<u16> {
+        let published = self.services.iter().flat_map(|row| &row.ports);
+        let nodes = self.cluster.state.nodes.iter();
+        let of_nodes = nodes.filter_map(|node| node.url.rsplit(':').next()?.parse::<u16>().ok());
+        published.map(|port| port.outer).chain(of_nodes).collect()
+    }
+
     /// Returns false if that needs a new process.
     async fn replace(&self, names: &Names, kind: ReplacementKind) -> Result<bool, CliError> {
         let request = Replacement {

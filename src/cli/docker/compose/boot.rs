@@ -14,13 +14,14 @@ use crate::base::text::{clean_lines, name_of};
 use crate::cli::docker::Grace;
 use crate::cli::run::detach::{self, Awaited};
 use crate::cli::shared::CliError;
+use crate::cli::shared::report::INTERRUPTED;
 use crate::cli::shared::subject_args::Contract;
 use crate::client::registry::stopped::StartOptions;
-use crate::compose::plan::{Action, Command, File, Plan, Service};
-use crate::compose::{self, Building, Mounts, PlainRun, Request, State};
-use crate::hosts::processes::EngineSpec;
+use crate::external::compose::plan::{Action, Command, File, Plan, Service};
+use crate::external::compose::{self, BuildScope, Building, Mounts, PlainRun, Request, State};
+use crate::external::namespaces;
+use crate::external::processes::EngineSpec;
 use crate::model::wire::programs::Networking;
-use crate::os::namespaces;
 
 /// What a command asks of the cluster, besides its plan.
 pub(super) struct Setup {
@@ -31,6 +32,8 @@ pub(super) struct Setup {
     pub(super) contract: Option<Contract>,
     pub(super) awaited: Awaited,
     pub(super) grace: Grace,
+    /// The command reports the end of a service itself, so that does not fail the start.
+    pub(super) expects_exit: bool,
     /// Present if a running cluster must end, whatever the plan says. The text can follow "because".
     pub(super) cause_for_new_process: Option<&'static str>,
 }
@@ -56,6 +59,7 @@ impl Setup {
             contract: None,
             awaited: Awaited::Services,
             grace: Grace::default(),
+            expects_exit: false,
             cause_for_new_process: None,
         }
     }
@@ -122,7 +126,7 @@ impl Project {
         if !matches!(command, Command::Up(up) if up.build) {
             let mut reading = read_with(Mounts::Copied)?;
             if reading.plan.services(&[Action::Replace]).is_empty() {
-                let note = "note: the stopped services go on with copies of their bind mounts; the mounts are real after --build or `down`, which save those copies";
+                let note = "note: the stopped services keep using copies of their bind mounts; the mounts are real after --build or `down`, which save those copies";
                 reading.notes.push(note.to_owned());
                 return Ok(reading);
             }
@@ -141,7 +145,11 @@ impl Project {
         network: Networking,
         mounts: Mounts,
     ) -> Result<Reading, CliError> {
-        let project = self.request(setup, mounts).load(Some(network))?;
+        let mut request = self.request(setup, mounts);
+        self.choose_builds(&mut request, command)?;
+
+        let project = request.load(Some(network))?;
+        let image_uses = project.images.clone();
         let notes = project.notes.clone();
 
         let mut spec = project.into_spec(true);
@@ -149,7 +157,8 @@ impl Project {
             spec = spec.with_routes(routes)?;
         }
 
-        let state = self.state(self.file_of_spec(&spec), running)?;
+        let mut state = self.state(self.file_of_spec(&spec), running)?;
+        state.image_uses = image_uses;
 
         // A note may say why a service is missing.
         let plan = self.plan(&state, command);
@@ -175,8 +184,35 @@ impl Project {
             plain_run: Some(PlainRun {
                 name: self.located.name.clone(),
                 mounts,
+                scope: BuildScope::default(),
             }),
         }
+    }
+
+    /// A service gets its first build from the command that first starts it.
+    fn choose_builds(&self, request: &mut Request, command: &Command) -> Result<(), CliError> {
+        let deferred = self.located.volumes.deferred_builds();
+        let (services, no_deps) = match command {
+            Command::Up(up) => (up.services.clone(), up.no_deps),
+            Command::Start { services, .. } if !services.is_disjoint(&deferred) => {
+                (services & &deferred, true)
+            }
+            _ => return Ok(()),
+        };
+
+        if request.building == Building::Last && !deferred.is_empty() {
+            request.building = Building::First;
+        }
+        if let Some(run) = &mut request.plain_run {
+            let records = self.state(File::default(), None)?.records;
+            let containers = records.into_keys().collect();
+            run.scope = BuildScope {
+                services,
+                no_deps,
+                containers,
+            };
+        }
+        Ok(())
     }
 
     fn file_of_spec(&self, spec: &EngineSpec) -> File {
@@ -223,7 +259,11 @@ impl Project {
         words.extend(self.prepare(reading, plan)?);
 
         let start = detach::Start::new(words, Some(&reading.spec), setup.awaited);
-        let started = start.spawn(&self.global).await?;
+        let started = start.spawn(&self.global).await;
+        let started = started.map_err(|error| match error.exit() {
+            INTERRUPTED => error,
+            _ => error.context(&self.file_name()),
+        })?;
         Ok(Outcome::NewProcess(Box::new(started)))
     }
 
@@ -240,6 +280,9 @@ impl Project {
             self.note(&note);
         }
         self.report(state, plan);
+        for warning in located.volumes.describe_covered_files(spec, state) {
+            self.note(&warning);
+        }
 
         let started = plan.started().into_iter();
         Ok(started.map(|name| flag("start-only", name)).collect())

@@ -3,12 +3,15 @@
 //! `up SERVICE` shows and stops only the named services, unless it has started the project itself.
 
 use tokio::time::sleep;
+use tracing::debug;
 
+use super::abort::Abort;
 use super::project::Project;
 use super::up::{POLL_INTERVAL, Up};
 use crate::base::types::NodeId;
 use crate::cli::run::started::{Place, Started};
 use crate::cli::run::{detach, down, watch};
+use crate::cli::shared::report::INTERRUPTED;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, out, target};
@@ -18,13 +21,14 @@ use crate::model::wire::store::StoreInfo;
 
 impl Project {
     /// Returns at Ctrl-C, after a failed start, or once each service has ended by itself. With `is_new`, this command has
-    /// started the project.
+    /// started the project. The result is the exit code.
     pub(super) async fn follow(
         &self,
         cluster: &RunningCluster,
         args: &Up,
         is_new: bool,
-    ) -> Result<(), CliError> {
+        abort: Option<Abort<'_>>,
+    ) -> Result<u8, CliError> {
         let mut shutdown = ShutdownSignal::new()?;
         let mut rows = cluster.services().await?;
         rows.retain(|row| args.services.contains(&row.service));
@@ -32,17 +36,25 @@ impl Project {
 
         let logs = watch::Logs::following().of_nodes(named.iter().map(NodeId::to_string).collect());
         let watch_services = async {
+            if let Some(abort) = &abort {
+                return self.run_until_exit(abort, is_new).await;
+            }
+
             if is_new {
                 self.report_start(cluster).await?;
             }
             all_have_ended(cluster, &named).await;
-            out::print("the services have ended")
+            out::print("the services have ended")?;
+            Ok(0)
         };
+
+        // A test that was cut short must not count as passed.
+        let early_code = if abort.is_some() { INTERRUPTED } else { 0 };
 
         let mut following = std::pin::pin!(watch::logs(&logs, &self.global));
         if !shutdown.is_received() {
             tokio::select! {
-                followed = &mut following => return followed,
+                followed = &mut following => return followed.map(|()| early_code),
                 watched = watch_services => {
                     // Docker keeps the containers that have ended, with their output.
                     if watched.is_err() {
@@ -59,13 +71,35 @@ impl Project {
             // The log goes on, so that the user sees what the services print while they stop.
             let ending = down::end(cluster, args.grace.duration(), &self.global);
             let mut ending = std::pin::pin!(ending);
-            return tokio::select! {
+            let ended = tokio::select! {
                 biased;
                 _ = following => ending.await,
                 ended = &mut ending => ended,
             };
+            return ended.map(|()| early_code);
         }
-        down::stop_services(cluster, &named, args.grace.duration()).await
+        down::stop_services(cluster, &named, args.grace.duration()).await?;
+        Ok(early_code)
+    }
+
+    async fn run_until_exit(&self, abort: &Abort<'_>, is_new: bool) -> Result<u8, CliError> {
+        let report = async {
+            // A failed start is an exit too, and `abort` reports it.
+            if is_new && let Err(error) = self.report_start(abort.cluster).await {
+                debug!(?error, "the start has failed");
+            }
+            std::future::pending().await
+        };
+        let first = tokio::select! {
+            first = abort.first_exit() => first,
+            never = report => never,
+        };
+
+        self.note(&format!(
+            "{} has ended, so the services stop",
+            first.service
+        ));
+        abort.finish(&first).await
     }
 
     /// Waits for the result of the start, and prints it.
@@ -77,7 +111,7 @@ impl Project {
         if let Some(ProjectStart::Failed { why }) =
             store.as_ref().and_then(StoreInfo::project_start)
         {
-            return Err(detach::failed_project(why));
+            return Err(detach::failed_project(why).context(&self.file_name()));
         }
 
         let report = async {

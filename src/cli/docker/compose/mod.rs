@@ -3,9 +3,10 @@
 //! This file reads the command line, and `project` finds the cluster of the project. That cluster always runs in the
 //! background, as Docker's containers do.
 //!
-//! `up`, `start` and `removal` each get a plan from [`crate::compose::plan`]. `apply` lets a running cluster follow it,
+//! `up`, `start` and `removal` each get a plan from [`crate::external::compose::plan`]. `apply` lets a running cluster follow it,
 //! and `boot` starts a new one.
 
+mod abort;
 mod apply;
 mod boot;
 mod foreground;
@@ -26,16 +27,16 @@ use crate::cli::run::watch;
 use crate::cli::shared::runtime::block_on;
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::client::registry::ClusterName;
-use crate::compose::Located;
+use crate::external::compose::Located;
 use crate::model::wire::programs::Networking;
 use project::Project;
-pub(super) use start::prepare_stopped;
+pub(super) use start::{build_deferred, prepare_stopped};
 use up::Up;
 
-/// Run the project in this folder with Docker Compose's commands
+/// Run the project in this directory with Docker Compose commands
 ///
-/// The services run as local processes, with your rights and without a sandbox. The project is a cluster with the name
-/// of its folder, so status, partition, watch and open work on it too.
+/// The services run as local processes with your user's permissions and are not sandboxed. The project is a cluster
+/// named after its directory, so status, partition, watch and open also work on it.
 #[derive(Args)]
 #[command(
     override_usage = "cluster compose [-f FILE] [-p NAME] [--network KIND] up [-d] [--build] [--wait] [SERVICE…]
@@ -44,7 +45,7 @@ use up::Up;
        cluster compose build [--no-cache] | down [-v] [-t SECONDS] | env | version"
 )]
 #[command(after_help = "Examples:
-  eval \"$(cluster compose env)\"  lets docker and docker-compose lead to cluster, in this shell
+  eval \"$(cluster compose env)\"  redirects docker and docker-compose to cluster in this shell
   docker compose up --build      builds and starts the project, and shows its output
   cluster compose stop node1     in a second terminal
   cluster compose down -v        also removes the named volumes")]
@@ -71,14 +72,14 @@ pub(super) enum Dialect {
 #[derive(Parser)]
 #[command(name = "cluster compose", bin_name = "cluster compose", no_binary_name = true, about = None)]
 struct Line {
-    /// The Compose file [default: the one in this folder, or in the nearest folder above]
+    /// Compose file [default: found in the current directory or the nearest parent]
     #[arg(short, long, value_name = "FILE")]
     file: Vec<PathBuf>,
-    /// Name of the project [default: the name of its folder]
+    /// Project name [default: the name of the project directory]
     #[arg(short, long, value_name = "NAME")]
     project_name: Option<ClusterName>,
-    /// How the services reach each other [default: private, where the system allows it]
-    #[arg(long, value_name = "KIND", global = true)]
+    /// Network mode of the services [default: private, if the system supports it]
+    #[arg(long, value_name = "KIND", global = true, env = shell::NETWORK)]
     network: Option<Networking>,
     #[command(subcommand)]
     command: Command,
@@ -88,14 +89,15 @@ struct Line {
 enum Command {
     #[command(flatten)]
     OfProject(ProjectCommand),
-    /// Print the line that lets `docker` and `docker-compose` lead to this program
+    /// Print a shell command that redirects `docker` and `docker-compose` to this program
     ///
-    /// Type: eval "$(cluster compose env)". That changes only the PATH of this shell.
+    /// Run eval "$(cluster compose env)" to apply it. This changes only the PATH of the current shell. With --network,
+    /// it also sets the default network mode for that shell.
     Env,
-    /// Say who answers
+    /// Show version information
     #[command(long_flag = "version", short_flag = 'v')]
     Version {
-        /// Print only the number
+        /// Print only the version number
         #[arg(long)]
         short: bool,
     },
@@ -105,35 +107,35 @@ enum Command {
 enum ProjectCommand {
     /// Start the services
     Up(Up),
-    /// Run the steps of the Dockerfiles, and start nothing
+    /// Run the build steps of the Dockerfiles without starting the services
     Build(Build),
     /// Show the state of each service
     Ps(ps::OfProject),
     /// Show the output of the services
     Logs(Logs),
-    /// Stop services: SIGTERM first, then SIGKILL. They keep their data
+    /// Stop services with SIGTERM, then SIGKILL, and keep their data
     Stop(Stop),
-    /// Start stopped services again
+    /// Start stopped services
     Start(Nodes),
-    /// Stop services, and start them again
+    /// Restart services
     Restart(Stop),
-    /// Kill services with SIGKILL
+    /// Kill services with SIGKILL, or send another signal
     Kill(Kill),
     /// Pause services with SIGSTOP
     Pause(Nodes),
     /// Resume paused services
     Unpause(Nodes),
-    /// Run a command with the network and the files of a service
+    /// Run a command in the network and file system of a service
     Exec(Exec),
-    /// Remove the files of stopped services, apart from their named volumes
+    /// Remove the files of stopped services, except named volumes
     Rm(Rm),
-    /// Stop the project, and remove its files apart from the named volumes
+    /// Stop the project and remove its files, except named volumes
     Down(Down),
 }
 
 #[derive(Args)]
 struct Build {
-    /// Also run the steps whose inputs have not changed
+    /// Run all build steps, even if their inputs have not changed
     #[arg(long)]
     no_cache: bool,
     /// These have no effect without images.
@@ -182,28 +184,28 @@ struct Rm {
     /// Stop the services first
     #[arg(short, long)]
     stop: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(short, long)]
     force: bool,
     /// The anonymous volumes go in any case.
     #[arg(short, long, hide = true)]
     volumes: bool,
-    /// Only these services
+    /// Remove only these services
     #[arg(value_name = "SERVICE")]
     services: Vec<String>,
 }
 
 #[derive(Args)]
 struct Down {
-    /// Also remove the volumes that the file mounts, unless they are external
+    /// Also remove the volumes mounted by the Compose file, except external volumes
     #[arg(short, long)]
     volumes: bool,
-    /// Also remove the results of the build, so that the next up builds again
+    /// Also remove the build output, so that the next `up` rebuilds it
     #[arg(long, value_name = "WHICH", value_parser = ["all", "local"])]
     rmi: Option<String>,
     #[command(flatten)]
     grace: Grace,
-    /// Also remove the files of services that have left the file
+    /// Remove the files of services that are no longer defined in the Compose file
     #[arg(long)]
     remove_orphans: bool,
 }
@@ -223,7 +225,7 @@ pub(super) fn run_line(
         Err(error) => return Err(refusals::explain(&error)),
     };
     let command = match line.command {
-        Command::Env => return shell::print_line(),
+        Command::Env => return shell::print_line(line.network),
         Command::Version { short: true } => return out::print(env!("CARGO_PKG_VERSION")),
         Command::Version { short: false } => return shell::print_version(),
         Command::OfProject(command) => command,

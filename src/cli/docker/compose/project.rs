@@ -3,7 +3,6 @@
 //! The cluster has the name of the project. A cluster with that name may come from another folder, and no command
 //! touches it then.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::{Dialect, ProjectCommand};
@@ -14,13 +13,13 @@ use crate::base::types::NodeId;
 use crate::cli::docker::{Change, Nodes, ps};
 use crate::cli::faults::kill;
 use crate::cli::run::wait::Deadline;
-use crate::cli::run::{down, turn, watch};
+use crate::cli::run::{turn, watch};
 use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::client::registry;
 use crate::client::registry::stopped::StartOptions;
-use crate::compose::plan::{Digest, File, Names, Refusal};
-use crate::compose::{self, BuildOrder, Located, State};
+use crate::external::compose::plan::{File, Names};
+use crate::external::compose::{self, BuildOrder, Built, Located, State};
 use crate::model::wire::programs::Networking;
 use crate::model::wire::services::{ServiceRow, ServiceState};
 
@@ -77,6 +76,13 @@ fn folder_of(options: &StartOptions) -> Option<PathBuf> {
 impl Project {
     pub(super) fn name(&self) -> &str {
         self.located.name.as_str()
+    }
+
+    /// Names the Compose file for the user.
+    pub(super) fn file_name(&self) -> String {
+        let file = &self.located.file;
+        let here = std::env::current_dir().unwrap_or_default();
+        quote_path(file.strip_prefix(here).unwrap_or(file))
     }
 
     pub(super) fn note(&self, text: &str) {
@@ -245,7 +251,10 @@ impl Project {
                 self.change(Change::Restart(stop.grace), &stop.nodes, running)
                     .await
             }
-            Kill(kill) => self.change(Change::Kill, &kill.nodes, running).await,
+            Kill(kill) => {
+                self.change(kill.signal.change(), &kill.nodes, running)
+                    .await
+            }
             Pause(nodes) => self.change(Change::Pause, nodes, running).await,
             Unpause(nodes) => self.change(Change::Unpause, nodes, running).await,
             Up(_) | Build(_) | Down(_) | Rm(_) | Start(_) => {
@@ -268,9 +277,18 @@ impl Project {
             is_own && self.concerns(change, row.state, state.records.contains_key(&row.service))
         };
 
-        let nodes = running.choose(nodes, is_meant).await;
+        let mut nodes = running.choose(nodes, is_meant).await;
+        if matches!(change, Change::Stop(_)) {
+            // A service of the file that the process does not know is already stopped.
+            let is_absent = |name: &String| {
+                declared.contains(name) && running.row(&running.service_of(name)).is_none()
+            };
+            let has_rows = !running.services.is_empty();
+            nodes.names.retain(|name| !(has_rows && is_absent(name)));
+        }
         if matches!(change, Change::Restart(_)) {
-            self.refuse_other_settings(&nodes, &state, running)?;
+            let names = nodes.names.iter().map(|id| running.service_of(id));
+            self.warn_of_other_settings(&names.collect(), &state);
         }
 
         // No names would stand for all nodes.
@@ -279,28 +297,7 @@ impl Project {
             return self.await_leader(&running.cluster, nodes.wait).await;
         }
 
-        let stops = matches!(change, Change::Stop(_) | Change::Restart(_));
-        let _wait = stops.then(|| out::note_wait(&self.global, down::END_OF_PROCESSES));
         nodes.apply(change, &self.global).await
-    }
-
-    /// A container that has not run in this process may have had other settings than the process has read.
-    fn refuse_other_settings(
-        &self,
-        nodes: &Nodes,
-        state: &State,
-        running: &RunningProject,
-    ) -> Result<(), CliError> {
-        let mut names = Names::from_iter(nodes.names.iter().map(|id| running.service_of(id)));
-        names.retain(|name| {
-            let both = state.records.get(name).zip(state.file.services.get(name));
-            both.is_some_and(|(record, service)| !record.fits(service))
-        });
-
-        if names.is_empty() {
-            return Ok(());
-        }
-        Err(self.explain(Refusal::Changed(names), state))
     }
 
     /// Whether a command without names changes a service in this state.
@@ -312,6 +309,7 @@ impl Project {
 
         match change {
             Change::Stop(_) | Change::Kill => state.is_active(),
+            Change::Signal(_) => state.has_process(),
             Change::Start => has_container && !state.is_active(),
             Change::Restart(_) => has_container,
             Change::Pause => state.has_process() && state != ServiceState::Paused,
@@ -331,13 +329,12 @@ impl Project {
         Ok(())
     }
 
-    /// Returns the images that the build has made, by the names of their services.
-    pub(super) fn build(&self, order: &BuildOrder) -> Result<BTreeMap<String, Digest>, CliError> {
+    pub(super) fn build(&self, order: &BuildOrder) -> Result<Built, CliError> {
         let built = compose::build(&self.located, order)?;
         for note in &built.notes {
             self.note(&clean_lines(note));
         }
-        Ok(built.images)
+        Ok(built)
     }
 
     fn build_all(&self, services: &[String], uses_cache: bool) -> Result<(), CliError> {
@@ -349,7 +346,7 @@ impl Project {
             uses_cache,
             hashes_images: true,
         };
-        self.located.volumes.note_images(self.build(&order)?)?;
+        self.located.volumes.note_built(self.build(&order)?)?;
 
         self.note(&format!(
             "{} is built; to start it: cluster compose up",

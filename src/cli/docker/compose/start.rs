@@ -1,7 +1,7 @@
 //! `compose start`, and `cluster start` of a project: starts the containers that exist, and replaces none.
 //!
 //! A running cluster still has the settings of its containers, so the file does not matter then. A new process must take
-//! them from the file, so the plan refuses a container whose settings have changed.
+//! them from the file, so a container whose settings have changed gets the new ones, with a warning.
 
 use std::ffi::OsString;
 
@@ -12,11 +12,12 @@ use super::project::{Project, RunningProject, file_of, values_of};
 use crate::cli::docker::{Change, Nodes};
 use crate::cli::run::detach::Awaited;
 use crate::cli::run::started::Place;
+use crate::cli::run::turn;
 use crate::cli::shared::{CliError, GlobalArgs};
 use crate::client::registry::stopped::StartOptions;
 use crate::client::registry::{self, Turn};
-use crate::compose::plan::{Command, File, Names, Service};
-use crate::compose::{Located, State};
+use crate::external::compose::plan::{Command, File, Names, Service};
+use crate::external::compose::{Located, State};
 use crate::model::wire::services::ServiceState;
 
 /// Prepares the start of a cluster that `cluster stop` has ended. Returns further flags for its process, if it is a
@@ -25,20 +26,10 @@ pub(in crate::cli::docker) fn prepare_stopped(
     options: &StartOptions,
     global: &GlobalArgs,
 ) -> Result<Vec<OsString>, CliError> {
-    let name = values_of(options, "plain-run").find_map(|name| name.parse().ok());
-    let Some((name, file)) = name.zip(file_of(options)) else {
+    let Some(project) = Project::started_with(options, global)? else {
         return Ok(Vec::new());
     };
 
-    let given_files = vec![file];
-    let project = Project {
-        located: Located::find(&given_files, Some(name), &[])?,
-        given_files,
-        is_name_given: true,
-        network: None,
-        dialect: Dialect::Cluster,
-        global: global.clone(),
-    };
     let setup = Setup {
         nodes: project.nodes_of(Some(options)),
         ..Setup::without_flags()
@@ -48,7 +39,91 @@ pub(in crate::cli::docker) fn prepare_stopped(
     project.prepare(&reading, &reading.plan)
 }
 
+/// Builds those of `names` that `up SERVICE` has left without an image, before a command without a plan starts them.
+pub(in crate::cli::docker) async fn build_deferred(
+    names: &[String],
+    global: &GlobalArgs,
+) -> Result<(), CliError> {
+    let state = registry::find(global.cluster.as_ref());
+    let Some(options) = state.ok().and_then(|state| registry::start_options(&state)) else {
+        return Ok(());
+    };
+
+    // A container starts even if its Compose file is gone.
+    match Project::started_with(&options, global) {
+        Ok(Some(project)) => project.create_deferred(names, &options).await,
+        _ => Ok(()),
+    }
+}
+
 impl Project {
+    /// Returns `None` unless `cluster compose` has started the cluster.
+    fn started_with(
+        options: &StartOptions,
+        global: &GlobalArgs,
+    ) -> Result<Option<Project>, CliError> {
+        let name = values_of(options, "plain-run").find_map(|name| name.parse().ok());
+        let Some((name, file)) = name.zip(file_of(options)) else {
+            return Ok(None);
+        };
+
+        let given_files = vec![file];
+        Ok(Some(Project {
+            located: Located::find(&given_files, Some(name), &[])?,
+            given_files,
+            is_name_given: true,
+            network: None,
+            dialect: Dialect::Cluster,
+            global: global.clone(),
+        }))
+    }
+
+    async fn create_deferred(
+        &self,
+        names: &[String],
+        options: &StartOptions,
+    ) -> Result<(), CliError> {
+        let mut services = self.located.volumes.deferred_builds();
+        if services.is_empty() {
+            return Ok(());
+        }
+        let Some(running) = self.running().await? else {
+            return Ok(());
+        };
+
+        // Only `up` may replace a container that has run without its build.
+        let records = self.state(File::default(), Some(&running))?.records;
+        services.retain(|name| !records.contains_key(name));
+
+        let names = names.iter().flat_map(|list| list.split(','));
+        let names = Names::from_iter(names.map(|name| running.service_of(name)));
+        let may_be_any = names.contains("all") || names.contains("random");
+        services.retain(|name| running.row(name).is_some() && (may_be_any || names.contains(name)));
+        if services.is_empty() {
+            return Ok(());
+        }
+
+        let _turn = turn::wait_for(self.name(), &self.global).await?;
+        let setup = Setup {
+            nodes: self.nodes_of(Some(options)),
+            ..Setup::without_flags()
+        };
+        let reading = self.read(
+            &self.start_command(services.clone())?,
+            &setup,
+            Some(&running),
+        )?;
+
+        if !self.renew(&reading, &running).await? {
+            let up = self
+                .command_line()
+                .args("up -d --build")
+                .operands(&services);
+            self.note(&format!("warning: the project has other services, ports or mounts now, so this start lacks the build; to use it: {up}"));
+        }
+        Ok(())
+    }
+
     pub(super) async fn start(
         &self,
         nodes: &Nodes,
@@ -82,6 +157,10 @@ impl Project {
             return Ok(());
         }
 
+        if !names.is_disjoint(&self.located.volumes.deferred_builds()) {
+            return self.start_from_file(names, nodes, Some(running)).await;
+        }
+
         let command = Command::Start {
             services: names.clone(),
             no_deps: self.dialect == Dialect::Cluster,
@@ -90,12 +169,29 @@ impl Project {
             return self.start_from_file(names, nodes, Some(running)).await;
         };
 
+        self.warn_of_other_settings(&plan.started(), &state);
         self.located.volumes.note_done(&state, &plan, None)?;
         drop(turn);
         if let Outcome::Unchanged = self.start_planned(&plan, nodes.wait).await? {
             self.note("no service needs this change");
         }
         Ok(())
+    }
+
+    /// A record has only a hash of the settings, so the old ones end with the process that has read them.
+    pub(super) fn warn_of_other_settings(&self, starting: &Names, state: &State) {
+        let has_changed = |name: &&String| {
+            let both = state.records.get(*name).zip(state.file.services.get(*name));
+            both.is_some_and(|(record, service)| !record.fits(service))
+        };
+
+        for name in starting.iter().filter(has_changed) {
+            let file = self.file_name();
+            let up = self.command_line().args("up -d").operand(name);
+            self.note(&format!(
+                "warning: service {name} keeps its files, but starts with the present settings of {file}, unlike in Docker; for a new container: {up}"
+            ));
+        }
     }
 
     /// Returns the services of the file that have a container.

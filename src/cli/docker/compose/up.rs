@@ -9,6 +9,7 @@ use std::time::Duration;
 use clap::Args;
 use tokio::time::sleep;
 
+use super::abort::Abort;
 use super::apply::Outcome;
 use super::boot::Setup;
 use super::project::{Project, RunningProject};
@@ -22,8 +23,8 @@ use crate::cli::shared::subject_args::Contract;
 use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, target};
 use crate::client::registry::{self, Turn};
-use crate::compose::plan::{self, Command, Plan};
-use crate::compose::{BuildOrder, Building};
+use crate::external::compose::plan::{self, Action, Command, Plan};
+use crate::external::compose::{BuildOrder, Building};
 use crate::model::wire::programs::{Networking, ProjectStart};
 use crate::model::wire::services::{ServiceRow, ServiceState};
 use crate::model::wire::store::StoreInfo;
@@ -34,33 +35,39 @@ const CRASH_DELAY: Duration = Duration::from_millis(500);
 
 #[derive(Args)]
 pub(super) struct Up {
-    /// Return once the services run
+    /// Run in the background; return once the services have started
     #[arg(short, long)]
     detach: bool,
-    /// Build again before the start
+    /// Rebuild before starting
     #[arg(long)]
     build: bool,
     /// Like -d, but fail if a service has crashed, and wait for a leader if the nodes have roles
     #[arg(long)]
     wait: bool,
-    /// Give the services new files, even if nothing has changed
+    /// Stop all services when one of them exits, and return its exit code
+    #[arg(long, conflicts_with_all = ["detach", "wait"])]
+    abort_on_container_exit: bool,
+    /// Like --abort-on-container-exit, but return the exit code of this service
+    #[arg(long, value_name = "SERVICE", conflicts_with_all = ["detach", "wait"])]
+    pub(super) exit_code_from: Option<String>,
+    /// Recreate the files of the services, even if nothing has changed
     #[arg(long)]
     force_recreate: bool,
     /// Do not start the services that a SERVICE depends on
     #[arg(long)]
     no_deps: bool,
-    /// The nodes have the HTTP API that this file describes
+    /// Routes file that describes the HTTP API of the nodes
     #[arg(long, value_name = "FILE")]
     routes: Option<PathBuf>,
-    /// These services are the nodes, which matters only for roles and judges
+    /// Services to treat as nodes; in a shared network, only these run
     #[arg(long = "services", value_name = "NAMES", value_delimiter = ',')]
     nodes: Vec<String>,
-    /// Which API the nodes offer, and what it guarantees [default: chapter, if their code has its status]
+    /// API and guarantees of the nodes [default: chapter, unless their source code lacks its status endpoint]
     #[arg(long)]
     contract: Option<Contract>,
     #[command(flatten)]
     pub(super) grace: Grace,
-    /// Remove the files of services that have left the file
+    /// Remove the files of services that are no longer defined in the Compose file
     #[arg(long, overrides_with = "remove_orphans")]
     remove_orphans: bool,
     /// These have no effect here.
@@ -72,6 +79,22 @@ pub(super) struct Up {
 }
 
 impl Up {
+    fn aborts(&self) -> bool {
+        self.abort_on_container_exit || self.exit_code_from.is_some()
+    }
+
+    /// A file with a mistake has no `services`, and gets its own error later.
+    fn check_exit_code_from(&self, services: &[String]) -> Result<(), CliError> {
+        match &self.exit_code_from {
+            Some(name) if !services.is_empty() && !services.contains(name) => {
+                let choices = services.join(", ");
+                let message = format!("no such service: {name}; --exit-code-from takes {choices}");
+                Err(CliError::usage(message))
+            }
+            _ => Ok(()),
+        }
+    }
+
     fn awaited(&self) -> Awaited {
         if self.wait {
             Awaited::Leader
@@ -112,6 +135,7 @@ impl Project {
     pub(super) async fn up(&self, args: &Up, turn: Option<Turn>) -> Result<(), CliError> {
         self.located.refuse_override()?;
         self.refuse_other_cluster()?;
+        args.check_exit_code_from(&self.located.service_names())?;
 
         let is_first = !self.located.volumes.has_data();
 
@@ -120,7 +144,11 @@ impl Project {
             let _turn = turn::wait_for(self.name(), &self.global).await?;
             self.undo_first_start();
         }
-        result
+
+        match result? {
+            0 => Ok(()),
+            code => Err(CliError::silent(code)),
+        }
     }
 
     fn undo_first_start(&self) {
@@ -132,7 +160,8 @@ impl Project {
         }
     }
 
-    async fn run_up(&self, args: &Up, turn: Option<Turn>) -> Result<(), CliError> {
+    /// Returns the exit code, which may be that of a service.
+    async fn run_up(&self, args: &Up, turn: Option<Turn>) -> Result<u8, CliError> {
         let running = self.running().await?;
         let running = running.as_ref();
 
@@ -140,10 +169,14 @@ impl Project {
         let building = self.build_for(args, running.is_some())?;
         let setup = self.setup(args, building, running);
         let mut reading = self.read(&args.command(), &setup, running)?;
-        if args.build {
-            let volumes = &self.located.volumes;
-            volumes.note_build_of(&mut reading.state, &reading.plan)?;
-        }
+
+        let volumes = &self.located.volumes;
+        let warnings = volumes.note_build_of(&mut reading.state, &args.command(), &reading.plan)?;
+        reading.notes.extend(warnings);
+
+        let wanted =
+            Vec::from_iter(&reading.plan.started() | &reading.plan.services(&[Action::Leave]));
+        args.check_exit_code_from(&wanted)?;
 
         let outcome = self.apply(&reading, &setup, running).await?;
         self.print_outcome(&outcome, args).await?;
@@ -155,7 +188,13 @@ impl Project {
             // Ctrl-C must not end the services of an earlier command.
             let owns_all = running.is_none() || args.services.is_empty();
             let is_new = owns_all && matches!(outcome, Outcome::NewProcess(_));
-            return self.follow(&cluster, args, is_new).await;
+            let abort = args.aborts().then_some(Abort {
+                cluster: &cluster,
+                args,
+                services: &wanted,
+                before: running,
+            });
+            return self.follow(&cluster, args, is_new, abort).await;
         }
 
         // A `down` that waits for the turn would end the cluster before it answers.
@@ -168,7 +207,7 @@ impl Project {
         if args.wait {
             self.refuse_crashes(&reading.plan, &cluster).await?;
         }
-        Ok(())
+        Ok(0)
     }
 
     /// Fails if a service of the `plan` has ended with an error. As in Docker, the others run on.
@@ -189,8 +228,11 @@ impl Project {
         }
 
         let logs = self.command_line().arg("logs");
-        Err(CliError::new(ErrorCode::BootFailed, crashes.join("; "))
-            .hint(format!("to see why: {logs}")))
+        let mut hint = format!("to see why: {logs}");
+        if self.located.volumes.stored_network() == Some(Networking::Shared) {
+            hint += "; the shared network is a possible cause";
+        }
+        Err(CliError::new(ErrorCode::BootFailed, crashes.join("; ")).hint(hint))
     }
 
     pub(super) fn refuse_other_cluster(&self) -> Result<(), CliError> {
@@ -238,6 +280,7 @@ impl Project {
             contract: args.contract,
             awaited: args.awaited(),
             grace: args.grace,
+            expects_exit: args.aborts(),
             cause_for_new_process: None,
         };
         let Some(running) = running else {
@@ -267,7 +310,7 @@ impl Project {
                     .await?;
             }
             Outcome::Unchanged if args.build => {
-                self.note("note: no service has changed, so all run on; to replace them anyway, add --force-recreate");
+                self.note("note: no service has changed, so all keep running; to replace them anyway, add --force-recreate");
             }
             Outcome::Unchanged => {
                 self.note(
