@@ -255,7 +255,7 @@ fn other_words_of_compose_get_one_line() {
     let shell = Shell::new();
     assert_has(
         &shell.exits(2, "compose ps"),
-        "go to the folder of your project",
+        "change to your project's directory",
     );
     shell.project(1, "", "");
     for (line, nearest) in [

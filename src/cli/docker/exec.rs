@@ -16,7 +16,7 @@ use crate::model::wire::services::{ServiceRow, ServiceState};
 
 #[derive(Args)]
 pub(super) struct Exec {
-    /// Give the command our standard input; `compose exec` always does
+    /// Pass stdin to the command; `compose exec` always does
     #[arg(short, long)]
     interactive: bool,
     /// The command has our terminal, if we have one.
@@ -25,10 +25,10 @@ pub(super) struct Exec {
     /// Only one user exists.
     #[arg(short, long, hide = true)]
     user: Option<String>,
-    /// Set a variable
+    /// Set an environment variable
     #[arg(short, long, value_name = "NAME=VALUE")]
     env: Vec<String>,
-    /// Run the command in this directory of the service
+    /// Working directory of the command inside the service
     #[arg(short, long, value_name = "DIR")]
     workdir: Option<String>,
     #[arg(value_name = "SERVICE")]

@@ -23,10 +23,10 @@ pub(super) struct Listing {
     /// Print only the ids
     #[arg(short, long)]
     pub(super) quiet: bool,
-    /// Show only what matches, such as name=node, status=exited or label=com.docker.compose.service=db
+    /// Filter the output, for example by name=node, status=exited or label=com.docker.compose.service=db
     #[arg(short, long, value_name = "KEY=VALUE")]
     pub(super) filter: Vec<String>,
-    /// Print each line with this template, such as '{{.Names}} {{.Status}}', or as json
+    /// Output format: json, or a template such as '{{.Names}} {{.Status}}'
     #[arg(long, value_name = "TEMPLATE")]
     pub(super) format: Option<String>,
     /// Nothing is cut in any case.

@@ -25,16 +25,16 @@ pub(super) struct Logs {
 
 #[derive(Args)]
 pub(super) struct Selection {
-    /// Show new lines until the service ends
+    /// Follow the output until the service exits
     #[arg(short, long)]
     pub(super) follow: bool,
-    /// Show only the last N past lines
+    /// Show only the last N lines of existing output
     #[arg(short = 'n', long, value_name = "N", value_parser = watch::tail)]
     pub(super) tail: Option<usize>,
-    /// Show only lines since a time such as 10s or 2030-01-31T12:00:00Z
+    /// Show only lines since this time, either relative (10s) or absolute (2030-01-31T12:00:00Z)
     #[arg(long, value_name = "TIME", value_parser = since)]
     pub(super) since: Option<SystemTime>,
-    /// Put its time before each line
+    /// Show timestamps
     #[arg(short, long)]
     pub(super) timestamps: bool,
     /// Each line begins with the name of its container.

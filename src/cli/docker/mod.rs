@@ -8,7 +8,7 @@
 //!
 //! `containers` gives the services their names in Docker. `ps`, `network`, `logs` and `exec` are the commands that
 //! `cluster` has under no other name, and `listing` prints their tables. `refusals` answers all other commands,
-//! with `build_advice` for `docker build`.
+//! with `build_advice` for `docker build`. `signal` is `kill -s`.
 
 mod build_advice;
 mod compose;
@@ -21,11 +21,13 @@ mod program;
 mod ps;
 mod refusals;
 mod shell;
+mod signal;
 
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use clap_complete::engine::ArgValueCandidates;
+use signal_hook::consts::SIGKILL;
 
 use crate::cli::faults::inject;
 use crate::cli::faults::kill::{self, NodeChange};
@@ -48,39 +50,41 @@ const REVIVE: NodeChange = NodeChange::Revive { force_voter: false };
 pub(super) enum Word {
     /// Stop nodes or the whole cluster, and keep their data
     ///
-    /// A node gets SIGTERM first, and then SIGKILL. Without nodes, the process of the cluster ends too, and `cluster start`
-    /// brings it back with its options and its keys.
-    #[command(
-        hide = true,
-        after_help = "Examples:
+    /// Nodes receive SIGTERM, then SIGKILL. If no node is specified, the cluster process also exits, and
+    /// `cluster start` restarts it with the same options and data.
+    ///
+    /// Ctrl-C does not interrupt `stop` or `down`. If `stop` is killed, it may leave a copy of the data, which the next
+    /// `stop` replaces.
+    #[command(after_help = "Examples:
   cluster stop node-1
   cluster stop                  the whole cluster
-  cluster stop second           the cluster with this name"
-    )]
+  cluster stop second           the cluster named second")]
     Stop(Stop),
-    /// Start stopped nodes, or a stopped cluster, again
-    #[command(
-        hide = true,
-        after_help = "Examples:
+    /// Start stopped nodes or a stopped cluster
+    ///
+    /// A cluster created with --port 0 reuses its previous ports if they are free, and prints any new ones.
+    #[command(after_help = "Examples:
   cluster start node-1
   cluster start                 all dead nodes, or the cluster that was stopped
-  cluster start second          the stopped cluster with this name"
-    )]
+  cluster start second          the stopped cluster named second")]
     Start(Nodes),
-    /// Stop nodes, and start them again
-    #[command(hide = true)]
+    /// Restart nodes
+    #[command(after_help = "Examples:
+  cluster restart node-1
+  cluster restart leader --wait")]
     Restart(Stop),
-    /// Resume paused nodes
-    #[command(hide = true)]
+    /// Resume paused nodes (Docker's name for `resume`)
+    #[command(after_help = "Examples:
+  cluster unpause node-1")]
     Unpause(Nodes),
 }
 
 #[derive(Args, Clone)]
 pub(super) struct Nodes {
-    /// Nodes by name [default: all]
+    /// Node names [default: all]
     #[arg(value_name = "NODE", add = ArgValueCandidates::new(candidates::one_node_or_all))]
     names: Vec<String>,
-    /// Return once the running nodes have settled on a leader
+    /// Wait until the running nodes agree on a leader
     #[arg(long)]
     wait: bool,
 }
@@ -102,9 +106,18 @@ struct Grace {
 
 #[derive(Args)]
 struct KillSignal {
-    /// No other signal exists here.
-    #[arg(short, long, hide = true, value_parser = ["KILL", "SIGKILL", "9"])]
-    signal: Option<String>,
+    /// Signal to send to the main process, by name or number
+    #[arg(short, long, default_value = "KILL", value_parser = signal::parse)]
+    signal: i32,
+}
+
+impl KillSignal {
+    fn change(&self) -> Change {
+        match self.signal {
+            SIGKILL => Change::Kill,
+            other => Change::Signal(other),
+        }
+    }
 }
 
 /// What Docker can do to a container.
@@ -114,6 +127,8 @@ enum Change {
     Start,
     Restart(Grace),
     Kill,
+    /// Any but SIGKILL.
+    Signal(i32),
     Pause,
     Unpause,
 }
@@ -145,6 +160,12 @@ async fn is_member(name: &str, global: &GlobalArgs) -> bool {
     Target::role(name).is_some() || running.find_member(name).await.is_ok()
 }
 
+/// `cluster revive` may be the first start of a service.
+pub(super) async fn revive(args: &kill::Revive, global: &GlobalArgs) -> Result<(), CliError> {
+    compose::build_deferred(args.names(), global).await?;
+    kill::revive(args, global).await
+}
+
 impl Nodes {
     fn names_or_all(&self) -> Vec<String> {
         if self.names.is_empty() {
@@ -162,12 +183,17 @@ impl Nodes {
                 self.change(NodeChange::Kill(DiskDamage::None), global)
                     .await
             }
+            Change::Signal(number) => signal::send_to_all(self, number, global).await,
             Change::Pause => inject::pause_nodes(self.names_or_all(), self.wait, global).await,
             Change::Unpause => inject::resume_nodes(self.names_or_all(), self.wait, global).await,
         }
     }
 
     async fn change(&self, change: NodeChange, global: &GlobalArgs) -> Result<(), CliError> {
+        if change == REVIVE {
+            Box::pin(compose::build_deferred(&self.names_or_all(), global)).await?;
+        }
+
         kill::change_nodes(self.names_or_all(), self.wait, change, global).await
     }
 

@@ -15,23 +15,21 @@ use crate::cli::shared::CliError;
 use crate::cli::shared::target::RunningCluster;
 use crate::model::faults::target::Target;
 use crate::model::faults::{Direction, Fault, LinkFault};
-use crate::model::wire::faults::{ActiveFault, FaultRequest, HealRequest};
-
-const DISCONNECT: &str = "docker network disconnect";
+use crate::model::wire::faults::{ActiveFault, DISCONNECT, FaultRequest, HealRequest};
 
 #[derive(Subcommand)]
 pub(super) enum Network {
     /// List the networks of the running projects
     #[command(alias = "list")]
     Ls(Listing),
-    /// Cut a service off from the other services and from its clients
+    /// Disconnect a service from the other services and from its clients
     Disconnect {
         #[arg(short, long, hide = true)]
         force: bool,
         network: String,
         container: String,
     },
-    /// Undo a disconnect
+    /// Reconnect a disconnected service
     Connect {
         /// The service keeps its names and its address in any case.
         #[arg(long, alias = "ip", hide = true)]

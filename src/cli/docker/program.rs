@@ -14,7 +14,7 @@ use super::exec::Exec;
 use super::logs::Logs;
 use super::network::Network;
 use super::shell::{self, DOCKER, DOCKER_COMPOSE};
-use super::{Change, Grace, KillSignal, ps, refusals};
+use super::{Change, Grace, KillSignal, ps, refusals, signal};
 use crate::base::error_code::ErrorCode;
 use crate::base::task::join_few;
 use crate::cli::shared::runtime::block_on;
@@ -22,7 +22,7 @@ use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::model::faults::DiskDamage;
 use crate::model::wire::services::ServiceState;
 
-/// cluster answers these commands of Docker, for the projects that `docker compose up` has started
+/// cluster implements these Docker commands for projects started with `docker compose up`
 #[derive(Parser)]
 #[command(name = "docker", bin_name = "docker", no_binary_name = true)]
 #[command(after_help = "For the differences from Docker, see: cluster manual compose")]
@@ -33,7 +33,7 @@ struct Line {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Run the project in this folder
+    /// Run the Compose project in the current directory
     #[command(disable_help_flag = true)]
     Compose {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
@@ -43,10 +43,10 @@ enum Command {
     OfContainers(ContainerCommand),
     #[command(subcommand, hide = true)]
     Container(ContainerCommand),
-    /// List networks, or cut a service off
+    /// List networks, or disconnect and reconnect a service
     #[command(subcommand)]
     Network(Network),
-    /// Say who answers
+    /// Show version information
     #[command(long_flag = "version", short_flag = 'v')]
     Version,
 }
@@ -58,15 +58,15 @@ enum ContainerCommand {
     Ps(ps::Ps),
     /// Show the output of a service
     Logs(Logs),
-    /// Run a command with the network and the files of a service
+    /// Run a command in the network and file system of a service
     Exec(Exec),
-    /// Stop services: SIGTERM first, then SIGKILL
+    /// Stop services with SIGTERM, then SIGKILL
     Stop(Stop),
-    /// Start stopped services again
+    /// Start stopped services
     Start(Names),
-    /// Stop services, and start them again
+    /// Restart services
     Restart(Stop),
-    /// Kill services with SIGKILL
+    /// Kill services with SIGKILL, or send another signal
     Kill(Kill),
     /// Pause services with SIGSTOP
     Pause(Names),
@@ -156,7 +156,7 @@ impl ContainerCommand {
             ContainerCommand::Stop(stop) => stop.names.change(Change::Stop(stop.grace)).await,
             ContainerCommand::Start(names) => names.change(Change::Start).await,
             ContainerCommand::Restart(stop) => stop.names.change(Change::Restart(stop.grace)).await,
-            ContainerCommand::Kill(kill) => kill.names.change(Change::Kill).await,
+            ContainerCommand::Kill(kill) => kill.names.change(kill.signal.change()).await,
             ContainerCommand::Pause(names) => names.change(Change::Pause).await,
             ContainerCommand::Unpause(names) => names.change(Change::Unpause).await,
         }
@@ -167,8 +167,15 @@ impl Names {
     async fn change(&self, change: Change) -> Result<(), CliError> {
         out::defer_errors();
         let all = containers::all().await?;
-        let apply = async |name: &String| change.apply(containers::find(&all, name)?).await;
-        let results = join_few(self.names.iter().map(apply)).await;
+
+        // A project takes one build at a time.
+        let mut ready = Vec::new();
+        for name in &self.names {
+            ready.push(change.prepare(&all, name).await);
+        }
+
+        let apply = async |found: Result<&Container, CliError>| change.apply(found?).await;
+        let results = join_few(ready.into_iter().map(apply)).await;
 
         let mut result = Ok(());
         for (name, changed) in self.names.iter().zip(results) {
@@ -193,10 +200,29 @@ impl Change {
             Change::Start if is_paused => Some("is paused; unpause it instead"),
             Change::Pause if is_paused => Some("is already paused"),
             Change::Unpause if !is_paused => Some("is not paused"),
-            Change::Pause if !state.has_process() => Some("is not running"),
+            Change::Pause | Change::Signal(_) if !state.has_process() => Some("is not running"),
             Change::Kill if !state.is_active() => Some("is not running"),
             _ => None,
         }
+    }
+
+    /// Finds a container, and builds its image if this is its first start.
+    async fn prepare<'a>(
+        self,
+        all: &'a [Container],
+        name: &str,
+    ) -> Result<&'a Container, CliError> {
+        let container = containers::find(all, name)?;
+
+        if matches!(self, Change::Start | Change::Restart(_)) {
+            let global = GlobalArgs {
+                cluster: container.cluster.state.name.parse().ok(),
+                ..GlobalArgs::default()
+            };
+            let services = std::slice::from_ref(&container.row.service);
+            Box::pin(compose::build_deferred(services, &global)).await?;
+        }
+        Ok(container)
     }
 
     async fn apply(self, container: &Container) -> Result<(), CliError> {
@@ -210,19 +236,18 @@ impl Change {
 
         let control = &cluster.control;
         let id = &row.id;
-        let changing = async {
-            match self {
-                Change::Stop(grace) => control.stop(id, grace.duration()).await,
-                Change::Start => control.revive(id, false).await,
-                Change::Restart(grace) => {
-                    control.stop(id, grace.duration()).await?;
-                    control.revive(id, false).await
-                }
-                Change::Kill => control.kill(id, DiskDamage::None).await,
-                Change::Pause => control.pause(id).await,
-                Change::Unpause => control.resume(id).await,
+        let changed = match self {
+            Change::Stop(grace) => control.stop(id, grace.duration()).await,
+            Change::Start => control.revive(id, false).await,
+            Change::Restart(grace) => {
+                cluster.ask(control.stop(id, grace.duration())).await?;
+                control.revive(id, false).await
             }
+            Change::Kill => control.kill(id, DiskDamage::None).await,
+            Change::Signal(number) => return signal::send(cluster, id, number).await,
+            Change::Pause => control.pause(id).await,
+            Change::Unpause => control.resume(id).await,
         };
-        cluster.ask(changing).await.map(drop)
+        changed.map(drop).map_err(|error| cluster.to_error(error))
     }
 }

@@ -37,7 +37,7 @@ const COLUMNS_OF_PROJECT: [&str; 7] = [
 
 #[derive(Args)]
 pub(super) struct Ps {
-    /// Also show the services that do not run
+    /// Also show services that are not running
     #[arg(short, long)]
     all: bool,
     #[command(flatten)]
@@ -48,7 +48,7 @@ pub(super) struct Ps {
 pub(super) struct OfProject {
     #[command(flatten)]
     ps: Ps,
-    /// Print only the names of the services
+    /// Print only service names
     #[arg(long = "services")]
     only_names: bool,
     /// Show only services in this state, such as running or exited

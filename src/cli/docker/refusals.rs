@@ -62,7 +62,7 @@ const NEAREST: &Nearest = &[
 const NEAREST_ON_TOP: &Nearest = &[
     (
         "network",
-        "to cut a node off: cluster isolate node-2; to connect it again: cluster heal",
+        "to isolate a node: cluster isolate node-2; to connect it again: cluster heal",
     ),
     ("inspect stats top port", "type: cluster status --json"),
     (
@@ -130,13 +130,18 @@ pub(in crate::cli) fn explain_command(error: &clap::Error) -> Option<CliError> {
     Some(CliError::usage(format!("there is no command {word}")).hint(advice))
 }
 
+fn with_help(error: &clap::Error, program: &str) -> CliError {
+    let option = error.get(ContextKind::InvalidArg);
+    let is_signal = option.is_some_and(|option| option.to_string().starts_with("--signal"));
+    let help = if is_signal { "kill --help" } else { "--help" };
+
+    CliError::usage(format!("{}; see: {program} {help}", clap_message(error)))
+}
+
 /// Explains a mistake in the words after `compose`.
 pub(super) fn explain(error: &clap::Error) -> CliError {
     let Some(Unknown { kind, word }) = Unknown::of(error) else {
-        return CliError::usage(format!(
-            "{}; see: cluster compose --help",
-            clap_message(error)
-        ));
+        return with_help(error, "cluster compose");
     };
 
     let advice = match (nearest(NEAREST, &word), word.as_str()) {
@@ -180,7 +185,7 @@ pub(super) fn explain_docker(error: &clap::Error, words: &[OsString]) -> CliErro
     }
 
     let Some(Unknown { kind, word }) = Unknown::of(error) else {
-        return CliError::usage(format!("{}; see: docker --help", clap_message(error)));
+        return with_help(error, "docker");
     };
 
     let advice = nearest(NEAREST_OF_DOCKER, &word).unwrap_or("see: docker --help");

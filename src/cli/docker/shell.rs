@@ -10,21 +10,30 @@ use std::{fs, io};
 use crate::base::shell::quote_path;
 use crate::cli::shared::{CliError, out};
 use crate::client::registry;
+use crate::model::wire::programs::Networking;
 
 pub(super) const DOCKER: &str = "docker";
 pub(super) const DOCKER_COMPOSE: &str = "docker-compose";
+/// The variable with the default of `--network`.
+pub(super) const NETWORK: &str = "CLUSTER_COMPOSE_NETWORK";
 
-pub(super) fn print_line() -> Result<(), CliError> {
+pub(super) fn print_line(network: Option<Networking>) -> Result<(), CliError> {
     let folder = make_links(&registry::directory()?);
     let folder = folder
         .map_err(|error| CliError::system("cannot make the links to this program", &error))?;
 
-    out::print_exactly(
-        &format!("export PATH={}:\"$PATH\"", quote_path(&folder)),
-        str::to_owned,
-    )?;
+    let mut line = format!("export PATH={}:\"$PATH\"", quote_path(&folder));
+    let mut flag = String::new();
+    if let Some(network) = network {
+        line += &format!(" {NETWORK}={}", network.name());
+        flag = format!(" --network {}", network.name());
+    }
+
+    out::print_exactly(&line, str::to_owned)?;
     if io::IsTerminal::is_terminal(&io::stdout()) {
-        out::warn("this has changed nothing yet; type: eval \"$(cluster compose env)\"");
+        out::warn(&format!(
+            "this has changed nothing yet; type: eval \"$(cluster compose env{flag})\""
+        ));
     }
     Ok(())
 }

@@ -16,6 +16,7 @@ use crate::base::error_code::ErrorCode;
 use crate::base::text::join;
 use crate::base::types::{NodeId, Term};
 use crate::cli::faults::catch_up;
+use crate::cli::run::down::END_OF_PROCESSES;
 use crate::cli::run::wait::{self, Deadline};
 use crate::cli::shared::args::duration;
 use crate::cli::shared::command_line::CommandLine;
@@ -37,56 +38,63 @@ use crate::trials::harness::condition;
 pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 const NO_MINORITY_LEADER: &str = "no node leads without a majority";
 
-/// Kill nodes: their ports close, their connections are reset
+/// Kill nodes, closing their ports and resetting their connections
 ///
-/// A killed node keeps its disk, and `revive` starts it again.
+/// A killed node keeps its disk. Use `revive` to restart it.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster kill node-1
   cluster kill leader --wait           returns once the other nodes have a leader
   cluster kill follower
   cluster kill all
-  cluster kill node-2 --wipe           also destroys its disk
-  cluster kill all --wipe              destroys all disks, also those of dead nodes")]
+  cluster kill node-2 --wipe           also erases its disk
+  cluster kill all --wipe              erases all disks, including those of dead nodes")]
 pub(crate) struct Kill {
     #[command(flatten)]
     nodes: Nodes,
-    /// The disks also lose all data that was not synced, as in a power cut
+    /// Also discard data that has not been synced to disk, as in a power failure
     #[arg(long, conflicts_with = "wipe")]
     lose_unsynced: bool,
-    /// The disks are also destroyed; writes that only they held are reported as lost
+    /// Also erase the disks; writes that were stored only on them are reported as lost
     #[arg(long)]
     wipe: bool,
-    /// Send SIGTERM to the processes of a node first, and kill them after this time
+    /// Send SIGTERM to the node's processes first, and kill them after this grace period
     #[arg(long, value_name = "DURATION", value_parser = duration, conflicts_with_all = ["wipe", "lose_unsynced"])]
     grace: Option<Duration>,
 }
 
-/// Start killed nodes again, with the disks they had
+/// Restart killed nodes with their existing data
 ///
-/// The command gives a built-in node up to 500ms to catch up, unless there is a fault or no leader.
+/// The command waits up to 500ms for a built-in node to catch up, unless a fault is active or there is no leader.
 #[derive(Args)]
-#[command(mut_arg("names", |names| names.help("Nodes by name, or random, all").add(ArgValueCandidates::new(candidates::nodes_to_revive))))]
+#[command(mut_arg("names", |names| names.help("Node names, random or all").add(ArgValueCandidates::new(candidates::nodes_to_revive))))]
 #[command(after_help = "Examples:
   cluster revive node-1
   cluster revive all --wait            returns once all nodes have the same leader and data")]
 pub(crate) struct Revive {
     #[command(flatten)]
     nodes: Nodes,
-    /// If lost disks prevent a majority, let these nodes vote without their data; writes that only they held are lost
+    /// If disk loss prevents a quorum, allow these nodes to vote without their data; writes stored only on them are
+    /// lost
     #[arg(long = "bootstrap")]
     force_voter: bool,
 }
 
+impl Revive {
+    pub(crate) fn names(&self) -> &[String] {
+        &self.nodes.names
+    }
+}
+
 #[derive(Args)]
 struct Nodes {
-    /// Nodes by name, or leader, follower, minority, majority, random, all
+    /// Node names, or one of: leader, follower, minority, majority, random, all
     #[arg(required = true, value_name = "NODE", add = ArgValueCandidates::new(candidates::any_nodes))]
     names: Vec<String>,
-    /// Return once the running nodes have settled on a leader
+    /// Wait until the running nodes agree on a leader
     #[arg(long)]
     wait: bool,
-    /// How long --wait may take before the command fails
+    /// Timeout for --wait
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration)]
     timeout: Duration,
 }
@@ -159,9 +167,23 @@ async fn run(args: &Nodes, global: &GlobalArgs, change: NodeChange) -> Result<()
     let limit = Deadline::new(args.timeout);
     let changer = NodeChanger::new(&running, global, change, args.wait.then_some(limit)).await?;
 
+    let awaited = if target::runs_compose(&running.state) {
+        awaited_of_services(change)
+    } else {
+        None
+    };
+
+    let known_warnings = warnings_of_start(&running, change).await;
     let mut done = Vec::new();
     for group in groups(&chosen, &running, change).await? {
+        let _wait = awaited.map(|awaited| out::note_wait(global, awaited));
         done.extend(changer.change_group(&group).await?);
+    }
+
+    for warning in warnings_of_start(&running, change).await {
+        if !known_warnings.contains(&warning) {
+            out::note(global, &format!("warning: {warning}"));
+        }
     }
 
     // Say what the line of each node leaves out.
@@ -195,6 +217,27 @@ async fn run(args: &Nodes, global: &GlobalArgs, change: NodeChange) -> Result<()
         out::print_json(&results)?;
     }
     settled.map(drop)
+}
+
+/// Says why the services of a Compose file may take long. Docker's `start` does not wait for a port.
+fn awaited_of_services(change: NodeChange) -> Option<&'static str> {
+    match change {
+        NodeChange::Revive { .. } => Some("the services to start and open their ports"),
+        NodeChange::Stop(_) => Some(END_OF_PROCESSES),
+        NodeChange::Kill(_) => None,
+    }
+}
+
+/// The start of a service can add a warning, such as that about a file which the user has changed too.
+async fn warnings_of_start(running: &RunningCluster, change: NodeChange) -> Vec<String> {
+    if change.kills() || !target::runs_compose(&running.state) {
+        return Vec::new();
+    }
+
+    match running.store().await {
+        Ok(Some(store)) => store.program_warnings().to_vec(),
+        _ => Vec::new(),
+    }
 }
 
 /// Returns `chosen` in the groups that change one after the other.
@@ -688,7 +731,7 @@ mod tests {
         };
         assert!(help("kill").contains("leader, follower, minority"));
         let help = help("revive");
-        assert!(help.contains("Nodes by name, or random, all"), "{help}");
+        assert!(help.contains("Node names, random or all"), "{help}");
         assert!(!help.contains("follower,"), "{help}");
     }
 }

@@ -5,7 +5,9 @@ use reqwest::Method;
 use crate::base::error_code::ErrorCode;
 use crate::base::types::NodeId;
 use crate::client::control::{ControlClient, ControlError};
-use crate::model::wire::services::{Entrance, Replaced, Replacement, ServiceList, ServiceRow};
+use crate::model::wire::services::{
+    Entrance, Replaced, Replacement, ServiceList, ServiceRow, SignalRequest,
+};
 
 impl ControlClient {
     /// Returns none unless the cluster runs a Compose project.
@@ -25,6 +27,15 @@ impl ControlClient {
         request: &Replacement,
     ) -> Result<Replaced, ControlError> {
         self.post_json("/api/services/replace", request).await
+    }
+
+    pub(crate) async fn signal(
+        &self,
+        service: &NodeId,
+        signal: i32,
+    ) -> Result<ServiceList, ControlError> {
+        let path = format!("/api/services/{service}/signal");
+        self.post_json(&path, &SignalRequest { signal }).await
     }
 
     pub(crate) async fn entrance(&self, service: &NodeId) -> Result<Entrance, ControlError> {

@@ -71,10 +71,9 @@ use crate::model::wire::control::{
     VERSION_HEADER, parse_damage_query,
 };
 use crate::model::wire::pace::WithTime;
-use crate::model::wire::services::ServiceRow;
+use crate::model::wire::services::{DEFAULT_STOP_GRACE, ServiceRow};
 use crate::model::wire::subject::Subject;
 use crate::model::wire::time::TimeState;
-use crate::programs::DEFAULT_STOP_GRACE;
 
 /// How long to wait for the status of a node.
 const NODE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -300,6 +299,7 @@ fn router<E: Engine>(shared: Arc<ControlState<E>>) -> Router {
         .route("/api/services", get(services::list::<E>))
         .route("/api/services/replace", post(services::replace::<E>))
         .route("/api/services/{id}/entrance", post(services::entrance::<E>))
+        .route("/api/services/{id}/signal", post(services::signal::<E>))
         .route("/api/load", get(load::state::<E>).post(load::switch::<E>))
         .route("/api/time", get(time::state::<E>).post(time::change::<E>))
         .route("/api/entries", get(time::entries::<E>))

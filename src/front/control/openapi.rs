@@ -26,7 +26,7 @@ use crate::model::wire::faults::{
 use crate::model::wire::load::{LoadRequest, LoadState};
 use crate::model::wire::log::LogPage;
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
-use crate::model::wire::services::{Entrance, Replaced, Replacement, ServiceList};
+use crate::model::wire::services::{Entrance, Replaced, Replacement, ServiceList, SignalRequest};
 use crate::model::wire::store::{HttpMessage, OutputLine, StoreInfo};
 use crate::model::wire::time::{TimeReport, TimeRequest, TimeState};
 use crate::model::wire::triggers::{Trigger, TriggerList, TriggerState};
@@ -571,6 +571,10 @@ fn service_routes(api: &mut Document) {
     api.control("entrance", "POST /api/services/{id}/entrance", "Prepare a command inside a service")
         .rules("Only `cluster compose exec` can use the answer. The service must run in a private network.")
         .ok::<Entrance>();
+    api.control("signal", "POST /api/services/{id}/signal", "Send a signal to the main process of a service")
+        .rules("The answer has the states before the signal. If the service ends, its `restart` does not apply.")
+        .body::<SignalRequest>()
+        .ok::<ServiceList>();
 }
 
 fn fault_routes(api: &mut Document) {

@@ -4,12 +4,13 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use http::StatusCode;
+use rustix::process::Signal;
 
 use crate::base::types::NodeId;
 use crate::front::control::faults::invalid_json;
 use crate::front::control::{Shared, json, run_change};
 use crate::model::engine::{Engine, EngineError};
-use crate::model::wire::services::{Replacement, ServiceList};
+use crate::model::wire::services::{Replacement, ServiceList, SignalRequest};
 
 pub(super) async fn list<E: Engine>(State(shared): Shared<E>) -> Response {
     let services = shared.services();
@@ -42,6 +43,36 @@ pub(super) async fn entrance<E: Engine>(
         let id = NodeId::new(&name).map_err(|_| EngineError::UnknownNode(name))?;
         let control = shared.service_control().ok_or_else(no_services)?;
         control.entrance(&id)
+    })
+    .await
+}
+
+pub(super) async fn signal<E: Engine>(
+    State(shared): Shared<E>,
+    Path(name): Path<String>,
+    body: Bytes,
+) -> Response {
+    let SignalRequest { signal } = match serde_json::from_slice(&body) {
+        Ok(request) => request,
+        Err(error) => return invalid_json(&error),
+    };
+
+    run_change(&shared, "signal".to_owned(), |shared, caller| async move {
+        if Signal::from_named_raw(signal).is_none() {
+            return Err(EngineError::InvalidRequest(format!(
+                "no such signal: {signal}"
+            )));
+        }
+
+        let id = NodeId::new(&name).map_err(|_| EngineError::UnknownNode(name))?;
+        let services = shared.services();
+        if services.is_empty() {
+            return Err(no_services());
+        }
+
+        let control = shared.service_control().ok_or_else(no_services)?;
+        control.signal(&caller, &id, signal).await?;
+        Ok(ServiceList { services })
     })
     .await
 }

@@ -50,4 +50,15 @@ pub(crate) trait ServiceControl: Sync {
     ) -> Result<Replaced, EngineError>;
 
     fn entrance(&self, service: &NodeId) -> Result<Entrance, EngineError>;
+
+    /// Sends a signal to the main process of a service.
+    async fn signal(
+        &self,
+        caller: &Caller,
+        service: &NodeId,
+        signal: i32,
+    ) -> Result<(), EngineError>;
+
+    /// Opens or closes the published ports of a service. Only `cluster compose` ever closes them.
+    async fn set_published(&self, service: &NodeId, is_published: bool) -> Result<(), EngineError>;
 }

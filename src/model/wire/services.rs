@@ -1,10 +1,14 @@
 //! `/api/services`: the services of a Compose project, whether they are nodes or not.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::base::types::NodeId;
+
+/// Docker waits this long between SIGTERM and SIGKILL.
+pub(crate) const DEFAULT_STOP_GRACE: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -143,6 +147,14 @@ pub(crate) struct Entrance {
     pub(crate) variables: BTreeMap<String, String>,
 }
 
+/// The body of `POST /api/services/{id}/signal`.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct SignalRequest {
+    /// The number of the signal on this machine, such as 15 for SIGTERM.
+    pub(crate) signal: i32,
+}
+
 /// Returns `chosen` in groups, so that each service comes in a later group than its dependencies.
 pub(crate) fn start_order(chosen: &[NodeId], all: &[ServiceRow]) -> Vec<Vec<NodeId>> {
     let mut groups = Vec::new();
@@ -164,4 +176,11 @@ pub(crate) fn start_order(chosen: &[NodeId], all: &[ServiceRow]) -> Vec<Vec<Node
         waiting = later;
     }
     groups
+}
+
+/// The version that a service had of a file which the user has changed too. Both paths are for the user.
+#[derive(Debug, Clone)]
+pub(crate) struct SavedFile {
+    pub(crate) original: String,
+    pub(crate) place: String,
 }

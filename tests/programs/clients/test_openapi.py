@@ -139,6 +139,7 @@ def test_control():
     assert api.call("GET /api/services") == {"services": []}
     api.call("POST /api/services/replace", 409, {"services": [], "kind": "always", "variables": {}})
     api.call("POST /api/services/node-1/entrance", 409)
+    api.call("POST /api/services/node-1/signal", 409, {"signal": 15})
     api.call("POST /api/session", body=api.call("POST /api/tickets")["ticket"])
     for data in re.findall("^data: (.*)", api.call("GET /api/events?follow=no"), re.MULTILINE):
         api.validate(json.loads(data), {"$ref": "#/components/schemas/EventRecord"})
