@@ -13,10 +13,10 @@ use crate::docker_model::{Name, SERVICES};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Difference {
     StartCreatesNamedService,
-    StartRefusesChangedService,
     StartFailsWithOnlyOtherContainers,
     DownStopsAllServices,
     StopReachesOrphans,
+    MissingImageIsBuilt,
     ExternalVolumeBeginsEmpty,
     VolumeBeginsWithItsContainer,
     AnonymousVolumeEndsWithItsMount,
@@ -30,10 +30,10 @@ pub enum Difference {
 impl Difference {
     pub const ALL: [Difference; 13] = [
         Self::StartCreatesNamedService,
-        Self::StartRefusesChangedService,
         Self::StartFailsWithOnlyOtherContainers,
         Self::DownStopsAllServices,
         Self::StopReachesOrphans,
+        Self::MissingImageIsBuilt,
         Self::ExternalVolumeBeginsEmpty,
         Self::VolumeBeginsWithItsContainer,
         Self::AnonymousVolumeEndsWithItsMount,
@@ -99,9 +99,10 @@ impl Expected {
             .map(|(name, _)| *name)
             .partition(|name| active.contains(name));
 
+        let has_run = |name: Name| before.containers.get(name).is_some_and(|old| old.running);
         if restarted
             .iter()
-            .any(|name| self.has_changed(&folder.file, name))
+            .any(|name| has_run(name) && self.has_changed(&folder.file, name))
         {
             self.engine.containers = before.containers;
             self.engine.volumes = before.volumes;
@@ -119,8 +120,8 @@ impl Expected {
         self.process.is_some()
     }
 
-    /// A running project may still have the old settings of a container. Then it need not refuse.
-    pub fn start_without_refusal(&mut self, folder: &Folder, command: &Command) {
+    /// In a running project, `start` succeeds even if it finds no container.
+    pub fn start_in_process(&mut self, folder: &Folder, command: &Command) {
         self.create_named_services(folder, command);
 
         // With no container at all, Docker fails, and a running project only says so. Neither changes anything.
@@ -147,6 +148,7 @@ impl Expected {
 
     fn up(&mut self, folder: &Folder, command: &Command) -> bool {
         let old_volumes = self.engine.volumes.clone();
+        self.build_missing_images(folder, command);
         self.create_external_volumes(folder, command);
         self.outdate_for_moved_volumes(folder, command);
 
@@ -158,8 +160,9 @@ impl Expected {
     }
 
     fn start(&mut self, folder: &Folder, command: &Command) -> bool {
-        if let Some(difference) = self.refusal_of_start(folder, command) {
-            self.used.insert(difference);
+        if self.has_only_other_containers(folder, command) {
+            self.used
+                .insert(Difference::StartFailsWithOnlyOtherContainers);
             self.engine.commands += 1;
             return false;
         }
@@ -168,20 +171,12 @@ impl Expected {
         self.engine.run(folder, command).is_ok()
     }
 
-    fn refusal_of_start(&self, folder: &Folder, command: &Command) -> Option<Difference> {
+    fn has_only_other_containers(&self, folder: &Folder, command: &Command) -> bool {
         let containers = &self.engine.containers;
         let mut services = with_dependencies(folder, command);
         services.retain(|name| containers.contains_key(name));
 
-        if services.is_empty() && command.services.is_empty() && !containers.is_empty() {
-            return Some(Difference::StartFailsWithOnlyOtherContainers);
-        }
-
-        services.retain(|name| !containers[name].running);
-        let is_refused = services
-            .iter()
-            .any(|name| self.has_changed(&folder.file, name));
-        is_refused.then_some(Difference::StartRefusesChangedService)
+        services.is_empty() && command.services.is_empty() && !containers.is_empty()
     }
 
     fn has_changed(&self, file: &File, name: Name) -> bool {
@@ -220,6 +215,15 @@ impl Expected {
                 container.running = false;
                 self.used.insert(difference);
             }
+        }
+    }
+
+    fn build_missing_images(&mut self, folder: &Folder, up: &Command) {
+        let services = started_by(folder, up);
+
+        for builder in self.engine.images_to_pull(&folder.file, &services) {
+            self.engine.images.insert(builder, folder.code[builder]);
+            self.used.insert(Difference::MissingImageIsBuilt);
         }
     }
 
@@ -306,7 +310,7 @@ fn with_dependencies(folder: &Folder, command: &Command) -> Vec<Name> {
     folder.file.with_dependencies(&selected)
 }
 
-fn started_by(folder: &Folder, command: &Command) -> Vec<Name> {
+pub fn started_by(folder: &Folder, command: &Command) -> Vec<Name> {
     if command.has(Flag::NoDeps) {
         return folder.selected(&command.services);
     }

@@ -104,6 +104,7 @@ pub fn clean(process: &mut Process, home: &Path) {
 
     for name in [
         "BROWSER",
+        "CLUSTER_COMPOSE_NETWORK",
         "CLUSTER_NAME",
         "CLUSTER_HOST",
         "CLUSTER_LOG",

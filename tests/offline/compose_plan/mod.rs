@@ -5,7 +5,7 @@
 
 mod ours;
 #[allow(dead_code, reason = "the commands use more of it")]
-#[path = "../../../src/compose/plan.rs"]
+#[path = "../../../src/external/compose/plan.rs"]
 mod plan;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -14,7 +14,8 @@ use crate::docker_model::step::{Command, Flag, Verb};
 #[derive(Default)]
 pub struct Ours {
     commands: usize,
-    images: BTreeMap<String, Digest>,
+    /// By the service that builds them.
+    images: BTreeMap<Name, Digest>,
     pub records: Records,
     /// The number of the command that made the last container of each service.
     pub created: BTreeMap<String, usize>,
@@ -43,7 +44,7 @@ impl Ours {
 
         let file = self.file(folder, command);
         let mut plan = plan::plan(&file, &self.records, &translated)?;
-        self.keep_first_images(&file, &plan);
+        self.keep_first_images(folder, &file, &plan);
         if needs_new_process {
             plan = plan.with_new_process(&file, &self.records)?;
         }
@@ -62,17 +63,24 @@ impl Ours {
         let no_deps = command.verb == Verb::Build || command.has(Flag::NoDeps);
         let file = self.file(folder, command);
 
-        for name in file.select(&names(&command.services), no_deps)? {
-            let image = folder.code[name.as_str()] as Digest;
-            self.images.insert(name, image);
+        let selected = file.select(&names(&command.services), no_deps)?;
+
+        for &name in folder.file.services.keys() {
+            if selected.contains(name) && folder.file.builder_of(name) == name {
+                self.images.insert(name, folder.code[name] as Digest);
+            }
         }
         Ok(())
     }
 
-    fn keep_first_images(&mut self, file: &plan::File, plan: &Plan) {
-        for name in plan.services(&[Action::Create]) {
-            let image = file.services[&name].image;
-            self.images.insert(name, image);
+    fn keep_first_images(&mut self, folder: &Folder, file: &plan::File, plan: &Plan) {
+        let created = plan.services(&[Action::Create, Action::Replace]);
+
+        for &name in folder.file.services.keys() {
+            if created.contains(name) {
+                let image = file.services[name].image;
+                self.images.insert(folder.file.builder_of(name), image);
+            }
         }
     }
 
@@ -123,9 +131,10 @@ impl Ours {
         let has_bind = mounts.any(|mount| matches!(mount, Mount::Bind(_)));
         let mounted_code = if has_bind { folder.code[name] } else { 0 };
 
-        let first_image = folder.code[name] as Digest;
+        let builder = folder.file.builder_of(name);
+        let first_image = folder.code[builder] as Digest;
         plan::Service {
-            image: self.images.get(name).copied().unwrap_or(first_image),
+            image: self.images.get(builder).copied().unwrap_or(first_image),
             configuration: hasher.finish(),
             mounted_code: mounted_code as Digest,
             volumes: Names::from_iter(volumes),

@@ -41,6 +41,7 @@ impl Container {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
     MissingExternalVolume,
+    MissingImage,
     NoContainer,
 }
 
@@ -48,6 +49,7 @@ pub enum Refusal {
 pub struct Engine {
     /// How many commands have run.
     pub commands: usize,
+    /// The version of the code in each image, by the service that builds it.
     pub images: BTreeMap<Name, usize>,
     pub containers: BTreeMap<Name, Container>,
     pub volumes: BTreeSet<Storage>,
@@ -88,7 +90,9 @@ impl Engine {
 
     fn build(&mut self, folder: &Folder, services: &[Name]) {
         for name in services {
-            self.images.insert(name, folder.code[name]);
+            if folder.file.builder_of(name) == *name {
+                self.images.insert(name, folder.code[name]);
+            }
         }
     }
 
@@ -100,6 +104,11 @@ impl Engine {
         } else {
             &loaded
         };
+
+        // Compose pulls an image that none of these services builds, and no registry has it (`pullRequiredImages`).
+        if !self.images_to_pull(file, services).is_empty() {
+            return Err(Refusal::MissingImage);
+        }
 
         let mut to_build = services.to_vec();
         to_build.retain(|name| command.has(Flag::Build) || !self.images.contains_key(name));
@@ -121,6 +130,13 @@ impl Engine {
         }
 
         self.start(services)
+    }
+
+    pub fn images_to_pull(&self, file: &File, services: &[Name]) -> Vec<Name> {
+        let mut builders = Vec::from_iter(services.iter().map(|name| file.builder_of(name)));
+        builders
+            .retain(|builder| !services.contains(builder) && !self.images.contains_key(builder));
+        builders
     }
 
     fn create_volumes(&mut self, file: &File, services: &[Name]) -> Result<(), Refusal> {
@@ -149,7 +165,7 @@ impl Engine {
         let has_volume = |key| container.uses(&Storage::Named(file.full_name(key)));
 
         container.configuration == *wanted
-            && container.image == self.images[name]
+            && container.image == self.images[file.builder_of(name)]
             && wanted.volume_keys().all(has_volume)
     }
 
@@ -170,7 +186,7 @@ impl Engine {
         let container = Container {
             created: self.commands,
             running: false,
-            image: self.images[name],
+            image: self.images[file.builder_of(name)],
             configuration,
             storage,
         };

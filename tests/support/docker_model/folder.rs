@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::step::{Edit, Step};
-use super::{FILES, Name, PROJECT, SERVICES, TARGETS, VOLUME_KEYS};
+use super::{BUILDER, FILES, Name, PROJECT, SERVICES, TARGETS, VOLUME_KEYS};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Mount {
@@ -18,6 +18,8 @@ pub enum Mount {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Configuration {
     pub variable: usize,
+    /// The service has no `build`, and names the image of [`BUILDER`].
+    pub shares_image: bool,
     /// By the path in the container.
     pub mounts: BTreeMap<Name, Mount>,
 }
@@ -71,6 +73,15 @@ impl File {
         }
     }
 
+    /// The service that builds the image of this one.
+    pub fn builder_of(&self, name: Name) -> Name {
+        if self.services[name].configuration.shares_image {
+            BUILDER
+        } else {
+            name
+        }
+    }
+
     pub fn full_name(&self, key: Name) -> String {
         match self.volumes[key] {
             Declaration::Plain => format!("{PROJECT}_{key}"),
@@ -110,6 +121,10 @@ impl File {
             Edit::Variable(name, value) => services.get_mut(name)?.configuration.variable = value,
             Edit::DependsOn(name, other) => services.get_mut(name)?.depends_on = other,
             Edit::ToggleProfile(name) => services.get_mut(name)?.has_profile ^= true,
+            Edit::ToggleSharedImage(BUILDER) => return None,
+            Edit::ToggleSharedImage(name) => {
+                services.get_mut(name)?.configuration.shares_image ^= true;
+            }
             Edit::Mount(name, target, mount) => {
                 let service = services.get_mut(name)?;
                 service.configuration.mounts.insert(target, mount);
@@ -142,6 +157,7 @@ impl File {
         keys.all(|key| self.volumes.contains_key(key))
             && services().any(|service| !service.has_profile)
             && services().all(|service| self.has_dependency_of(service))
+            && services().all(|service| self.has_builder_of(service))
             && !self.services.keys().any(|name| self.needs_itself(name))
     }
 
@@ -152,6 +168,11 @@ impl File {
 
         let dependency = self.services.get(name);
         dependency.is_some_and(|dependency| service.has_profile || !dependency.has_profile)
+    }
+
+    fn has_builder_of(&self, service: &Service) -> bool {
+        let builder = self.services.get(BUILDER);
+        !service.configuration.shares_image || builder.is_some_and(|builder| !builder.has_profile)
     }
 
     fn needs_itself(&self, name: Name) -> bool {
@@ -191,6 +212,7 @@ impl Folder {
                 None => return false,
             },
             Step::EditCode(name) => *self.code.entry(name).or_default() += 1,
+            Step::Touch => {}
             Step::SwitchFile => std::mem::swap(&mut self.file, &mut self.other_file),
             Step::SwitchProfile => self.profile_is_on ^= true,
             Step::Run(command) => {

@@ -2,7 +2,7 @@
 
 use super::folder::{Declaration, Folder, Mount};
 use super::step::{Command, Edit, Flag, Step, Verb};
-use super::{BOUND_FOLDERS, OUTSIDE_VOLUME, SERVICES, TARGETS, VOLUME_KEYS};
+use super::{BOUND_FOLDERS, BUILDER, OUTSIDE_VOLUME, SERVICES, TARGETS, VOLUME_KEYS};
 
 pub fn sequence(seed: u64, length: usize) -> Vec<Step> {
     let mut dice = Dice(seed);
@@ -66,7 +66,7 @@ impl Dice {
     }
 
     fn step(&mut self) -> Step {
-        match self.below(32) {
+        match self.below(40) {
             0..13 => Step::Edit(self.edit()),
             13..15 => Step::EditCode(self.pick(&SERVICES)),
             15 => Step::SwitchFile,
@@ -76,6 +76,9 @@ impl Dice {
             20..22 => self.command(Verb::Start),
             22 => self.command(Verb::Rm),
             23..25 => self.command(Verb::Down),
+            25..28 => Step::Touch,
+            28..31 => Step::Edit(Edit::ToggleSharedImage(self.pick(&SERVICES))),
+            31 => Step::EditCode(BUILDER),
             _ => self.command(Verb::Up),
         }
     }

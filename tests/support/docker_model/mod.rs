@@ -25,5 +25,8 @@ pub const TARGETS: [Name; 3] = ["/data", "/srv/notes", "/var/lib/shop"];
 pub const VOLUME_KEYS: [Name; 2] = ["one", "two"];
 pub const BOUND_FOLDERS: [Name; 2] = ["data", "papers"];
 
+/// The service whose image has a name, so that others can use it.
+pub const BUILDER: Name = "b";
+
 /// A volume that exists before the first step.
 pub const OUTSIDE_VOLUME: Name = "outside";

@@ -9,6 +9,8 @@ use super::folder::{Declaration, Mount};
 pub enum Step {
     Edit(Edit),
     EditCode(Name),
+    /// All code gets new timestamps, as after `git checkout`. Docker's build cache ignores them.
+    Touch,
     /// Later steps use the other Compose file.
     SwitchFile,
     /// Sets or unsets `COMPOSE_PROFILES`.
@@ -24,6 +26,7 @@ pub enum Edit {
     Unmount(Name, Name),
     DependsOn(Name, Option<Name>),
     ToggleProfile(Name),
+    ToggleSharedImage(Name),
     AddService(Name),
     RemoveService(Name),
     Declare(Name, Declaration),

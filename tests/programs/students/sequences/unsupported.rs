@@ -1,8 +1,8 @@
-//! Leads a sequence around two things that work only in Docker. Each is in the table of `src/manual/compose.md`.
+//! Leads a sequence around three things that work only in Docker. Each is in the table of `src/manual/compose.md`.
 
-use crate::docker_model::OUTSIDE_VOLUME;
 use crate::docker_model::folder::{Declaration, Folder};
 use crate::docker_model::step::{Edit, Step, Verb};
+use crate::docker_model::{Name, OUTSIDE_VOLUME};
 
 pub fn avoid(steps: Vec<Step>) -> Vec<Step> {
     let mut folder = Folder::default();
@@ -23,6 +23,15 @@ pub fn avoid(steps: Vec<Step>) -> Vec<Step> {
     }
 
     accepted
+}
+
+/// Without a `RUN`, an edit arrives before its build. So the services whose code changes get one, and only those.
+pub fn services_with_run(steps: &[Step]) -> Vec<Name> {
+    let edited = steps.iter().filter_map(|step| match step {
+        Step::EditCode(service) => Some(*service),
+        _ => None,
+    });
+    edited.collect()
 }
 
 /// Here, an external volume is never the project's own volume of that name.
