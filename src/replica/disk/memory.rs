@@ -1,8 +1,7 @@
 //! A disk in memory. It survives a kill of its node, but not the end of the process.
 
-use std::collections::VecDeque;
-
 use crate::base::types::{DiskId, EntryId, Index, index_of};
+use crate::replica::disk::packed_entries::PackedEntries;
 use crate::replica::disk::{Disk, DiskError};
 use crate::replica::protocol::log::id_in;
 use crate::replica::protocol::{DurableState, Entry, HardState, KnownCluster, Snapshot, WalOp};
@@ -15,7 +14,7 @@ pub struct MemoryDisk {
     recovering: bool,
     snapshot: Snapshot,
     compacted: Option<EntryId>,
-    entries: VecDeque<Entry>,
+    entries: PackedEntries,
     commit: Index,
     /// The part of `commit` that survives [`lose_unsynced`](Disk::lose_unsynced).
     durable_commit: Index,
@@ -30,7 +29,7 @@ impl MemoryDisk {
             recovering: false,
             snapshot: Snapshot::default(),
             compacted: None,
-            entries: VecDeque::new(),
+            entries: PackedEntries::default(),
             commit: 0,
             durable_commit: 0,
         }
@@ -53,7 +52,7 @@ impl MemoryDisk {
                     compacted,
                 } => {
                     let removed = compacted.index - index_of(self.compacted.as_ref());
-                    self.entries.drain(..removed as usize);
+                    self.entries.remove_first(removed as usize);
                     self.snapshot = Snapshot::clone(snapshot);
                     self.compacted = Some(compacted.clone());
                 }
@@ -68,13 +67,15 @@ impl MemoryDisk {
         if let Some(first) = entries.first() {
             let kept = first.id.index - 1 - index_of(self.compacted.as_ref());
             self.entries.truncate(kept as usize);
-            self.entries.extend(entries.iter().cloned());
+            for entry in entries {
+                self.entries.push(entry);
+            }
         }
     }
 
     /// Replaces the log by a leader's snapshot.
     fn install(&mut self, snapshot: &Snapshot) {
-        self.entries.clear();
+        self.entries.truncate(0);
         self.compacted = snapshot.last.clone();
         self.snapshot = snapshot.clone();
 
@@ -106,10 +107,9 @@ impl MemoryDisk {
     pub fn holds(&self, id: &EntryId) -> bool {
         let before = index_of(self.compacted.as_ref());
         match id.index.checked_sub(before + 1) {
-            Some(position) => self
-                .entries
-                .get(position as usize)
-                .is_some_and(|e| e.id == *id),
+            Some(position) => {
+                id.index <= self.last_index() && self.entries.id(position as usize) == *id
+            }
             None => id_in(&self.snapshot.history, before, id.index).as_ref() == Some(id),
         }
     }
@@ -127,7 +127,7 @@ impl MemoryDisk {
             recovering: self.recovering,
             snapshot: self.snapshot.clone(),
             compacted: self.compacted.clone(),
-            entries: self.entries.iter().cloned().collect(),
+            entries: self.entries.unpack(),
             commit: self.commit,
             cluster: self.cluster,
         }

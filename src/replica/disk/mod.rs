@@ -19,6 +19,7 @@ pub mod frame;
 pub mod io;
 pub mod memory;
 pub mod meta;
+mod packed_entries;
 pub mod snapshot;
 
 use std::borrow::Cow;

@@ -6,6 +6,7 @@
 
 pub mod command;
 pub mod dedup;
+mod order;
 
 use std::sync::Arc;
 
@@ -19,6 +20,7 @@ pub use command::{
 };
 pub use dedup::DedupEntry;
 use dedup::DedupTable;
+use order::KeyOrder;
 
 /// Places in received snapshots must be below this limit, so that incrementing them never overflows.
 const PLACE_LIMIT: u64 = 1 << 53;
@@ -35,7 +37,7 @@ pub struct VersionedValue {
 #[derive(Debug, Clone)]
 pub struct Store {
     slots: OrdMap<Key, VersionedValue>,
-    order: OrdMap<u64, Key>,
+    order: KeyOrder,
     sessions: DedupTable,
     next_place: u64,
     bytes: usize,
@@ -54,7 +56,7 @@ impl Store {
     pub fn with_idempotency_keys(max: usize) -> Store {
         Store {
             slots: OrdMap::default(),
-            order: OrdMap::default(),
+            order: KeyOrder::default(),
             sessions: DedupTable::default(),
             next_place: 0,
             bytes: 0,
@@ -162,7 +164,7 @@ impl Store {
         let Some(slot) = self.slots.remove(key) else {
             return false;
         };
-        self.order.remove(&slot.place);
+        self.order.remove(slot.place);
         self.bytes -= slot.value.as_str().len() + key.as_str().len();
         true
     }
@@ -253,24 +255,24 @@ impl Store {
 
     /// Returns the keys in order of first insertion.
     pub fn keys(&self) -> impl Iterator<Item = &Key> {
-        self.order.values()
+        self.order.keys()
     }
 
     /// Returns keys and values in order of first insertion.
     pub fn iter(&self) -> impl Iterator<Item = (&Key, &VersionedValue)> {
-        self.order.values().map(|key| (key, self.slot(key)))
+        self.order.keys().map(|key| (key, self.slot(key)))
     }
 
     /// Returns the items of a snapshot after `place`, in order; `None` returns all.
     pub fn snapshot_items_after(&self, place: Option<u64>) -> impl Iterator<Item = SnapshotItem> {
         let from = place.map_or(0, |place| place.saturating_add(1));
         let mut sessions = self.sessions.after(from).peekable();
-        let mut keys = self.order.range(from..).peekable();
+        let mut keys = self.order.starting_at(from).peekable();
 
         // Both are in the order of their places, so the next item is the first of one of them.
         std::iter::from_fn(move || {
             let session_is_next = match (sessions.peek(), keys.peek()) {
-                (Some(session), Some((key_place, _))) => session.place < **key_place,
+                (Some(session), Some((key_place, _))) => session.place < *key_place,
                 (Some(_), None) => true,
                 (None, _) => false,
             };
@@ -278,7 +280,7 @@ impl Store {
             if session_is_next {
                 sessions.next().cloned().map(SnapshotItem::Session)
             } else {
-                keys.next().map(|(place, key)| self.key_item(*place, key))
+                keys.next().map(|(place, key)| self.key_item(place, key))
             }
         })
     }
@@ -323,7 +325,7 @@ impl PartialEq for Store {
         };
         self.len() == other.len()
             && self.slots.iter().zip(&other.slots).all(same)
-            && self.order.values().eq(other.order.values())
+            && self.order.keys().eq(other.order.keys())
             && self.sessions == other.sessions
     }
 }

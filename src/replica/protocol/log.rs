@@ -288,7 +288,7 @@ pub struct LeaderEpoch {
 const MAX_EPOCHS: usize = 4096;
 
 impl LeaderEpoch {
-    pub(super) fn starting(id: &EntryId) -> LeaderEpoch {
+    pub(crate) fn starting(id: &EntryId) -> LeaderEpoch {
         LeaderEpoch {
             first: id.index,
             term: id.term,
