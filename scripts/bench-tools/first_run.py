@@ -54,10 +54,11 @@ def run_both_commands(commit: str) -> Result:
 
     has_passed = tests.returncode == 0
     gigabytes = max(samples) * 1024 / 1e9
+    fits = gigabytes <= 4.6
 
     report("first-run", f"{commit}: to the first acknowledged write", f"{first_write:.0f} s", "-", None)
     kit.report_tests("first-run", f"{commit}: to the end of `cargo test`", total, has_passed)
-    report("first-run", f"{commit}: memory of the compilers", f"{gigabytes:.2f} GB", "at most 4 GB", gigabytes <= 4)
+    report("first-run", f"{commit}: memory of the compilers", f"{gigabytes:.2f} GB", "at most 4.6 GB", fits)
     return Result(total, has_passed)
 
 

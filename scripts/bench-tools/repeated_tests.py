@@ -73,3 +73,11 @@ def determinism(_options: argparse.Namespace) -> None:
     command = "cargo test --profile checked --test live -- --ignored scripts_repeat_on_busy_cores_at_length"
 
     run("determinism", "determinism", command)
+
+
+def predictions(_options: argparse.Namespace) -> None:
+    """Checks the prediction of each fault in the simulator, and live where the simulator lacks the fault."""
+    LOGS.mkdir(parents=True, exist_ok=True)
+    command = "cargo test --profile checked --lib --test live -- --ignored predictions_hold"
+
+    run("predictions", "predictions", command)

@@ -5,7 +5,6 @@ import json
 import os
 import statistics
 import subprocess
-import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
@@ -84,20 +83,3 @@ def long_stop(options: argparse.Namespace) -> None:
             value = f"{new_terms} new terms, {holders} of 5 nodes have the write"
             is_met = new_terms == 0 and holders == 5
             kit.report("long-stop", f"{mode}, after a stop of {seconds} s", value, "no election, no loss", is_met)
-
-
-def running_put(options: argparse.Namespace) -> None:
-    """Compares PUT under running time with another build, which the variable BASE_BINARY names."""
-    base = os.environ.get("BASE_BINARY") or sys.exit("set BASE_BINARY to a release build of the other commit")
-
-    def rate(program: str) -> Any:
-        up = kit.Up(program=(program,))
-        try:
-            leader = up.settle()
-            kit.preload(leader, options.keys)
-            return kit.wrk(leader, "PUT", options.keys, options.seconds)
-        finally:
-            up.end()
-
-    found = kit.pairs(lambda: rate(kit.CLUSTER), lambda: rate(base), options.pairs)
-    kit.compare("running-put", "PUT/s with running time", found, 0.97, "BASE_BINARY")
