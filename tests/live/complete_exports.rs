@@ -6,7 +6,7 @@ use predicates::prelude::*;
 use predicates::str::contains;
 
 use crate::faults::{leader, status_of};
-use crate::support::{Up, ask, await_that};
+use crate::support::{PATIENT, Up, ask, await_that};
 
 const ONE_KEY: &str = "{\"key\":\"a\",\"value\":1}\n";
 
@@ -125,6 +125,27 @@ fn leader_of_a_site_without_its_disk_exports_nothing() {
 
     let own_copy = up.run(&["export", "--from", "node-1"]);
     assert_fails_and_keeps(own_copy, &file, "replaces no earlier export");
+}
+
+#[test]
+fn export_of_one_site_warns_until_the_replicas_converge() {
+    let up = Up::steady(&["--nodes", "2", "--leaders", "2"]);
+    up.says(&["isolate", "node-1"]);
+    up.says(&["put", "a", "1", "--to", "node-1"]);
+    up.says(&["put", "b", "2", "--to", "node-2"]);
+
+    let partial = up.run(&["export"]).assert().success();
+    partial.stderr(contains("can lack").and(contains("exported 1 key")));
+
+    up.says(&["heal"]);
+    up.says(&["wait", "equal", PATIENT]);
+
+    let complete = up.run(&["export"]).assert().success();
+    complete.stderr("exported 2 keys\n");
+
+    up.says(&["kill", "node-2"]);
+    let unconfirmed = up.run(&["export", "-q"]).assert().success();
+    unconfirmed.stderr(contains("can lack"));
 }
 
 #[test]

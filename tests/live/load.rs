@@ -481,3 +481,33 @@ fn later_cluster_with_the_same_name_gets_no_write() {
 
     assert_eq!(keys, "");
 }
+
+#[test]
+fn writes_that_outlast_the_timeout_name_it() {
+    let up = Up::start(&["--nodes", "1"]);
+    let mut load = Load::start(&up, &[]);
+
+    up.says(&["client", "node-1", "--delay", "1200ms"]);
+    load.await_second(|second| count(second, "timedOut") > 0);
+
+    let failure = load.seconds.last().unwrap()["failure"].to_string();
+    assert!(failure.contains("timeout of `load` is 1 s"), "{failure}");
+}
+
+#[test]
+fn log_counts_the_load_and_names_each_write_by_hand() {
+    for flags in [&[CALM][..], &["--nodes", "2", "--leaders", "2"]] {
+        let up = Up::steady(flags);
+        let _load = Load::start(&up, &["--clients", "1"]);
+
+        up.says(&["put", "name", "Alice"]);
+        up.says(&["put", "load-1", "7"]);
+        up.says(&["put", "load-abcdef-1", "mine"]);
+
+        let log = up.says(&["logs"]);
+        for write in ["name =", "load-1 =", "load-abcdef-1 ="] {
+            assert!(log.contains(write), "{log}");
+        }
+        assert!(!log.contains("-2 ="), "a key of the load: {log}");
+    }
+}

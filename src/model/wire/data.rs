@@ -15,6 +15,21 @@ pub(crate) const NO_WAIT_HEADER: &str = "x-cluster-no-wait";
 /// Marks the requests of our own load, so that a recording can tell them from those of people.
 pub(crate) const LOAD_HEADER: &str = "x-cluster-load";
 
+/// Returns how the keys of one load begin. Each continues with a number.
+pub(crate) fn load_key_prefix(random: u32) -> String {
+    format!("load-{:06x}-", random >> 8)
+}
+
+/// Recognizes the keys of [`load_key_prefix`] where no header is at hand, as in the entries of a log.
+pub(crate) fn is_load_key(key: &Key) -> bool {
+    let rest = key.as_str().strip_prefix("load-");
+    let Some((random, number)) = rest.and_then(|rest| rest.split_once('-')) else {
+        return false;
+    };
+
+    random.len() == 6 && u32::from_str_radix(random, 16).is_ok() && number.parse::<u32>().is_ok()
+}
+
 /// On the answer to a DELETE: the log entry that removed the key. A PUT has it in its `ETag`.
 pub const ENTRY_HEADER: &str = "x-cluster-entry";
 
@@ -132,12 +147,12 @@ pub struct MemberState {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Consistency {
-    /// The node's own data, which may be stale (the chapter's way).
+    /// Read the node's local replica, which may be stale (as in the course chapter).
     #[default]
     Local,
-    /// The data of a node that believes it leads.
+    /// Read from a node that considers itself the leader.
     Leader,
-    /// Includes everything committed before the request; refused if the mode cannot guarantee that.
+    /// Observe every write committed before the request; rejected if the mode cannot guarantee this.
     Linearizable,
 }
 

@@ -150,6 +150,23 @@ pub enum Cause {
     },
 }
 
+impl Cause {
+    /// Returns the text for reports. `Display` gives the text of the log, whose lines users' tests match.
+    pub(crate) fn explanation(&self) -> String {
+        match self {
+            Cause::Fault { name, what, node } => {
+                format!("not replicated from {node} before the failover ({name}: {what})")
+            }
+            Cause::LeaderStopped { node } => format!("not replicated before {node} stopped"),
+            Cause::NotCopied { leader } => format!("not replicated before {leader} became leader"),
+            Cause::StaleLeader { leader } => {
+                format!("{leader} became leader with a stale log, which replaced the other logs")
+            }
+            Cause::DiskWiped { .. } => self.to_string(),
+        }
+    }
+}
+
 impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use crate::base::sync::Mutex;
 use crate::base::value::Key;
+use crate::model::wire::data::load_key_prefix;
 
 /// There are more keys only if more writes are in flight.
 const FEWEST_KEYS: usize = 5;
@@ -62,7 +63,7 @@ impl Writes {
 impl Keys {
     pub(super) fn new() -> Keys {
         let random = getrandom::u32().unwrap_or(std::process::id());
-        let prefix = format!("load-{:06x}-", random >> 8);
+        let prefix = load_key_prefix(random);
 
         Keys {
             prefix,

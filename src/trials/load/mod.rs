@@ -32,7 +32,7 @@ use crate::client::data::DataClient;
 use crate::model::wire::time::TimePace;
 
 /// A write without an answer after this time is unknown.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How often the tally learns that this process runs.
 const WAKE_INTERVAL: Duration = Duration::from_millis(50);

@@ -23,6 +23,8 @@ const READ_INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) struct Failure {
     pub(crate) text: String,
     pub(super) detail: Detail,
+    /// The client stopped waiting, so the store may only be slow.
+    pub(super) has_timed_out: bool,
 }
 
 /// How much a failure tells the user, in rising order.
@@ -37,6 +39,8 @@ pub(crate) struct Counts {
     pub(crate) acknowledged: u64,
     pub(crate) refused: u64,
     pub(crate) unknown: u64,
+    /// Those of them for which the client stopped waiting.
+    pub(crate) timed_out: u64,
     /// The writes that were never sent.
     pub(crate) skipped: u64,
     /// Those of them that found no idle client.
@@ -60,6 +64,7 @@ impl Default for Counts {
             acknowledged: 0,
             refused: 0,
             unknown: 0,
+            timed_out: 0,
             skipped: 0,
             skipped_while_busy: 0,
             suspended: Duration::ZERO,
@@ -77,6 +82,7 @@ impl Counts {
         self.acknowledged += other.acknowledged;
         self.refused += other.refused;
         self.unknown += other.unknown;
+        self.timed_out += other.timed_out;
         self.skipped += other.skipped;
         self.skipped_while_busy += other.skipped_while_busy;
         self.suspended += other.suspended;
@@ -257,6 +263,7 @@ impl Tally {
         if self.was_suspended_since(sent) {
             return;
         }
+        self.counts.timed_out += u64::from(failure.has_timed_out);
         self.has_failed |= !self.is_outdated(sent);
 
         let known = self.counts.failure.as_ref();
@@ -328,6 +335,7 @@ mod tests {
         let timeout = Failure {
             text: "no answer came in time".to_owned(),
             detail: Detail::Reason,
+            has_timed_out: true,
         };
 
         tally.add_acknowledged(start + Duration::from_secs(2));

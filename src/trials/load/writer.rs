@@ -7,12 +7,11 @@ use futures_util::future::join_all;
 use tokio::time::sleep;
 
 use super::tally::{Detail, Failure};
-use super::{Shared, TIME_INTERVAL, leader, reader};
+use super::{RESPONSE_TIMEOUT, Shared, TIME_INTERVAL, leader, reader};
 use crate::base::value::{Key, Value};
-use crate::client::data::{DataClient, with_load_mark};
+use crate::client::data::{DataClient, NO_ANSWER, with_load_mark};
 use crate::model::wire::control::NodeAddress;
 use crate::model::wire::outcome::Outcome;
-use crate::stores::etcd;
 use crate::trials::harness::cluster_driver::{OperationKind, OperationResult};
 use crate::trials::harness::live;
 
@@ -73,7 +72,13 @@ fn count_failure(
     result: &OperationResult,
     sent: Instant,
 ) {
+    let has_timed_out = result.outcome() == Outcome::Unknown && sent.elapsed() >= RESPONSE_TIMEOUT;
+
     let reason = match result {
+        _ if has_timed_out => {
+            let seconds = RESPONSE_TIMEOUT.as_secs();
+            format!("{NO_ANSWER} (the timeout of `load` is {seconds} s)")
+        }
         OperationResult::Refused(why) | OperationResult::Unknown(why) => why.clone(),
         OperationResult::NotLeader(Some(leader)) => {
             format!("it does not lead, and says that {leader} leads")
@@ -93,13 +98,24 @@ fn count_failure(
         _ => Detail::Reason,
     };
 
-    let mut tally = shared.tally.lock();
-    tally.add_failure(result.outcome(), sent, Failure { text, detail });
+    let failure = Failure {
+        text,
+        detail,
+        has_timed_out,
+    };
 
-    if etcd::is_out_of_space(&reason) {
+    let mut tally = shared.tally.lock();
+    tally.add_failure(result.outcome(), sent, failure);
+
+    if is_out_of_space(&reason) {
         tally.is_store_full = true;
         shared.stop.cancel();
     }
+}
+
+/// Whether `answer` holds etcd's message for the alarm NOSPACE.
+fn is_out_of_space(answer: &str) -> bool {
+    answer.contains("mvcc: database space exceeded")
 }
 
 /// Returns the keys that may still exist. It gives up after `patience` without progress.

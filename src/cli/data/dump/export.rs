@@ -52,26 +52,31 @@ const OTHER_FORMATS: &[&str] = &[
     "zst",
 ];
 
-/// Write all keys and values as JSON lines
+/// Export all keys and values as JSON lines
 ///
-/// `cluster import` reads them into any other cluster. With --raft or etcd, an export has every write that was
-/// acknowledged before it began. In the other modes, it has all keys of the leader, which may have missed writes. If the
-/// command cannot keep that promise, it fails.
+/// Use `cluster import` to load the output into any other cluster. With --raft or etcd, the export contains every write
+/// that was acknowledged before it started. In other modes, it contains all keys on the leader, which may be missing
+/// writes. The command fails if it cannot provide this guarantee.
 ///
-/// Except for etcd, stop writing to the cluster if you need the state of one moment.
+/// For a point-in-time snapshot, stop writing to the cluster first. This is not necessary with etcd.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster export keys.jsonl
   cluster export --prefix user/
   cluster export --cluster old | cluster import --cluster new")]
 pub(crate) struct Export {
-    /// The file, which only a complete export replaces; it holds JSON lines, whatever its name; `-` is stdout
+    /// Output file, or `-` for stdout
+    ///
+    /// The format is JSON lines, regardless of the file extension. An existing file is replaced only if the export
+    /// completes.
+    ///
+    /// A newly created file is readable only by its owner.
     #[arg(value_name = "FILE", default_value = "-", value_hint = clap::ValueHint::FilePath)]
     file: PathBuf,
-    /// Export only keys that begin with this text
+    /// Export only keys with this prefix
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     prefix: Option<String>,
-    /// Export the copy of this node, even if it lacks writes: its name, follower or random
+    /// Export from this replica, even if it is stale: a node name, follower or random
     #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(candidates::one_node))]
     from: Option<String>,
     // These flags exist only for their error: the usual hint would just drop them.

@@ -31,6 +31,8 @@ pub(super) struct Source<'a> {
     prefix: &'a str,
     /// Whether the node of `--from` is still catching up, for example after a restart or the loss of its disk.
     pub(super) is_unready: bool,
+    /// With several leaders, whether a replica differed or did not answer when the export began.
+    may_have_diverged: bool,
 }
 
 impl<'a> Source<'a> {
@@ -52,6 +54,7 @@ impl<'a> Source<'a> {
             consistency: Consistency::Local,
             prefix,
             is_unready: false,
+            may_have_diverged: false,
         };
 
         let fuller_node = source.await_keys_of_other_sites().await?;
@@ -66,7 +69,23 @@ impl<'a> Source<'a> {
         } else if cluster.store_client.is_none() {
             source.consistency = source.strongest_read().await?;
         }
+
+        if cluster.has_sites && own_copy.is_none() {
+            source.may_have_diverged = !source.has_converged().await?;
+        }
         Ok(source)
+    }
+
+    /// Equal numbers of keys prove nothing during a partition, so this compares the data.
+    async fn has_converged(&self) -> Result<bool, CliError> {
+        let answers = self.count_keys().await?;
+        if answers.len() < self.cluster.nodes.len() {
+            return Ok(false);
+        }
+
+        let running = target::find_running(self.cluster.global)?;
+        let is_equal = running.control.has_equal_data().await;
+        Ok(matches!(is_equal, Ok(Some(true))))
     }
 
     /// With several leaders, a node leads its site even before it has copied any keys. Waits until it has as many as the
@@ -136,11 +155,11 @@ impl<'a> Source<'a> {
 
         if self.is_unready {
             out::warn(&format!(
-                "warning: {node} has not caught up, so its copy may lack acknowledged writes"
+                "warning: {node} has not caught up, so its replica may lack acknowledged writes"
             ));
         } else {
             let note = format!(
-                "note: this is only the copy of {node}, which may lack acknowledged writes"
+                "note: this is only the replica on {node}, which may lack acknowledged writes"
             );
             out::note(self.cluster.global, &note);
         }
@@ -197,6 +216,14 @@ impl<'a> Source<'a> {
 
     /// Names the nodes that may have acknowledged writes which the export lacks. With Raft, there are none.
     pub(super) async fn warn_of_other_nodes(&self) -> Result<(), CliError> {
+        if self.may_have_diverged {
+            out::warn(&format!(
+                "warning: some replicas differ or do not respond, so the export of {} can lack acknowledged writes; \
+                 heal all faults, and repeat it after `cluster wait equal`",
+                self.node.id
+            ));
+        }
+
         if self.consistency != Consistency::Leader {
             return Ok(());
         }
@@ -230,6 +257,6 @@ impl<'a> Source<'a> {
 
 pub(super) fn incomplete(why: String) -> CliError {
     CliError::new(ErrorCode::Incomplete, format!("the export stopped: {why}"))
-        .hint("--from NODE exports the copy of one node as it is, and --prefix chooses other keys")
+        .hint("--from NODE exports one node's replica as it is, and --prefix chooses other keys")
         .see_status()
 }

@@ -48,11 +48,14 @@ const FULL_STORE_WARNING: &str =
   etcdctl --endpoints URL defrag --cluster
   etcdctl --endpoints URL alarm disarm";
 
-/// Write and read steadily, and show each second what became of it
+/// Generate load and print statistics every second
 ///
-/// Leave it running, and break the cluster in another terminal. It uses a few keys of its own, and sends each write once.
-/// It injects no fault and gives no verdict, so it exits with 0 whatever it counts. To load keys from a file, use
-/// `cluster import`.
+/// Leave the command running while you inject faults from another terminal. It uses a few dedicated keys and does not
+/// retry writes. It neither injects faults nor gives a verdict, so it exits with 0 even if operations fail. To load
+/// keys from a file, use `cluster import`.
+///
+/// The command keeps running across `cluster stop` and `cluster start`, and never writes to another cluster. With
+/// --json, it prints one object per second, followed by one with the field `summary`.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster load                         until Ctrl-C; meanwhile: cluster kill leader
@@ -60,13 +63,15 @@ const FULL_STORE_WARNING: &str =
   cluster load --rate max --for 10s    a benchmark
   cluster load --json | jq .refused")]
 pub(crate) struct Load {
-    /// Writes in each second, or max [default: 10]
+    /// Writes per second, or max [default: 10]
     #[arg(long, value_name = "N", value_parser = rate)]
     rate: Option<Rate>,
-    /// Clients that write at the same time, up to 256 [default: enough for the rate, or 32 with --rate max]
+    /// Number of concurrent clients, up to 256 [default: enough for the rate, or 32 with --rate max]
+    ///
+    /// If all clients are waiting for responses, further writes are skipped and reported as such.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
     clients: Option<u16>,
-    /// Stop after this time [default: at Ctrl-C]
+    /// Duration of the run [default: until Ctrl-C]
     #[arg(long = "for", value_name = "DURATION", value_parser = duration)]
     length: Option<Duration>,
     #[command(flatten)]

@@ -16,8 +16,8 @@ use crate::front::views::lines::event_line;
 use crate::front::views::pace::pace_notice;
 use crate::model::wire::control::EventRecord;
 use crate::model::wire::time::TimePace;
-use crate::trials::load::Rate;
 use crate::trials::load::tally::{Counts, Outage};
+use crate::trials::load::{RESPONSE_TIMEOUT, Rate};
 
 const HEADINGS: [&str; 6] = [
     "time",
@@ -59,6 +59,7 @@ struct Figures {
     acknowledged: u64,
     refused: u64,
     unknown: u64,
+    timed_out: u64,
     skipped: u64,
     suspended_ms: f64,
     failure: Option<String>,
@@ -90,6 +91,7 @@ impl Figures {
             acknowledged: counts.acknowledged,
             refused: counts.refused,
             unknown: counts.unknown,
+            timed_out: counts.timed_out,
             skipped: counts.skipped,
             suspended_ms: in_milliseconds(counts.suspended),
             failure: counts.failure.as_ref().map(|failure| clean(&failure.text)),
@@ -201,7 +203,7 @@ impl Report<'_> {
         if !counts.suspended.is_zero() {
             let time = short_time(counts.suspended);
             sentences.push(format!(
-                "`load` was suspended or got no processor for {time}, which counts as no outage."
+                "`load` was suspended or starved of CPU for {time}, which does not count as an outage."
             ));
         }
         if counts.skipped_while_busy > 0 {
@@ -213,7 +215,7 @@ impl Report<'_> {
         }
         if counts.skipped > counts.skipped_while_busy {
             let writes = not_sent(counts.skipped - counts.skipped_while_busy);
-            sentences.push(format!("{writes}, because `load` itself was late."));
+            sentences.push(format!("{writes}, because `load` itself fell behind."));
         }
         sentences
     }
@@ -224,8 +226,10 @@ impl Report<'_> {
         }
 
         let mut sentences = vec![self.describe_writes(summary)];
+        sentences.extend(describe_sample(&summary.counts));
         sentences.extend(self.describe_own_trouble(&summary.counts));
         sentences.push(describe_outage(summary));
+        sentences.extend(describe_timeouts(&summary.counts));
         sentences.extend(describe_lasting_failure(summary));
         sentences.push(self.describe_losses(summary.losses.as_ref()));
 
@@ -300,7 +304,7 @@ impl Report<'_> {
                 "No lost write was found, but the check skips overwritten writes".to_owned()
             }
             (0, Some(Gap::Interruption)) => {
-                "No lost write was found, but the cluster did not run and answer all the time"
+                "No lost write was found, but the cluster was unreachable for part of the run"
                     .to_owned()
             }
             (_, None) => format!("{count} lost"),
@@ -392,13 +396,23 @@ fn describe_risk(risk: &Risk) -> String {
     }
 }
 
+fn describe_timeouts(counts: &Counts) -> Option<String> {
+    let writes = format_count(counts.timed_out, "write", "writes");
+    let seconds = RESPONSE_TIMEOUT.as_secs();
+    let text = format!(
+        "{writes} timed out after {seconds} s. `load` cannot distinguish slower writes from an outage."
+    );
+
+    (counts.timed_out > 0).then_some(text)
+}
+
 fn describe_lasting_failure(summary: &Summary) -> Option<String> {
     let counts = &summary.counts;
     let is_frequent = counts.refused + counts.unknown > counts.acknowledged;
     let goes_on = summary.outage.is_some_and(|outage| !outage.has_ended);
 
     let failure = counts.failure.as_ref().filter(|_| is_frequent || goes_on)?;
-    Some(format!("The last reason was: {}", clean(&failure.text)))
+    Some(format!("Last error: {}", clean(&failure.text)))
 }
 
 fn describe_outage(summary: &Summary) -> String {
@@ -406,7 +420,7 @@ fn describe_outage(summary: &Summary) -> String {
         let unseen = summary.counts.suspended + summary.counts.paused;
         let saw_all = summary.counts.acknowledged > 0 && unseen.is_zero();
         let text = if saw_all {
-            "The writes never stopped."
+            "There was no write outage."
         } else {
             "`load` saw no outage."
         };
@@ -422,7 +436,7 @@ fn describe_outage(summary: &Summary) -> String {
 
     let length = short_time(outage.length);
     let mut text = if outage.has_ended {
-        format!("At the worst, no write {succeeded} for {length}")
+        format!("Longest write outage: {length}")
     } else {
         format!("No write {succeeded} in the last {length}")
     };
@@ -457,6 +471,13 @@ fn describe_event(record: &EventRecord) -> String {
     }
 }
 
+/// The reads are a sample, so the number of writes says nothing about their number.
+fn describe_sample(counts: &Counts) -> Option<String> {
+    let reads = format_count(counts.reads, "read", "reads");
+
+    (counts.stale_reads > 0).then(|| format!("`load` sampled {reads}."))
+}
+
 /// Puts each cell below the right end of its heading.
 fn row(cells: [String; 6], latencies: impl Iterator<Item = String>) -> String {
     let widths = HEADINGS.map(str::len);
@@ -477,5 +498,22 @@ fn short_time(time: Duration) -> String {
         ms if ms < 10.0 => format!("{ms:.2} ms"),
         ms if ms < 1000.0 => format!("{ms:.0} ms"),
         ms => format!("{:.1} s", ms / 1000.0),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stale_reads_come_with_the_number_of_reads() {
+        let mut counts = Counts::default();
+        counts.reads = 10;
+        counts.stale_reads = 9;
+
+        assert_eq!(
+            describe_sample(&counts).unwrap(),
+            "`load` sampled 10 reads."
+        );
     }
 }
