@@ -8,9 +8,25 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use crate::base::event::event_text::Lang;
+use crate::model::faults::prediction::Prediction;
 
-pub(super) static FRENCH: LazyLock<BTreeMap<String, String>> =
-    LazyLock::new(|| toml::from_str(include_str!("words.toml")).expect("a test reads the table"));
+pub(super) static FRENCH: LazyLock<BTreeMap<String, String>> = LazyLock::new(|| {
+    let mut table = toml::from_str(include_str!("words.toml")).expect("a test reads the table");
+    add_predictions(&mut table);
+    table
+});
+
+/// The page looks up a whole prediction, which can join two claims.
+fn add_predictions(table: &mut BTreeMap<String, String>) {
+    let claims = Prediction::vocabulary();
+
+    for (position, first) in claims.iter().enumerate() {
+        for second in &claims[position + 1..] {
+            let french = format!("{}\u{a0}; {}", table[first], table[second]);
+            table.insert(format!("{first}; {second}"), french);
+        }
+    }
+}
 
 /// Returns `english` in `lang`.
 pub(crate) fn say(lang: Lang, english: &str) -> String {
@@ -40,6 +56,12 @@ mod tests {
     fn placeholders(text: &str) -> BTreeSet<&str> {
         let starts = text.split('{').skip(1);
         starts.filter_map(|rest| rest.split('}').next()).collect()
+    }
+
+    #[test]
+    fn prediction_with_two_claims_has_french() {
+        let french = say(Lang::Fr, "writes will stop; several nodes will lead");
+        assert!(french.ends_with("plusieurs leaders"), "{french}");
     }
 
     #[test]

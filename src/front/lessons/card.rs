@@ -89,6 +89,8 @@ pub(crate) struct Card {
     pub(crate) part: usize,
     /// Which card of its part this is, as in `2/4`; null for the table at the end.
     pub(crate) place: Option<String>,
+    /// Which card of the whole lesson this is, as in `6/10`; null for a table.
+    pub(crate) progress: Option<String>,
     /// The mode of the part's cluster.
     pub(crate) mode: String,
     /// The rule of that mode in one sentence. Only the first card of a part has it.

@@ -16,10 +16,10 @@ macro_rules! file_text {
 
 /// The names and titles of the course chapter's three exercises, and of a fourth that we add.
 const EXERCISES: [(&str, &str); 4] = [
-    ("1", "Chapter, exercise 1: nodes fail"),
-    ("2", "Chapter, exercise 2: a copy is late"),
+    ("1", "Chapter, exercise 1: fault tolerance"),
+    ("2", "Chapter, exercise 2: replication lag"),
     ("3", "Chapter, exercise 3: better elections"),
-    ("4", "Extra exercise 4: two leaders"),
+    ("4", "Extra exercise 4: multi-leader replication"),
 ];
 
 /// The short lessons, which also run on a user's own cluster.

@@ -7,14 +7,14 @@ use async_trait::async_trait;
 use crate::base::event::event_text::Lang;
 use crate::base::shell::CommandLine;
 use crate::client::control::ControlClient;
-use crate::front::lessons::card::{Card, StepResult};
+use crate::front::lessons::card::{Card, StepResult, cut_into_cards};
 use crate::front::lessons::catalog::{Ending, Lesson, Part};
 use crate::front::lessons::outcome::Outcome;
 use crate::front::lessons::run::Run;
 use crate::front::lessons::table;
 use crate::front::words::say;
+use crate::hosts::cluster::StartError;
 use crate::hosts::cluster::host::NodeHost;
-use crate::hosts::processes::StartError;
 
 /// Gives each part its cluster.
 #[async_trait(?Send)]
@@ -116,6 +116,7 @@ pub(crate) async fn play(
     for (number, parts) in lesson.groups.iter().enumerate() {
         let is_last = number + 1 == lesson.groups.len();
         let group = Group {
+            lesson,
             parts,
             first_part,
             is_last,
@@ -133,6 +134,7 @@ pub(crate) async fn play(
 
 /// The parts that are compared with each other.
 pub(super) struct Group<'a> {
+    lesson: &'a Lesson,
     pub(super) parts: &'a [Part],
     /// How many parts of the lesson come before these.
     pub(super) first_part: usize,
@@ -201,6 +203,7 @@ impl Group<'_> {
             title: say(self.lang, title),
             mode: String::new(),
             place: None,
+            progress: None,
             table: Some(table),
             conclusion,
             commands: self
@@ -213,6 +216,16 @@ impl Group<'_> {
 
         self.audience.show(&card, News::Compared(outcomes)).await?;
         self.audience.await_next(&card).await
+    }
+
+    /// Returns where card `number` of the part at `position` is in the whole lesson, as in `6/10`.
+    pub(super) fn progress(&self, position: usize, number: usize) -> String {
+        let parts = self.lesson.groups.iter().flatten();
+        let counts = Vec::from_iter(parts.map(|part| cut_into_cards(&part.script).len()));
+
+        let earlier: usize = counts[..self.first_part + position].iter().sum();
+        let total: usize = counts.iter().sum();
+        format!("{}/{total}", earlier + number)
     }
 
     /// Returns the label of the button after the last card of a part.

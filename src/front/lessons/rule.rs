@@ -32,7 +32,7 @@ pub(super) fn of_part(part: &Part, safeguards: Option<RaftOptions>, lang: Lang) 
 }
 
 fn of_replication(replication: Replication, lang: Lang) -> String {
-    let rule = "The leader {acknowledges}, and each node answers a normal read from its own data.";
+    let rule = "The leader {acknowledges}, and each node serves local reads from its own replica.";
     say_with(lang, rule, acknowledgement(replication, lang))
 }
 
@@ -41,9 +41,9 @@ fn of_sites(conflicts: Conflicts, lang: Lang) -> String {
     let acknowledging = acknowledgement(Replication::Async, lang);
     let resolving = match conflicts {
         Conflicts::LastWriteWins => {
-            "; if two writes conflict, the one with the later timestamp stays"
+            "; if two writes conflict, the later timestamp wins (last-write-wins)"
         }
-        Conflicts::Siblings => "; if two writes conflict, both values stay as siblings",
+        Conflicts::Siblings => "; if two writes conflict, both values are kept as siblings",
     };
 
     let acknowledging = say_with(lang, ", which {acknowledges}", acknowledging);
@@ -53,10 +53,12 @@ fn of_sites(conflicts: Conflicts, lang: Lang) -> String {
 fn of_mode(mode: Mode, safeguards: Option<RaftOptions>, lang: Lang) -> String {
     let leading = match mode.election {
         Election::LowestId => {
-            "Among nodes that hear no leader, the one with the lowest id leads without a vote"
+            "Among nodes that cannot reach a leader, the lowest id becomes leader without a vote"
         }
-        Election::Bully => "The node with the highest id that gets the votes of a majority leads",
-        Election::Raft => "A node needs the votes of a majority to lead",
+        Election::Bully => {
+            "The node with the highest id that wins a majority of votes becomes leader"
+        }
+        Election::Raft => "A node needs a majority of votes to become leader",
     };
     let leading = say(lang, leading);
 
@@ -71,9 +73,9 @@ fn of_mode(mode: Mode, safeguards: Option<RaftOptions>, lang: Lang) -> String {
 
 fn acknowledgement(replication: Replication, lang: Lang) -> String {
     let clause = match replication {
-        Replication::Async => "acknowledges a write without waiting for other nodes",
-        Replication::Quorum => "acknowledges a write once a majority has it",
-        Replication::Sync => "acknowledges a write once all nodes have it",
+        Replication::Async => "acknowledges a write without waiting for replication",
+        Replication::Quorum => "acknowledges a write once a majority (quorum) has it",
+        Replication::Sync => "acknowledges a write once all replicas have it",
     };
 
     say(lang, clause)
@@ -84,7 +86,7 @@ fn difference_from_raft(safeguards: RaftOptions, lang: Lang) -> String {
         Some(without) => say_with(lang, "; here, Raft runs {without}", without),
         None => say(
             lang,
-            "; with check-quorum (not in Raft's paper), a leader without a majority steps down",
+            "; with check-quorum (a Raft extension), a leader without a quorum steps down",
         ),
     }
 }

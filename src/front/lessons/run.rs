@@ -54,6 +54,7 @@ pub(super) struct Run<'a> {
     outcome: Outcome,
     card: Card,
     place: Option<String>,
+    progress: Option<String>,
     /// The answer to the latest operation of the card.
     last_reply: Option<Reply>,
     requests: Requests,
@@ -92,6 +93,7 @@ impl<'a> Run<'a> {
             staged,
             card: Card::default(),
             place: None,
+            progress: None,
             last_reply: None,
             requests: Requests::default(),
             mismatch: None,
@@ -104,6 +106,7 @@ impl<'a> Run<'a> {
 
         for (number, steps) in (1..).zip(&cards) {
             self.place = Some(format!("{number}/{}", cards.len()));
+            self.progress = Some(self.group.progress(self.position, number));
             self.play_card(steps, number == cards.len()).await?;
         }
         self.finish().await
@@ -115,6 +118,7 @@ impl<'a> Run<'a> {
             mode: self.staged.mode.clone(),
             title: self.card.title.clone(),
             place: self.place.clone(),
+            progress: self.progress.clone(),
             began: self.now(),
             keys: self.card.keys.clone(),
             ..Card::default()

@@ -74,7 +74,7 @@ pub(super) fn of_question(
         ]),
         None => lines.push(say(
             lang,
-            "This card has no operation, so give a choice a state that holds, and run this command again.",
+            "This question has no operation, so give a choice a state that holds, and run this command again.",
         )),
     }
     lines.join("\n  ")
@@ -100,9 +100,9 @@ fn as_expected(result: &OperationResult) -> ExpectedReply {
 fn for_student(reply: &ExpectedReply, lang: Lang) -> String {
     let text = match reply {
         ExpectedReply::Applied => "an acknowledgement",
-        ExpectedReply::NotFound => "the answer that the key does not exist",
-        ExpectedReply::PreconditionFailed => "the answer that the key has another value",
-        ExpectedReply::NotLeader => "the answer that this node is not the leader",
+        ExpectedReply::NotFound => "the response that the key does not exist",
+        ExpectedReply::PreconditionFailed => "the response that the key has another value",
+        ExpectedReply::NotLeader => "the response that this node is not the leader",
         ExpectedReply::Refused => "a refusal",
         ExpectedReply::Unreachable => "a refused connection",
         ExpectedReply::Unknown => "an unknown outcome",

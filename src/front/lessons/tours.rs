@@ -68,7 +68,7 @@ fn tour(name: &str, mode: Mode, lang: Lang) -> Option<Lesson> {
         ending: Some(Ending {
             text: say(
                 lang,
-                "This command shows the same experiment with and without Raft, on clusters of its own:",
+                "This command runs the same experiment with and without Raft, on temporary clusters:",
             ),
             commands: vec![say_with(lang, "cluster exercise {name} --open", name)],
         }),
