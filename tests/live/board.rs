@@ -158,11 +158,14 @@ fn key_starts_and_stops_the_load_that_another_board_shows() {
     first.shows("● load runs");
     second.shows("● load runs");
     second.shows(" took ");
-    assert!(up.says(&["status"]).contains("a load runs in this cluster"));
+    assert!(
+        up.says(&["status"])
+            .contains("a workload is running in this cluster")
+    );
 
     second.types("l");
     second.shows("load stopped");
-    assert!(!up.says(&["status"]).contains("a load runs"));
+    assert!(!up.says(&["status"]).contains("a workload is running"));
     await_that(format_args!("no load on this screen:\n{first}"), || {
         !first.contents().contains("● load runs")
     });

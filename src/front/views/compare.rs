@@ -80,8 +80,8 @@ fn failure_column(head: &'static str, cell: fn(&Findings) -> String) -> Column {
 /// Returns the title and the columns of each table about the pairs.
 fn tables(simulated: bool) -> [(&'static str, Vec<Column>); 3] {
     [
-        ("What it costs", cost_columns(simulated)),
-        ("What it gives", benefit_columns()),
+        ("Performance", cost_columns(simulated)),
+        ("Behaviour under faults", benefit_columns()),
         ("What happens in partitions", partition_columns()),
     ]
 }
@@ -114,7 +114,7 @@ fn benefit_columns() -> Vec<Column> {
         failure_column("writes\nlost in\nfailovers", |pair| {
             format_fraction(pair.deaths.lost, pair.deaths.acknowledged)
         }),
-        failure_column("stale\ncopies", |pair| {
+        failure_column("stale\nreads", |pair| {
             format_fraction(pair.stale.stale, pair.stale.reads)
         }),
         column("PUT with\none node\ndead", |pair| {
@@ -360,7 +360,7 @@ fn summary(comparison: &Comparison, group: &[&Findings]) -> Vec<String> {
     let bugs = pairs_where(&|pair| pair.partitions.broken > 0);
     if !bugs.is_empty() {
         sentences.push(format!(
-            "A BUG in cluster: these pairs broke their own promise: {}. cluster sim shows how.",
+            "A BUG in cluster: these pairs violated their own guarantee: {}. cluster sim shows how.",
             bugs.join(", ")
         ));
     }
@@ -397,15 +397,15 @@ fn method(comparison: &Comparison, sites: &[SiteFindings]) -> Vec<String> {
     };
     let speeds = match comparison.simulated {
         true => format!(
-            "All in virtual time, over {seeds}. A message takes {} to {} ms, a \
-            disk no time. Throughput depends on the machine, so it is not shown.",
+            "All in virtual time, over {seeds}. A message takes {} to {} ms, \
+            and disk writes are instantaneous. Throughput depends on the machine, so it is not shown.",
             LINK_DELAY_RANGE.0 / 1000,
             LINK_DELAY_RANGE.1 / 1000
         ),
         false => format!(
             "PUT/s and GET/s: {CLIENTS} clients send requests to the leader for {} each. \
-            Each speed comes from one run, in which clients and nodes share this machine. Another run can differ \
-            much, most of all on a busy machine.",
+            Each throughput figure comes from one run, in which clients and nodes share this machine. Results can vary widely \
+            between runs, especially on a busy machine.",
             humantime::format_duration(comparison.load)
         ),
     };
@@ -422,7 +422,7 @@ fn method(comparison: &Comparison, sites: &[SiteFindings]) -> Vec<String> {
             FAILOVER_TIMEOUT / 1_000_000
         ),
         format!(
-            "Stale copies: local reads from a follower right after a write was acknowledged, while replication \
+            "Stale reads: local reads from a follower right after a write was acknowledged, while replication \
             is delayed by {delay} ms. Of the strongest reads that each pair offers, {} of {} were stale.",
             comparison.sum(|pair| pair.stale.strongest_stale),
             comparison.sum(|pair| pair.stale.strongest_reads)
@@ -479,7 +479,7 @@ pub(crate) fn page_with(comparison: &Comparison, sites: &[SiteFindings]) -> Stri
         "measured"
     };
     let name = format!("cluster {}, {kind}", env!("CARGO_PKG_VERSION"));
-    let title = "What each pair of modes costs, and what it gives";
+    let title = "Performance and guarantees of each pair of modes";
     format!(
         "{start}{header}<main>\n{body}<section class=note>\n<h2>How</h2>\n{method}<p>Again: <code>{again}</code></p></section>\n</main>\n</html>\n",
         start = html_start(title, PAGE_STYLE, false),

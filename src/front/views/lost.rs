@@ -161,7 +161,7 @@ fn story(write: &ExplainedLoss) -> String {
             Some(leader) if term == 0 && index > 0 => {
                 format!("{node}, the last node that held it, discarded it for a write of {leader}")
             }
-            Some(leader) => format!("{node} discarded it to copy the log of {leader}"),
+            Some(leader) => format!("{node} discarded it to match the log of {leader}"),
             None => format!("{node} lost it with its disk"),
         };
         line(time(&discard.at), how);

@@ -9,21 +9,25 @@ use crate::front::views::step_events::{arrival_text, event_text};
 use crate::front::views::time::span_text;
 use crate::model::wire::log::LogItem;
 use crate::model::wire::time::{
-    EventSubject, StepDetail, StepEvent, TimeReport, TimeState, TimedChange, TravellingMessage,
+    EventSubject, StepDetail, StepEvent, TimeReport, TimeState, TimedChange, TimedSentence,
+    TravellingMessage,
 };
 
 struct StepText {
     style: LogStyle,
     is_verbose: bool,
-    /// Each sentence, after its time in microseconds.
-    lines: Vec<(u64, String)>,
+    sentences: Vec<TimedSentence>,
 }
 
-pub(crate) fn step_lines(report: &TimeReport, style: LogStyle, detail: StepDetail) -> Vec<String> {
+pub(crate) fn step_sentences(
+    report: &TimeReport,
+    style: LogStyle,
+    detail: StepDetail,
+) -> Vec<TimedSentence> {
     let mut text = StepText {
         style,
         is_verbose: detail == StepDetail::Verbose,
-        lines: Vec::new(),
+        sentences: Vec::new(),
     };
 
     let mut events = report.events.as_slice();
@@ -46,18 +50,29 @@ pub(crate) fn step_lines(report: &TimeReport, style: LogStyle, detail: StepDetai
         text.add(report.passed_us, [next_timer(&report.time, lang)]);
         text.add(report.passed_us, later_work(report, lang));
     }
-    text.aligned()
+    text.sentences
+}
+
+/// Puts the time before each sentence, in a column.
+pub(crate) fn step_lines(sentences: &[TimedSentence]) -> Vec<String> {
+    let time_text = |sentence: &TimedSentence| format!("+{}", span_text(sentence.after_us));
+    let widths = sentences.iter().map(|sentence| time_text(sentence).len());
+    let width = widths.max().unwrap_or(0);
+
+    let align =
+        |sentence: &TimedSentence| format!("{:>width$}  {}", time_text(sentence), sentence.text);
+    sentences.iter().map(align).collect()
 }
 
 impl StepText {
     fn add(&mut self, after_us: u64, sentences: impl IntoIterator<Item = String>) {
-        self.lines
-            .extend(sentences.into_iter().map(|sentence| (after_us, sentence)));
+        let timed = |text| TimedSentence { after_us, text };
+        self.sentences.extend(sentences.into_iter().map(timed));
     }
 
     fn add_event(&mut self, event: &StepEvent) {
         let sentence = event_text(&event.subject, self.is_verbose, self.style.lang());
-        self.lines.push((event.after_us, sentence));
+        self.add(event.after_us, [sentence]);
     }
 
     /// `events` are all since the change before.
@@ -108,25 +123,11 @@ impl StepText {
         for node in change.timed_out.iter().filter(|node| is_untold(node)) {
             sentences.push(say!(
                 lang,
-                "a timer of {node} ends",
+                "a timer of {node} expires",
                 "un délai de {node} expire"
             ));
         }
         sentences
-    }
-
-    fn aligned(&self) -> Vec<String> {
-        let time_text = |micros| format!("+{}", span_text(micros));
-        let widths = self
-            .lines
-            .iter()
-            .map(|(micros, _)| time_text(*micros).len());
-        let width = widths.max().unwrap_or(0);
-
-        let align = |(micros, sentence): &(u64, String)| {
-            format!("{:>width$}  {sentence}", time_text(*micros))
-        };
-        self.lines.iter().map(align).collect()
     }
 }
 
@@ -198,7 +199,7 @@ fn next_timer(state: &TimeState, lang: Lang) -> String {
     let Some((left_us, node)) = next else {
         return say!(
             lang,
-            "no election timer runs",
+            "no election timer is running",
             "aucun délai d'élection ne court"
         );
     };
@@ -206,7 +207,7 @@ fn next_timer(state: &TimeState, lang: Lang) -> String {
     let left = span_text(left_us);
     say!(
         lang,
-        "next timer: the election timeout of {node}, in {left}, unless it hears a leader",
+        "next timer: the election timeout of {node}, in {left}, unless it hears from a leader",
         "prochain délai : celui d'élection de {node}, dans {left}, sauf s'il entend un leader"
     )
 }

@@ -181,7 +181,11 @@ fn reason_text(reason: &Reason, message: &TravellingMessage, lang: Lang) -> Opti
             "{to} was paused for an election timeout",
             "{to} est resté en pause tout un délai d'élection"
         ),
-        Reason::QueueFull => say!(lang, "too many messages wait", "trop de messages attendent"),
+        Reason::QueueFull => say!(
+            lang,
+            "too many messages are queued",
+            "trop de messages attendent"
+        ),
         Reason::RealTimeout => say!(
             lang,
             "a real timeout or I/O error has ended the request, so another run may differ",

@@ -208,12 +208,7 @@ fn headline(status: &ClusterStatus, store: Option<&StoreInfo>) -> String {
     let (storage, promise) = (clean(storage), clean(&mode.promise));
     let recorded = status.recording.as_ref().map(recorded);
     let recorded = recorded.unwrap_or_default();
-    let reads = if mode_name.is_linearizable() {
-        "\nreads: a plain read can be stale; a read with `--consistency linearizable` cannot"
-    } else {
-        ""
-    };
-    format!("{head}, {mode_name}, in {storage}\nwhat to expect: {promise}{reads}{recorded}")
+    format!("{head}, {mode_name}, in {storage}\nwhat to expect: {promise}{recorded}")
 }
 
 pub(crate) fn claims_to_lead(row: &NodeRow) -> bool {
@@ -244,7 +239,7 @@ fn describe_engine(store: &StoreInfo, reach: Option<&RecordingReach>) -> String 
     if store.only_runs() && !store.beside().is_empty() {
         let names = clean(&join(store.beside(), ", "));
         lines.push(format!(
-            "these services are no nodes: {names}; for their states: cluster compose ps -a"
+            "these services are not nodes: {names}; for their states: cluster compose ps -a"
         ));
     }
     lines.extend(store.explain_unknown_api().as_deref().map(clean));
@@ -252,7 +247,7 @@ fn describe_engine(store: &StoreInfo, reach: Option<&RecordingReach>) -> String 
         lines.push(describe_sites(store));
     }
     if subject.faults_only_connections() {
-        lines.push("cluster sends a server no request of its own, so it counts as up".to_owned());
+        lines.push("cluster does not probe your server, so it counts as up".to_owned());
     } else if subject.is_judged_by_command() {
         lines.push("no store client: a node counts as up while its processes run".to_owned());
     }
@@ -400,8 +395,8 @@ pub(crate) fn gone_entries_with(gone: &GoneEntries, name_cluster: FormatCommand)
     match gone.last {
         Some(last) => format!(
             "✗ lost: log positions {first} to {last}, which may hold acknowledged writes: only the lost disks \
-            of {nodes} had them; to go back to a directory DIR that you kept of a node NODE, and give up \
-            all later writes: {stop}; mkdir old && mv DIR old/NODE && {up}"
+            of {nodes} had them; to restore a backup DIR of node NODE, and discard all later \
+            writes: {stop}; mkdir old && mv DIR old/NODE && {up}"
         ),
         None => format!(
             "! perhaps lost: from log position {first} on, the lost disks of {nodes} may have held \

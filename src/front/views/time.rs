@@ -26,7 +26,7 @@ pub(crate) fn state_text(state: &TimeState, is_verbose: bool) -> String {
     } else if state.pace == TimePace::Running {
         lines.push("no message is delayed".to_owned());
     } else {
-        lines.push("no message is on its way".to_owned());
+        lines.push("no message is in flight".to_owned());
     }
     let row = |message| message_row(message, is_verbose);
     lines.extend(state.messages.iter().map(row));
@@ -70,6 +70,6 @@ fn timer_text(timer: &NodeTimer) -> String {
     match timer.left_us {
         _ if timer.is_paused => format!("{node}  is paused"),
         Some(left) => format!("{node}  times out in {}", span_text(left)),
-        None => format!("{node}  leads, and has no timeout"),
+        None => format!("{node}  is the leader, and has no election timeout"),
     }
 }

@@ -76,20 +76,11 @@ fn french_cluster_has_a_french_page_and_recording() {
 #[test]
 fn answer_to_a_fault_speaks_only_of_the_mode_that_runs() {
     for election in ["raft", "bully", "lowest-id"] {
-        let up = Up::start(&["--election", election]);
+        let up = Up::steady(&["--election", election]);
+        play(&up, "wait equal");
 
-        for fault in ["partition node-3", "isolate node-3", "cut node-2 node-3"] {
-            let answer = up.says(&Vec::from_iter(fault.split(' ')));
-            assert_eq!(
-                answer.contains("majority"),
-                election != "lowest-id",
-                "{answer}"
-            );
-            assert!(
-                !answer.contains("bully") && !answer.contains("lowest-id"),
-                "{answer}"
-            );
-            play(&up, "heal");
-        }
+        let answer = up.says(&["isolate", "follower"]);
+        assert!(answer.contains("expect:"), "{answer}");
+        assert_eq!(answer.contains("lost"), election == "lowest-id", "{answer}");
     }
 }

@@ -120,7 +120,10 @@ fn headline(board: &Board, mut canvas: Canvas) {
     let (text, style) = match (&board.disconnected, board.silence(), leaders.as_slice()) {
         (Some(why), _, _) => (format!("✗ {}", clean(why)), DEAD),
         _ if board.header.is_none() => ("connecting…".to_owned(), PAUSED),
-        (_, Some(seconds), _) => (format!("✗ no news of the cluster for {seconds} s"), DEAD),
+        (_, Some(seconds), _) => (
+            format!("✗ no update from the cluster for {seconds} s"),
+            DEAD,
+        ),
         _ if !visible.roles => ("the nodes report no roles".to_owned(), PAUSED),
         (_, _, [(leader, term)]) => (
             format!("♛ {}", clean(&visible.leads(leader, *term))),
@@ -375,7 +378,7 @@ fn remarks(board: &Board, node: &NodeEntry) -> Vec<Span<'static>> {
         match view.asked.is_empty() {
             true => add(format!("{votes} of {total} votes"), BOLD),
             false => add(
-                format!("no answer yet from {}", names(&view.asked, usize::MAX)),
+                format!("no response yet from {}", names(&view.asked, usize::MAX)),
                 BOLD,
             ),
         }

@@ -167,7 +167,7 @@ fn silence_of_a_cluster_that_runs_is_reported() {
     let mut board = board(3);
     assert!(rows(&board, 80, 24)[0].contains("leads"));
     board.advance(Duration::from_secs(14).as_micros() as u64 + 200_000);
-    assert!(rows(&board, 80, 24)[0].contains("no news of the cluster for 10 s"));
+    assert!(rows(&board, 80, 24)[0].contains("no update from the cluster for 10 s"));
 }
 
 #[test]

@@ -135,7 +135,7 @@ impl Section<'_> {
 
 const LEGEND: &str = "<ul class=legend aria-label=legend><li><i class=r></i>read</li><li><i class=w></i>write</li>\
     <li><i class=a></i>append, add</li><li><i class=c></i>compare-and-set</li><li><i class=d></i>delete</li>\
-    <li><i class=\"w open\"></i>no answer</li><li><b></b>takes effect here, in the order found</li>\
+    <li><i class=\"w open\"></i>no response</li><li><b></b>takes effect here, in the order found</li>\
     <li><i class=\"r bad\"></i>contradict each other</li></ul>\n";
 
 /// Returns the beginning of a page, up to its header. The page can load nothing, and runs scripts only if it has some.

@@ -3,8 +3,8 @@
   const bar = document.createElement("div");
   bar.className = "bar";
   const make = (tag, text) => bar.appendChild(Object.assign(document.createElement(tag), { textContent: text }));
-  const back = make("button", "◂ before");
-  const next = make("button", "after ▸");
+  const back = make("button", "◂ previous");
+  const next = make("button", "next ▸");
   const description = make("output", "Choose an operation; ◂ and ▸ follow the order found.");
   const label = make("label", "scale");
   const scale = Object.assign(document.createElement("input"), { type: "range", min: 3, max: 64, step: 1 });

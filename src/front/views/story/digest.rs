@@ -17,6 +17,32 @@ const ENOUGH: usize = 48;
 /// The number of consecutive writes that are summarized.
 const IN_A_ROW: usize = 4;
 
+/// What the network does to a message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Delivery {
+    Duplicated,
+    Delayed,
+    Lost,
+}
+
+impl Delivery {
+    pub(super) fn singular(self) -> &'static str {
+        match self {
+            Delivery::Duplicated => "arrives twice",
+            Delivery::Delayed => "is delayed",
+            Delivery::Lost => "is lost",
+        }
+    }
+
+    pub(super) fn plural(self) -> &'static str {
+        match self {
+            Delivery::Duplicated => "arrive twice",
+            Delivery::Delayed => "are delayed",
+            Delivery::Lost => "are lost",
+        }
+    }
+}
+
 /// The subject of a story event. It decides whether the event can be left out or summarized.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum About {
@@ -31,10 +57,7 @@ pub(super) enum About {
     /// An operation, and whether it was acknowledged.
     Operation { number: usize, done: bool },
     /// The delivery of a message. `kind` describes messages that can be summarized together.
-    Message {
-        kind: String,
-        delivery: &'static str,
-    },
+    Message { kind: String, delivery: Delivery },
     /// An action that several nodes may take.
     Each(NodeAction),
 }
@@ -142,11 +165,11 @@ fn without_the_middle(mut sentences: Vec<Sentence>) -> Vec<Sentence> {
     let count = |tone| middle.iter().filter(|s| s.tone == tone).count();
     let losses = match count(SentenceKind::Loss) {
         0 => String::new(),
-        n => format!(", and what was acknowledged is given up {}", times(n)),
+        n => format!(", and acknowledged writes are lost {}", times(n)),
     };
     sentences.push(Sentence {
         text: format!(
-            "… {} sentences are left out here: leaders come and go {}{losses}.",
+            "… {} sentences are omitted here: nodes change roles {}{losses}.",
             middle.len(),
             times(count(SentenceKind::Lead))
         ),
@@ -249,7 +272,7 @@ fn summarize_action(run: &[StoryEvent]) -> String {
 }
 
 fn summarize_messages(run: &[StoryEvent]) -> String {
-    let mut counts: Vec<(&String, &str, usize)> = Vec::new();
+    let mut counts: Vec<(&String, Delivery, usize)> = Vec::new();
     for story_event in run {
         let About::Message { kind, delivery } = &story_event.about else {
             continue;
@@ -259,12 +282,12 @@ fn summarize_messages(run: &[StoryEvent]) -> String {
             .find(|(k, f, _)| (*k, *f) == (kind, *delivery))
         {
             Some((_, _, count)) => *count += 1,
-            None => counts.push((kind, delivery, 1)),
+            None => counts.push((kind, *delivery, 1)),
         }
     }
-    let clause = |(kind, delivery, count): &(&String, &str, usize)| match count {
-        1 => format!("{kind} {delivery}"),
-        n => format!("{kind} {delivery} ({})", times(*n)),
+    let clause = |(kind, delivery, count): &(&String, Delivery, usize)| match count {
+        1 => format!("{kind} {}", delivery.singular()),
+        n => format!("{kind} {} ({})", delivery.singular(), times(*n)),
     };
     format!(
         "{}.",

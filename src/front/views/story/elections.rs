@@ -95,7 +95,7 @@ impl Narrator<'_> {
                         format!("learns that {leader} leads term {term}, and ")
                     }
                     Some(leader) => {
-                        format!("gives way to {leader}, a candidate in term {term}, and ")
+                        format!("yields to {leader}, a candidate in term {term}, and ")
                     }
                     None if led < *term => format!("learns of term {term}, and "),
                     None => String::new(),
@@ -106,7 +106,7 @@ impl Narrator<'_> {
             }
             Event::HandingOver { to } => {
                 let text = format!(
-                    "The entries of {} do not reach a majority, so it asks {to} to lead.",
+                    "{} cannot replicate to a quorum, so it asks {to} to take over.",
                     node(index)
                 );
                 self.say(SentenceKind::Lead, About::Course, text);
@@ -114,7 +114,7 @@ impl Narrator<'_> {
             Event::NoQuorum { term, heard, of } => {
                 let name = node(index);
                 let text = format!(
-                    "{name}, which leads term {term}, hears only {heard} of {of} voters, and steps down."
+                    "{name}, which leads term {term}, hears from only {heard} of {of} voters and steps down."
                 );
                 self.say(SentenceKind::Lead, About::Course, text);
             }
@@ -133,7 +133,7 @@ impl Narrator<'_> {
         let name = node(index);
         let text = match silence {
             Some(silence) => format!(
-                "{name} has heard no leader for {} and starts an election, but does not win it.",
+                "{name} has not heard from a leader for {} and starts an election, but does not win it.",
                 span(silence)
             ),
             None => format!("{name} starts an election, but does not win it."),
@@ -174,8 +174,8 @@ impl Narrator<'_> {
     fn tell_following(&mut self, index: NodeIndex, leader: &NodeId, term: Term) {
         self.elections.candidates.remove(&index);
         if self.cluster.at(index).is_back {
-            let one = format!("finds {leader} leading term {term}, and follows");
-            let many = format!("find {leader} leading term {term}, and follow");
+            let one = format!("learns that {leader} leads term {term} and follows it");
+            let many = format!("learn that {leader} leads term {term} and follow it");
             let mut action = NodeAction::new(index, &one, &many);
             action.finds_leader = true;
             self.say_action(SentenceKind::Lead, action);
@@ -229,7 +229,7 @@ impl Narrator<'_> {
             Some(lower) if self.plan.mode.election == Election::Bully && !is_silent => Some(
                 format!("has a higher id than {}, and takes over", node(lower)),
             ),
-            _ => Some(format!("has heard no leader for {}", span(silence))),
+            _ => Some(format!("has not heard from a leader for {}", span(silence))),
         }
     }
 
@@ -274,7 +274,7 @@ fn unopposed(candidacy: &Candidacy) -> String {
         .collect();
     match silent.len() {
         0 => ", the lowest id,".to_owned(),
-        1 => format!(" gets no answer from {}, and", nodes(&silent)),
-        _ => format!(" gets no answers from {}, and", nodes(&silent)),
+        1 => format!(" gets no response from {}, and", nodes(&silent)),
+        _ => format!(" gets no responses from {}, and", nodes(&silent)),
     }
 }

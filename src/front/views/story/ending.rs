@@ -142,11 +142,11 @@ impl Narrator<'_> {
                 "{mode} may lose acknowledged writes, but the nodes \
                 must report each loss. They did not report this one."
             ),
-            Expect::Promised => format!("{mode} promises that."),
-            _ if is_order && mode.is_linearizable() => format!("{mode} promises that."),
-            _ if !is_order && !is_extra && !waits_for_all => format!("{mode} promises that."),
+            Expect::Promised => format!("{mode} guarantees that."),
+            _ if is_order && mode.is_linearizable() => format!("{mode} guarantees that."),
+            _ if !is_order && !is_extra && !waits_for_all => format!("{mode} guarantees that."),
             _ => format!(
-                "{mode} does not promise that; --expect {expected} asked for it. Its promise: {}.",
+                "{mode} does not guarantee that; --expect {expected} asked for it. Its guarantee: {}.",
                 mode.guarantee()
             ),
         }

@@ -34,7 +34,9 @@ impl Narrator<'_> {
                 let name = self.cluster.name_with_term(index);
                 self.fault(
                     self.importance(index),
-                    format!("{name} cannot sync its disk: it takes no part until it is restarted."),
+                    format!(
+                        "{name} cannot sync its disk: it is out of service until it is restarted."
+                    ),
                 );
             }
             TraceEventKind::Paused => {
@@ -102,7 +104,7 @@ impl Narrator<'_> {
                 self.story_events[story_event].about = About::Nothing;
                 self.say_healed(format!("{} is restarted{disk}", node(index)));
             }
-            _ => self.say_healed(format!("{} starts again{disk}", node(index))),
+            _ => self.say_healed(format!("{} restarts{disk}", node(index))),
         }
     }
 
@@ -111,7 +113,7 @@ impl Narrator<'_> {
         let only = |entry: &&crate::base::types::EntryId| self.cluster.holders(entry) == [index];
         let kept: Vec<_> = self.operations.acknowledged().filter(only).collect();
         match kept.is_empty() {
-            true => ", with what is on its disk.".to_owned(),
+            true => " with the data on its disk.".to_owned(),
             false => format!(". Only its disk holds {}.", self.cluster.effects(kept)),
         }
     }
@@ -136,16 +138,18 @@ impl Narrator<'_> {
             | Fault::FullDisk { .. } => return,
             Fault::Isolate { direction, .. } => match direction {
                 Direction::Both if self.cluster.at(index).leads.is_some() => {
-                    format!("{name} is cut off from all others.")
+                    format!("{name} is isolated.")
                 }
                 Direction::Both => {
-                    let (one, many) = ("is cut off from all others", "are cut off from all others");
+                    let (one, many) = ("is isolated", "are isolated");
                     return self.say_action(SentenceKind::Fault, NodeAction::new(index, one, many));
                 }
                 Direction::Out => {
-                    format!("No node hears {name}, but it hears the others.")
+                    format!("{name} can receive messages from other nodes, but cannot send any.")
                 }
-                Direction::In => format!("{name} hears no other node, but the others hear it."),
+                Direction::In => {
+                    format!("{name} can send messages to other nodes, but cannot receive any.")
+                }
             },
             Fault::Partition { groups, .. } if groups.len() < 2 => {
                 about = About::Aside;
@@ -197,7 +201,7 @@ impl Narrator<'_> {
         let leader = leading.first().map_or(String::new(), |(index, term)| {
             format!(" ({} leads term {term})", node(*index))
         });
-        format!("The network splits: {}{leader}.", sides.join(" | "))
+        format!("The network is partitioned: {}{leader}.", sides.join(" | "))
     }
 
     /// Lists the nodes that exist.
@@ -218,16 +222,18 @@ impl Narrator<'_> {
         };
         self.mark_returned(index, &fault);
         let text = match fault {
-            Fault::Isolate { .. } => format!("{} is connected again.", node(index)),
+            Fault::Isolate { .. } => format!("{} is reconnected.", node(index)),
             Fault::Partition { .. } | Fault::Split { .. } | Fault::Bridge { .. } | Fault::Ring => {
                 "The partition is healed.".to_owned()
             }
             Fault::ClockSkew { .. } => {
                 format!("The clock of {} runs at normal speed again.", node(index))
             }
-            Fault::SlowDisk { .. } => format!("The disk of {} is as fast as before.", node(index)),
+            Fault::SlowDisk { .. } => {
+                format!("The disk of {} runs at normal speed again.", node(index))
+            }
             Fault::Links { from, to, .. } => format!(
-                "Messages from {} to {} arrive as before.",
+                "Messages from {} to {} are delivered normally again.",
                 self.some_of(&node_indexes(&from)),
                 self.some_of(&node_indexes(&to))
             ),
@@ -297,9 +303,9 @@ impl Narrator<'_> {
             (AdminOperation::Add, name) => format!("make {} a member", name.unwrap_or_default()),
             (AdminOperation::Remove, name) => format!("remove {}", name.unwrap_or_default()),
             (AdminOperation::Transfer, Some(name)) => {
-                format!("hand the leadership over to {name}")
+                format!("transfer leadership to {name}")
             }
-            (AdminOperation::Transfer, None) => "hand the leadership over".to_owned(),
+            (AdminOperation::Transfer, None) => "transfer leadership".to_owned(),
         };
         let text = match reply {
             Reply::Completed => format!("An operator asks to {request}. The cluster does so."),

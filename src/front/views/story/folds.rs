@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::text::join_names;
-use crate::front::views::story::digest::{About, StoryEvent};
+use crate::front::views::story::digest::{About, Delivery, StoryEvent};
 use crate::front::views::story::names::{capitalized, node, span};
 use crate::front::views::story::operation_log::Operations;
 use crate::model::plan::NodeIndex;
@@ -16,7 +16,7 @@ struct Count {
     answered: BTreeSet<usize>,
     in_vain: BTreeSet<usize>,
     lost_elections: BTreeMap<NodeIndex, usize>,
-    deliveries: BTreeMap<&'static str, usize>,
+    deliveries: BTreeMap<Delivery, usize>,
     faults: usize,
 }
 
@@ -31,7 +31,7 @@ pub(super) fn fold(run: &[StoryEvent], operations: &Operations) -> String {
                 count.in_vain.insert(*number);
             }
             About::LostElection(index) => *count.lost_elections.entry(*index).or_default() += 1,
-            About::Message { delivery, .. } => *count.deliveries.entry(delivery).or_default() += 1,
+            About::Message { delivery, .. } => *count.deliveries.entry(*delivery).or_default() += 1,
             About::Aside => count.faults += 1,
             About::Course | About::Nothing | About::Each(_) => {}
         }
@@ -45,7 +45,7 @@ pub(super) fn fold(run: &[StoryEvent], operations: &Operations) -> String {
     match (&clauses[..], lasts) {
         ([], _) => format!("{} pass.", span(lasts)),
         (_, 0) => format!("{}.", capitalized(&join_names(&clauses))),
-        _ => format!("For {} {}.", span(lasts), join_names(&clauses)),
+        _ => format!("Over {}, {}.", span(lasts), join_names(&clauses)),
     }
 }
 
@@ -59,7 +59,7 @@ impl Count {
         };
         let stale = match self.answered.iter().filter(is_stale).count() {
             0 => String::new(),
-            n => format!(" ({n} of these answers are stale)"),
+            n => format!(" ({n} of these responses are stale)"),
         };
         let (answered, in_vain) = (self.answered.len(), self.in_vain.len());
         match answered {
@@ -69,7 +69,7 @@ impl Count {
                 let requests = join_names(&requests.collect::<Vec<String>>());
                 clauses.push(format!("clients {requests}{stale}"));
             }
-            n => clauses.push(format!("clients get {n} answers{stale}")),
+            n => clauses.push(format!("clients get {n} responses{stale}")),
         }
         match in_vain {
             0 => {}
@@ -83,7 +83,7 @@ impl Count {
         clauses.extend(
             self.deliveries
                 .iter()
-                .map(|(delivery, n)| messages(delivery, *n)),
+                .map(|(delivery, n)| messages(*delivery, *n)),
         );
         match self.faults {
             0 => {}
@@ -94,12 +94,9 @@ impl Count {
     }
 }
 
-fn messages(delivery: &str, count: usize) -> String {
+fn messages(delivery: Delivery, count: usize) -> String {
     match count {
-        1 => format!("a message {delivery}"),
-        n => {
-            let delivery = delivery.replace("is ", "are ").replace("arrives", "arrive");
-            format!("{n} messages {delivery}")
-        }
+        1 => format!("a message {}", delivery.singular()),
+        n => format!("{n} messages {}", delivery.plural()),
     }
 }

@@ -120,8 +120,8 @@ impl DiscardedEntries {
             ("", "their", "logs")
         };
         let takes = match is_snapshot {
-            true => format!("replace{s} {its} {log} by {from}'s snapshot"),
-            false => format!("replace{s} the end of {its} {log} by {from}'s entries"),
+            true => format!("replace{s} {its} {log} with {from}'s snapshot"),
+            false => format!("replace{s} the end of {its} {log} with {from}'s entries"),
         };
         match self {
             DiscardedEntries::Nothing => takes,

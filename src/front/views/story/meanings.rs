@@ -24,7 +24,7 @@ pub(super) fn meaning(invariant: &str) -> &'static str {
             "A leader must have all committed entries, or its followers lose them too."
         }
         "state-machine safety" => {
-            "All nodes must apply the same entry at the same index, or their stores differ for ever."
+            "All nodes must apply the same entry at the same index, or their replicas diverge permanently."
         }
         "durability" => {
             "A node that forgets its term or its vote can vote twice \
@@ -47,7 +47,7 @@ pub(super) fn meaning(invariant: &str) -> &'static str {
         }
         "reads must return written values" => "A read must return a value that a client wrote.",
         "session safety" => {
-            "A write with an idempotency key takes effect once, however often the client repeats it."
+            "A write with an idempotency key takes effect once, however often the client retries it."
         }
         "sequential consistency" => {
             "In a sequentially consistent store, one order of all operations explains all responses, \
@@ -56,15 +56,15 @@ pub(super) fn meaning(invariant: &str) -> &'static str {
         "read your writes" => "A client that wrote a value must read that value, or a later one.",
         "monotonic reads" => "A client must not read an older value after a newer one.",
         "eventual consistency" => {
-            "Once clients stop writing, all nodes must return the same values."
+            "Once clients stop writing, all replicas must return the same values."
         }
         "one leader" => {
             "Two nodes that lead at the same time can both acknowledge writes, and the writes of one are lost."
         }
         "availability" => {
-            "While a majority of the nodes runs and is connected, it must elect a leader and accept writes."
+            "While a majority of the nodes is running and connected, it must elect a leader and accept writes."
         }
-        "convergence" => "Once all faults are healed, all nodes must hold the same data.",
+        "convergence" => "Once all faults are healed, all replicas must hold the same data.",
         "a node that lost its disk must recover first" => {
             "Such a node has forgotten its votes and its entries. If it counts as a full node, writes can be lost."
         }
@@ -75,7 +75,7 @@ pub(super) fn meaning(invariant: &str) -> &'static str {
             "Otherwise each restart can depose a healthy leader."
         }
         "the nodes must form one cluster" => {
-            "Nodes of different clusters refuse each other for ever."
+            "Nodes of different clusters refuse each other permanently."
         }
         _ => "",
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::front::views::story::digest::About;
+use crate::front::views::story::digest::{About, Delivery};
 use crate::front::views::story::names::{effect, node, some, span};
 use crate::front::views::story::{Narrator, SentenceKind, stamp};
 use crate::model::plan::{NodeIndex, Plan};
@@ -63,16 +63,17 @@ impl Narrator<'_> {
         let (from, to, _) = which;
         let kind = format!("{}'s {} to {}", node(from), noun(message), node(to));
         let (delivery, how) = match (arrival.arrives, arrival.again) {
-            (None, _) => ("is lost", String::new()),
-            (Some(first), Some(second)) => {
-                ("arrives twice", format!(", {} apart", span(second - first)))
-            }
+            (None, _) => (Delivery::Lost, String::new()),
+            (Some(first), Some(second)) => (
+                Delivery::Duplicated,
+                format!(", {} apart", span(second - first)),
+            ),
             (Some(arrives), None) => {
                 let late = arrives.saturating_sub(self.now.1 + latency);
-                ("is late", format!(" by {}", span(late)))
+                (Delivery::Delayed, format!(" by {}", span(late)))
             }
         };
-        let text = format!("{kind} {delivery}{how}.");
+        let text = format!("{kind} {}{how}.", delivery.singular());
         let story_event = self.say(SentenceKind::Fault, About::Message { kind, delivery }, text);
         if arrival.arrives.is_some() && arrival.again.is_none() {
             self.message_faults.late.push((which, story_event));
@@ -111,7 +112,7 @@ fn noun(message: &Message) -> String {
     match &message.body {
         Body::Append { entries, .. } if !entries.is_empty() => {
             let effects: Vec<String> = entries.iter().map(effect).collect();
-            format!("copy of {}", some(&effects))
+            format!("replication message with {}", some(&effects))
         }
         _ => words::kind(message.kind()),
     }

@@ -231,14 +231,12 @@ fn setting(plan: &Plan) -> String {
         replication,
     } = plan.mode;
     let leads = match election {
-        Election::LowestId => "the living node with the lowest id leads",
-        Election::Bully => {
-            "the living node with the highest id leads, once a majority votes for it"
-        }
+        Election::LowestId => "the live node with the lowest id leads",
+        Election::Bully => "the live node with the highest id leads, once a majority votes for it",
         Election::Raft => "the node that a majority votes for leads",
     };
     let answers = match replication {
-        Replication::Async => "before it is copied",
+        Replication::Async => "before it is replicated",
         Replication::Quorum => "once a majority has it on disk",
         Replication::Sync => "once every node has it on disk",
     };

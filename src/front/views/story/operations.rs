@@ -144,7 +144,7 @@ impl Narrator<'_> {
             None => "no node accepted it".to_owned(),
             Some(Completion::Fail) => "the key has another value".to_owned(),
             Some(Completion::Unknown) => "the outcome is unknown".to_owned(),
-            Some(Completion::Ok(None)) => "it is done".to_owned(),
+            Some(Completion::Ok(None)) => "it succeeded".to_owned(),
             Some(Completion::Ok(Some(_))) if record.call == Call::Delete => {
                 "there is no such key".to_owned()
             }
@@ -153,7 +153,7 @@ impl Narrator<'_> {
         let done = matches!(end, Some(Completion::Ok(_) | Completion::Fail));
         let request = self.operations.request(number);
         let long = format!(
-            "Client {} gets its answer to \"{request}\": {result}.",
+            "Client {} gets the response to \"{request}\": {result}.",
             self.client(number)
         );
         self.conclude(number, done, &format!(": {result}."), &long);

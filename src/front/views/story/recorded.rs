@@ -118,7 +118,7 @@ fn describe_operation(run: &RecordedRun, operation: &RecordedOperation) -> Strin
         Completion::Ok(Some(value)) => format!(" → {value}"),
         Completion::Ok(None) => ": done".to_owned(),
         Completion::Fail => ": not done".to_owned(),
-        Completion::Unknown => ": no answer".to_owned(),
+        Completion::Unknown => ": no response".to_owned(),
     };
     format!(
         "client {} at {:.3} s, key {}: {call}{result} ({:.3} s)",
