@@ -18,8 +18,8 @@ use crate::cli::shared::command_line::{CommandLine, format_duration};
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::{CliError, GlobalArgs, out, report, slow_build, temporary_cluster};
 use crate::client::control::ControlClient;
+use crate::external::launch::Nodes;
 use crate::front::views::compare::{Comparison, page_with, text_with};
-use crate::hosts::launch::Nodes;
 use crate::replica::multi_leader::{Conflicts, Topology};
 use crate::trials::compare::findings::Findings;
 use crate::trials::compare::sites::{self, SiteFindings};
@@ -27,38 +27,39 @@ use crate::trials::compare::{self, partitions};
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 use crate::trials::scenario::Setup;
 
-/// Compare the speed and the safety of all modes
+/// Compare the performance and safety of all modes
 ///
-/// A mode is a pair of an election and a replication. For each mode, the command starts a cluster in this process, on
-/// free ports. It measures the speed, reads right after writes, kills the leader during writes, and kills the nodes one
-/// by one. Then it simulates network partitions, with a number of seeds. With --sim, it simulates everything, and the
-/// same command always prints the same table. Without --sim, a last table compares one leader with two, on four nodes
-/// in two distant sites.
+/// A mode combines an election algorithm with a replication strategy. For each mode, the command starts an in-process
+/// cluster on free ports. It measures performance, reads immediately after writes, kills the leader during writes, and
+/// kills the nodes one by one. It then simulates network partitions with multiple seeds.
 ///
-/// Exit code 0: all modes were measured; 1: some could not be measured; 130: interrupted, the table is incomplete.
+/// With --sim, everything is simulated and the output is deterministic. Without --sim, a final table compares one
+/// leader with two, using four nodes in two distant sites.
+///
+/// Exit codes: 0 all modes were measured; 1 some could not be measured; 130 interrupted, and the table is incomplete.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster compare                         all modes on three nodes, in less than two minutes
-  cluster compare --sim --seeds 50        in virtual time, without speed
+  cluster compare --sim --seeds 50        in virtual time, without performance measurements
   cluster compare --nodes 3,5 --html table.html
   cluster compare --only lowest-id+async --only raft+quorum --for 3s")]
 pub(crate) struct Compare {
     /// Simulate everything in virtual time
     #[arg(long)]
     sim: bool,
-    /// Number of seeds for each simulation
+    /// Number of seeds per simulation
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     seeds: u64,
-    /// Number of nodes, or several such as 3,5
+    /// Number of nodes, or a list such as 3,5
     #[arg(long, value_name = "N", value_delimiter = ',', default_value = "3", value_parser = clap::value_parser!(u8).range(3..=9))]
     nodes: Vec<u8>,
     /// Compare only this mode, such as raft+quorum, or multi-leader for the last table (can be repeated)
     #[arg(long, value_name = "PAIR", value_parser = pair)]
     only: Vec<Choice>,
-    /// How long to measure the speed
+    /// Duration of each performance measurement
     #[arg(long = "for", alias = "time", value_name = "DURATION", default_value = "1s", value_parser = duration, conflicts_with = "sim")]
     time: Duration,
-    /// Write the table as a page with drawings
+    /// Write the results to this file as an illustrated HTML page
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     html: Option<PathBuf>,
 }

@@ -29,18 +29,18 @@ const CHECK_TIME: Duration = Duration::from_secs(2);
 
 /// Explain why acknowledged writes were lost
 ///
-/// A write is lost if a client was told that it succeeded and no node holds it any more. Without KEY, the command
-/// groups the lost writes by cause. With KEY, it says what happened to each lost write of this key.
+/// A write is lost if it was acknowledged to a client but is no longer stored on any node. Without KEY, the command
+/// groups lost writes by cause. With KEY, it explains each lost write to that key.
 ///
-/// For an external store (any store other than the built-in one), only the writes that went through `cluster` are
-/// checked. `cluster` reads them back after each change of leader.
+/// For an external store (any store other than the built-in one), only writes made through `cluster` are checked. They
+/// are read back after each leader change.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster lost
   cluster lost name
   cluster lost --json | jq '.writes[].key'")]
 pub(crate) struct Lost {
-    /// Tell what happened to the writes of this key
+    /// Explain the lost writes of this key
     #[arg(allow_hyphen_values = true)]
     key: Option<String>,
 }
@@ -123,7 +123,7 @@ async fn await_check(
             format!("lost writes are not checked: {why}"),
         )
     };
-    let chaos = |error: CliError| error.suggest("to judge a workload", CommandLine::new("chaos"));
+    let chaos = |error: CliError| error.suggest("to check a workload", CommandLine::new("chaos"));
     let visible = Visible::of(Some(store));
     if store.subject().has_operator() {
         return Err(chaos(refuse(

@@ -25,10 +25,10 @@ use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::subject_args::{StoreArgs, with_needs};
 
 use crate::cli::shared::{CliError, GlobalArgs, notices, out, report, temporary_cluster};
+use crate::external::launch::Nodes;
+use crate::external::processes::EngineSpec;
 use crate::front::views::chaos::RunPage;
 use crate::front::views::page::Tone;
-use crate::hosts::launch::Nodes;
-use crate::hosts::processes::EngineSpec;
 use crate::model::plan::{Expect, Plan};
 use crate::model::wire::store::StoreInfo;
 use crate::sim::recording::without_views;
@@ -48,33 +48,32 @@ use crate::trials::scenario::{self, ParseError, PlayedScenario, Scenario};
 
 const ENGINE_HELP: &str = "Use this database instead of the scenario's store: etcd, redis, valkey, postgres, patroni, or FILE.toml";
 
-/// Run a scenario file, and check the results that it expects
+/// Run a scenario file and check its expected results
 ///
-/// A scenario is a TOML file with a list of steps: faults, operations of clients with their expected results, and
-/// conditions to wait for. The command starts a cluster on free ports, and runs the steps. At the end, it heals all
-/// faults, and checks the operations of all clients. Ctrl-C ends the scenario early, and a second Ctrl-C stops at once.
-/// For the format and examples: cluster manual scenarios.
+/// A scenario is a TOML file with a list of steps: faults, client operations with their expected results, and
+/// conditions to wait for. The command starts a cluster on free ports and runs the steps. At the end, it heals all
+/// faults and checks the history. Ctrl-C ends the scenario early, and a second Ctrl-C exits immediately.
 ///
-/// For the exit codes: cluster manual verdicts.
+/// See `cluster manual scenarios` for the format and examples, and `cluster manual verdicts` for the exit codes.
 #[derive(Args)]
 #[command(after_help = "Examples:
-  cluster run mine.toml                     for a first file: cluster manual scenarios
+  cluster run mine.toml                     for an example file, see: cluster manual scenarios
   cluster run mine.toml --sim --seed 7      runs it in virtual time
   cluster run mine.toml --engine etcd       runs it on real etcd processes
   cluster run mine.toml --exec './node'     runs it on your own program
-  cluster run --check mine.toml             checks the file without running it
-  cluster run mine.toml --html page.html    draws nodes, faults and operations")]
+  cluster run --check mine.toml             validates the file without running it
+  cluster run mine.toml --html page.html    writes a timeline of nodes, faults and operations")]
 #[command(mut_args(with_needs))]
 #[command(mut_arg("engine", |arg| arg.help(ENGINE_HELP).long_help(Resettable::Reset)))]
 #[command(mut_arg("settings", |arg| arg.requires(Resettable::Reset).help("Pass a setting to the database, after the settings in the scenario").long_help(Resettable::Reset)))]
 pub(crate) struct Run {
-    /// The scenario files, which run one after the other
+    /// Scenario files to run, in order
     #[arg(required = true, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     files: Vec<PathBuf>,
-    /// Only check the file, without running the scenario
+    /// Validate the file without running the scenario
     #[arg(long, conflicts_with_all = ["sim", "seed", "html", "junit"])]
     check: bool,
-    /// Run the scenario in the simulator, in virtual time: the same seed gives the same result
+    /// Run the scenario in the simulator, in virtual time; the result is deterministic for a given seed
     #[arg(long, conflicts_with = "own")]
     sim: bool,
     #[command(flatten)]
@@ -82,7 +81,7 @@ pub(crate) struct Run {
     /// Seed for random choices [default: 1 with --sim, otherwise random]
     #[arg(long, value_name = "SEED")]
     seed: Option<u64>,
-    /// Write a web page with a drawing of the run: nodes, faults and operations
+    /// Write an HTML timeline of the nodes, faults and operations to this file
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     html: Option<PathBuf>,
     #[command(flatten)]

@@ -18,11 +18,11 @@ use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::subject_args::StoreArgs;
 use crate::cli::shared::up_args::Up;
 use crate::cli::shared::{CliError, GlobalArgs, out, report, temporary_cluster, up_option};
+use crate::external::launch::{Launch, Nodes};
+use crate::external::processes::EngineSpec;
 use crate::front::views::chaos::RunPage;
 use crate::front::views::intervals;
 use crate::front::views::page::Tone;
-use crate::hosts::launch::{Launch, Nodes};
-use crate::hosts::processes::EngineSpec;
 use crate::model::plan::Expect;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 use crate::trials::hunt::shapes::{SHAPES, Schedule};
@@ -356,10 +356,10 @@ impl<'a> HuntReport<'a> {
             .filter(|_| self.flags.engine.is_some())
             .unwrap_or(&self.store);
         let comments = [
-            format!("This schedule broke the promise ({store}). To run it:"),
+            format!("This schedule violated the guarantee ({store}). To run it:"),
             format!("    {}", self.run_command(file)),
             format!(
-                "Timing differs from run to run, so the schedule repeats until the promise breaks, at most {ROUNDS} times."
+                "Timing differs from run to run, so the schedule repeats until the guarantee is violated, at most {ROUNDS} times."
             ),
         ];
         comments
@@ -505,7 +505,7 @@ impl<'a> HuntReport<'a> {
             &run.findings.asked,
         ));
         lines.push(format!(
-            "  schedule {} (pattern {}) broke the promise; the file has {steps} (unneeded steps removed: {})",
+            "  schedule {} (pattern {}) violated the guarantee; the file has {steps} (unneeded steps removed: {})",
             search.total(|it| it.played),
             found.schedule.shape.name,
             found.removed_steps

@@ -40,8 +40,8 @@ use crate::cli::shared::{
 };
 use crate::client::control::ControlClient;
 use crate::client::registry;
+use crate::external::launch::{Launch, Nodes};
 use crate::hosts::cluster::boot::random_seed;
-use crate::hosts::launch::{Launch, Nodes};
 use crate::model::faults::target::Target;
 use crate::model::plan::Expect;
 use crate::model::wire::data::Consistency;
@@ -64,38 +64,39 @@ fn role(name: &str) -> Result<Target, String> {
     Target::role(name).ok_or_else(|| format!("expected one of {roles}"))
 }
 
-/// Inject random faults, and check whether promises are kept
+/// Inject random faults and check the cluster's guarantees
 ///
-/// Clients read and write while chaos injects and heals faults. At the end, chaos heals all faults, reads every key, and
-/// checks the operations of all clients. Ctrl-C ends the run early, with a verdict. A second Ctrl-C stops at once.
+/// Clients run a read and write workload while faults are injected and healed. At the end, the command heals all
+/// faults, reads every key and checks the history. Ctrl-C ends the run early with a verdict, and a second Ctrl-C exits
+/// immediately.
 ///
-/// You can give your own COMMAND after --. It runs during the faults, and must succeed. It finds the nodes in
-/// CLUSTER_URLS, and gets the other variables of `up -- COMMAND` too. The run ends when your command ends. If your
-/// command takes longer than --for, it continues without faults.
+/// An optional COMMAND after -- runs while faults are injected, and must succeed. It receives the node addresses in
+/// CLUSTER_URLS, along with the other environment variables set by `up -- COMMAND`. The run ends when COMMAND exits. If
+/// it runs longer than --for, it continues without faults.
 ///
-/// For the exit codes: cluster manual verdicts.
+/// See `cluster manual verdicts` for the exit codes.
 #[derive(Args, Clone)]
 #[command(after_help = "Examples:
   cluster chaos                                               tests the running cluster for a minute
   cluster chaos --raft --nodes 5 --for 20s --seed 7           tests a temporary cluster
   cluster chaos --up '--nodes 3' --faults crash --target leader --expect no-lost-acks
-  cluster chaos --hunt --up '--engine etcd' --for 2m          looks for a bug, saves it as a file
+  cluster chaos --hunt --up '--engine etcd' --for 2m          searches for a failing schedule
   cluster chaos --up '--raft' --history out.jsonl; cluster check out.jsonl
   cluster chaos --up '--engine etcd' --consistency local --expect linearizable
   cluster chaos --up '--raft' --clients 0 -- python3 load.py  only your command sends requests
-  cluster chaos --env DATABASE_URL -- python3 load.py         delays or cuts off your own server
+  cluster chaos --env DATABASE_URL -- python3 load.py         tests against your own server
   cluster chaos --sim --up '--raft --nodes 5' --seed 7        the same schedule in the simulator")]
 pub(crate) struct Chaos {
-    /// How long the clients read and write
+    /// Duration of the workload
     #[arg(long = "for", alias = "time", value_name = "DURATION", default_value = "60s", value_parser = duration)]
     time: Duration,
-    /// Number that decides the random schedule [default: random]
+    /// Seed for the fault schedule [default: random]
     #[arg(long, value_name = "SEED")]
     seed: Option<u64>,
-    /// Kinds of faults: crash, partition, delay, drop, duplicate, reorder, pause, skew, disk, member; or all, or none
+    /// Fault types: crash, partition, delay, drop, duplicate, reorder, pause, skew, disk, member; or all, or none
     #[arg(long, value_name = "FAULTS", default_value = FAULTS, value_parser = search_config::faults)]
     faults: search_config::FaultKinds,
-    /// Nodes that the faults affect: leader, follower, random, minority, majority, all
+    /// Nodes to target: leader, follower, random, minority, majority, all
     #[arg(
         long,
         value_name = "NODES",
@@ -104,36 +105,38 @@ pub(crate) struct Chaos {
         default_value = TARGETS
     )]
     target: Vec<Target>,
-    /// Number of clients that chaos runs [default: 5; 0 on your own server or service]
+    /// Number of built-in clients [default: 5; 0 for your own server or service]
     ///
-    /// With 0, only your COMMAND sends requests. The run then passes if your command succeeds and the nodes agree at
-    /// the end. On your own server or service, only the success of your command counts.
+    /// With 0, only COMMAND sends requests, and the run passes if it succeeds and the replicas converge. For your own
+    /// server or service, the result depends only on whether COMMAND succeeds.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(0..=200))]
     clients: Option<u16>,
-    /// Operations per second, of all clients together [default: 200; 50 for your own program]
+    /// Total operations per second across all clients [default: 200; 50 for your own program]
+    ///
+    /// Choose a rate that the store can sustain, because skipped operations count as unanswered.
     #[arg(long, value_name = "N",  value_parser = clap::value_parser!(u64).range(1..=100_000))]
     rate: Option<u64>,
-    /// Number of keys that the clients use
+    /// Number of keys in the workload
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..=1000))]
     keys: u16,
-    /// The promise to check
+    /// Guarantee to check
     #[arg(long, value_enum, value_name = "WHAT", default_value_t)]
     expect: Expect,
-    /// How the clients read [default: as strongly as the store allows]
+    /// Consistency level of reads [default: the strongest that the store supports]
     #[arg(long, value_enum, value_name = "LEVEL")]
     consistency: Option<Consistency>,
-    /// Fail unless at least this share of the operations is answered, such as 99%
+    /// Fail unless at least this percentage of operations receives a response, such as 99%
     #[arg(long, value_name = "PERCENT", value_parser = percent)]
     min_availability: Option<f64>,
-    /// Write the operations of all clients to this file, for `cluster check`
+    /// Write the history to this file, for `cluster check`
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     history: Option<PathBuf>,
-    /// Write a web page with a drawing of the run: nodes, faults and operations
+    /// Write an HTML timeline of the nodes, faults and operations to this file
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     html: Option<PathBuf>,
     #[command(flatten)]
     junit: JunitArg,
-    /// Test a temporary cluster that starts with these flags of `up`
+    /// Test a temporary cluster started with these `up` flags
     ///
     /// The cluster uses free ports, unless the flags include --port. --nodes, --raft, --election, --replication and
     /// --leaders also work without --up.
@@ -144,17 +147,17 @@ pub(crate) struct Chaos {
     /// Run the schedule in the simulator, in virtual time
     #[arg(long)]
     sim: bool,
-    /// Search for bugs that need late messages or exactly timed faults
+    /// Search for bugs that depend on delayed messages or precisely timed faults
     ///
-    /// The hunt runs short schedules, each on a new cluster. It ends when a schedule breaks the promise, or when --for
-    /// is over. It saves that schedule as a scenario file, which `cluster run` repeats. For the schedules: cluster
-    /// manual hunt.
+    /// Runs short fault schedules, each on a new cluster, until one violates the guarantee or --for has elapsed. The
+    /// failing schedule is saved as a scenario file that `cluster run` can replay. See `cluster manual hunt` for the
+    /// schedules.
     #[arg(long, conflicts_with_all = ["faults", "target", "clients", "rate", "keys", "consistency", "min_availability", "sim", "command"])]
     hunt: bool,
-    /// Write the schedule that the hunt finds to this file [default: hunt-SEED.toml]
+    /// Write the failing schedule found by --hunt to this file [default: hunt-SEED.toml]
     #[arg(long, value_name = "FILE", requires = "hunt", value_hint = clap::ValueHint::FilePath)]
     scenario: Option<PathBuf>,
-    /// Run this command with its arguments during the faults
+    /// Command to run while faults are injected, with its arguments
     #[arg(last = true, value_name = "COMMAND", conflicts_with = "sim")]
     command: Vec<OsString>,
 }

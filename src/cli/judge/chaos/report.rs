@@ -433,7 +433,7 @@ impl ChaosReport<'_> {
         if let (Some(counted), Some(each)) = (measures.messages, measures.messages_per_operation) {
             lines.push(format!(
                 "  {each:.1} messages for each operation: the nodes \
-                exchanged {} messages, and {} heartbeats and answers to them",
+                exchanged {} messages, and {} heartbeats and their responses",
                 counted.others, counted.heartbeats
             ));
         }

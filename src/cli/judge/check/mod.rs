@@ -26,14 +26,14 @@ use watchdog::Progress;
 
 /// Check whether recorded histories are linearizable
 ///
-/// A history is a record of the operations of all clients. It is linearizable if one order of the operations explains
-/// all results, and each operation takes effect between its start and its end. `cluster chaos --history FILE` writes
-/// such a history.
+/// A history records the operations of all clients. It is linearizable if a total order of the operations explains all
+/// results, and each operation takes effect between its invocation and its completion. Use
+/// `cluster chaos --history FILE` to record one.
 ///
-/// The file can be JSON lines, a JSON array, EDN, or Jepsen's history.txt or log. It may be compressed with gzip. For
-/// the format: cluster manual check.
+/// The file can be JSON lines, a JSON array, EDN, or Jepsen's history.txt or log, optionally compressed with gzip. See
+/// `cluster manual check` for the format.
 ///
-/// For the exit codes: cluster manual verdicts.
+/// See `cluster manual verdicts` for the exit codes.
 #[derive(Args, Clone)]
 #[command(after_help = "Examples:
   cluster check history.jsonl
@@ -43,34 +43,34 @@ use watchdog::Progress;
   cluster check history.jsonl --property sequential
   my-client | cluster check - --json")]
 pub(crate) struct Check {
-    /// Files with histories, or directories of Jepsen runs; `-` reads stdin
+    /// History files or Jepsen run directories; `-` reads stdin
     #[arg(required = true, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     files: Vec<String>,
     /// Accept only histories that use the operations of this model
     #[arg(long, value_enum, value_name = "MODEL")]
     model: Option<Model>,
-    /// The property to check
+    /// Property to check
     #[arg(long, value_enum, value_name = "PROPERTY", default_value_t)]
     property: PropertyName,
-    /// The value of every key before its first write, as JSON or EDN [default: keys are absent]
+    /// Initial value of every key, as JSON or EDN [default: keys are absent]
     #[arg(long, value_name = "VALUE", allow_negative_numbers = true, value_parser = read::typed_value)]
     initial: Option<JsonText>,
-    /// Whether a failed cas proves that the key had another value [default: only in JSON lines]
+    /// Whether a failed cas proves that the key had a different value [default: only in JSON lines]
     ///
     /// This applies to a compare-and-set that failed without an error. Choose no if a cas in your store can also fail
     /// for other reasons.
     #[arg(long, value_name = "yes|no", hide_possible_values = true, value_parser = BoolishValueParser::new())]
     failed_cas_observes: Option<bool>,
-    /// Whether each value in the file is a pair of a key and its value
+    /// Whether each value in the file is a key-value pair
     ///
     /// Jepsen writes such pairs when it tests independent keys. The default is yes if the invoke events of reads
     /// contain such pairs.
     #[arg(long, value_name = "yes|no", hide_possible_values = true, value_parser = BoolishValueParser::new())]
     independent: Option<bool>,
-    /// Time limit for each history, including parsing, checking, explaining and drawing
+    /// Time limit per history, including parsing, checking and reporting
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration)]
     budget: Duration,
-    /// Write a page with a drawing of the history, for a browser
+    /// Write an HTML timeline of the history to this file
     #[arg(long, value_name = "OUT", value_hint = clap::ValueHint::FilePath)]
     html: Option<String>,
     #[command(flatten)]
@@ -260,17 +260,17 @@ fn summary(args: &Check, global: &GlobalArgs, file: &str, report: Printed) -> Su
 
 #[derive(Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
 enum PropertyName {
-    /// One order explains all results, and each operation takes effect between its start and its end
+    /// A total order explains all results, and each operation takes effect between its invocation and its completion
     #[default]
     Linearizable,
-    /// One order explains all results, and keeps the order of each client
+    /// A total order explains all results and preserves each client's order of operations
     Sequential,
     /// Clients never read anything older than their own writes; writes are ordered by time
     ReadYourWrites,
     /// Clients never read anything older than what they read before; writes are ordered by time
     MonotonicReads,
-    /// All clients read the same after the last write
+    /// All clients read the same values after the last write
     Eventual,
-    /// Every acknowledged write is there at the end, unless a later one replaced it
+    /// Every acknowledged write is present at the end, unless it was overwritten
     NoLostAcks,
 }

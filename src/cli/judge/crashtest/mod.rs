@@ -26,17 +26,17 @@ use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::subject_args::KeepEnvArgs;
 use crate::cli::shared::subject_list::SubjectList;
 use crate::cli::shared::{CliError, GlobalArgs, out, up_option};
-use crate::hosts::launch::Launch;
+use crate::external::crashtest::baseline::{Baseline, baseline};
+use crate::external::crashtest::comparison::filter::Filter;
+use crate::external::crashtest::limits::FEWER_POINTS;
+use crate::external::crashtest::point::{CommandFault, Point, Shard};
+use crate::external::crashtest::servers::{ServerPool, UsedStore};
+use crate::external::crashtest::{self, Setup};
+use crate::external::launch::Launch;
+use crate::external::points::schedule::{Budget, DEFAULT_BUDGET, JOBS_PER_CORE, Progress};
+use crate::external::points::urls::{Role, UrlForms};
 use crate::model::wire::triggers::Protocol;
-use crate::trials::crashtest::baseline::{Baseline, baseline};
-use crate::trials::crashtest::comparison::filter::Filter;
-use crate::trials::crashtest::limits::FEWER_POINTS;
-use crate::trials::crashtest::point::{CommandFault, Point, Shard};
-use crate::trials::crashtest::servers::{ServerPool, UsedStore};
-use crate::trials::crashtest::{self, Setup};
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
-use crate::trials::points::schedule::{Budget, DEFAULT_BUDGET, JOBS_PER_CORE, Progress};
-use crate::trials::points::urls::{Role, UrlForms};
 
 const COPY_HINT: &str = "let it start a server of its own, and copy your schema into that:
 
@@ -48,16 +48,14 @@ If you also copy rows, their values can appear in reports, and copied jobs repea
 
 /// Kill a migration or a worker at each write, and compare the data
 ///
-/// The crash test starts a server, and runs your COMMAND on it without faults. Then it runs your command again for each
-/// point. A point is one request and one fault. The fault `crash` kills your command at that request, and then runs it
-/// again. The fault `overlap` makes your command wait there while a second copy of it runs. The fault `cancel`
-/// interrupts a statement that is not atomic.
+/// The crash test starts a server and runs COMMAND against it without faults. It then reruns COMMAND for each point,
+/// which is a combination of one request and one fault. `crash` kills the command at that request and runs it again.
+/// `overlap` blocks it at that request while a second instance runs. `cancel` interrupts a non-atomic statement.
 ///
-/// After each point, the data must equal the data of the run without faults. So you need no test code. Several runs use
-/// this directory at the same time.
+/// After each point, the data must match that of the fault-free run, so no test code is needed. Parallel runs share the
+/// current directory.
 ///
-/// For a guide: cluster manual migrations.
-/// For the exit codes: cluster manual verdicts.
+/// See `cluster manual migrations` for a guide, and `cluster manual verdicts` for the exit codes.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster crashtest --engine postgres --env DATABASE_URL -- python3 manage.py migrate
@@ -69,79 +67,79 @@ pub(crate) struct Crashtest {
     subjects: SubjectList,
     #[command(flatten)]
     keep_env: KeepEnvArgs,
-    /// Start the cluster with these flags of `up`
+    /// Start the cluster with these `up` flags
     ///
-    /// The crash test can read the data of a single node of postgres, redis or valkey. For any other store, add
+    /// The crash test can read data directly from a single postgres, redis or valkey node. Any other store requires
     /// --state.
     #[arg(long, value_name = "FLAGS", allow_hyphen_values = true)]
     up: Option<String>,
-    /// Run this shell command first, to create the data that each run starts with
+    /// Shell command that creates the initial data for the runs
     ///
-    /// It gets the same environment variables as your COMMAND. It may run again on a new server, with another form of
-    /// the URL.
+    /// It receives the same environment variables as COMMAND. It may be run again on a new server, with a different URL
+    /// format.
     #[arg(long, value_name = "COMMAND", value_parser = NonEmptyStringValueParser::new())]
     before: Option<String>,
-    /// Compare the lines that this shell command prints, instead of the data in the server
+    /// Compare the output lines of this shell command instead of the data on the server
     #[arg(long, value_name = "COMMAND", conflicts_with_all = ["only", "ignore"], value_parser = NonEmptyStringValueParser::new())]
     state: Option<String>,
-    /// Let this shell command decide instead of the comparison: exit code 0 means that the data is right
+    /// Validate the data with this shell command instead of comparing it; exit code 0 means that it is correct
     #[arg(long, value_name = "COMMAND", conflicts_with_all = ["state", "allow_repeats"], value_parser = NonEmptyStringValueParser::new())]
     check: Option<String>,
-    /// Also accept the data that two runs in a row leave
+    /// Also accept the data produced by two consecutive runs
     #[arg(long)]
     allow_repeats: bool,
-    /// Fail an overlap at which one of the two copies fails
+    /// Fail an overlap point if either of the two instances fails
     #[arg(long)]
     every_copy: bool,
-    /// Turn the findings whose evidence contains this text into a note (can be repeated)
+    /// Downgrade findings to notes if their evidence contains this text (can be repeated)
     #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
     accept: Vec<String>,
     /// Compare only the tables, columns and keys that match this pattern, such as 'app:*'
     ///
-    /// Write a column as TABLE.COLUMN. You can repeat this option.
+    /// Specify a column as TABLE.COLUMN. This option can be repeated.
     #[arg(long, value_name = "PATTERN")]
     only: Vec<String>,
     /// Do not compare the tables, columns and keys that match this pattern (can be repeated)
     #[arg(long, value_name = "PATTERN")]
     ignore: Vec<String>,
-    /// Stop your command when the compared data has not changed for this long
+    /// Stop COMMAND when the compared data has not changed for this duration
     ///
-    /// Use this option for a worker that never exits. The worker gets SIGTERM. Choose a time that is longer than one
-    /// job takes.
+    /// Use this option for a worker that never exits. The worker receives SIGTERM. The duration should be longer than a
+    /// single job takes.
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     stop_when_idle: Option<Duration>,
-    /// Stop your command when it opens a TCP port, for a server that first migrates (only on Linux)
+    /// Stop COMMAND when it opens a TCP port, for a server that runs migrations at startup (Linux only)
     #[arg(long)]
     stop_when_listening: bool,
-    /// After each fault, wait this long, and then run your command once more
+    /// After each fault, wait for this duration and then run COMMAND once more
     ///
-    /// Most queues reserve a job for one worker for a limited time, which is called a lease. The job of a killed worker
-    /// runs again only after its lease has expired. So choose a time that is longer than the lease.
+    /// Most queues lease a job to one worker for a limited time. The job of a killed worker is retried only after its
+    /// lease expires, so the duration should be longer than the lease.
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     settle: Option<Duration>,
-    /// Try only these faults [default: all]
+    /// Inject only these faults [default: all]
     #[arg(long, value_name = "FAULTS", value_delimiter = ',')]
     faults: Vec<CommandFault>,
-    /// Inject faults at every request, not only around the writes
+    /// Inject faults at every request, not only around writes
     ///
-    /// With --all, there is no time limit unless you give --budget.
+    /// With --all, there is no time limit unless --budget is set.
     #[arg(long)]
     all: bool,
-    /// Try only this point, written as REQUEST:FAULT, such as 4:crash
+    /// Test only this point, written as REQUEST:FAULT, such as 4:crash
     #[arg(long, conflicts_with_all = ["faults", "all"])]
     point: Option<Point>,
-    /// Try only one of N equal parts of the points, such as 1/4
+    /// Split the points into N equal shards and test only one, such as 1/4
     #[arg(long, value_name = "K/N", conflicts_with = "point")]
     shard: Option<Shard>,
-    /// Start no new point after this time [default: 8m]
+    /// Do not start new points after this duration [default: 8m]
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     budget: Option<Duration>,
-    /// Time limit of each run [default: 30s, plus ten times the run without faults]
+    /// Timeout per run [default: 30s plus ten times the duration of the fault-free run]
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     timeout: Option<Duration>,
-    /// Number of points that run at the same time [default: 1 for each core]
+    /// Number of points to test in parallel [default: 1 per core]
     ///
-    /// With --settle or --stop-when-idle, the default is 4 for each core. With --stop-when-listening, it is 1.
+    /// With --settle or --stop-when-idle, the default is 4 per core. With --stop-when-listening, it is 1.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=64))]
     jobs: Option<u8>,
     #[command(flatten)]

@@ -29,13 +29,12 @@ use crate::sim::{Tally, TraceEvent, generate_plan, run_seeds, trace_lines};
 
 /// Simulate the protocol in virtual time under random faults
 ///
-/// The simulator runs the same protocol code as `up`, but nodes, disks, links, clocks and clients are simulated. The
-/// same seed with the same options always repeats a run.
+/// The simulator runs the same protocol code as `up`, with simulated nodes, disks, links, clocks and clients. Runs are
+/// deterministic: the same seed and options always produce the same run.
 ///
-/// After every event, the simulator checks the invariants: rules of the protocol that must always hold. At the end, it
-/// checks the operations of all clients.
+/// The simulator checks the protocol's invariants after every event, and the history of client operations at the end.
 ///
-/// For the exit codes: cluster manual verdicts.
+/// See `cluster manual verdicts` for the exit codes.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster sim --raft --seeds 1000 --for 1m
@@ -43,7 +42,7 @@ use crate::sim::{Tally, TraceEvent, generate_plan, run_seeds, trace_lines};
   cluster sim --expect no-lost-acks --until-found --explain   shows why lowest-id loses writes
   cluster sim --expect linearizable --election bully --replication quorum --until-found \\
     --html story.html
-  cluster sim --exhaustive --raft --nodes 3 --depth 8   checks every possible order of 8 steps")]
+  cluster sim --exhaustive --raft --nodes 3 --depth 8   checks every interleaving of 8 steps")]
 pub(crate) struct Sim {
     /// Number of seeds (1000), or a range of seeds (5..900)
     #[arg(long, value_name = "SEEDS", default_value = "100", value_parser = search_config::seeds)]
@@ -51,7 +50,7 @@ pub(crate) struct Sim {
     /// Run only this seed
     #[arg(long, value_name = "SEED", conflicts_with = "seeds")]
     seed: Option<u64>,
-    /// How long faults are injected, in virtual time
+    /// Duration of fault injection, in virtual time
     #[arg(long = "for", alias = "time", value_name = "DURATION", default_value = "5m", value_parser = duration)]
     time: Duration,
     /// Number of nodes [default: random, from 1 to 7; with --exhaustive 3, and at most 5]
@@ -59,49 +58,48 @@ pub(crate) struct Sim {
     nodes: Option<u8>,
     #[command(flatten)]
     mode: ModeFlags,
-    /// Kinds of faults: crash, partition, delay, drop, duplicate, reorder, pause, skew, disk, membership; or all, or
-    /// none
+    /// Fault types: crash, partition, delay, drop, duplicate, reorder, pause, skew, disk, membership; or all, or none
     #[arg(long, value_name = "FAULTS", default_value = "all", value_parser = search_config::faults)]
     faults: search_config::FaultKinds,
     /// Number of clients [default: random, from 1 to 8]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=200))]
     clients: Option<u16>,
-    /// Operations per virtual second, of all clients together (0: none) [default: random, from 2 to 60]
+    /// Total operations per virtual second across all clients, or 0 for none [default: random, from 2 to 60]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(..=100_000))]
     ops: Option<u64>,
-    /// The promise to check
+    /// Guarantee to check
     #[arg(long, value_enum, value_name = "WHAT", default_value_t)]
     expect: Expect,
-    /// Number of threads [default: one for each core]
+    /// Number of threads [default: 1 per core]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
     jobs: Option<u16>,
     /// Stop at the first seed that fails
     #[arg(long)]
     until_found: bool,
-    /// Print every event of the run (only with --seed)
+    /// Print every event of the run (requires --seed)
     #[arg(long, requires = "seed", conflicts_with_all = ["shrink", "stats", "keep"])]
     trace: bool,
-    /// Make the first failing run as short as possible
+    /// Shrink the first failing run to a minimal counterexample
     ///
-    /// The simulator removes events until each remaining event is needed for the failure.
+    /// The simulator removes events until every remaining event is needed to reproduce the failure.
     #[arg(long)]
     shrink: bool,
-    /// Explain the first failing run, or the run of --seed, in sentences
+    /// Explain the first failing run, or the run selected by --seed
     #[arg(long, conflicts_with = "trace")]
     explain: bool,
-    /// Write a page with a drawing of the first failing run, or of the run of --seed
+    /// Write an HTML timeline of the first failing run, or of the run selected by --seed
     #[arg(long, value_name = "FILE", conflicts_with = "trace", value_hint = clap::ValueHint::FilePath)]
     html: Option<PathBuf>,
-    /// Print how often each fault and each branch of the protocol occurred
+    /// Print how often each fault and each protocol branch was exercised
     #[arg(long)]
     stats: bool,
-    /// Save the progress in this file, and continue from there the next time
+    /// Save progress to this file, and resume from it on the next run
     #[arg(long, value_name = "FILE", conflicts_with = "seed", value_hint = clap::ValueHint::FilePath)]
     resume: Option<PathBuf>,
-    /// Repeat a run that was saved with --keep
+    /// Replay a run that was saved with --keep
     #[arg(long, value_name = "FILE", conflicts_with_all = ["seeds", "seed", "resume"], value_hint = clap::ValueHint::FilePath)]
     replay: Option<PathBuf>,
-    /// Save the first failing run in this file, for --replay
+    /// Save the first failing run to this file, for --replay
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     keep: Option<PathBuf>,
     #[command(flatten)]

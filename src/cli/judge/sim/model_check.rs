@@ -22,12 +22,12 @@ const DEFAULT_NODES: u8 = 3;
 #[derive(Args)]
 #[command(next_help_heading = "Exhaustive search")]
 pub(super) struct ModelCheckArgs {
-    /// Instead of random runs, check every possible order of messages, losses, crashes and timeouts, within the limits
-    /// below
+    /// Instead of random runs, check every interleaving of message deliveries, losses, crashes and timeouts within the
+    /// limits below
     #[arg(long, conflicts_with_all = ["seeds", "seed", "time", "faults",
         "clients", "ops", "expect", "jobs", "until_found", "trace", "shrink", "explain", "html", "stats", "resume", "replay", "keep"])]
     exhaustive: bool,
-    /// Length of the longest sequence of steps [default: unlimited]
+    /// Maximum number of steps in a sequence [default: unlimited]
     #[arg(long, value_name = "N", requires = "exhaustive")]
     depth: Option<u32>,
     /// Total number of timeouts [default: 2]
@@ -36,16 +36,16 @@ pub(super) struct ModelCheckArgs {
     /// Total number of crashes; a crashed node can restart at any later time [default: 1]
     #[arg(long, value_name = "N", requires = "exhaustive")]
     crashes: Option<u32>,
-    /// Total number of writes by clients [default: 1]
+    /// Total number of client writes [default: 1]
     #[arg(long, value_name = "N", requires = "exhaustive")]
     writes: Option<u32>,
-    /// Total number of heartbeats that leaders send, besides their first ones [default: 0]
+    /// Total number of heartbeats, not counting each leader's first [default: 0]
     #[arg(long, value_name = "N", requires = "exhaustive")]
     heartbeats: Option<u32>,
-    /// Total number of messages that arrive twice [default: 0]
+    /// Total number of duplicated messages [default: 0]
     #[arg(long, value_name = "N", requires = "exhaustive")]
     duplicates: Option<u32>,
-    /// Invariants to check, separated by commas [default: those that the mode promises]
+    /// Comma-separated invariants to check [default: those that the mode guarantees]
     #[arg(
         long,
         value_name = "WHAT",
@@ -54,7 +54,7 @@ pub(super) struct ModelCheckArgs {
         requires = "exhaustive"
     )]
     invariant: Vec<Invariant>,
-    /// Stop without a result after this number of states [default: 4294967294]
+    /// Stop without a result after exploring this many states [default: 4294967294]
     #[arg(long, value_name = "N", requires = "exhaustive")]
     most_states: Option<u32>,
 }
@@ -275,7 +275,7 @@ impl ModelCheckReport<'_> {
         ));
         lines.push(format!("  {}", self.allowed()));
         lines.push(format!(
-            "  {} states{}; {} different ones if messages on the way are ignored; {} transitions",
+            "  {} states{}; {} different ones if messages in flight are ignored; {} transitions",
             format_number(found.states),
             match found.represented == found.states {
                 true => String::new(),
@@ -305,7 +305,7 @@ impl ModelCheckReport<'_> {
         let Some(violation) = &self.found.violation else {
             return match self.found.end.is_whole() {
                 true => lines.push(format!("  no state breaks {names}")),
-                false => lines.push(format!("  no state that was looked at breaks {names}")),
+                false => lines.push(format!("  no explored state violates {names}")),
             };
         };
         lines.push(format!(

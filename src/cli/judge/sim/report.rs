@@ -200,7 +200,7 @@ impl SearchReport<'_> {
         ));
         if stats.undecided > 0 {
             lines.push(format!(
-                "  {} not decided: the clients' operations are too many to check, so the promise may be kept or broken",
+                "  {} not decided: the clients' operations are too many to check, so the guarantee may or may not hold",
                 format_count(stats.undecided, "run is", "runs are")
             ));
         }

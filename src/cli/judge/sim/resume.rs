@@ -17,7 +17,7 @@ use crate::sim::Tally;
 
 /// In these versions, a seed gives the same run, so each can continue a search of another. Remove the earlier ones when
 /// `tests/offline/sim/traces.tsv` changes.
-const VERSIONS_WITH_SAME_RUNS: [&str; 2] = ["0.3.0", env!("CARGO_PKG_VERSION")];
+const VERSIONS_WITH_SAME_RUNS: [&str; 3] = ["0.3.0", "0.4.0", env!("CARGO_PKG_VERSION")];
 
 /// The progress of a search.
 #[derive(Serialize, Deserialize)]

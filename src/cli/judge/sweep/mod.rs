@@ -13,11 +13,11 @@ use futures_util::FutureExt;
 use crate::base::event::event_text::Lang;
 use crate::base::text::format_count;
 use crate::cli::judge::sweep::report::Report;
+use crate::external::points::data::RunData;
+use crate::external::points::schedule::{Budget, Progress, Schedule, default_jobs};
+use crate::external::points::selection::{Selection, Wanted};
+use crate::external::sweep;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
-use crate::trials::points::data::RunData;
-use crate::trials::points::schedule::{Budget, Progress, Schedule, default_jobs};
-use crate::trials::points::selection::{Selection, Wanted};
-use crate::trials::sweep;
 
 use crate::cli::shared::args::{duration, one_of};
 use crate::cli::shared::client_command::ClientCommand;
@@ -31,29 +31,28 @@ use crate::cli::shared::runtime::serve;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::subject_args::{KeepEnvArgs, SubjectArgs};
 use crate::cli::shared::{CliError, GlobalArgs, out, up_option};
-use crate::hosts::launch::Launch;
+use crate::external::launch::Launch;
+use crate::external::points::point::Point;
+use crate::external::points::runner::{Baseline, RunSetup, Runner};
+use crate::external::points::urls::{Role, UrlForms};
 use crate::model::wire::triggers::{Moment, Protocol, RequestFault};
-use crate::trials::points::point::Point;
-use crate::trials::points::runner::{Baseline, RunSetup, Runner};
-use crate::trials::points::urls::{Role, UrlForms};
 
 const DEFAULT_UP: &str = "--raft";
 
-/// Try every fault at every request of your client
+/// Test your client with every fault at every request
 ///
-/// Your COMMAND is a client or a test suite. It finds the nodes in the variable CLUSTER_URLS. It must check its own
-/// results, and fail if they are wrong.
+/// COMMAND is a client or a test suite. It receives the node addresses in the environment variable CLUSTER_URLS. It
+/// must check its own results and fail if they are wrong.
 ///
-/// The sweep first runs your command without faults, and records its requests. Then it runs your command again for each
-/// point, on a new cluster. A point is one request, one moment of that request, and one fault. For example, the point
-/// 3:applied:drop means that the third request takes effect, but its answer is lost. Several runs use this directory at
-/// the same time.
+/// The sweep first runs COMMAND without faults and records its requests. It then reruns COMMAND on a new cluster for
+/// each point, which is a combination of a request, a moment in that request, and a fault. For example, the point
+/// 3:applied:drop means that the third request takes effect but its response is dropped. Parallel runs share the
+/// current directory.
 ///
-/// If --env or --server names a server that already runs, the sweep uses that server instead, one run at a time. Each
-/// run repeats the writes of your command there, so use a server with test data.
+/// If --env or --server refers to an existing server, the sweep uses that server instead, one run at a time. Every run
+/// repeats the command's writes, so use a server that contains test data.
 ///
-/// For a guide: cluster manual migrations.
-/// For the exit codes: cluster manual verdicts.
+/// See `cluster manual migrations` for a guide, and `cluster manual verdicts` for the exit codes.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster sweep --env DATABASE_URL -- pytest tests/test_payments.py
@@ -63,74 +62,73 @@ const DEFAULT_UP: &str = "--raft";
   cluster sweep -- python3 client.py
   cluster sweep --up '--engine redis' --faults drop,kill -- pytest tests/
   cluster sweep --sample 200 --seed 7 --junit sweep.xml -- node --test
-  cluster sweep --point 3:applied:drop -- python3 client.py      repeats one point")]
+  cluster sweep --point 3:applied:drop -- python3 client.py      reruns one point")]
 pub(crate) struct Sweep {
-    /// Start each cluster with these flags of `up` [default: --raft]
+    /// Start each cluster with these `up` flags [default: --raft]
     #[arg(long, value_name = "FLAGS", allow_hyphen_values = true)]
     up: Option<String>,
     #[command(flatten)]
     subject: SubjectArgs,
     #[command(flatten)]
     keep_env: KeepEnvArgs,
-    /// Run this shell command before each run, to reset the data
+    /// Shell command that resets the data before each run
     ///
-    /// It gets the same environment variables as your COMMAND.
+    /// It receives the same environment variables as COMMAND.
     #[arg(long, value_name = "COMMAND")]
     before: Option<String>,
-    /// Pass only if every point was tried
+    /// Pass only if every point was tested
     ///
-    /// Without --all, a sweep that runs out of time can pass although it left out some reads and the set-up of the
-    /// database. With --all, there is no time limit unless you give --budget.
+    /// Without --all, a sweep that runs out of time can pass even though it skipped some reads and the database setup.
+    /// With --all, there is no time limit unless --budget is set.
     #[arg(long, conflicts_with_all = ["point", "sample"])]
     all: bool,
-    /// Start no new run after this time [default: 8m on your own server or service, and on PostgreSQL]
+    /// Do not start new runs after this duration [default: 8m for your own server or service, and for PostgreSQL]
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     budget: Option<Duration>,
-    /// Try only these faults [default: all]
+    /// Inject only these faults [default: all]
     #[arg(long, value_parser = one_of(&RequestFault::OF_REQUESTS), value_name = "FAULTS", value_delimiter = ',')]
     faults: Vec<RequestFault>,
     /// Inject faults only at these moments of a request [default: all]
     #[arg(long, value_parser = one_of(&Moment::OF_REQUESTS), value_name = "MOMENTS", value_delimiter = ',')]
     at: Vec<Moment>,
-    /// Try only requests with this method or command, such as POST, INCR or COMMIT
+    /// Test only requests with this method or command, such as POST, INCR or COMMIT
     #[arg(long)]
     method: Option<String>,
-    /// Try only requests for this key, table, path or operation
+    /// Test only requests for this key, table, path or operation
     #[arg(long)]
     key: Option<String>,
-    /// Let a point pass if your command fails there only with a connection error
+    /// Treat a point as passed if COMMAND fails only with a connection error
     ///
     /// Use this option for tests that do not retry. Such tests fail whenever a connection breaks, even if the code has
     /// no bug.
     #[arg(long)]
     allow_giving_up: bool,
-    /// Try only this point, written as REQUEST:MOMENT:FAULT
+    /// Test only this point, written as REQUEST:MOMENT:FAULT
     #[arg(long, conflicts_with_all = ["faults", "at", "sample", "method", "key"])]
     point: Option<Point>,
-    /// Try only N points, chosen at random
+    /// Test a random sample of N points
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     sample: Option<u32>,
-    /// Number that decides which points --sample chooses
+    /// Seed for --sample
     #[arg(long, value_name = "SEED", default_value_t = 1, requires = "sample")]
     seed: u64,
-    /// How long each fault lasts [default: 2s, or two failovers if that is longer]
+    /// Duration of each fault [default: 2s, or twice the failover time if that is longer]
     ///
-    /// After this time, a killed, paused or isolated node returns, and a delay or an outage ends. A failover is the
-    /// time that the store needs to replace its leader.
+    /// Afterwards, a killed, paused or isolated node rejoins the cluster, and a delay or an outage ends.
     #[arg(long = "for", alias = "time", value_name = "DURATION", value_parser = duration)]
     absence: Option<Duration>,
-    /// Time limit of each run [default: 30s, plus --for, plus ten times the run without faults]
+    /// Timeout per run [default: 30s, plus --for, plus ten times the duration of the fault-free run]
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     timeout: Option<Duration>,
-    /// Number of runs at the same time [default: 4 for each core]
+    /// Number of parallel runs [default: 4 per core]
     ///
-    /// With most engines, the default is 1 for each core. With your own server, there is only one run at a time. Use
-    /// --jobs 1 if your command writes files into this directory.
+    /// For most engines, the default is 1 per core. Runs against your own server are always sequential. Use --jobs 1 if
+    /// COMMAND writes files to the current directory.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=64))]
     jobs: Option<u8>,
     #[command(flatten)]
     junit: JunitArg,
-    /// Directory for the web pages that show the failures [default: the temporary directory]
+    /// Directory for the HTML reports of failures [default: the temporary directory]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pages: Option<PathBuf>,
     /// Your client or test suite, with its arguments

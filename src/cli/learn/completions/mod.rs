@@ -8,7 +8,7 @@ use clap::{Args, ValueEnum};
 
 use crate::cli::shared::{CliError, out};
 
-/// Print a script for tab completion in your shell
+/// Generate a shell completion script
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster completions bash >> ~/.bashrc
@@ -16,7 +16,7 @@ use crate::cli::shared::{CliError, out};
   mkdir -p ~/.config/fish/completions
   cluster completions fish > ~/.config/fish/completions/cluster.fish")]
 pub(crate) struct Completions {
-    /// Name of your shell
+    /// Shell to generate the script for
     shell: Shell,
 }
 

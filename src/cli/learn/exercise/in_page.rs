@@ -80,7 +80,7 @@ async fn open_page(desk: &Desk, cluster: &ExerciseCluster) -> Result<Infallible,
         if open_in_browser(&address).is_err() {
             out::warn(&say(
                 lang,
-                "No browser has opened. Copy the address above into yours.",
+                "Could not open a browser. Copy the address above into yours.",
             ));
         }
     });

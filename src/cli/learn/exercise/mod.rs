@@ -31,40 +31,42 @@ use crate::front::words::{say, say_with};
 /// The name of a teacher's file in the menu.
 const OWN_FILE: &str = "file";
 
-/// Guide you through the exercises of the course chapter
+/// Work through the exercises of the course chapter
 ///
-/// Each experiment asks what you expect, shows the command and its output, and says what the result means. Exercise
-/// 1 stops two of three nodes. Exercise 2 reads old values from a follower. Exercise 3 improves the election.
-/// The other lessons are our additions. Exercise 4 lets two leaders write the same key. split-brain, stale-read and
-/// lost-write are shorter. cap, consistency and log lead on to the next chapters. Without a number, the command prints a
-/// menu, and the chapter's questions with answers. The exercises use a temporary cluster. They are scenario files, and
-/// you can write your own.
+/// Each experiment asks for your prediction, shows a command and its output, and explains the result. Exercise 1 stops
+/// two of three nodes, exercise 2 demonstrates stale reads from a follower, and exercise 3 improves the election.
 ///
-/// Exit code 0: all results were as expected, or your own commands have changed them; 1: a result was not.
+/// The other lessons go beyond the chapter. In exercise 4, two leaders write the same key. split-brain, stale-read and
+/// lost-write are shorter lessons, while cap, consistency and log introduce the following chapters.
+///
+/// Without an argument, the command prints a menu and the chapter's questions with their answers. Exercises run on a
+/// temporary cluster. They are scenario files, so you can write your own.
+///
+/// Exit codes: 0 all results were as expected, or were changed by your own commands; 1 a result was unexpected.
 #[derive(Args)]
 #[command(after_help = "Examples:
-  cluster exercise --open              the lessons in your browser
-  cluster exercise 2 --step            the same questions in the terminal
-  cluster exercise 2 --html lesson.html   one file for any laptop or phone
+  cluster exercise --open              opens the lessons in a browser
+  cluster exercise 2 --step            asks the questions in the terminal
+  cluster exercise 2 --html lesson.html   writes a self-contained page
   cluster exercise                     prints the menu and the chapter's questions
-  cluster exercise 2                   runs through without a pause
+  cluster exercise 2                   runs without pausing
   cluster exercise 1 --mode lowest-id+sync
   cluster exercise 3 --lang fr --open  in French
-  cluster exercise mine.toml --open    the scenario in this file as a lesson")]
+  cluster exercise mine.toml --open    opens a scenario file as a lesson")]
 pub(crate) struct Exercise {
-    /// Number of the exercise; split-brain, stale-read, lost-write, cap, consistency or log; or a scenario file
+    /// Exercise number, lesson name (split-brain, stale-read, lost-write, cap, consistency or log), or scenario file
     #[arg(value_name = "1|2|3|4|NAME|FILE", value_parser = selection, value_hint = clap::ValueHint::FilePath)]
     exercise: Option<Selection>,
     /// Language of the explanations
     #[arg(long, value_enum, default_value_t)]
     lang: Lang,
-    /// Show the lesson in your browser; without a number, show the menu there
+    /// Open the lesson in a browser, or the menu if no lesson is specified
     #[arg(long, conflicts_with_all = ["step", "html"])]
     open: bool,
-    /// Wait for your prediction, and for Enter after each explanation; you can also type `cluster` commands there
+    /// Prompt for predictions and pause after each explanation; the prompt also accepts `cluster` commands
     #[arg(long)]
     step: bool,
-    /// Write the questions and the recorded run into one file, which needs no program and no network
+    /// Write the questions and the recorded run to a self-contained HTML file that works offline
     #[arg(long, value_name = "FILE", requires = "exercise", conflicts_with = "step", value_hint = clap::ValueHint::FilePath)]
     html: Option<PathBuf>,
     /// Mode for exercise 1 or a file, such as raft or bully+quorum [default: lowest-id+async, as in the chapter]
@@ -322,7 +324,7 @@ fn greet(in_browser: &str, lang: Lang) -> Result<(), CliError> {
     ))?;
 
     if lang != Lang::En {
-        out::print(&paragraphs(&say(lang, "The commands answer in English.")))?;
+        out::print(&paragraphs(&say(lang, "Command output is in English.")))?;
     }
     Ok(())
 }

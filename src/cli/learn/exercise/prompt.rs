@@ -120,7 +120,7 @@ fn parse_command(line: &str, lang: Lang) -> PromptInput {
     }
 
     if is_refused(&words) {
-        let why = "not here: this command starts or stops a cluster, or runs for ever; use another terminal";
+        let why = "not here: this command starts or stops a cluster, or does not exit; use another terminal";
         return PromptInput::Refused(say(lang, why));
     }
     PromptInput::Command(words)

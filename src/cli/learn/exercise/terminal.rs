@@ -57,7 +57,7 @@ impl Audience for Terminal {
         let text = if card.offers_again {
             say(
                 self.lang,
-                "[press Enter to continue, or begin this part again: type again]",
+                "[press Enter to continue, or restart this part: type again]",
             )
         } else if card.has_pause {
             say(

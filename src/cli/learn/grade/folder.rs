@@ -10,9 +10,9 @@ use crate::base::error_code::ErrorCode;
 use crate::base::shell::quote_path;
 use crate::cli::judge::run::read_file;
 use crate::cli::shared::{CliError, GlobalArgs, out};
-use crate::hosts::processes::EngineSpec;
-use crate::trials::grade::Check;
-use crate::trials::grade::suite::{self, BUILT_IN};
+use crate::external::grade::Check;
+use crate::external::grade::suite::{self, BUILT_IN};
+use crate::external::processes::EngineSpec;
 use crate::trials::scenario::check::Level;
 
 /// Loads the checks of `directory`, or the built-in ones.
@@ -68,7 +68,7 @@ pub(super) fn write_built_in(directory: &Path, global: &GlobalArgs) -> Result<()
             ErrorCode::Exists,
             format!("{} exists already", path.display()),
         );
-        return Err(error.hint("nothing was written; choose another folder"));
+        return Err(error.hint("nothing was written; choose another directory"));
     }
     let folder = quote_path(directory);
     let failed = |error| CliError::system(&format!("cannot write into {folder}"), &error);

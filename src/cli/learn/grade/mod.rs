@@ -23,12 +23,13 @@ use crate::cli::shared::runtime::serve;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::subject_args::{ProgramArgs, with_needs};
 use crate::cli::shared::{CliError, GlobalArgs, notices, out, temporary_cluster};
-use crate::hosts::processes::{EngineSpec, StartError};
-use crate::trials::grade::grader::{GradeSetup, Grader};
-use crate::trials::grade::minimum::Demand;
-use crate::trials::grade::{Check, Graded, schedule, suite};
+use crate::external::grade::grader::{GradeSetup, Grader};
+use crate::external::grade::minimum::Demand;
+use crate::external::grade::{Check, Graded, schedule, suite};
+use crate::external::points::schedule::Progress;
+use crate::external::processes::EngineSpec;
+use crate::hosts::cluster::StartError;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
-use crate::trials::points::schedule::Progress;
 use crate::trials::scenario::Setup;
 use crate::trials::scenario::check::Level;
 
@@ -36,53 +37,52 @@ const DEFAULT_SEED: u64 = 1;
 /// With fewer, no majority survives the kill of a node.
 const MIN_NODES: usize = 3;
 
-/// Check a node that you wrote, and say what is wrong with it
+/// Test your own node implementation and explain any failures
 ///
-/// Each check starts a new cluster of your program on free ports. If a check fails, the checks that depend on it are
-/// skipped.
+/// Each check starts a new cluster running your program on free ports. If a check fails, the checks that depend on it
+/// are skipped.
 ///
-/// Your program runs with your rights and without a sandbox.
+/// The program runs with your user's permissions and is not sandboxed.
 ///
-/// For a guide to testing your own store: cluster manual own-store. For what your node must do: cluster manual student.
-///
-/// For the exit codes: cluster manual verdicts.
+/// See `cluster manual own-store` for a guide to testing your own store, `cluster manual student` for the requirements
+/// on a node, and `cluster manual verdicts` for the exit codes.
 #[derive(Args)]
 #[command(group = ArgGroup::new("subject").args(["exec", "compose", "write_checks", "list"]).required(true).multiple(true))]
 #[command(mut_arg("exec", |arg| arg.value_parser(clap::value_parser!(String))))]
 #[command(mut_arg("services", with_needs))]
-#[command(mut_arg("routes", |arg| arg.long_help("Use the HTTP API that this file describes, instead of the course chapter's API
+#[command(mut_arg("routes", |arg| arg.long_help("Use the HTTP API described in this file instead of the course chapter's API
 
-A routes file says which requests read and write a key in your program. A check is skipped if it needs something that \
-the file does not describe. `cluster init routes` writes a file to start from. For a guide: cluster manual own-store.")))]
+A routes file specifies which requests read and write a key in your program. A check is skipped if it needs something that \
+the file does not describe. `cluster init routes` generates a template. See `cluster manual own-store` for a guide.")))]
 #[command(after_help = "Examples:
   cluster grade --exec 'python3 node.py'
   cluster grade --compose docker-compose.yml --lang fr
   cluster grade --exec 'node node.js' --level raft --junit grade.xml
-  cluster grade --list --level raft     the names of all checks, for --check
+  cluster grade --list --level raft     lists the check names, for --check
   cluster grade --write-checks mine     then edit them, and use --checks mine")]
 pub(crate) struct Grade {
     #[command(flatten)]
     program: ProgramArgs,
-    /// Which group of checks to run; each level includes the levels before it
+    /// Level of checks to run; each level includes the previous ones
     ///
-    /// `chapter` checks the API, the leader and the copies of the data. `votes` adds elections by a majority. `raft`
-    /// adds that no write is lost and no read is stale.
+    /// `chapter` checks the API, the leader and replication. `votes` adds elections by majority vote. `raft` also
+    /// checks for lost writes and stale reads.
     #[arg(long, value_enum, default_value = "chapter")]
     level: Level,
-    /// Run only this check, whatever its level; repeat the option for several checks
+    /// Run only this check, regardless of its level (can be repeated)
     #[arg(long, value_name = "ID")]
     check: Vec<String>,
-    /// Only list the checks of the level; this needs no program
+    /// List the checks of the level and exit; no program is required
     #[arg(long, conflicts_with_all = ["junit", "pages"])]
     list: bool,
-    /// Use the .toml files of this folder instead of the built-in checks
+    /// Use the .toml files in this directory instead of the built-in checks
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     checks: Option<PathBuf>,
-    /// Only copy the built-in checks into this folder, without overwriting any file
+    /// Copy the built-in checks to this directory and exit; existing files are not overwritten
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     #[arg(conflicts_with_all = ["exec", "compose", "list", "level", "check", "checks", "junit", "pages", "routes"])]
     write_checks: Option<PathBuf>,
-    /// Number of checks that run at the same time
+    /// Number of checks to run in parallel
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u8).range(1..=64))]
     jobs: u8,
     /// Seed for the random choices of the checks
@@ -93,7 +93,7 @@ pub(crate) struct Grade {
     lang: Lang,
     #[command(flatten)]
     junit: JunitArg,
-    /// Directory for the web pages that show failed checks [default: the temporary directory]
+    /// Directory for the HTML reports of failed checks [default: the temporary directory]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pages: Option<PathBuf>,
 }

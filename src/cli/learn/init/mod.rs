@@ -12,26 +12,26 @@ use crate::base::error_code::ErrorCode;
 use crate::base::shell::quote_path;
 use crate::cli::shared::command_line::{CommandLine, name_of};
 use crate::cli::shared::{CliError, GlobalArgs, out};
-use crate::stores::routes;
+use crate::external::stores::routes;
 
-/// Write a starting point for a node of your own
+/// Generate a template for your own node
 ///
-/// The node is one file without dependencies. It serves the HTTP API of the course chapter on 127.0.0.1. You add the
-/// election and the replication. For what a node must do: cluster manual student.
+/// The template is a single file without dependencies that serves the course chapter's HTTP API on 127.0.0.1. You
+/// implement leader election and replication. See `cluster manual student` for the requirements.
 ///
-/// If you already have a store with another API, use `cluster init routes`. It writes a routes file, in which you
-/// describe the requests that read and write a key. For a guide: cluster manual own-store.
+/// For an existing store with a different API, use `cluster init routes`. It generates a routes file in which you
+/// describe the requests that read and write a key. See `cluster manual own-store` for a guide.
 ///
-/// This command never overwrites a file.
+/// Existing files are never overwritten.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster init python
   cluster init javascript my-node
   cluster init routes")]
 pub(crate) struct Init {
-    /// The language of the node, or routes
+    /// Programming language of the node, or routes
     language: Language,
-    /// The directory, created if it is missing [default: the current one]
+    /// Output directory, created if it does not exist [default: the current directory]
     #[arg(value_name = "DIR", value_hint = clap::ValueHint::DirPath)]
     directory: Option<PathBuf>,
 }
@@ -44,7 +44,7 @@ enum Language {
     /// node.mjs, for Node.js 18 or later
     #[value(alias = "js")]
     Javascript,
-    /// routes.toml, to describe the HTTP API of a store that you already have
+    /// routes.toml, which describes the HTTP API of an existing store
     Routes,
 }
 

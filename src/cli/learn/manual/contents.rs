@@ -20,24 +20,19 @@ pub(super) struct Source {
 pub(super) const PAGES: &[Source] = pages![
     "Start": "start" "concepts";
     "Guides": "own-store" "database" "migrations";
-    "Use a cluster": "commands" "faults" "time" "data" "http";
-    "Judge": "verdicts" "chaos" "scenarios" "check" "sim";
+    "Use a cluster": "commands" "faults" "time" "data" "http" "testing";
+    "Check guarantees": "verdicts" "chaos" "scenarios" "check" "sim";
     "Your node": "student" "grade" "compose" "routes";
     "Your database": "engines" "recipes";
     "Your application": "crashtest" "sweep" "servers";
     "Figures": "evidence" "speed";
 ];
 
-/// Runs the example in Rust as a test.
-#[cfg(doctest)]
-#[doc = include_str!("../../../manual/sweep.md")]
-struct SweepPage;
-
 /// A link, and the names that open it: those of commands, and the topics of released versions.
 pub(super) const OTHER_NAMES: &[(&str, &str)] = &[
     ("start#dockers-commands", "stop restart unpause ps"),
     ("start#exercises", "exercise exercises"),
-    ("concepts", "glossary"),
+    ("concepts#glossary", "glossary"),
     ("concepts#modes", "modes"),
     ("concepts#what-a-mode-costs", "compare"),
     ("commands#install", "install"),
@@ -60,7 +55,7 @@ pub(super) const OTHER_NAMES: &[(&str, &str)] = &[
     ("faults#the-proxy", "proxy"),
     ("data", "disk"),
     ("data#export-and-import", "export import"),
-    ("data#several-leaders", "sites"),
+    ("data#multi-leader-replication", "sites"),
     ("http", "api"),
     ("http#the-control-api", "control"),
     ("chaos#the-hunt", "hunt"),

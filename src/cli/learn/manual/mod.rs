@@ -18,17 +18,18 @@ use crate::cli::shared::{CliError, GlobalArgs, out};
 
 /// List the pages of the manual, or show one
 ///
-/// On a terminal, the page opens in the program in PAGER, or else in `less`. Press q to leave it. A pipe gets Markdown.
+/// In a terminal, the page opens in the pager set by PAGER, or in `less` by default. Press q to quit. Piped output is
+/// Markdown.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster manual start
   cluster manual chaos#the-verdict
   cluster manual --schema scenario")]
 pub(crate) struct Manual {
-    /// A page, or the name of a command
+    /// Name of a page or a command
     #[arg(value_name = "TOPIC", add = ArgValueCandidates::new(topics))]
     topic: Option<String>,
-    /// Print the schema TOPIC of a file, a report or an API, or list all schemas
+    /// Print the schema named TOPIC (for a file, a report or an API), or list all schemas
     #[arg(long)]
     schema: bool,
 }
