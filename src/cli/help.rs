@@ -10,7 +10,7 @@ const LAST: usize = 1000;
 /// Every command, in the order in which `cluster --help` lists them.
 const GROUPS: [(&str, &[&str]); 6] = [
     (
-        "The first hour",
+        "Getting started",
         &[
             "up", "put", "get", "kill", "status", "revive", "watch", "open", "down", "compose",
             "exercise", "manual",
@@ -19,7 +19,8 @@ const GROUPS: [(&str, &[&str]); 6] = [
     (
         "Run a cluster",
         &[
-            "ls", "wait", "logs", "save", "engines", "attach", "add", "remove", "transfer", "node",
+            "ls", "wait", "logs", "save", "stop", "start", "restart", "engines", "attach", "add",
+            "remove", "transfer", "node",
         ],
     ),
     (
@@ -31,6 +32,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
         &[
             "pause",
             "resume",
+            "unpause",
             "partition",
             "isolate",
             "cut",
@@ -45,7 +47,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
         ],
     ),
     (
-        "Judge what happened",
+        "Test and analyze",
         &[
             "lost",
             "chaos",
@@ -71,7 +73,7 @@ const FLAGS_OF_UP: [(&str, &str); 8] = [
         "exec compose build last_build plain_run volumes_of start_only network services routes contract failover",
     ),
     ("A real database", "engine settings"),
-    ("A server that already runs", "urls variables files remote"),
+    ("An existing server", "urls variables files remote"),
     (
         "Elections and replication",
         "election replication fixed_timeout no_pre_vote no_check_quorum leaders conflicts",
@@ -81,17 +83,17 @@ const FLAGS_OF_UP: [(&str, &str); 8] = [
         "time seed heartbeat election_timeout write_timeout snapshot_every max_value",
     ),
     ("Addresses", "host control_host control_port"),
-    ("Log and recording", "lang record record_inputs html"),
+    ("Logging and recording", "lang record record_inputs html"),
 ];
 
 /// `up -h` shows only these, each with a text that fits one line.
 const SHORT_HELP_OF_UP: [(&str, &str); 8] = [
     ("nodes", "Number of nodes [default: 3]"),
-    ("detach", "Run in the background; return once a node leads"),
-    ("raft", "Elect by votes, and write to a majority"),
+    ("detach", "Run in the background once a leader is elected"),
+    ("raft", "Use Raft elections and quorum replication"),
     (
         "data_dir",
-        "Store the data in this directory, not in memory",
+        "Store data in this directory instead of in memory",
     ),
     ("port", "Port of the first node [default: 4001]"),
     ("exec", "Run your own program as each node"),
@@ -128,7 +130,7 @@ pub(super) fn with_short_up(command: Command) -> Command {
 pub(super) fn with_short_list(command: Command) -> Command {
     let (title, names) = GROUPS[0];
     let template = format!(
-        "Run, break, watch and judge a replicated key-value store on one machine
+        "Run, break, watch and check a replicated key-value store on one machine
 
 {{usage-heading}} {{usage}}
 
@@ -183,7 +185,7 @@ fn with_global_options_last(command: Command) -> Command {
         .disable_version_flag(true)
         .arg(
             help.action(ArgAction::Help)
-                .help("Print help; --help explains more than -h")
+                .help("Print help (-h for a summary, --help for details)")
                 .display_order(LAST)
                 .help_heading(GLOBAL),
         )
@@ -215,8 +217,7 @@ mod tests {
             .copied()
             .collect();
         let once: BTreeSet<&str> = grouped.iter().copied().collect();
-        let shown = command.get_subcommands().filter(|it| !it.is_hide_set());
-        let all: BTreeSet<&str> = shown.map(Command::get_name).collect();
+        let all: BTreeSet<&str> = command.get_subcommands().map(Command::get_name).collect();
         assert_eq!((once, grouped.len()), (all.clone(), all.len()));
         for subcommand in command.get_subcommands() {
             let about = subcommand.get_about().map(ToString::to_string);

@@ -52,12 +52,13 @@ use crate::cli::shared::runtime::{block_on, serve};
 use crate::cli::shared::{
     CliError, GlobalArgs, ending, error, notices, out, starting, typed_command, up_args, up_option,
 };
-use crate::os::{namespaces, process};
+use crate::external::namespaces;
+use crate::os::process;
 
 /// With this variable, the program only parses its command line. The tests check the lines in hints that way.
 const PARSE_ONLY: &str = "CLUSTER_TEST_PARSE_ONLY";
 
-/// Run, break, watch and judge a replicated key-value store on one machine, in one process.
+/// Run, break, watch and check a replicated key-value store on one machine, in one process.
 #[derive(Parser)]
 #[command(
     name = "cluster",
@@ -69,9 +70,9 @@ const PARSE_ONLY: &str = "CLUSTER_TEST_PARSE_ONLY";
   cluster up --nodes 3          start three nodes; then, in another terminal:
   cluster put name Alice
   cluster kill leader && cluster status
-  cluster manual start          the first five minutes
+  cluster manual start          a five-minute tutorial
 
-Exit codes: 0 done; 1 it failed, or the key does not exist; 2 the command line is wrong; 3 no such cluster is running; 4 the verdict is unknown; 130 interrupted.")]
+Exit codes: 0 success; 1 failure, or key not found; 2 usage error; 3 cluster not running; 4 unknown verdict; 130 interrupted.")]
 struct Cli {
     #[command(flatten)]
     global: GlobalArgs,
@@ -413,7 +414,7 @@ fn run(cli: &Cli) -> Result<(), CliError> {
         Command::Export(export) => block_on(Box::pin(dump::export::run(export, global))),
         Command::Import(import) => block_on(Box::pin(dump::import::run(import, global))),
         Command::Kill(kill) => block_on(Box::pin(kill::kill(kill, global))),
-        Command::Revive(revive) => block_on(Box::pin(kill::revive(revive, global))),
+        Command::Revive(revive) => block_on(Box::pin(docker::revive(revive, global))),
         Command::Partition(args) => block_on(Box::pin(inject::partition(args, global))),
         Command::Isolate(args) => block_on(Box::pin(inject::isolate(args, global))),
         Command::Cut(args) => block_on(Box::pin(inject::cut(args, global))),

@@ -249,16 +249,16 @@ fn majority_warning(mode: Mode, status: &ClusterStatus) -> Option<String> {
             "no node can be elected until there is one"
         }
         (Election::Bully, Replication::Async) => {
-            "the present leader continues, but no other node can be elected"
+            "the current leader remains, but no other node can be elected"
         }
         (Election::LowestId, Replication::Async) if may_others_run => {
-            "this mode needs no majority, so nodes that cannot be reached may have a leader of their own"
+            "no quorum is required, so the unreachable nodes may have their own leader"
         }
         (Election::LowestId, Replication::Async) if up == 1 => {
-            "this mode needs none, so the last node goes on, with the only copy of new writes"
+            "no quorum is required; writes are not replicated"
         }
         (Election::LowestId, Replication::Async) => {
-            "this mode needs none, so these nodes go on, with the only copies of new writes"
+            "no quorum is required; writes are replicated only among these nodes"
         }
     };
     Some(format!(
@@ -276,7 +276,7 @@ fn blocked_leader(mode: Mode, status: &ClusterStatus, cluster: Option<&str>) -> 
     };
     let faults = CommandLine::new("faults").in_cluster(cluster);
     let advice = match status.info.pid {
-        Some(_) => format!("; see what is in their way: {faults}"),
+        Some(_) => format!("; check the active faults: {faults}"),
         None => String::new(),
     };
     Some(format!(
@@ -434,7 +434,7 @@ fn warnings(status: &ClusterStatus, cluster: Option<&str>) -> Vec<String> {
         let consequence = match needs_votes && !may_be_new(status, row) {
             true => "it does not vote until it has caught up",
             false if leader.as_ref() == Some(&row.id) => {
-                "it leads because no node with data answers; when one answers, the writes accepted until then are lost"
+                "it is the leader because no node with data is reachable; when one returns, the writes accepted until then are lost"
             }
             false => "it does not lead nodes with data until it has caught up",
         };

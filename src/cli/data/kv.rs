@@ -34,22 +34,22 @@ pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Set a key
 ///
-/// VALUE is stored as JSON if it is valid JSON, otherwise as a string. The command finds the leader by itself, and
-/// waits during an election.
+/// VALUE is stored as JSON if it is valid JSON, and as a string otherwise. The command finds the leader automatically,
+/// and waits if an election is in progress.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster put name Alice
   cluster put age 30                   a number
   cluster put zip 75001 --string       a string, not a number
   echo '{\"a\": 1}' | cluster put object -
-  cluster put name Bob --to node-2     a follower refuses the write
+  cluster put name Bob --to node-2     a follower rejects the write
   cluster put name Bob --if-absent     only if the key does not exist
-  cluster put n 2 --if-version $(cluster get n --only-version)   compare and set")]
+  cluster put n 2 --if-version $(cluster get n --only-version)   compare-and-set")]
 pub(crate) struct Put {
     /// Name of the key
     #[arg(allow_hyphen_values = true)]
     key: String,
-    /// The value; `-` reads it from stdin
+    /// Value to store, or `-` to read it from stdin
     #[arg(allow_hyphen_values = true)]
     value: String,
     /// Store VALUE as a string, even if it is valid JSON
@@ -77,24 +77,25 @@ pub(crate) struct Delete {
 
 #[derive(Args)]
 pub(crate) struct Write {
-    /// Send the write only to this node: its name, leader, follower or random; fail if the node refuses
+    /// Send the write only to this node (a name, leader, follower or random), and fail if it is rejected
     #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(candidates::one_node))]
     to: Option<String>,
-    /// How long to look for a leader and to wait for its answer [default: 10s]
+    /// Timeout for finding the leader and receiving its response [default: 10s]
     ///
-    /// The default is 60s while the time is stopped or slow.
+    /// The default is 60s while time is stopped or slowed down.
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     timeout: Option<Duration>,
-    /// Repeat the write if its outcome is unknown; an idempotency key ensures that it takes effect only once
+    /// Retry the write if its outcome is unknown; an idempotency key ensures that it is applied only once
     #[arg(long)]
     retry: bool,
-    /// With stopped time: return once the leader has the request; a later `time step` prints the answer
+    /// While time is stopped, return as soon as the leader receives the request; a later `time step` prints the
+    /// response
     #[arg(long, conflicts_with = "peers")]
     no_wait: bool,
-    /// Write only if the key still has this version, as shown by `get --only-version`
+    /// Write only if the key still has this version (compare-and-set); see `get --only-version`
     #[arg(long, value_name = "VERSION")]
     if_version: Option<String>,
-    /// Idempotency key: of several writes with the same one, only the first takes effect
+    /// Idempotency key; if several writes use the same key, only the first is applied
     #[arg(long, value_name = "KEY")]
     idempotency_key: Option<String>,
     #[command(flatten)]
@@ -577,7 +578,7 @@ impl Writer<'_> {
             "outcome unknown: {why}; the write of {key:?} may have taken effect, or may still do so"
         );
         let when = if self.time.is_delayed() {
-            "after more steps of the time"
+            "after you advance time"
         } else {
             "once there is a leader"
         };
@@ -589,9 +590,9 @@ impl Writer<'_> {
             message += &format!("; its idempotency key is {idempotency_key}");
             // A key of the user's own is in the command already.
             hint += &match self.args.idempotency_key {
-                Some(_) => "\n  or repeat this command".to_owned(),
+                Some(_) => "\n  or retry this command".to_owned(),
                 None => {
-                    format!("\n  or repeat this command with --idempotency-key {idempotency_key}")
+                    format!("\n  or retry this command with --idempotency-key {idempotency_key}")
                 }
             };
         }

@@ -37,29 +37,32 @@ fn explain_flag_to_get(error: CliError) -> CliError {
 
 /// Read a key
 ///
-/// The command reads from the leader. If there is none, it reads from the node with the latest data, and says so.
-/// Strings are printed without quotes, all other values as JSON. Control characters are escaped on a terminal, but not
-/// in a file or a pipe. With --conflicts siblings, a key can have several values, and each gets a line.
+/// Reads from the leader by default. If there is no leader, the command reads from the most up-to-date replica and
+/// prints a note.
+///
+/// Strings are printed without quotes, and other values as JSON. Control characters are escaped only when the output is
+/// a terminal. With --conflicts siblings, a key can have several values, which are printed one per line.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster get name
-  cluster get name --from node-3       node-3's copy, which may be old
-  cluster get name --from follower     the copy of any follower
-  cluster get name --from all          one line for each node
+  cluster get name --from node-3       reads node-3's replica, which may be stale
+  cluster get name --from follower     reads from any follower
+  cluster get name --from all          prints one line per node
   cluster get name --consistency linearizable")]
 pub(crate) struct Get {
     /// Name of the key
     #[arg(allow_hyphen_values = true)]
     key: String,
-    /// Read the copy of this node: its name, leader, follower or random; or of all
+    /// Replica to read from: a node name, leader, follower, random or all
     #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(candidates::one_node_or_all))]
     from: Option<String>,
-    /// How up to date the value must be
+    /// Consistency level of the read
     ///
-    /// Without --from, a linearizable read waits up to 10s for an election, if a quorum can hold one.
+    /// Without --from, a linearizable read waits up to 10s for a leader to be elected, provided that a quorum is
+    /// available.
     #[arg(long, value_enum, value_name = "HOW", default_value_t)]
     consistency: Consistency,
-    /// Print the version of the key, not its value
+    /// Print the version of the key instead of its value
     #[arg(long)]
     only_version: bool,
     #[command(flatten)]
@@ -350,7 +353,7 @@ async fn choose_nodes(
     if (status.term, status.total_keys) == (0, 0) && status.detail.is_none() {
         out::note(
             global,
-            "note: no node says that it leads; the value may be old",
+            "note: no node claims to be the leader; the value may be stale",
         );
         let mut all = nodes.to_vec();
         all.sort_by_key(|other| other.url != node.url);
@@ -373,7 +376,7 @@ async fn choose_nodes(
     };
     out::note(
         global,
-        &format!("note: {why}; reading from {id}{choice}; the value may be old"),
+        &format!("note: {why}; reading from {id}{choice}; the value may be stale"),
     );
     Ok(vec![NodeAddress { id, url }])
 }
@@ -390,7 +393,7 @@ fn request_failed(node: &NodeId, error: &RequestError, consistency: Consistency)
         }
         RequestError::Unavailable(why) => {
             CliError::new(ErrorCode::Unavailable, format!("{node}: {why}"))
-                .hint("to read the node's own copy, leave --consistency out")
+                .hint("to read the node's local replica, omit --consistency")
                 .see_status()
         }
         RequestError::OutcomeUnknown(why) => {
@@ -403,16 +406,16 @@ fn request_failed(node: &NodeId, error: &RequestError, consistency: Consistency)
     }
 }
 
-/// List the keys in the order in which they were created
+/// List keys in creation order
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster keys
   cluster keys user/ --from node-3")]
 pub(crate) struct Keys {
-    /// List only keys that begin with this text
+    /// List only keys with this prefix
     #[arg(allow_hyphen_values = true, default_value = "")]
     prefix: String,
-    /// List the keys of this node: its name, leader, follower or random
+    /// Replica to read from: a node name, leader, follower or random
     #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(candidates::one_node))]
     from: Option<String>,
     #[command(flatten)]

@@ -42,7 +42,7 @@ pub(super) async fn await_nodes(revived: &[NodeId], running: &RunningCluster, gl
         String::new()
     } else {
         format!(
-            "\n  if a fault is in the way, first type: {}",
+            "\n  if a fault prevents it, first type: {}",
             CommandLine::for_cluster(global, "heal")
         )
     };

@@ -36,9 +36,9 @@ use crate::trials::harness::condition::{NO_ROLES, POLL_INTERVAL, pause_after_pol
 
 /// Partition the nodes into groups that cannot reach each other
 ///
-/// Separate groups by a slash, and the nodes of a group by commas. All other nodes form one more group, also nodes that
-/// are added later. Without a slash, the named nodes are one group, and all others the second. You can also write
-/// roles: leader, follower, minority, majority, random. Clients still reach all nodes.
+/// Separate groups with a slash, and nodes within a group with commas. Unlisted nodes, including any added later, form
+/// an additional group. Without a slash, the listed nodes are therefore partitioned from all others. You can use roles
+/// instead of names: leader, follower, minority, majority, random. Clients can still reach all nodes.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster partition node-1,node-2 / node-3,node-4,node-5
@@ -47,23 +47,23 @@ use crate::trials::harness::condition::{NO_ROLES, POLL_INTERVAL, pause_after_pol
   cluster partition --bridge node-3         two halves, connected only by node-3
   cluster partition leader / follower --one-way")]
 pub(crate) struct Partition {
-    /// The groups, written as A,B / C,D
+    /// Groups of nodes, written as A,B / C,D
     #[arg(value_name = "GROUP", add = ArgValueCandidates::new(candidates::any_nodes))]
     #[arg(required_unless_present_any = ["random", "isolate_leader", "bridge", "ring"])]
     groups: Vec<String>,
-    /// Lose only the messages from each group to the groups after it
+    /// Drop only messages from each group to the groups listed after it
     #[arg(long, conflicts_with_all = ["bridge", "ring"])]
     one_way: bool,
-    /// Form two random halves
+    /// Split the nodes into two random halves
     #[arg(long, group = "shape", conflicts_with = "groups")]
     random: bool,
-    /// Separate the leader from all other nodes
+    /// Isolate the leader from all other nodes
     #[arg(long, group = "shape", conflicts_with = "groups")]
     isolate_leader: bool,
-    /// Form two halves that are connected only by this node
+    /// Split the nodes into two halves that are connected only through this node
     #[arg(long, value_name = "NODE", group = "shape", conflicts_with = "groups")]
     bridge: Option<Target>,
-    /// Let each node reach only a majority of the nodes, and each node a different majority
+    /// Partition the network so that each node reaches a different majority of the nodes
     #[arg(long, group = "shape", conflicts_with = "groups")]
     ring: bool,
     #[command(flatten)]
@@ -135,7 +135,7 @@ pub(crate) async fn partition(args: &Partition, global: &GlobalArgs) -> Result<(
 
 /// Isolate nodes from all other nodes
 ///
-/// The isolated nodes cannot reach each other, either. Clients still reach them.
+/// The nodes are also isolated from each other. Clients can still reach them.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster isolate leader --wait
@@ -144,10 +144,10 @@ pub(crate) async fn partition(args: &Partition, global: &GlobalArgs) -> Result<(
 pub(crate) struct Isolate {
     #[command(flatten)]
     nodes: NodeArgs,
-    /// Lose only the messages that these nodes send
+    /// Drop only outgoing messages
     #[arg(long, conflicts_with = "deaf")]
     mute: bool,
-    /// Lose only the messages that these nodes should receive
+    /// Drop only incoming messages
     #[arg(long)]
     deaf: bool,
     #[command(flatten)]
@@ -167,20 +167,20 @@ pub(crate) async fn isolate(args: &Isolate, global: &GlobalArgs) -> Result<(), C
 
 /// Cut the link between two nodes
 ///
-/// If you name several nodes, separated by commas, each node of A is cut off from each node of B.
+/// If A and B are comma-separated lists, every node in A is disconnected from every node in B.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster cut node-1 node-2
-  cluster cut leader node-3 --one-way       messages from the leader to node-3 are lost
+  cluster cut leader node-3 --one-way       drops messages from the leader to node-3
   cluster cut node-1 node-2,node-3 --for 5s")]
 pub(crate) struct Cut {
-    /// A node, several nodes with commas, or a role
+    /// A node, a comma-separated list of nodes, or a role
     #[arg(value_name = "A", add = ArgValueCandidates::new(candidates::any_nodes))]
     from: String,
-    /// The other end of the link, written like A
+    /// The other end of the link, in the same format as A
     #[arg(value_name = "B", add = ArgValueCandidates::new(candidates::any_nodes))]
     to: String,
-    /// Lose only the messages from A to B
+    /// Drop only messages from A to B
     #[arg(long)]
     one_way: bool,
     #[command(flatten)]
@@ -193,47 +193,47 @@ pub(crate) async fn cut(args: &Cut, global: &GlobalArgs) -> Result<(), CliError>
     inject(fault, "cut", &args.duration, global).await
 }
 
-/// Make links between nodes slow, lossy or narrow, or hold messages
+/// Add latency, packet loss or a bandwidth limit between nodes
 ///
-/// A link carries the messages between two nodes. LINK is `A B`, `all`, `from A` or `to A`, where A and B are nodes.
-/// With `A B`, the fault applies in both directions. For example, --delay then delays a request and also its answer.
-/// With `from` and `to`, the fault applies in one direction.
+/// A link fault can also duplicate, reorder or hold messages. LINK is `A B`, `all`, `from A` or `to A`, where A and B
+/// are nodes. With `A B`, the fault applies in both directions, so --delay affects both a request and its response.
+/// With `from` or `to`, it applies in one direction.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster link from leader --only replicate --delay 100ms     exercise 2 of the course chapter
   cluster link node-1 node-2 --loss 10% --burst 75%
   cluster link all --delay 20ms --jitter 10ms --for 30s
   cluster link to node-3 --bandwidth 1MiB/s
-  cluster link to leader --delay 2s --grow 4s                 no node notices a failure
-  cluster link to leader --hold answers                       they arrive when you heal it")]
+  cluster link to leader --delay 2s --grow 4s                 no node detects a failure
+  cluster link to leader --hold answers                       holds responses until healed")]
 pub(crate) struct Link {
-    /// Two nodes, or all, from NODE, to NODE
+    /// Links to affect: two nodes, all, from NODE, or to NODE
     #[arg(required = true, num_args = 1..=2, value_name = "LINK", add = ArgValueCandidates::new(candidates::any_nodes))]
     link: Vec<String>,
     #[command(flatten)]
     link_fault: LinkFaultArgs,
-    /// Deliver this share of the messages twice
+    /// Percentage of messages to deliver twice
     #[arg(long, value_name = "PERCENT", value_parser = chance)]
     duplicate: Option<Permille>,
-    /// Deliver this share of the messages after later ones
+    /// Percentage of messages to deliver out of order
     #[arg(long, value_name = "PERCENT", value_parser = chance)]
     reorder: Option<Permille>,
-    /// Limit each link to this rate, such as 1MiB/s
+    /// Bandwidth limit for each link, such as 1MiB/s
     #[arg(long, value_name = "RATE", value_parser = parse_bandwidth)]
     bandwidth: Option<u64>,
-    /// Let the delay grow evenly from zero during this time
+    /// Increase the delay linearly from zero over this duration
     #[arg(long, value_name = "DURATION", value_parser = duration, requires = "delay")]
     grow: Option<Duration>,
-    /// Keep these messages back, and deliver them when the fault is healed
+    /// Hold these messages, and deliver them when the fault is healed
     #[arg(long, value_name = "MESSAGES", num_args = 0..=1, default_missing_value = "all")]
     hold: Option<Hold>,
     /// Apply the fault only to messages from A to B
     #[arg(long)]
     one_way: bool,
-    /// Apply the fault only to these kinds of messages
+    /// Apply the fault only to these message types
     ///
-    /// The kinds are replicate (copies of writes), heartbeats, votes, snapshots and reads. With nodes that you wrote,
-    /// you can also give the path of an HTTP request.
+    /// The types are replicate (replication messages), heartbeats, votes, snapshots and reads. If the nodes run your
+    /// own program, you can also specify an HTTP request path.
     #[arg(long, value_name = "KIND", value_delimiter = ',', add = ArgValueCandidates::new(class_candidates))]
     only: Vec<MessageSelector>,
     #[command(flatten)]
@@ -291,24 +291,24 @@ pub(crate) async fn link(args: &Link, global: &GlobalArgs) -> Result<(), CliErro
     inject_with(fault, &extras, "link", None, &args.duration, global).await
 }
 
-/// Make connections between clients and nodes slow or lossy
+/// Add latency or packet loss between clients and nodes
 ///
-/// The nodes still reach each other, and `status` still sees them. If a request is lost, the client gets no answer and
-/// times out. If the answer to a write is lost, the client does not know whether the write took effect.
+/// Traffic between nodes and the `status` command are not affected. If a request is dropped, the client times out. If
+/// the response to a write is dropped, the outcome of the write is unknown to the client.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster client leader --delay 200ms
   cluster client node-2 --loss 20% --for 30s
-  cluster client leader --cut               it remains leader, but no client reaches it")]
+  cluster client leader --cut               it stays leader, but clients cannot reach it")]
 pub(crate) struct Client {
     #[command(flatten)]
     nodes: NodeArgs,
     #[command(flatten)]
     link_fault: LinkFaultArgs,
-    /// Lose all requests and answers
+    /// Drop all requests and responses
     #[arg(long)]
     cut: bool,
-    /// Reset all connections, and refuse new ones (a server of `up --server`)
+    /// Reset all connections and refuse new ones (for `up --server`)
     #[arg(long)]
     outage: bool,
     #[command(flatten)]
@@ -340,10 +340,10 @@ pub(crate) async fn client(args: &Client, global: &GlobalArgs) -> Result<(), Cli
     .await
 }
 
-/// Pause nodes, as SIGSTOP or a long garbage collection does
+/// Pause nodes, like SIGSTOP or a long garbage collection pause
 ///
-/// A paused node accepts connections, but answers nothing. When it is resumed, it handles the messages that have
-/// arrived, and acts on its old state: a paused leader still believes that it leads.
+/// A paused node accepts connections but does not respond. When resumed, it processes the queued messages using its
+/// stale state. For example, a paused leader still considers itself the leader.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster pause leader --wait               returns once there is a new leader
@@ -392,7 +392,7 @@ pub(crate) async fn resume_nodes(
   cluster resume leader                     the node that `cluster pause leader` paused
   cluster resume all --wait                 returns once all nodes have the same leader and data")]
 pub(crate) struct Resume {
-    /// Nodes by name, or all, or a role that was used to pause them, such as leader
+    /// Node names, all, or the role that was used to pause them, such as leader
     #[arg(required = true, value_name = "NODE", add = ArgValueCandidates::new(candidates::any_nodes))]
     nodes: Vec<String>,
     #[command(flatten)]
@@ -453,9 +453,9 @@ pub(crate) async fn resume(args: &Resume, global: &GlobalArgs) -> Result<(), Cli
     wait_after_heal(&running, &args.waiting, global).await
 }
 
-/// Make the clocks of nodes run fast or slow, or jump ahead
+/// Inject clock skew: make clocks run fast or slow, or jump ahead
 ///
-/// The clocks that nodes use never go back, so a jump cannot be undone.
+/// Node clocks are monotonic, so a jump cannot be undone.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster skew node-2 --rate 1.2
@@ -464,10 +464,10 @@ pub(crate) async fn resume(args: &Resume, global: &GlobalArgs) -> Result<(), Cli
 pub(crate) struct Skew {
     #[command(flatten)]
     nodes: NodeArgs,
-    /// Speed of the clocks: 1.2 is 20% too fast, 0.5 is half the right speed
+    /// Clock rate: 1.2 runs 20% fast, and 0.5 runs at half speed
     #[arg(long, value_name = "TIMES", value_parser = clock_rate, required_unless_present = "jump")]
     rate: Option<u32>,
-    /// Move the clocks ahead by this time, once
+    /// Move the clocks forward once by this duration
     #[arg(long, value_name = "DURATION", value_parser = duration, conflicts_with_all = ["rate", "time"])]
     jump: Option<Duration>,
     #[command(flatten)]
@@ -496,11 +496,12 @@ pub(crate) async fn skew(args: &Skew, global: &GlobalArgs) -> Result<(), CliErro
     inject(fault, "skew", &args.duration, global).await
 }
 
-/// Make disks slow or full, or let them fail
+/// Simulate slow, full or failing disks
 ///
-/// If a disk fails, its node does not acknowledge the write, and takes no part in the cluster until the disk works
-/// again. The node tries again after a second, then less and less often, and at once when the fault is healed.
-/// --corrupt-tail kills the node in the middle of a write. `revive` then removes the damaged end of its log.
+/// When a disk fails, the node does not acknowledge the write and stops participating in the cluster until the disk
+/// recovers. It retries after one second, then at increasing intervals, and immediately when the fault is healed.
+///
+/// --corrupt-tail kills the node during a write. `revive` then truncates the corrupt tail of its write-ahead log.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster disk leader --slow 50ms
@@ -510,16 +511,16 @@ pub(crate) async fn skew(args: &Skew, global: &GlobalArgs) -> Result<(), CliErro
 pub(crate) struct Disk {
     #[command(flatten)]
     nodes: NodeArgs,
-    /// Delay each synced write by this time
+    /// Latency to add to each synced write
     #[arg(long, value_name = "DURATION", value_parser = duration, group = "disk_fault")]
     slow: Option<Duration>,
-    /// Let writes fail because no space is left
+    /// Fail writes as if the disk were full
     #[arg(long, group = "disk_fault")]
     full: bool,
-    /// Let the next sync fail, once
+    /// Fail the next fsync only
     #[arg(long, group = "disk_fault")]
     fail_fsync: bool,
-    /// Kill the nodes in the middle of a write to the log (only with `up --data-dir`)
+    /// Kill the nodes while they append to the write-ahead log (requires `up --data-dir`)
     #[arg(long, group = "disk_fault", conflicts_with = "time")]
     corrupt_tail: bool,
     #[command(flatten)]
@@ -541,10 +542,10 @@ pub(crate) async fn disk(args: &Disk, global: &GlobalArgs) -> Result<(), CliErro
     inject(fault, "disk", &args.duration, global).await
 }
 
-/// List the active faults, and the commands that heal them
+/// List active faults and the commands that heal them
 ///
-/// Faults that are already over are not listed: a clock that jumped, a log with a damaged end, a killed node. `cluster
-/// status` shows dead nodes, and `cluster logs` shows past events.
+/// One-time faults, such as a clock jump, a corrupt log tail or a killed node, are not listed. Use `cluster status` to
+/// see dead nodes, and `cluster logs` to see past events.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster faults
@@ -590,22 +591,22 @@ fn print_hold(hold: &HoldState) -> Result<(), CliError> {
     out::print(&format!("{name} keeps {count}{later}"))
 }
 
-/// Heal faults: all, by name, or between two nodes
+/// Heal all faults, the specified ones, or those between two nodes
 ///
-/// Dead nodes stay dead; `cluster revive` starts them again. If a name is unknown, no fault is healed.
+/// Killed nodes are not restarted; use `cluster revive` for that. If any name is unknown, no fault is healed.
 #[derive(Args, Clone)]
 #[command(after_help = "Examples:
   cluster heal --wait                       returns once all nodes have the same leader and data
   cluster heal delay-1 pause-2              heals these faults
   cluster heal node-1 node-2                heals all faults between these nodes
-  cluster heal hold-1 --keep-held           new messages pass; the held ones wait for the next heal")]
+  cluster heal hold-1 --keep-held           stops holding; held messages wait for the next heal")]
 pub(crate) struct Heal {
-    /// Names of faults, or two nodes [default: all active faults]
+    /// Fault names, or two nodes [default: all active faults]
     #[arg(value_name = "NAME", add = ArgValueCandidates::new(candidates::any_nodes))]
     names: Vec<String>,
-    /// Stop holding new messages, but keep the messages that are already held
+    /// Stop holding new messages, but do not deliver those already held
     ///
-    /// This applies to faults of `link --hold`. The next `heal` delivers the held messages.
+    /// This applies to faults injected with `link --hold`. The next `heal` delivers the held messages.
     #[arg(long, requires = "names", conflicts_with = "wait")]
     keep_held: bool,
     #[command(flatten)]
@@ -697,7 +698,7 @@ fn print_healed(healed: &Healed, args: &Heal) -> Result<(), CliError> {
 
 #[derive(Args)]
 struct NodeArgs {
-    /// Nodes by name, or leader, follower, minority, majority, random, all
+    /// Node names, or one of: leader, follower, minority, majority, random, all
     #[arg(required = true, value_name = "NODE", add = ArgValueCandidates::new(candidates::any_nodes))]
     nodes: Vec<String>,
 }
@@ -710,7 +711,7 @@ impl NodeArgs {
 
 #[derive(Args)]
 struct DurationArgs {
-    /// Heal the fault automatically after this time [default: it lasts until it is healed]
+    /// Heal the fault automatically after this duration [default: active until healed]
     #[arg(long = "for", alias = "time", value_name = "DURATION", value_parser = duration)]
     time: Option<Duration>,
     #[command(flatten)]
@@ -719,13 +720,13 @@ struct DurationArgs {
 
 #[derive(Args, Clone)]
 struct WaitArgs {
-    /// Return once the cluster has settled
+    /// Wait until the cluster has settled
     ///
-    /// After a new fault, this means that no node has changed its leader for a while. After `heal` or `resume`, it
-    /// means that the running nodes agree on the leader and the data.
+    /// After a fault is injected, the command waits until no node has changed its leader for a while. After `heal` or
+    /// `resume`, it waits until the running nodes agree on the leader and the data.
     #[arg(long)]
     wait: bool,
-    /// How long --wait may take before the command fails
+    /// Timeout for --wait
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration)]
     timeout: Duration,
 }
@@ -739,16 +740,16 @@ impl WaitArgs {
 
 #[derive(Args)]
 struct LinkFaultArgs {
-    /// Delay each message by this time
+    /// Latency to add to each message
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     delay: Option<Duration>,
-    /// Add a random delay of up to this time to each message
+    /// Maximum random latency to add to each message
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     jitter: Option<Duration>,
-    /// Lose this share of the messages
+    /// Percentage of messages to drop (packet loss)
     #[arg(long, value_name = "PERCENT", value_parser = chance)]
     loss: Option<Permille>,
-    /// Chance that the message after a lost one is lost, too: real links lose several messages in a row
+    /// Probability that the message after a dropped one is also dropped, to simulate burst loss
     #[arg(long, value_name = "PERCENT", value_parser = chance, requires = "loss")]
     burst: Option<Permille>,
 }
@@ -858,7 +859,9 @@ fn print_injected(fault: &ActiveFault, time: Option<Duration>) -> Result<(), Cli
             out::print(&format!("  {} means {}", resolved.role, nodes.join(", ")))?;
         }
     }
-    out::print(&format!("  expect: {}", fault.expect))?;
+    if !fault.expect.is_empty() {
+        out::print(&format!("  expect: {}", fault.expect))?;
+    }
     match (fault.undo.as_str(), time.filter(|_| fault.lasts)) {
         ("", _) => out::print("  it cannot be undone"),
         (undo, None) => out::print(&format!("  undo:   {undo}")),

@@ -16,18 +16,18 @@ use crate::model::wire::faults::ActiveFault;
 use crate::model::wire::time::{StepDetail, TimePace, TimeRequest, TravellingMessage};
 use crate::trials::harness::condition::Condition;
 
-/// Stop the time of the nodes, and step through it
+/// Stop, slow down or step through virtual time
 ///
-/// The nodes still answer reads and writes, but their timers and their messages wait. Without a command, this lists
-/// the messages in flight, the held ones, and the timeout of each node. With -v, messages have the names and fields of
-/// the Raft paper, and a step prints each delivery.
+/// While time is stopped, nodes still serve reads and writes, but timers do not fire and messages between nodes are not
+/// delivered. Without a subcommand, this lists in-flight messages, held messages and each node's timeout. With -v,
+/// messages are shown with the names and fields used in the Raft paper, and a step prints every delivery.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster time stop
-  cluster time                         what is on its way
+  cluster time                         lists the messages in flight
   cluster time step
   cluster time step --until leader
-  cluster time deliver 12              this message arrives first
+  cluster time deliver 12              delivers message 12 first
   cluster time drop 13 14
   cluster time expire node-3
   cluster time run")]
@@ -38,40 +38,44 @@ pub(crate) struct TimeArgs {
 
 #[derive(Subcommand)]
 enum TimeCommand {
-    /// Stop the time
+    /// Stop time
     Stop,
-    /// Let the time pass so slowly that an election takes some seconds
+    /// Slow time down so that an election takes several seconds
     Slow,
-    /// Let the time run again
+    /// Resume time at normal speed
     Run,
-    /// Go to the next change, print it, and stop there
+    /// Advance to the next state change, print it, and stop
     ///
-    /// A step reports each message that is rejected, ignored, resent, lost or held, and stops there if no change is in
-    /// sight. It gives up after 10 election timeouts.
+    /// A step reports each message that is rejected, ignored, resent, lost or held, and then continues only for an
+    /// election or for messages that were already in flight. By default, it advances by at most 10 election timeouts.
     Step {
-        /// Go this far instead, such as 50ms
+        /// Advance by this duration instead, such as 50ms
         #[arg(value_name = "DURATION", value_parser = duration)]
         span: Option<Duration>,
-        /// Go on until conditions of `wait` hold: leader, equal or NODE=STATE; fail after 100 election timeouts
+        /// Advance until these `wait` conditions hold: leader, equal or NODE=STATE; fail after 100 election timeouts
         #[arg(long, value_name = "CONDITION", num_args = 1.., value_delimiter = ',', conflicts_with = "span")]
         #[arg(add = ArgValueCandidates::new(candidates::conditions))]
         until: Vec<Condition>,
     },
-    /// Lose messages that are in flight or held
+    /// Drop messages that are in flight or held
     Drop {
-        /// The numbers that `cluster time` shows
+        /// Message numbers, as shown by `cluster time`
         #[arg(value_name = "N", required = true, value_delimiter = ',')]
         messages: Vec<u64>,
     },
-    /// Deliver a message now, even a held one
+    /// Deliver a message immediately, even if it is held
+    ///
+    /// To deliver a request, a response or a duplicate much later, hold it with `cluster link --hold`.
     Deliver {
-        /// The number that `cluster time` shows
+        /// Message number, as shown by `cluster time`
         #[arg(value_name = "N")]
         message: u64,
     },
-    /// Move the clock of a node to the end of its election timeout
+    /// Advance the clock of a node until its election timeout expires
+    ///
+    /// The node may still lose the election, because its peers can refuse their votes.
     Expire {
-        /// Its name, or follower
+        /// Node name, or follower
         #[arg(value_name = "NODE", add = ArgValueCandidates::new(candidates::one_node))]
         node: String,
     },
@@ -165,6 +169,6 @@ pub(super) async fn earlier_messages_note(
         .arg("drop")
         .operands(&numbers);
     Some(format!(
-        "messages in flight still arrive; to lose them: {drop}"
+        "messages in flight still arrive; to drop them: {drop}"
     ))
 }

@@ -18,29 +18,31 @@ use crate::model::wire::triggers::{self, Moment, RequestFault, TriggerList, Trig
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Inject a fault at a certain request, message or new term
+/// Inject a fault on a specific request, message or new term
 ///
-/// A trigger waits for an event, and then fires: it injects its fault, once. The fault affects the node that received
-/// the request or the message, or that entered the term (the period that begins with an election). --at chooses the
-/// moment, for example after a write has taken effect but before the client has the answer.
+/// A trigger waits for a matching event and then injects its fault once. The fault affects the node that received the
+/// request or message, or that entered the new term. --at selects the exact moment, for example after a write has taken
+/// effect but before the client receives the response.
 ///
-/// Without a FAULT, the command lists the triggers. `cluster heal` removes the triggers that have not fired yet.
+/// The fault `drop` discards the request or its response, and leaves the connection open.
+///
+/// Without FAULT, the command lists the triggers. `cluster heal` removes triggers that have not fired yet.
 #[derive(Args)]
 #[command(after_help = "Examples:
-  cluster trigger drop --method PUT --key n      the write takes effect, and its answer is lost
-  cluster trigger kill --at logged --for 2s      the leader logs a write, and dies before the commit
+  cluster trigger drop --method PUT --key n      the write is applied, but its response is dropped
+  cluster trigger kill --at logged --for 2s      the leader logs a write, then crashes before commit
   cluster trigger reset --at before --nth 3
   cluster trigger kill --method INCRBY           on Redis
-  cluster trigger reset --method COMMIT          PostgreSQL commits, but the client gets no answer
+  cluster trigger reset --method COMMIT          PostgreSQL commits, but the response is lost
   cluster trigger reset --method POST --key /orders
   cluster trigger reset --at answered --nth 4    the fourth turn of gRPC, TLS or any other protocol
-  cluster trigger kill --at delivered --only votes   a node answers a candidate, and dies at once
+  cluster trigger kill --at delivered --only votes   a node responds to a candidate, then crashes
   cluster trigger hold --at term --wait          returns once a candidate's first requests are held")]
 pub(crate) struct Trigger {
-    /// The fault to inject
+    /// Fault to inject
     #[arg(value_enum)]
     fault: Option<RequestFault>,
-    /// The moment at which the trigger fires
+    /// When the trigger fires
     #[arg(
         long,
         value_enum,
@@ -49,39 +51,39 @@ pub(crate) struct Trigger {
         requires = "fault"
     )]
     at: Moment,
-    /// Count only requests with this HTTP method, or with this Redis or SQL command
+    /// Match only requests with this HTTP method, Redis command or SQL command
     ///
-    /// If the proxy cannot read a protocol, such as gRPC or TLS, it counts turns instead of requests. A turn is what a
-    /// client sends before the server answers. With `--method turn`, only turns count.
+    /// For protocols that the proxy cannot parse, such as gRPC or TLS, it counts turns instead of requests. A turn is
+    /// the data that a client sends before the server responds. `--method turn` matches only turns.
     #[arg(long, requires = "fault")]
     method: Option<String>,
-    /// Count only requests for this key, path or table
+    /// Match only requests for this key, path or table
     ///
-    /// The path counts only for a request that has no key.
+    /// The path is used only if the request has no key.
     #[arg(long, requires = "fault")]
     key: Option<String>,
-    /// Count only what happens at these nodes
+    /// Match only events on these nodes
     #[arg(long, value_name = "NODES", requires = "fault", add = ArgValueCandidates::new(candidates::any_nodes))]
     node: Option<String>,
-    /// With --at delivered: count only messages from these nodes
+    /// With --at delivered, match only messages from these nodes
     #[arg(long, value_name = "NODES", requires = "fault", add = ArgValueCandidates::new(candidates::any_nodes))]
     from: Option<String>,
-    /// With --at delivered: count only these kinds of messages, or paths of your own node
+    /// With --at delivered, match only these message types, or these HTTP paths of your own program
     #[arg(long, value_name = "KIND", value_delimiter = ',', requires = "fault", add = ArgValueCandidates::new(class_candidates))]
     only: Vec<MessageSelector>,
-    /// Fire at the Nth matching request that reaches the moment
+    /// Fire on the Nth matching request that reaches the moment given by --at
     #[arg(long, value_name = "N", default_value_t = 1, requires = "fault")]
     nth: u64,
-    /// End the fault after this time [default: it lasts until heal or revive]
+    /// End the fault after this duration [default: active until heal or revive]
     ///
-    /// A killed, paused or isolated node then returns, and a delay ends. After `drop`, the connection of the client is
-    /// then reset.
+    /// A killed, paused or isolated node rejoins the cluster, and a delay ends. For `drop`, the client connection is
+    /// reset.
     #[arg(long = "for", alias = "time", value_name = "DURATION", value_parser = duration, requires = "fault")]
     time: Option<Duration>,
-    /// Return once the trigger has fired
+    /// Wait until the trigger has fired
     #[arg(long, requires = "fault")]
     wait: bool,
-    /// How long --wait may take before the command fails
+    /// Timeout for --wait
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration, requires = "wait")]
     timeout: Duration,
 }

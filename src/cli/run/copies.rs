@@ -31,7 +31,7 @@ impl Doubt {
     pub(super) fn warning(&self, command: &str) -> String {
         let finding = match self {
             Doubt::Writes(writes) => format!(
-                "the copies differ: {} only on {}{}",
+                "the replicas have diverged: {} only on {}{}",
                 format_count(
                     writes.count,
                     "acknowledged write is",
@@ -44,17 +44,19 @@ impl Doubt {
                 },
                 join(&writes.nodes, ", ")
             ),
-            Doubt::Different => "the copies of the nodes differ".to_owned(),
+            Doubt::Different => "the replicas have diverged".to_owned(),
             Doubt::Unread(nodes) => {
                 format!(
-                    "the copies may differ: {} did not answer",
+                    "the replicas may have diverged: {} did not respond",
                     join(nodes, ", ")
                 )
             }
-            Doubt::NotCompared => "the copies of the nodes could not be compared".to_owned(),
+            Doubt::NotCompared => "the replicas could not be compared".to_owned(),
         };
 
-        format!("! {finding}; `{command}` can lose writes, because one copy can replace another")
+        format!(
+            "! {finding}; `{command}` can lose writes, because one replica can overwrite another"
+        )
     }
 
     /// Returns the lines that print the keys of single nodes. `saved` is a copy of the data directory.
@@ -81,14 +83,14 @@ fn line_to_read(saved: &Path, node: &NodeId) -> String {
     let export = up.then_command(&["cluster".into(), "export".into()]);
 
     let alone = quote_path(&alone);
-    format!("to read the saved copy of {node}: mkdir {alone} && cp -R {disk} {alone} && {export}")
+    format!("to read the backup of {node}: mkdir {alone} && cp -R {disk} {alone} && {export}")
 }
 
 /// Returns the warning of `stop`, with the line that saves all disks in `data`.
 pub(super) fn advice_before_start(doubt: &Doubt, data: &Path) -> String {
     let saved = unused_folder();
     let save = format!(
-        "to save each copy first: cp -Rp {} {}",
+        "to back up each replica first: cp -Rp {} {}",
         quote_path(data),
         quote_path(&saved)
     );

@@ -29,11 +29,12 @@ pub(crate) const END_OF_PROCESSES: &str =
     "the processes to end; after their grace period, they get SIGKILL";
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// End the cluster, and remove its data unless you gave --data-dir
+/// Shut down the cluster; its data is kept only with --data-dir
 ///
-/// This also removes what `cluster stop` has kept. To keep the data, type `cluster stop` instead, and later `cluster start`.
+/// This also removes data saved by `cluster stop`. To keep the data, use `cluster stop` and `cluster start` instead.
 ///
-/// Processes of nodes get SIGTERM, and SIGKILL a few seconds later. An attached cluster is only detached: its nodes keep running.
+/// Node processes receive SIGTERM, followed by SIGKILL a few seconds later. An attached cluster is only detached, and
+/// its nodes keep running.
 #[derive(Args, Default)]
 #[command(after_help = "Examples:
   cluster down

@@ -6,19 +6,19 @@ use serde::Serialize;
 
 use crate::base::text::clean_lines;
 use crate::cli::shared::{CliError, GlobalArgs, candidates, out};
-use crate::hosts::processes::EngineSpec;
-use crate::stores::known::BUILT_IN;
+use crate::external::processes::EngineSpec;
+use crate::external::stores::known::BUILT_IN;
 
-/// List the databases that `up --engine` runs, or print a recipe
+/// List the databases supported by `up --engine`, or print a recipe
 ///
-/// An engine is a real database, such as etcd or Redis, that cluster starts as the nodes. A recipe is a TOML file that
-/// says how to start an engine. For a guide: cluster manual database.
+/// An engine is a real database, such as etcd or Redis, that cluster runs as its nodes. A recipe is a TOML file that
+/// describes how to start an engine. See `cluster manual database` for a guide.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster engines
-  cluster engines etcd > mine.toml     a recipe to start from; then: cluster up --engine mine.toml")]
+  cluster engines etcd > mine.toml     copies a recipe; then: cluster up --engine mine.toml")]
 pub(crate) struct Engines {
-    /// Check and print this recipe
+    /// Validate and print this recipe
     #[arg(value_name = "NAME|FILE", add = ArgValueCompleter::new(candidates::engines))]
     name: Option<String>,
 }

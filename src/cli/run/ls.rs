@@ -74,14 +74,37 @@ pub(crate) async fn run(_: &Ls, global: &GlobalArgs) -> Result<(), CliError> {
     }
     // `--json` has everything.
     out::print(&table::fitted(list, out::width(), [4, 3]))?;
-    for row in &rows {
+    out::print(&format!("\n{}", node_table(&rows)))
+}
+
+fn node_table(rows: &[Row]) -> String {
+    let mut header = vec!["cluster", "node", "url"];
+    let mut states = rows.iter().flat_map(|row| row.states.values());
+    if states.any(|state| *state != NodeState::Up) {
+        header.push("state");
+    }
+
+    let mut nodes = table::plain_table(&header);
+    for row in rows {
         for node in &row.nodes {
-            let state = row.states.get(&node.id).filter(|it| **it != NodeState::Up);
-            let state = state.map_or(String::new(), |it| format!("  {}", table::state_name(*it)));
-            out::print(&format!("{}  {}  {}{state}", row.name, node.id, node.url))?;
+            let mut cells = vec![row.name.clone(), node.id.to_string(), node.url.clone()];
+
+            // Scripts take the last word of a running node's line as its URL.
+            if let Some(state) = row.states.get(&node.id)
+                && *state != NodeState::Up
+            {
+                cells.push(table::state_name(*state).to_owned());
+            }
+            nodes.add_row(cells);
         }
     }
-    Ok(())
+
+    for column in nodes.column_iter_mut() {
+        column.set_padding((0, 2));
+    }
+
+    // A narrow terminal must not break a URL, because users copy it.
+    nodes.trim_fmt()
 }
 
 async fn row(state: StateFile) -> Row {

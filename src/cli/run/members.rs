@@ -8,37 +8,37 @@ use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
 
 /// Add a node (raft)
 ///
-/// The new node first copies the data. The command returns once the node has caught up and may vote.
+/// The new node first replicates the existing data. The command returns once the node has caught up and can vote.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster add
   cluster add --json                   prints its name and URL")]
 pub(crate) struct Add {}
 
-/// Remove a node, even the leader (raft)
+/// Remove a node, which may be the leader (raft)
 ///
-/// The node stops and no longer counts for a majority. With --data-dir, its directory is kept under another name.
+/// The node stops and no longer counts towards the quorum. With --data-dir, its directory is renamed and kept.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster remove node-3
   cluster remove leader && cluster wait leader")]
 pub(crate) struct Remove {
-    /// The node to remove: its name, leader, follower or random
+    /// Node to remove: a name, leader, follower or random
     #[arg(value_name = "NODE", add = ArgValueCandidates::new(candidates::one_node))]
     node: String,
 }
 
 /// Transfer leadership to another node (raft, etcd)
 ///
-/// No write is lost. Writes wait only while the two nodes exchange a few messages.
+/// No writes are lost. Writes are blocked only while the two nodes exchange a few messages.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster transfer
   cluster transfer node-3")]
 pub(crate) struct Transfer {
-    /// The new leader: its name, follower or random
+    /// New leader: a node name, follower or random
     ///
-    /// The default is the follower with the most complete log. With etcd, the default is the first follower.
+    /// The default is the follower with the most up-to-date log. With etcd, it is the first follower.
     #[arg(value_name = "NODE", add = ArgValueCandidates::new(candidates::one_node))]
     node: Option<String>,
 }

@@ -8,16 +8,20 @@ use clap::Args;
 use crate::base::error_code::ErrorCode;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 
-/// Open the live page of the cluster in a browser
+/// Open the cluster's live web page in a browser
 ///
-/// The variable BROWSER chooses the browser: commands separated by colons, which are tried in turn. The address
-/// replaces %s, or else is the last argument.
+/// To select a browser, set the environment variable BROWSER to a colon-separated list of commands, which are tried in
+/// order. The URL replaces %s if present, and is appended as the last argument otherwise.
+///
+/// On WSL without a Linux browser, the Windows browser is used.
+///
+/// Under heavy load, some operations and messages are only counted, so a replay can be incomplete.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster open
   cluster open --print        on a machine without a browser")]
 pub(crate) struct Open {
-    /// Print the address instead. It works once, within two minutes
+    /// Print the URL instead; it can be used once and expires after two minutes
     #[arg(long)]
     print: bool,
 }

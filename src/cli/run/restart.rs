@@ -94,7 +94,7 @@ impl Risk {
             Ok(Some(saved)) => {
                 let path = quote_path(&saved);
                 lines.push(format!(
-                    "each copy is saved in {path}; to remove them: rm -r {path}"
+                    "the replicas are backed up in {path}; to remove them: rm -r {path}"
                 ));
                 lines.extend(self.doubt.lines_to_read(&saved));
             }
@@ -161,7 +161,7 @@ pub(crate) async fn let_time_run(names: &[String], global: &GlobalArgs) -> Resul
         running.ask(running.control.change_time(&request)).await?;
     }
 
-    out::note(global, "note: the time runs again");
+    out::note(global, "note: time is running again");
     Ok(())
 }
 

@@ -10,16 +10,16 @@ use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::front::page;
 
-/// Save what happened as a web page that works without a server
+/// Save the cluster's recording as a self-contained web page
 ///
-/// The page shows the same as `cluster open`, at every recorded moment. `cluster up --record` limits how far back the
-/// recording reaches.
+/// The page shows the same view as `cluster open` for every recorded moment. `cluster up --record` limits the size of
+/// the recording.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster save run.html
-  cluster up --record 256MiB        records more, for a later cluster save")]
+  cluster up --record 256MiB        keeps a longer recording for cluster save")]
 pub(crate) struct Save {
-    /// The file
+    /// Output file
     #[arg(value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     file: PathBuf,
 }

@@ -19,7 +19,7 @@ use crate::hosts::tasks::layout::ClusterLayout;
 use crate::os::desktop_files;
 use crate::replica::disk::meta;
 
-const WHOLE_DATA: &str = "nothing is lost; the cluster needs the ports, the directory and the programs that it had, so repair that, and repeat this command; to see which other clusters run: cluster ls";
+const WHOLE_DATA: &str = "nothing is lost; the cluster needs the ports, the directory and the programs that it had, so fix that, and retry this command; to see which other clusters run: cluster ls";
 
 /// Prepares the files of a stopped cluster, and returns further flags for its process.
 type Prepare = fn(&StartOptions, &GlobalArgs) -> Result<Vec<OsString>, CliError>;
@@ -64,7 +64,7 @@ pub(crate) async fn run(
             WHOLE_DATA.to_owned()
         }
         _ => format!(
-            "repair that, and repeat this command; for advice on this error: {}",
+            "fix that, and retry this command; for advice on this error: {}",
             kept_data::open_again(&record)
         ),
     };
@@ -199,7 +199,7 @@ fn check_data(record: &StoppedCluster) -> Result<(), CliError> {
 
     if incomplete.is_empty() && changed.is_empty() && can_do_without(&gone, record, data) {
         out::warn(&format!(
-            "! {findings}; the other nodes still have a copy, so the cluster starts"
+            "! {findings}; the other nodes still have their replicas, so the cluster starts"
         ));
         return Ok(());
     }
@@ -313,7 +313,7 @@ fn missing_folder(record: &StoppedCluster, what: &str) -> CliError {
     let down = CommandLine::new("down").operand(&record.name);
 
     cannot_start(record, what).hint(format!(
-        "put that folder back; or, to remove this cluster: {down}"
+        "restore that directory; or, to remove this cluster: {down}"
     ))
 }
 

@@ -22,7 +22,7 @@ use crate::model::wire::visible::{Visible, WithStore};
 
 /// Show the leader, the state of each node, faults and lost writes
 ///
-/// The command asks every node. The table shows their answers; * marks the leader.
+/// The command queries every node and shows the responses in a table. An asterisk (*) marks the leader.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster status
@@ -93,8 +93,11 @@ async fn running_load(global: &GlobalArgs) -> Option<String> {
     let load = find_quietly(global)?.control.load().await.ok()?;
     let watch = CommandLine::for_cluster(global, "watch");
 
-    load.running
-        .then(|| format!("a load runs in this cluster; to stop it, press l on the board: {watch}"))
+    load.running.then(|| {
+        format!(
+            "a workload is running in this cluster; to stop it, press l on the dashboard: {watch}"
+        )
+    })
 }
 
 /// The first search has printed the notes.

@@ -19,8 +19,8 @@ use crate::cli::shared::up_args::Up;
 use crate::cli::shared::{CliError, GlobalArgs, kept_data, out, target};
 use crate::client::registry::stopped::{self, Ports, StartOptions, State, StoppedCluster};
 use crate::client::registry::{self, checksums};
-use crate::hosts::launch::Launch;
-use crate::hosts::processes::stored_engine;
+use crate::external::launch::Launch;
+use crate::external::processes::stored_engine;
 use crate::hosts::tasks::layout::ClusterLayout;
 use crate::model::wire::control::{ClusterStatus, MissingWrites};
 use crate::model::wire::store::StoreInfo;
@@ -220,7 +220,7 @@ fn not_stopped(error: CliError, name: &str) -> CliError {
     error
         .context(&format!("cluster {name} was not stopped"))
         .hint(format!(
-            "repair that, and repeat this command; or, to remove it with the data in its memory: {down}"
+            "fix that, and retry this command; or, to remove it with the data in its memory: {down}"
         ))
 }
 
@@ -230,7 +230,7 @@ fn unsaved(error: &registry::RegistryError, name: &str, data: Option<PathBuf>) -
 
     let start = CommandLine::new("start").in_cluster(Some(name));
     error.hint(format!(
-        "its data is safe in {}; repair that, and repeat this command; or revive its nodes: {start}",
+        "its data is safe in {}; fix that, and retry this command; or revive its nodes: {start}",
         quote_path(&data)
     ))
 }

@@ -79,7 +79,7 @@ fn explain_failure(up: &Up, cluster: &dyn NodeHost, global: &GlobalArgs) {
         print_log(cluster);
     } else if up.html.is_none() && !global.json {
         let note =
-            "note: the command failed; for the log of its cluster, give `up` -v or --html FILE";
+            "note: the command failed; for the log of its cluster, pass -v or --html FILE to `up`";
         out::note(global, note);
     }
 }

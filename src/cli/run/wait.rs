@@ -26,11 +26,11 @@ use crate::trials::harness::condition::{
     pause_after_poll, with_cause,
 };
 
-/// Wait for a leader, for equal data, or for the state of a node
+/// Wait for a leader, for replicas to converge, or for a node state
 ///
-/// `leader`: all running nodes follow one leader. `equal`: all running nodes have the same data. `NODE=STATE`: the node
-/// is leader, follower, candidate, up or killed. Several conditions must hold at the same time. A role as NODE
-/// means the node that has it when the command starts.
+/// `leader` waits until all running nodes follow the same leader, and `equal` until they have the same data.
+/// `NODE=STATE` waits until the node is leader, follower, candidate, up or killed. Multiple conditions must hold at the
+/// same time. If NODE is a role, it is resolved when the command starts.
 ///
 /// With --election bully, `leader` also waits until a node with a higher id has taken over. With --peers, NODE can also
 /// be a URL.
@@ -45,8 +45,8 @@ pub(crate) struct Wait {
     conditions: Vec<Condition>,
     /// How long to wait before the command fails [default: 10s]
     ///
-    /// The default is longer if the nodes of an external store (any store other than the built-in one) get more time to
-    /// agree after a fault, or if the time is slow.
+    /// The default is longer while time is slowed down, and for an external store (any store other than the built-in
+    /// one) that is allowed more time to converge after a fault.
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     timeout: Option<Duration>,
     #[command(flatten)]

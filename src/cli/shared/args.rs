@@ -171,19 +171,19 @@ fn unknown_unit(number: usize, unit: &str) -> String {
 
 #[derive(Args)]
 pub(crate) struct Timing {
-    /// Time between two heartbeats of the leader [default: 50ms, or 1ms for each node if that is longer]
+    /// Heartbeat interval of the leader [default: 50ms, or 1ms per node if that is longer]
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     heartbeat: Option<Duration>,
     /// How long a follower waits for a heartbeat before it starts an election [default: six heartbeats]
     ///
-    /// An election succeeds only if a message and its answer take less than half of this time. If a disk needs this
-    /// long to sync, the first elections fail. Give a longer time for slow links and slow disks.
+    /// Elections can fail repeatedly if the round-trip time exceeds half of this timeout. If an fsync takes this long,
+    /// the first elections fail. Increase the timeout for slow links or disks.
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     election_timeout: Option<Duration>,
     /// Use the timing (2s and 6s) and the exact log lines of the course chapter
     #[arg(long)]
     pub(crate) course: bool,
-    /// Language of the log lines and the page
+    /// Language of the log and the web page
     #[arg(long, value_enum, default_value_t)]
     pub(crate) lang: Lang,
 }

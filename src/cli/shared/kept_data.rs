@@ -92,7 +92,7 @@ pub(crate) fn way_back(record: &StoppedCluster) -> String {
 
     let latest = match directory {
         Some(directory) => format!(
-            "its data is in {}, so repeat its line of `up`",
+            "its data is in {}, so run its `up` command again",
             quote_path(directory)
         ),
         None => "its data was in memory, and is gone".to_owned(),

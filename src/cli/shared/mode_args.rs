@@ -11,22 +11,22 @@ use crate::cli::shared::command_line::name_of;
 
 #[derive(Args, Clone)]
 pub(crate) struct ModeFlags {
-    /// How the nodes elect a leader [default: lowest-id, or that of the stored data]
+    /// Leader election algorithm [default: lowest-id, or the setting stored with the data]
     #[arg(long, value_enum, value_name = "HOW")]
     election: Option<Election>,
-    /// When the leader acknowledges a write [default: async, or that of the stored data]
+    /// When the leader acknowledges a write [default: async, or the setting stored with the data]
     #[arg(long, value_enum, value_name = "WHEN")]
     replication: Option<Replication>,
     /// Same as --election raft --replication quorum
     #[arg(long, conflicts_with_all = ["election", "replication"])]
     raft: bool,
-    /// Disable raft's random election timeouts: candidates can split the votes again and again
+    /// Disable Raft's randomized election timeouts, which allows repeated split votes
     #[arg(long)]
     fixed_timeout: bool,
-    /// Disable raft's pre-vote: a node that returns can force a healthy leader to step down
+    /// Disable Raft's pre-vote, so a rejoining node can force a healthy leader to step down
     #[arg(long)]
     no_pre_vote: bool,
-    /// Disable raft's check-quorum: a leader without a majority does not step down
+    /// Disable Raft's check-quorum, so a leader that loses its quorum does not step down
     #[arg(long)]
     no_check_quorum: bool,
 }
@@ -35,10 +35,10 @@ pub(crate) struct ModeFlags {
 pub(crate) struct ProtocolArgs {
     #[command(flatten)]
     mode: ModeFlags,
-    /// How long a write waits for other nodes to store it
+    /// How long a write waits to be replicated
     #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = duration)]
     pub(crate) write_timeout: Duration,
-    /// Number of log entries between two snapshots [default: depends on the size of the store, at least 10000]
+    /// Number of log entries between snapshots [default: depends on the size of the store, at least 10000]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     snapshot_every: Option<u32>,
 }

@@ -192,7 +192,7 @@ pub(crate) fn write_new_page(
             &format!("cannot write a page into {}", directory.display()),
             &error,
         )
-        .hint("choose another folder with --pages")
+        .hint("choose another directory with --pages")
     })
 }
 

@@ -15,12 +15,12 @@ const OTHER_STORES: [&str; 5] = ["engine", "exec", "compose", "urls", "variables
 
 #[derive(Args)]
 pub(crate) struct SiteArgs {
-    /// Divide the nodes into N groups (sites), each with a leader that accepts writes
+    /// Use multi-leader replication: divide the nodes into N sites, each with a leader that accepts writes
     ///
     /// Without --nodes, each site has two nodes.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..), conflicts_with_all = OTHER_STORES)]
     leaders: Option<u16>,
-    /// With --leaders: how to resolve concurrent writes to a key [default: last-write-wins, or the rule used in
+    /// Conflict resolution for concurrent writes with --leaders [default: last-write-wins, or the rule used in
     /// --data-dir]
     #[arg(long, value_enum, value_name = "RULE", conflicts_with_all = OTHER_STORES)]
     conflicts: Option<Conflicts>,

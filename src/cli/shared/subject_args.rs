@@ -21,10 +21,10 @@ use crate::cli::shared::files::Files;
 use crate::cli::shared::notices::notify;
 use crate::cli::shared::{CliError, GlobalArgs, candidates, out};
 use crate::client::registry::ClusterName;
-use crate::compose;
-use crate::compose::{Building, Mounts, PlainRun};
-use crate::hosts::processes::{EngineSpec, stored_network};
-use crate::hosts::servers::{Environment, mask_addresses};
+use crate::external::compose;
+use crate::external::compose::{Building, Mounts, PlainRun};
+use crate::external::processes::{EngineSpec, stored_network};
+use crate::external::servers::{Environment, mask_addresses};
 use crate::model::wire::programs::Networking;
 
 const USUAL_FILE: &str = ".env";
@@ -52,16 +52,16 @@ pub(crate) fn with_needs(arg: Arg) -> Arg {
 pub(crate) struct ProgramArgs {
     /// Run this shell command as each node
     ///
-    /// Each node gets the environment variables NODE_ID, PORT, PEERS, PEER_IDS and DATA_DIR. Your program runs with
-    /// your rights, without a sandbox.
+    /// Each node receives the environment variables NODE_ID, PORT, PEERS, PEER_IDS and DATA_DIR. The program runs with
+    /// your user's permissions and is not sandboxed.
     #[arg(long, value_name = "COMMAND", group = "own", conflicts_with = "compose", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) exec: Option<String>,
-    /// Run the services of a Compose file with your rights, without Docker
+    /// Run the services of a Compose file without Docker, with your user's permissions
     #[arg(long, value_name = "FILE", group = "own", value_hint = ValueHint::FilePath)]
     pub(crate) compose: Option<PathBuf>,
-    /// Build the project of --compose first
+    /// Build the --compose project first
     ///
-    /// This runs the steps of the Dockerfile. Without Linux's namespaces, they can change your files.
+    /// This runs the steps of the Dockerfile. If Linux namespaces are unavailable, the steps can modify your files.
     #[arg(long)]
     build: bool,
     /// For `cluster compose`: use the copy of the last --build, if there is one.
@@ -76,15 +76,15 @@ pub(crate) struct ProgramArgs {
     /// For `cluster compose up SERVICE`: the other services do not start yet.
     #[arg(long, hide = true)]
     start_only: Vec<String>,
-    /// How the services of --compose reach each other [default: shared, or private if they need it]
+    /// Network mode of the --compose services [default: shared, or private if they require it]
     #[arg(long, value_name = "KIND")]
     network: Option<Networking>,
-    /// Only these services of the Compose file are nodes
+    /// Treat only these services of the Compose file as nodes
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     services: Vec<String>,
-    /// Use the HTTP API that this file describes, instead of the course chapter's API
+    /// Use the HTTP API described in this file instead of the course chapter's API
     ///
-    /// `cluster init routes` writes a file to start from.
+    /// `cluster init routes` generates a template.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub(crate) routes: Option<PathBuf>,
 }
@@ -93,34 +93,34 @@ pub(crate) struct ProgramArgs {
 pub(crate) struct StoreArgs {
     /// Run a real database as the nodes: etcd, redis, valkey, postgres, patroni, or FILE.toml
     ///
-    /// For the format of the file: cluster manual recipes.
+    /// See `cluster manual recipes` for the file format.
     #[arg(long, value_name = "NAME|FILE", conflicts_with_all = ["exec", "compose", "routes", "contract", "failover"])]
     #[arg(add = ArgValueCompleter::new(candidates::engines))]
     pub(crate) engine: Option<String>,
-    /// Pass a setting to the database of --engine
+    /// Pass a setting to the database started by --engine
     ///
-    /// A node's first process gets the setting. For another one, write PROCESS.NAME=VALUE.
+    /// The setting applies to the first process of each node. Use PROCESS.NAME=VALUE for a different process.
     #[arg(long = "set", value_name = "NAME=VALUE", conflicts_with_all = ["exec", "compose"])]
     pub(crate) settings: Vec<String>,
     #[command(flatten)]
     program: ProgramArgs,
-    /// Which API your own program offers, and what it guarantees [default: chapter]
+    /// API and guarantees of your own program [default: chapter]
     #[arg(long)]
     pub(crate) contract: Option<Contract>,
-    /// How long your own program needs to replace a leader [default: 8s]
+    /// Time that your own program needs for a failover [default: 8s]
     ///
-    /// The length of faults and the time limits depend on this time.
+    /// Fault durations and timeouts are derived from this value.
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     failover: Option<Duration>,
 }
 
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
 pub(crate) enum Contract {
-    /// Any service that listens on PORT, by default on one node. Only your command tests it
+    /// Any service that listens on PORT, on one node by default; tested only by your command
     None,
-    /// The course chapter's API. All nodes have the same data in the end
+    /// The course chapter's API, with eventual consistency
     Chapter,
-    /// Like chapter, but no read is stale (linearizable), and no acknowledged write is lost
+    /// The course chapter's API, with linearizable reads and no lost writes
     Raft,
 }
 
@@ -128,24 +128,22 @@ pub(crate) enum Contract {
 pub(crate) struct SubjectArgs {
     #[command(flatten)]
     pub(crate) store: StoreArgs,
-    /// Inject faults between your client and this server, which already runs
+    /// Inject faults between your client and this existing server
     ///
-    /// Your client connects to a proxy, which passes the traffic on to the server. For several servers, repeat the
-    /// option.
+    /// The client connects to a proxy that forwards traffic to the server. Repeat the option for multiple servers.
     #[arg(long = "server", value_name = "URL")]
     pub(super) urls: Vec<String>,
     /// Like --server, but read the URL from this environment variable
     ///
-    /// Your command gets the same variable, with the host and the port of the proxy. If the host and the port are in
-    /// two variables, name both: --env DB_HOST --env DB_PORT.
+    /// Your command receives the same variable, rewritten to the host and port of the proxy. If the host and port are
+    /// in separate variables, specify both: --env DB_HOST --env DB_PORT.
     ///
-    /// With --engine or --exec, the option names no existing server. It only gives your command the address of the
-    /// first node in this variable.
+    /// With --engine or --exec, no existing server is used, and the variable is set to the address of the first node.
     #[arg(long = "env", value_name = "NAME")]
     pub(super) variables: Vec<String>,
-    /// Read variables for --env and for your command from this file, such as .env
+    /// Read environment variables for --env and for your command from this file, such as .env
     ///
-    /// A variable that is already set keeps its value.
+    /// Variables that are already set take precedence.
     #[arg(long = "env-file", value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub(super) files: Vec<PathBuf>,
     /// Allow a server whose address is not a loopback address such as 127.0.0.1
@@ -156,10 +154,11 @@ pub(crate) struct SubjectArgs {
 /// The flag of the judges that keep a command away from the user's servers.
 #[derive(Args)]
 pub(crate) struct KeepEnvArgs {
-    /// Give your command this variable unchanged, although it leads to your own server (can be repeated)
+    /// Pass this environment variable to your command unchanged, even though it points to your own server (can be
+    /// repeated)
     ///
-    /// If cluster starts the server (--engine), a connection to another database or broker of --env-file stops the run.
-    /// With this option, each run may write to that server.
+    /// When cluster starts the server (--engine), a connection to another database or broker listed in --env-file
+    /// aborts the run. With this option, every run may write to that server.
     #[arg(long = "keep-env", value_name = "NAME")]
     kept: Vec<String>,
 }
@@ -219,7 +218,11 @@ impl ProgramArgs {
             Some(_) => Mounts::Real,
             None => Mounts::Copied,
         };
-        Some(PlainRun { name, mounts })
+        Some(PlainRun {
+            name,
+            mounts,
+            scope: Default::default(),
+        })
     }
 
     /// With `keeps_ports`, clients get the ports that a Compose file publishes.

@@ -69,13 +69,13 @@ impl Args for SubjectList {
                     .help("Start this database for your command: postgres or redis")
                     .long_help("Start this database for your command: postgres or redis\n\n\
                         To start both, repeat the option. With --state, you can use any engine that `cluster engines` \
-                        lists, or a recipe: a TOML file that says how to start a database.")
+                        lists, or a recipe: a TOML file that describes how to start a database.")
             })
             .mut_arg("variables", |arg| {
-                arg.help("Give your command the address of the server in this environment variable")
-                    .long_help("Give your command the address of the server in this environment variable\n\n\
-                        Each --env belongs to the --engine before it. If your command reads the host and the port from \
-                        two variables, name both: --env DB_HOST --env DB_PORT.")
+                arg.help("Pass the server address to your command in this environment variable")
+                    .long_help("Pass the server address to your command in this environment variable\n\n\
+                        Each --env applies to the preceding --engine. If your command reads the host and the port from \
+                        separate variables, specify both: --env DB_HOST --env DB_PORT.")
             })
             .mut_arg("urls", |arg| arg.hide(true))
             .mut_arg("remote", |arg| arg.hide(true))

@@ -40,7 +40,7 @@ pub(crate) const ROLES_HINT: &str = "or write a role: leader, follower, random";
 /// Nodes without a state file, started with `cluster node`.
 #[derive(Args, Clone, Default)]
 pub(crate) struct Peers {
-    /// URLs of nodes that were started with `cluster node`, separated by commas
+    /// Comma-separated URLs of nodes started with `cluster node`
     #[arg(long, value_name = "URL,…", value_delimiter = ',')]
     pub(crate) peers: Vec<String>,
 }

@@ -15,14 +15,14 @@ use crate::cli::shared::mode_args::ProtocolArgs;
 use crate::cli::shared::site_args::SiteArgs;
 use crate::cli::shared::subject_args::{SubjectArgs, with_needs};
 use crate::cli::shared::{CliError, GlobalArgs, kept_data, out};
-use crate::compose;
+use crate::external::compose;
+use crate::external::launch::{Launch, Nodes};
+use crate::external::processes::EngineSpec;
+use crate::external::servers::{Environment, Servers};
 use crate::front::views::lines::with_sign;
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::boot::BootExtras;
 use crate::hosts::cluster::descriptors::{self, ClientLimit};
-use crate::hosts::launch::{Launch, Nodes};
-use crate::hosts::processes::EngineSpec;
-use crate::hosts::servers::{Environment, Servers};
 use crate::hosts::tasks::layout::ClusterLayout;
 use crate::model::recording::Recorder;
 
@@ -57,33 +57,32 @@ enum InitialTime {
 
 /// Start a cluster of N nodes in this process
 ///
-/// Each node listens on its own port. The command prints the addresses and what to type next. Ctrl-C stops the cluster.
-/// Without --data-dir, the data is only in memory, and is lost when the cluster stops.
+/// Each node listens on its own port. The command prints the addresses and suggests next steps. Ctrl-C stops the
+/// cluster. Without --data-dir, data is kept in memory or a temporary directory, and is lost at shutdown.
 ///
-/// If you give a COMMAND after --, the cluster runs only as long as your command does, on free ports and under a unique
-/// name. Your command gets the variables CLUSTER_URLS, CLUSTER_NAME, CLUSTER_CONTROL_URL and CLUSTER_TOKEN. `up` exits
-/// with the exit code of your command. If your command fails or gets a signal, the processes that it started are
-/// stopped too.
+/// With a COMMAND after --, the cluster starts on free ports under a unique name and runs until COMMAND exits. COMMAND
+/// receives the environment variables CLUSTER_URLS, CLUSTER_NAME, CLUSTER_CONTROL_URL and CLUSTER_TOKEN, and `up`
+/// returns its exit code. If COMMAND fails or receives a signal, the processes that it started are also stopped.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster up --nodes 3
-  cluster up -d --raft          in the background; end it with: cluster down
+  cluster up -d --raft          in the background; stop it with: cluster down
 
 For all options: cluster up --help")]
 #[command(after_long_help = "Examples:
   cluster up --nodes 3
-  cluster up --raft --nodes 5          linearizable: raft elections, writes on a majority
+  cluster up --raft --nodes 5          linearizable: Raft elections and quorum replication
   cluster up --nodes 5 --port 4201 --control-port 4200 --cluster second
-  cluster up --raft --data-dir data    data on disk: the same command continues with it
-  cluster up --time stopped --seed 7   a repeatable run, for `cluster time step`
+  cluster up --raft --data-dir data    persists data; the same command reloads it
+  cluster up --time stopped --seed 7   a deterministic run, for `cluster time step`
   cluster up --nodes 4 --leaders 2     two sites, each with a leader that accepts writes
   cluster up --course --lang fr        the course chapter's timing and log lines
   cluster up --engine etcd             real etcd processes, from PATH
   cluster up --exec 'python3 node.py'  your own program as each node
   cluster up --compose compose.yml     the services of a Compose file, without Docker
-  cluster up --env DATABASE_URL        a proxy for your own server, to inject faults by hand
-  cluster up --raft -- pytest tests/   runs only as long as pytest does, on free ports
-  cluster up -d                        in the background; end it with: cluster down")]
+  cluster up --env DATABASE_URL        a proxy for your own server, for manual fault injection
+  cluster up --raft -- pytest tests/   runs on free ports until pytest exits
+  cluster up -d                        in the background; stop it with: cluster down")]
 #[command(mut_args(with_needs))]
 #[command(mut_arg("engine", |arg| arg.conflicts_with_all(BUILT_IN_ONLY)))]
 #[command(mut_arg("exec", |arg| arg.conflicts_with_all(BUILT_IN_ONLY)))]
@@ -93,18 +92,18 @@ For all options: cluster up --help")]
 pub(crate) struct Up {
     /// Number of nodes, 1 to 1000 [default: 3]
     ///
-    /// With --data-dir, the default is the nodes that it holds.
+    /// With --data-dir, the default is the set of nodes stored in that directory.
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000))]
     pub(crate) nodes: Option<u16>,
-    /// Store the data in this directory, not in memory
+    /// Store data in this directory instead of in memory
     #[arg(long, value_name = "DIR", value_hint = clap::ValueHint::DirPath)]
     pub(crate) data_dir: Option<PathBuf>,
     /// Port of the first node [default: 4001]
     ///
-    /// The other nodes take the next ports. With 0, all take any free ports.
+    /// The other nodes use consecutive ports. With 0, every node uses an arbitrary free port.
     #[arg(long, value_name = "PORT")]
     port: Option<u16>,
-    /// Port of the control server, which the other commands use (0: any free port)
+    /// Port of the control server that other commands connect to (0: any free port)
     #[arg(long, value_name = "PORT", default_value_t = 4000)]
     pub(crate) control_port: u16,
     /// Address that the nodes listen on
@@ -121,32 +120,32 @@ pub(crate) struct Up {
     sites: SiteArgs,
     #[command(flatten)]
     pub(crate) timing: Timing,
-    /// Whether the time runs, or is stopped before the first election
+    /// Whether time is running, or stopped before the first election
     #[arg(long, value_enum, value_name = "PACE", default_value = "running")]
     time: InitialTime,
-    /// Seed of the timeouts and faults; with --time stopped, the same commands then give the same run [default: random]
+    /// Seed for timeouts and faults; with --time stopped, the run is deterministic [default: random]
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
-    /// Largest value that a client may write
+    /// Maximum size of a value
     #[arg(long, value_name = "SIZE", default_value = "1MiB", value_parser = bytes)]
     max_value: usize,
-    /// Memory for the recording of recent events (0: record nothing)
+    /// Memory limit for recording recent events (0: disable recording)
     ///
-    /// `cluster open` and `cluster save` show this recording. `cluster status -v` says how far back it reaches.
+    /// `cluster open` and `cluster save` display the recording. `cluster status -v` shows the period that it covers.
     #[arg(long, value_name = "SIZE", default_value = "64MiB", value_parser = recording_size)]
     record: usize,
-    /// Also record every input of every node, which makes writes slower
+    /// Also record every input to every node, which slows down writes
     ///
-    /// This works only for the built-in store with one leader.
+    /// This is supported only by the built-in store with a single leader.
     #[arg(long)]
     record_inputs: bool,
-    /// Run in the background; return once a node leads
+    /// Run in the background; return once a leader is elected
     #[arg(short, long, alias = "wait", overrides_with = "detach")]
     pub(crate) detach: bool,
-    /// When your COMMAND ends, save what happened in the cluster as a web page
+    /// Save the recording as an HTML page when COMMAND exits
     #[arg(long, value_name = "FILE", requires = "command", value_hint = clap::ValueHint::FilePath)]
     pub(crate) html: Option<PathBuf>,
-    /// Run this command, and stop the cluster when it ends
+    /// Run this command, and stop the cluster when it exits
     #[arg(last = true, value_name = "COMMAND", conflicts_with_all = ["detach", "control_port", "control_host"])]
     pub(crate) command: Vec<OsString>,
     /// For `cluster start`: the options come from the record of a stopped cluster, and the user has not typed them.

@@ -11,14 +11,14 @@ use serde::{Deserialize, Serialize};
 use crate::base::error_code::ErrorCode;
 use crate::cli::shared::CliError;
 use crate::cli::shared::report::INTERRUPTED;
-use crate::stores::etcd::{self, Credentials, Remote, Tls};
+use crate::external::stores::etcd::{self, Credentials, Remote, Tls};
 
 const MAX_PASSWORD_BYTES: u64 = 4096;
 
 // No `Debug`, and no values of variables in `--help`: both would print the password.
 #[derive(Args, Clone, Serialize, Deserialize)]
 pub(super) struct Access {
-    /// Client addresses of the members, separated by commas
+    /// Comma-separated client endpoints of the members
     #[arg(
         long,
         value_name = "URL",
@@ -27,7 +27,7 @@ pub(super) struct Access {
         hide_env_values = true
     )]
     endpoints: Vec<String>,
-    /// Trust the certificate authorities in this file [default: those of the system]
+    /// Verify server certificates with this CA bundle [default: the system's CA certificates]
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, env = "ETCDCTL_CACERT", hide_env_values = true)]
     cacert: Option<PathBuf>,
     /// Client certificate
@@ -36,7 +36,7 @@ pub(super) struct Access {
     /// Private key of the client certificate
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, requires = "cert", allow_hyphen_values = true, env = "ETCDCTL_KEY", hide_env_values = true)]
     key: Option<PathBuf>,
-    /// User of etcd; without a password, the command asks for it
+    /// User name for authentication; prompts for the password if none is supplied
     #[arg(
         long,
         value_name = "NAME[:PASSWORD]",
@@ -44,7 +44,7 @@ pub(super) struct Access {
         hide_env_values = true
     )]
     user: Option<String>,
-    /// Password; all of --user is then the name
+    /// Password for authentication; if set, the entire value of --user is the user name
     #[arg(
         long,
         requires = "user",
@@ -53,7 +53,7 @@ pub(super) struct Access {
         hide_env_values = true
     )]
     password: Option<String>,
-    /// Accept any certificate from the members
+    /// Skip server certificate verification
     #[arg(
         long,
         value_name = "BOOL",
@@ -63,7 +63,7 @@ pub(super) struct Access {
     #[arg(action = ArgAction::Set, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     #[arg(value_parser = BoolishValueParser::new(), default_value_t = false)]
     insecure_skip_tls_verify: bool,
-    /// With false, endpoints without a scheme use TLS even without another flag for it
+    /// Set to false to use TLS for endpoints without a scheme, even if no other TLS flag is set
     #[arg(
         long,
         value_name = "BOOL",

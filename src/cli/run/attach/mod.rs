@@ -23,11 +23,11 @@ use crate::cli::shared::report::INTERRUPTED;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::client::registry::{self, ClusterName, NewLog, StateFile};
+use crate::external::processes::EngineSpec;
+use crate::external::processes::attached::AttachedHost;
 use crate::front::views::lines::{EventFormatter, with_sign};
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::host::NodeHost;
-use crate::hosts::processes::EngineSpec;
-use crate::hosts::processes::attached::AttachedHost;
 use crate::model::recording::Recorder;
 use crate::model::wire::control::NodeAddress;
 use crate::trials::harness::temporary_cluster::BOOT_TIMEOUT;
@@ -37,26 +37,26 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Begins the lines of the background process's log that the command repeats.
 const WARNING: &str = "warning: ";
 
-/// Use an etcd cluster that already runs, on any machines
+/// Attach to an existing etcd cluster, local or remote
 ///
-/// The command checks the connection and returns. Then status, put, get, delete, keys, watch, open and chaos work with
-/// that cluster. You cannot inject faults into it, and `cluster down` only detaches. Flags and variables are those of
-/// etcdctl.
+/// The command verifies the connection and returns. You can then use status, put, get, delete, keys, watch, open and
+/// chaos with that cluster. Faults cannot be injected into it, and `cluster down` only detaches. The flags and
+/// environment variables are the same as for etcdctl.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster attach --engine etcd --endpoints db1:2379,db2:2379,db3:2379
   cluster attach --engine etcd --endpoints db1:2379 --cacert ca.pem --cert me.pem --key me.key
   cluster attach --engine etcd --endpoints https://db1:2379 --user alice --cluster staging")]
 pub(crate) struct Attach {
-    /// The kind of store
+    /// Type of store
     #[arg(long, value_name = "NAME", value_parser = ["etcd"], default_value = "etcd")]
     engine: String,
     #[command(flatten)]
     access: Access,
-    /// Port of the control server, which the other commands use (0: any free port)
+    /// Port of the control server that other commands connect to (0: any free port)
     #[arg(long, value_name = "PORT", default_value_t = 0)]
     control_port: u16,
-    /// Memory for the recording of recent events (0: record nothing)
+    /// Memory limit for recording recent events (0: disable recording)
     #[arg(long, value_name = "SIZE", default_value = "64MiB", value_parser = recording_size)]
     record: usize,
     /// Be the background process, and read the endpoints and secrets from standard input

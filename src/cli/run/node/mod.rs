@@ -29,45 +29,48 @@ use crate::replica::disk::{Disk, DiskError};
 
 /// Run a single node in its own process
 ///
-/// The node reads NODE_ID, PORT and PEERS, as in the course chapter. Several such nodes form a cluster like that of
-/// `up`. Without --data-dir, the data is in memory and is lost when the node stops.
+/// The node reads the environment variables NODE_ID, PORT and PEERS, as in the course chapter. Several such nodes form
+/// a cluster like one started by `up`. Without --data-dir, data is kept in memory and is lost when the node stops.
 #[derive(Args)]
 #[command(after_help = "Examples:
   NODE_ID=node-1 PORT=4001 PEERS=http://127.0.0.1:4002,http://127.0.0.1:4003 cluster node
   cluster node --id node-2 --port 4002 --peers http://127.0.0.1:4001,http://127.0.0.1:4003
   cluster status --peers http://127.0.0.1:4001,http://127.0.0.1:4002")]
 pub(crate) struct Node {
-    /// Name of this node; each node needs its own
+    /// Unique name of this node
     #[arg(long, value_name = "NAME", env = "NODE_ID", default_value = "node-1")]
     id: NodeId,
-    /// Port of this node
+    /// Port to listen on
     #[arg(long, env = "PORT", default_value_t = 4000)]
     port: u16,
-    /// URLs of the other nodes, separated by commas; write NAME=URL if you know a node's name
+    /// Comma-separated URLs of the other nodes; use NAME=URL if a node's name is known
+    ///
+    /// If the list includes this node's own URL through a forwarded port, write that entry as NAME=URL.
     #[arg(long, value_name = "URL,…", env = "PEERS", value_delimiter = ',')]
     peers: Vec<String>,
     /// Names of the nodes in --peers, in the same order
     #[arg(long, value_name = "NAME,…", env = "PEER_IDS", value_delimiter = ',')]
     peer_ids: Vec<String>,
-    /// Address that the node listens on; peers on other machines or in containers need 0.0.0.0
+    /// Address to listen on; use 0.0.0.0 if peers run on other machines or in containers
     #[arg(long, value_name = "ADDRESS", env = "CLUSTER_HOST", default_value = "127.0.0.1", value_parser = host)]
     host: IpAddr,
-    /// Store the data in this directory, in a folder named after the node [default: in memory]
+    /// Store data under this directory, in a subdirectory named after the node [default: in memory]
     #[arg(long, value_name = "DIR", value_hint = clap::ValueHint::DirPath)]
     data_dir: Option<PathBuf>,
-    /// The node has lost its disk, or has an old copy of it: with --raft it copies the data of the other nodes before
-    /// it votes; give this option for one start only
+    /// Declare that the node lost its disk or was restored from a backup; use for a single start only
+    ///
+    /// With --raft, the node catches up with the other nodes before it votes.
     #[arg(long)]
     lost_disk: bool,
-    /// Let this node vote although it lost its disk, because most nodes lost theirs; writes that only lost disks held
-    /// are then gone for good
+    /// Allow this node to vote after a majority of nodes lost their disks; writes stored only on those disks are
+    /// permanently lost
     #[arg(long, conflicts_with = "lost_disk")]
     bootstrap: bool,
     #[command(flatten)]
     rules: ProtocolArgs,
     #[command(flatten)]
     timing: Timing,
-    /// Largest value that a client may write
+    /// Maximum size of a value
     #[arg(long, value_name = "SIZE", default_value = "1MiB", value_parser = bytes)]
     max_value: usize,
 }
@@ -159,10 +162,10 @@ impl Node {
 fn unreadable(error: DiskError) -> CliError {
     match error {
         DiskError::Damaged { .. } => CliError::new(ErrorCode::Damaged, error.to_string()).hint(
-            "nothing was changed; if other nodes have the data, move this node's directory to another place and start the node with --lost-disk: it copies their data",
+            "nothing was changed; if other nodes have the data, move this node's directory to another place and start the node with --lost-disk: it catches up from them",
         ),
         DiskError::OldCopy { .. } => CliError::new(ErrorCode::OldCopy, error.to_string()).hint(
-            "nothing was changed; put the newer directory back; or move this one to another place and start the node with --lost-disk: it copies the data of the others",
+            "nothing was changed; put the newer directory back; or move this one to another place and start the node with --lost-disk: it catches up from the other nodes",
         ),
         _ => disk_failure(&error),
     }

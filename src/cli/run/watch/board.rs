@@ -454,7 +454,7 @@ async fn follow(mut running: Arc<RunningCluster>, inputs: Sender<Input>) {
         let why = match registry::is_running(&running.state) {
             true => error,
             false => Some(format!(
-                "cluster {name} has stopped; this board waits for its return"
+                "cluster {name} has stopped; waiting for it to start again"
             )),
         };
         if let Some(why) = why

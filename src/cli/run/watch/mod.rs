@@ -39,21 +39,21 @@ const OUTPUT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Show nodes, faults, writes and events as they happen
 ///
-/// In a terminal, the command fills the screen with a board, whose keys kill, revive, pause and isolate nodes, and
-/// start a load: press ? for help.
+/// In a terminal, the command shows a full-screen dashboard, with keyboard shortcuts to kill, revive, pause and isolate
+/// nodes and to generate load. Press ? for help.
 ///
-/// Into a pipe or a file, and with --plain, it prints the status and then a line for each event and write. It then ends when the
-/// cluster stops; the exit code is 1 if the cluster crashed, otherwise 0. With --json, the first line is the status,
-/// and each following line is an event.
+/// With --plain, or when output is redirected, it prints the status followed by one line per event and write. It then
+/// exits when the cluster stops, with code 1 if the cluster crashed and 0 otherwise. With --json, the first line is the
+/// status and each subsequent line is an event.
 ///
-/// The command follows an exercise through all its clusters, and ends with it.
+/// During an exercise, the command follows each of the exercise's clusters and exits when the exercise ends.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster watch
   cluster watch --plain
   cluster watch --json | jq -c 'select(.event == \"leader\")'")]
 pub(crate) struct Watch {
-    /// Print lines in a terminal, too
+    /// Print plain lines instead of the dashboard, even in a terminal
     #[arg(long)]
     plain: bool,
 }
@@ -70,7 +70,10 @@ pub(crate) async fn watch(args: &Watch, global: &GlobalArgs) -> Result<(), CliEr
                     .map(|hint| format!("; {hint}"))
                     .unwrap_or_default();
                 let message = reason.message;
-                out::note(global, &format!("note: no board, because {message}{hint}"));
+                out::note(
+                    global,
+                    &format!("note: no dashboard, because {message}{hint}"),
+                );
             }
             Err(error) => return Err(running.to_error(error)),
         }
@@ -226,14 +229,19 @@ async fn pause_unless_gone(running: &RunningCluster) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Show the events that `up` printed, also after `up --detach`
+/// Show the cluster's event log, including after `up --detach`
 ///
-/// If the nodes are separate processes (--engine, --exec, --compose), their output appears between the events. The
-/// cluster keeps the latest 262,144 bytes for each node, and 4,096 bytes of a line. With --json, such a line is the
-/// event "output", with time, node, process and text.
+/// If the nodes are separate processes (--engine, --exec, --compose), their output is interleaved with the events. The
+/// cluster retains the last 262,144 bytes per node, and up to 4,096 bytes per line. With --json, each line of output is
+/// an "output" event with the fields time, node, process and text.
 ///
-/// The built-in store also shows its writes and votes, but not with --json. With -v, it also shows when a follower
-/// applies a committed write.
+/// For the built-in store, the log also shows writes and votes, except with --json. With -v, it also shows when a
+/// follower applies a committed write.
+///
+/// With more than five nodes, identical simultaneous events share a line. With `up --record 0`, and in the log file of
+/// `up --detach`, followers log only the number of replicated entries.
+///
+/// Under load, writes are summarized as counts. A count never spans a kill or an election.
 #[derive(Args, Clone, Default)]
 #[command(after_help = "Examples:
   cluster logs
@@ -241,19 +249,19 @@ async fn pause_unless_gone(running: &RunningCluster) -> Result<(), CliError> {
   cluster logs --since 10s
   cluster logs -f node-2")]
 pub(crate) struct Logs {
-    /// Show only the lines of these nodes: their names, leader, follower or random
+    /// Show only lines from these nodes: node names, leader, follower or random
     #[arg(value_name = "NODE", add = ArgValueCandidates::new(candidates::one_node))]
     nodes: Vec<String>,
-    /// Keep running, and show new lines as they come
+    /// Keep running and print new lines as they are logged
     #[arg(short, long)]
     pub(in crate::cli) follow: bool,
-    /// Show only the last N past lines
+    /// Show only the last N lines of existing output
     #[arg(short = 'n', long, value_name = "N", value_parser = tail)]
     pub(in crate::cli) tail: Option<usize>,
-    /// Show only past lines that are not older than this
+    /// Show only lines newer than this duration
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     pub(in crate::cli) since: Option<Duration>,
-    /// Leave out what the processes of the nodes printed
+    /// Show only events, without the output of the node processes
     #[arg(long)]
     events: bool,
     /// Docker needs this for the times, which we always show.

@@ -16,15 +16,15 @@ use crate::model::wire::dump::FIELDS;
 
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
 pub(super) enum Format {
-    /// The lines of `cluster export`
+    /// JSON lines, as written by `cluster export`
     Lines,
-    /// A JSON array of such lines
+    /// A JSON array of the same records
     Array,
     /// A JSON object whose fields are the keys
     Object,
     /// The output of `etcdctl get -w json`
     Etcd,
-    /// A sheet with the columns key and value
+    /// CSV with the columns key and value
     Csv,
 }
 

@@ -65,16 +65,16 @@ impl Guess {
     fn result(self) -> &'static str {
         match self {
             Guess::LostSpaces => "is read as JSON, without its spaces",
-            Guess::LostQuotes => "is read as a string of JSON, without its quotes",
-            Guess::QuotedNumber => "is read as a number, although it stands in quotes",
+            Guess::LostQuotes => "is read as a JSON string, without its quotes",
+            Guess::QuotedNumber => "is read as a number, although it is quoted",
             Guess::Exponent => "is read as a number with an exponent",
             Guess::Fraction => "is read as a number with a decimal point",
             Guess::LongInteger => "is read as a number, which other programs may round",
             Guess::Boolean => "is read as a boolean",
-            Guess::Null => "is read as the null of JSON",
+            Guess::Null => "is read as JSON null",
             Guess::Structure => "is read as JSON",
             Guess::LeadingZero => "stays a string, because it begins with 0",
-            Guess::NumberLike => "stays a string, because JSON writes no number like this",
+            Guess::NumberLike => "stays a string, because it is not a valid JSON number",
             Guess::KeywordLike => "stays a string, because JSON writes this word in lower case",
         }
     }

@@ -29,30 +29,30 @@ use crate::base::text::format_count;
 use crate::cli::shared::target::Peers;
 use crate::cli::shared::{CliError, GlobalArgs, out};
 
-/// Set the keys of an export, or of a file with JSON or CSV
+/// Import keys from an export, a JSON file or a CSV file
 ///
-/// The command tells the format from the content. It overwrites keys that exist, and leaves other keys alone. If a key
-/// appears several times, its last value wins. As with `put`, a cell of a sheet is stored as JSON if it is valid JSON,
-/// otherwise as a string. Notes name repeated keys, and cells whose type is a guess.
+/// The format is detected from the content. Imported keys overwrite existing ones, and other keys are unchanged. If a
+/// key appears more than once, its last value is used. As with `put`, a CSV value is stored as JSON if it is valid
+/// JSON, and as a string otherwise. The command reports duplicate keys and values whose type is ambiguous.
 ///
-/// A mistake in the file ends the command before it writes any key. But the import can still stop halfway: a node may
-/// fail, or a store such as etcd may refuse a large value. The error then says how many keys were written.
+/// The file is validated before any key is written. However, the import is not atomic: a node may fail, or a store such
+/// as etcd may reject a large value. In that case, the error reports how many keys were written.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster import keys.jsonl
   cluster import sheet.csv             with the columns key and value
-  cluster import sheet.csv --string    1.10 and true stay text
+  cluster import sheet.csv --string    stores 1.10 and true as strings
   echo '{\"name\": \"Alice\", \"age\": 30}' | cluster import
   etcdctl get '' --prefix -w json | cluster import
   cluster export --cluster old | cluster import --cluster new")]
 pub(crate) struct Import {
-    /// The file; `-` or none reads stdin
+    /// Input file; reads stdin if omitted or `-`
     #[arg(value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     file: Option<PathBuf>,
-    /// What the file holds, if its content is ambiguous
+    /// Input format, if it cannot be detected from the content
     #[arg(long, value_enum)]
     format: Option<Format>,
-    /// Store each cell of a sheet as a string, even if it is valid JSON
+    /// Store every CSV value as a string, even if it is valid JSON
     #[arg(long)]
     string: bool,
     #[command(flatten)]

@@ -115,7 +115,7 @@ impl Writer<'_> {
                 let key = name_key(&batch.entries[index].key);
                 let place = format!("{} {}", self.checked.unit, batch.numbers[index]);
                 let hint = format!(
-                    "a repeat would stop at the same key; correct or remove {place}, and then import again"
+                    "a retry would stop at the same key; correct or remove {place}, and then import again"
                 );
                 stopped(format!("{node} refuses {key} of {place}: {why}")).hint(hint)
             }
@@ -123,7 +123,7 @@ impl Writer<'_> {
                 .hint("remove this cause in the store or in the file, and only then import again")
                 .see_status(),
             Cause::Refusal | Cause::Outage => stopped(format!("{node}: {why}"))
-                .hint("when the cluster takes writes again, it is safe to repeat the import")
+                .hint("when the cluster accepts writes again, it is safe to retry the import")
                 .see_status(),
         }
     }
@@ -154,7 +154,7 @@ impl Writer<'_> {
             self.share()
         );
         CliError::new(ErrorCode::Interrupted, message)
-            .hint("the written keys stay; it is safe to repeat the import")
+            .hint("the written keys stay; it is safe to retry the import")
             .with_exit(130)
     }
 
