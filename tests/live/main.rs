@@ -54,6 +54,7 @@ mod state_at_hand;
 mod stop_and_start;
 mod stopped_commands;
 mod stories;
+mod testing_page;
 mod time;
 mod values;
 mod watched_exercise;
