@@ -34,7 +34,7 @@ pub(crate) enum ErrorCode {
     CommandFailed,
     /// A node or the cluster has crashed.
     Crashed,
-    /// Stored data is damaged.
+    /// Stored data is corrupt.
     Damaged,
     /// A data directory cannot be read or written.
     Disk,
@@ -50,13 +50,13 @@ pub(crate) enum ErrorCode {
     InUse,
     /// An export could not get or write all keys.
     Incomplete,
-    /// The server has met a bug of its own.
+    /// The server encountered an internal error.
     Internal,
     /// A signal has ended the command.
     Interrupted,
-    /// The file to import has a mistake.
+    /// The file to import is invalid.
     InvalidInput,
-    /// The store cannot have that key.
+    /// The key is not valid for this store.
     InvalidKey,
     /// The value is not UTF-8.
     InvalidValue,
@@ -68,13 +68,13 @@ pub(crate) enum ErrorCode {
     NoBrowser,
     /// The command of a crash test changes no data.
     NoChange,
-    /// No such cluster runs.
+    /// No such cluster is running.
     NoCluster,
-    /// No node leads.
+    /// There is no leader.
     NoLeader,
     /// The system does not allow private networks.
     NoNamespaces,
-    /// No node answers.
+    /// No node responds.
     NoNode,
     /// The run has no such point.
     NoPoint,
@@ -88,11 +88,11 @@ pub(crate) enum ErrorCode {
     NoStateDirectory,
     /// The node does not have that key.
     NoSuchKey,
-    /// No node fits that role now.
+    /// No node currently has that role.
     NoSuchNode,
     /// The program of an engine is missing.
     NotInstalled,
-    /// The node refuses the write, because it does not lead.
+    /// The node refuses the write, because it is not the leader.
     NotLeader,
     /// The data of a node could not be read.
     NotObserved,
@@ -110,21 +110,21 @@ pub(crate) enum ErrorCode {
     OutcomeUnknown,
     /// Another program uses the port.
     PortTaken,
-    /// The condition of the write does not hold.
+    /// The precondition of the write does not hold.
     PreconditionFailed,
     /// The change is not possible now, or a node refuses the connection.
     Refused,
     /// A node does not accept the request.
     Rejected,
-    /// The nodes do not answer as the file of routes says.
+    /// The nodes do not respond as the routes file describes.
     RoutesFailed,
-    /// A scenario could not be played.
+    /// A scenario could not be run.
     RunFailed,
-    /// A server of yours does not answer.
+    /// One of your servers does not respond.
     ServerDown,
     /// The data of a server could not be read or restored.
     ServerFailed,
-    /// The cluster does not answer in time.
+    /// The request to the cluster timed out.
     Silent,
     /// A simulated run could not be carried out.
     SimulationFailed,
@@ -132,15 +132,15 @@ pub(crate) enum ErrorCode {
     StateFailed,
     /// The cluster is stopping.
     Stopping,
-    /// The answer of the cluster cannot be understood.
+    /// The cluster's response cannot be parsed.
     Strange,
     /// The process of the cluster is suspended.
     Suspended,
     /// A call to the operating system has failed.
     System,
-    /// The time of the cluster is stopped or slow.
+    /// The cluster's virtual time is stopped or slowed down.
     TimeStopped,
-    /// The condition did not hold in time.
+    /// Waiting for the condition timed out.
     Timeout,
     /// The limit of open files is too low.
     TooFewDescriptors,
@@ -156,7 +156,7 @@ pub(crate) enum ErrorCode {
     Unauthorized,
     /// The node cannot serve the request now.
     Unavailable,
-    /// An exercise went otherwise than its file says.
+    /// An exercise did not run as its file describes.
     UnexpectedResult,
     /// No active fault has that name.
     UnknownFault,

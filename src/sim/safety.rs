@@ -20,14 +20,15 @@ pub enum Invariant {
     ElectionSafety,
     /// A leader never overwrites or deletes entries of its own log.
     LeaderAppendOnly,
-    /// If two logs contain the same entry, they are equal up to that entry. Entries are the same if index and term are;
-    /// in `lowest-id`, where a term can have two leaders, the leader counts too.
+    /// If two logs contain the same entry, they are identical up to that entry. An entry is identified by its index and
+    /// term, and also by its leader in `lowest-id`, where a term can have two leaders.
     LogMatching,
     /// A leader has every entry that was committed in an earlier term.
     LeaderCompleteness,
-    /// No two nodes commit or apply different entries at one index, and equal applied indexes mean equal stores.
+    /// No two nodes commit or apply different entries at the same index, and nodes with the same applied index have the
+    /// same data.
     StateMachineSafety,
-    /// An acknowledged write is on as many disks as the mode promises: a majority with `quorum`, all with `sync`.
+    /// An acknowledged write is on as many disks as the mode guarantees: a majority with `quorum`, all with `sync`.
     Acknowledgement,
     /// After every step, a node's term, vote and log are on its disk. The term never decreases, and the vote never
     /// changes within a term.

@@ -10,7 +10,7 @@ pub enum Lang {
     /// English.
     #[default]
     En,
-    /// French, the course chapter's own.
+    /// French, the language of the course chapter.
     Fr,
 }
 

@@ -9,13 +9,14 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Election {
-    /// The lowest live id leads; no votes, no majority (the course chapter's way).
+    /// The live node with the lowest id becomes leader, without a vote or a quorum (as in the course chapter).
     #[default]
     LowestId,
-    /// The highest live id leads, once a majority of the cluster votes for it (Garcia-Molina's bully algorithm, with
-    /// votes).
+    /// The live node with the highest id becomes leader once a majority votes for it (Garcia-Molina's bully algorithm,
+    /// with votes).
     Bully,
-    /// Random timeouts, pre-vote, votes by log freshness, check-quorum (Ongaro's dissertation, §3.4, §9.6, §6.2).
+    /// Randomized timeouts, pre-vote, votes only for up-to-date logs, and check-quorum (Ongaro's dissertation, §3.4,
+    /// §9.6, §6.2).
     Raft,
 }
 
@@ -24,12 +25,12 @@ pub enum Election {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Replication {
-    /// Once the leader has applied it (the chapter's way).
+    /// After the leader has applied the write (as in the course chapter).
     #[default]
     Async,
-    /// Once a majority has it on disk.
+    /// After a majority has persisted the write.
     Quorum,
-    /// Once every member has it on disk.
+    /// After every member has persisted the write.
     Sync,
 }
 
@@ -93,31 +94,31 @@ impl Mode {
     pub fn guarantee(self) -> &'static str {
         match (self.election, self.replication) {
             (Election::LowestId, Replication::Async) => {
-                "writes are acknowledged before they are copied: a leader's \
-                death can lose them, and a partition can have two leaders"
+                "writes are acknowledged before they are replicated: a failover \
+                can lose them, and a partition can cause split brain"
             }
             (Election::LowestId, Replication::Quorum) => {
-                "a write is acknowledged when a majority has it, but the lowest id leads even \
-                without it: acknowledged writes can be lost, and a partition can have two leaders"
+                "a write is acknowledged when a majority has it, but the lowest id becomes \
+                leader even if it is behind: acknowledged writes can be lost, and a partition can cause split brain"
             }
             (Election::LowestId, Replication::Sync) => {
                 "a write is acknowledged when every node has it, so a dead node blocks all \
                 writes; a partition can have two leaders, but neither acknowledges writes"
             }
             (Election::Bully, Replication::Async) => {
-                "writes are acknowledged before they are copied, and the highest \
-                live id leads even if it is behind: acknowledged writes can be lost"
+                "writes are acknowledged before they are replicated, and the \
+                highest live id becomes leader even if it is behind: acknowledged writes can be lost"
             }
             (Election::Bully, Replication::Quorum) => {
                 "a write is acknowledged when a majority has it, but the highest \
-                live id leads even without it: acknowledged writes can be lost"
+                live id becomes leader even if it is behind: acknowledged writes can be lost"
             }
             (Election::Bully, Replication::Sync) => {
                 "a write is acknowledged when every node has it, so a dead node blocks all writes"
             }
             (Election::Raft, Replication::Async) => {
                 "each term has at most one leader, but writes are acknowledged \
-                before they are copied: a leader's death can lose them"
+                before they are replicated: a failover can lose them"
             }
             (Election::Raft, Replication::Quorum) => {
                 "reads are linearizable only with --consistency linearizable; \

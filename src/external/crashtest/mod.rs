@@ -35,10 +35,10 @@ use tokio::process::Command;
 use crate::base::shell;
 use crate::base::text::join;
 use crate::client::registry::StateFile;
-use crate::hosts::launch::Launch;
+use crate::external::launch::Launch;
+use crate::external::points::run::RunError;
+use crate::external::points::schedule::{Budget, Progress, Schedule};
 use crate::trials::harness::temporary_cluster::Booting;
-use crate::trials::points::run::RunError;
-use crate::trials::points::schedule::{Budget, Progress, Schedule};
 use baseline::Baseline;
 use comparison::difference::Difference;
 use comparison::filter::Filter;
@@ -54,7 +54,7 @@ use servers::{ServerPool, ServerSet, UsedStore};
 const ATTEMPTS: usize = 3;
 /// A random flag is equal in so many further runs without faults once in a thousand crash tests. They may take this time.
 const RUNS_AGAINST_CHANCE: (u32, Duration) = (9, Duration::from_secs(20));
-const HOLD_IS_TO_BLAME: &str = "the run also goes wrong if we only hold the answer, without a second copy. So the hold has probably outlasted a timeout of the client, and the overlap is not to blame; raise that timeout, or test its retries with cluster sweep";
+const HOLD_IS_TO_BLAME: &str = "the run also goes wrong if we only hold the response, without a second instance. The hold has probably outlasted a timeout of the client, and the overlap is not to blame; raise that timeout, or test its retries with cluster sweep";
 
 /// Returns a command of the user as a client of the clusters, one for each subject.
 pub(crate) type ClientOfAll<'a> = Box<dyn Fn(&[StateFile]) -> Command + 'a>;
@@ -243,7 +243,7 @@ impl Trial<'_, '_> {
         if played.story.has_missed {
             return Outcome::Unknown(match fault {
                 CommandFault::Cancel => "the statement ended without waiting for our transaction, so we could not cancel it halfway",
-                _ => "the second copy neither ended nor showed that it waits for the first, so the two may not have overlapped. If the machine was busy, try again with --jobs 1; if your lock is outside the servers, add --faults crash,cancel",
+                _ => "the second instance neither ended nor showed that it waits for the first, so the two may not have overlapped. If the machine was busy, try again with --jobs 1; if your lock is outside the servers, add --faults crash,cancel",
             }.to_owned());
         }
         let states = played.state.iter().flatten();

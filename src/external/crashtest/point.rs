@@ -22,7 +22,7 @@ use serde::Serialize;
 use super::Setup;
 use super::trace::{Occurrence, Step, Trace};
 use crate::base::text::{format_count, name_of};
-use crate::trials::points::run::RunError;
+use crate::external::points::run::RunError;
 
 /// The requests that only open a connection or a transaction.
 const SAYS_NOTHING: [&str; 6] = ["CONNECT", "BEGIN", "MULTI", "HELLO", "CLIENT", "AUTH"];
@@ -33,7 +33,7 @@ pub(crate) enum CommandFault {
     /// Kill the command, and run it again
     #[value(alias = "kill")]
     Crash,
-    /// Hold the command while a second copy runs
+    /// Block the command while a second instance runs
     Overlap,
     /// Interrupt a statement that is not atomic, such as CREATE INDEX CONCURRENTLY
     Cancel,

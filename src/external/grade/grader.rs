@@ -9,15 +9,16 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::{Lang, say};
 use crate::base::text::clean;
+use crate::external::grade::finding::Finding;
+use crate::external::grade::overload::{self, Overload, measure_stalls};
+use crate::external::grade::suite::under_contract;
+use crate::external::grade::{Check, Graded, Verdict};
+use crate::external::processes::{EngineSpec, NodeFailure};
+use crate::hosts::cluster::StartError;
 use crate::hosts::cluster::warnings::Warning;
-use crate::hosts::processes::{EngineSpec, StartError};
 use crate::model::recording::Recorder;
 use crate::trials::chaos::openings::describe_doubt;
 use crate::trials::chaos::reach::describe_openings_in_cuts;
-use crate::trials::grade::finding::Finding;
-use crate::trials::grade::overload::{self, Overload, measure_stalls};
-use crate::trials::grade::suite::under_contract;
-use crate::trials::grade::{Check, Graded, Verdict};
 use crate::trials::harness::temporary_cluster::{Booting, TemporaryCluster};
 use crate::trials::scenario::Setup;
 use crate::trials::scenario::check::{CheckVerdict, Level, PlayedCheck, play_check};
@@ -237,11 +238,11 @@ impl<'a> Grader<'a> {
     }
 
     fn not_booted(&self, check: &'a Check, error: StartError) -> Graded<'a> {
-        let cause = match error {
-            StartError::Node { failure, .. } if failure.blames_program() => failure,
-            error => return Graded::unknown(check, error.to_string()),
+        let cause = match NodeFailure::of(&error) {
+            Some(failure) if failure.blames_program() => failure,
+            _ => return Graded::unknown(check, error.to_string()),
         };
-        let mut finding = Finding::of_boot(&cause, self.setup.lang);
+        let mut finding = Finding::of_boot(cause, self.setup.lang);
         if self.setup.program.has_routes() {
             // These parts describe the chapter's contract.
             (finding.done, finding.expected, finding.hint) = Default::default();

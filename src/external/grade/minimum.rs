@@ -52,7 +52,7 @@ impl Demand {
         match self {
             Demand::Copies => say!(
                 lang,
-                "If followers answer reads, remove `leader-only` from your routes. If your nodes elect their leader, give [status] a `role` and `elections = true`.",
+                "If followers serve reads, remove `leader-only` from your routes. If your nodes elect their leader, give [status] a `role` and `elections = true`.",
                 "Si les followers répondent aux lectures, retirez `leader-only` de vos routes. Si vos nœuds élisent leur leader, donnez à [status] un `role` et `elections = true`."
             ),
             Demand::Survival => say!(

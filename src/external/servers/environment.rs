@@ -8,8 +8,8 @@ use super::address::Parts;
 use super::ways::Way;
 use super::{url, written};
 use crate::base::secrets::{Secrets, is_password_name, is_secret_name, is_secret_variable};
-use crate::hosts::processes::StartError;
-use crate::programs::env_file;
+use crate::external::programs::env_file;
+use crate::hosts::cluster::StartError;
 
 #[derive(Clone, Default)]
 pub(crate) struct Environment {
@@ -21,9 +21,9 @@ pub(crate) struct Environment {
     /// Each variable of the files that uses a `$name` without a value, with that name. The name may be a part of a password.
     pub(crate) incomplete: Vec<(String, String)>,
     /// The guard's values for variables of the files.
-    pub(in crate::hosts) fixed: BTreeMap<String, String>,
+    pub(in crate::external) fixed: BTreeMap<String, String>,
     /// The further variables that lead to the server which we replace.
-    pub(in crate::hosts) second_ways: Vec<Way>,
+    pub(in crate::external) second_ways: Vec<Way>,
 }
 
 /// Finds passwords in other places than a URL: `localhost:6379,password=…`, and Go's `user:…@tcp(localhost)/shop`.

@@ -4,7 +4,7 @@
 //! `environment` has the user's variables, and `names` says which of them make one server. `address` decides which
 //! servers the proxy may stand in front of, and `host` runs their fronts.
 //!
-//! If we start the servers instead, `hosts/guard.rs` keeps the command away from those of the user. `ways` finds the variables that
+//! If we start the servers instead, `external/guard.rs` keeps the command away from those of the user. `ways` finds the variables that
 //! lead to them, and `written` changes their values.
 
 mod address;
@@ -31,9 +31,9 @@ use tokio::time::timeout;
 use crate::base::error_code::ErrorCode;
 use crate::base::secrets::Secrets;
 use crate::base::sync::Mutex;
-use crate::hosts::processes::StartError;
+use crate::external::stores::postgres::protocol::Postgres;
+use crate::hosts::cluster::StartError;
 use crate::model::wire::control::NodeAddress;
-use crate::stores::postgres::protocol::Postgres;
 use address::{Address, Parts};
 pub(crate) use environment::Environment;
 pub(crate) use names::Names;

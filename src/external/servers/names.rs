@@ -67,7 +67,7 @@ pub(super) fn protocol(host: &str) -> String {
 }
 
 impl Names {
-    pub(in crate::hosts) fn each(&self) -> Vec<&str> {
+    pub(in crate::external) fn each(&self) -> Vec<&str> {
         match self {
             Names::Whole(name) => vec![name],
             Names::Pair { host, port } => vec![host, port],
@@ -109,7 +109,7 @@ impl Names {
     }
 
     /// Returns these variables for a node that `cluster` has started at `url`.
-    pub(in crate::hosts) fn leading_to(&self, url: &str) -> Vec<(String, String)> {
+    pub(in crate::external) fn leading_to(&self, url: &str) -> Vec<(String, String)> {
         let (host, port) = match self {
             Names::Whole(name) => return vec![(name.clone(), url.to_owned())],
             Names::Pair { host, port } => (host, port),

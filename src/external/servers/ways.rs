@@ -22,12 +22,12 @@ const STORE_WORDS: &str = "broker brokers cache database db elastic mq opensearc
 
 /// One variable, or a pair, with the addresses in it.
 #[derive(Clone)]
-pub(in crate::hosts) struct Way {
-    pub(in crate::hosts) names: Names,
+pub(in crate::external) struct Way {
+    pub(in crate::external) names: Names,
     text: String,
-    pub(in crate::hosts) addresses: Vec<Written>,
+    pub(in crate::external) addresses: Vec<Written>,
     /// Whether it names another database than the variables of `--env`.
-    pub(in crate::hosts) keeps_database: bool,
+    pub(in crate::external) keeps_database: bool,
 }
 
 fn is_store(protocol: &str) -> bool {
@@ -47,7 +47,7 @@ fn names_text(name: &str) -> bool {
 }
 
 impl Way {
-    pub(in crate::hosts) fn of(names: Names, environment: &Environment) -> Way {
+    pub(in crate::external) fn of(names: Names, environment: &Environment) -> Way {
         let value = |name: &str| environment.get(name).unwrap_or_default().trim().to_owned();
         let (text, addresses) = match &names {
             Names::Whole(name) => {
@@ -78,7 +78,7 @@ impl Way {
     }
 
     /// Returns all ways of the variables. The pairs come first.
-    pub(in crate::hosts) fn all(environment: &Environment) -> Vec<Way> {
+    pub(in crate::external) fn all(environment: &Environment) -> Vec<Way> {
         let all = Vec::from_iter(environment.names());
         let is_port = |name: &str| {
             environment
@@ -102,7 +102,7 @@ impl Way {
         ways.map(|names| Way::of(names, environment)).collect()
     }
 
-    pub(in crate::hosts) fn leads_to_store(&self, address: &Written) -> bool {
+    pub(in crate::external) fn leads_to_store(&self, address: &Written) -> bool {
         let is_named = names_store(names::stem(self.names.each()[0]));
         let (protocol, mut hosts) = (&*address.protocol, address.hosts.iter());
         match address.form {
@@ -126,12 +126,12 @@ impl Way {
     }
 
     /// Whether nothing tells what is behind an address, as with a host and a port.
-    pub(in crate::hosts) fn is_unclear(&self) -> bool {
+    pub(in crate::external) fn is_unclear(&self) -> bool {
         (self.addresses.iter()).any(|it| GENERAL.contains(&&*it.protocol))
     }
 
     /// Whether the variable has only the host of a store, or the path of its socket. It then has no room for a port.
-    pub(in crate::hosts) fn is_without_port(&self) -> bool {
+    pub(in crate::external) fn is_without_port(&self) -> bool {
         let (Names::Whole(name), []) = (&self.names, &*self.addresses) else {
             return false;
         };
@@ -161,7 +161,7 @@ impl Way {
     }
 
     /// Returns the variables for the server at `url`, in the user's form.
-    pub(in crate::hosts) fn leading_to(&self, url: &str) -> Vec<(String, String)> {
+    pub(in crate::external) fn leading_to(&self, url: &str) -> Vec<(String, String)> {
         match (&self.names, written::read_url(url), &*self.addresses) {
             (Names::Whole(name), Some(ours), [_, ..]) if !ours.hosts.is_empty() => {
                 let mut text = self.text.clone();

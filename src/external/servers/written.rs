@@ -22,21 +22,21 @@ const UNUSED_PASSWORD: &str = "not=used";
 
 /// One address, as the user wrote it.
 #[derive(Clone, Default)]
-pub(in crate::hosts) struct Written {
-    pub(in crate::hosts) place: Range<usize>,
-    pub(in crate::hosts) form: Form,
+pub(in crate::external) struct Written {
+    pub(in crate::external) place: Range<usize>,
+    pub(in crate::external) form: Form,
     /// The scheme of a URL, or PHP's driver.
     scheme: String,
-    pub(in crate::hosts) protocol: String,
+    pub(in crate::external) protocol: String,
     /// The user and the password of a URL.
-    pub(in crate::hosts) account: String,
-    pub(in crate::hosts) hosts: Vec<(String, Option<u16>)>,
-    pub(in crate::hosts) database: String,
+    pub(in crate::external) account: String,
+    pub(in crate::external) hosts: Vec<(String, Option<u16>)>,
+    pub(in crate::external) database: String,
     settings: Vec<(String, String)>,
 }
 
 #[derive(Clone, Copy, Default, PartialEq)]
-pub(in crate::hosts) enum Form {
+pub(in crate::external) enum Form {
     /// `HOST:PORT`
     #[default]
     Bare,
@@ -50,7 +50,7 @@ pub(in crate::hosts) enum Form {
 }
 
 /// Returns the protocol without its variants, such as the one with TLS.
-pub(in crate::hosts) fn family(name: &str) -> &str {
+pub(in crate::external) fn family(name: &str) -> &str {
     match address::protocol(name) {
         "rediss" | "valkey" | "valkeys" | "sentinel" => "redis",
         "https" => "http",
@@ -64,7 +64,7 @@ pub(crate) fn is_url_of_libpq(text: &str) -> bool {
     text.starts_with("postgresql://") || text.starts_with("postgres://")
 }
 
-pub(in crate::hosts) fn find(text: &str) -> Vec<Written> {
+pub(in crate::external) fn find(text: &str) -> Vec<Written> {
     let found = keywords(text).map_or_else(|| urls(text), |it| vec![it]);
     match go(text) {
         _ if !found.is_empty() => found,
@@ -97,7 +97,7 @@ fn hosts(list: &str) -> Option<Vec<(String, Option<u16>)>> {
 }
 
 /// A value may be a list of URLs, or have them among other text, as JSON does.
-pub(in crate::hosts) fn urls(text: &str) -> Vec<Written> {
+pub(in crate::external) fn urls(text: &str) -> Vec<Written> {
     let is_in_scheme = |c: char| c.is_ascii_alphanumeric() || "+-._:".contains(c);
     let start = |(at, _)| text[..at].trim_end_matches(is_in_scheme).len();
     let starts = Vec::from_iter(text.match_indices("://").map(start));
@@ -114,7 +114,7 @@ pub(in crate::hosts) fn urls(text: &str) -> Vec<Written> {
     starts.iter().zip(ends).filter_map(read).collect()
 }
 
-pub(in crate::hosts) fn read_url(url: &str) -> Option<Written> {
+pub(in crate::external) fn read_url(url: &str) -> Option<Written> {
     let (scheme, rest) = url.split_once("://")?;
     let lower = scheme.to_ascii_lowercase();
     let mut parts = lower.split([':', '+']).map(family);
@@ -197,7 +197,7 @@ fn bare(text: &str) -> Vec<Written> {
 }
 
 impl Written {
-    pub(in crate::hosts) fn bare(host: &str, port: Option<u16>, protocol: &str) -> Written {
+    pub(in crate::external) fn bare(host: &str, port: Option<u16>, protocol: &str) -> Written {
         Written {
             protocol: protocol.to_owned(),
             hosts: vec![(host.to_owned(), port)],
@@ -205,7 +205,7 @@ impl Written {
         }
     }
 
-    pub(in crate::hosts) fn setting(&self, keys: &[&str]) -> Option<&str> {
+    pub(in crate::external) fn setting(&self, keys: &[&str]) -> Option<&str> {
         let mut all = self.settings.iter();
         let (_, value) = all.rfind(|(key, _)| keys.contains(&&*plain(key)))?;
         Some(value.trim_matches(['\'', '"']))
@@ -226,7 +226,7 @@ impl Written {
     }
 
     /// Returns each host with its port, in one spelling.
-    pub(in crate::hosts) fn servers(&self) -> Vec<(String, Option<u16>)> {
+    pub(in crate::external) fn servers(&self) -> Vec<(String, Option<u16>)> {
         let is_libpq = matches!(self.form, Form::Keywords(_)) && self.protocol == UNKNOWN;
         let usual = default_port(if is_libpq { "postgres" } else { &self.protocol });
         let one = |(host, port): &(String, Option<u16>)| {
@@ -255,7 +255,7 @@ impl Written {
     }
 
     /// Returns this address, leading to the server at `ours`. With `keeps_database`, it names the same database there.
-    pub(in crate::hosts) fn leading_to(&self, ours: &Written, keeps_database: bool) -> String {
+    pub(in crate::external) fn leading_to(&self, ours: &Written, keeps_database: bool) -> String {
         let (mut new, (host, port)) = (self.clone(), &ours.hosts[0]);
         let port = port.unwrap_or_default().to_string();
         // A new database has none of the user's accounts, and a new server has no certificate.

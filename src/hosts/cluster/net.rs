@@ -165,7 +165,7 @@ impl Network {
     }
 
     /// Counts the changes of faults.
-    pub(in crate::hosts) fn fault_version(&self) -> u64 {
+    pub(crate) fn fault_version(&self) -> u64 {
         self.0.changes.load(Ordering::Relaxed)
     }
 

@@ -4,10 +4,13 @@ use std::net::IpAddr;
 
 use crate::base::event::event_text::{Lang, say};
 use crate::base::types::NodeId;
+use crate::model::wire::services::SavedFile;
 use crate::stores::ProbeFailure;
 
 pub(crate) const ELECTION_HINT: &str = "`cluster grade` says what the election lacks; a possible cause: the addresses in PEERS are opaque, so \
     read the ids from PEER_IDS (in the same order), or from the status of each peer";
+const OWN_ADDRESS_DIFFERS: &str = "in the shared network, its own address differs from the one that its peers get; if the \
+    nodes send or compare their addresses, let them use ids, or see ADVERTISE_ADDR in: cluster manual compose";
 
 /// Each `output` has the last lines of the node, joined into one.
 #[derive(Debug, Clone)]
@@ -36,10 +39,23 @@ pub(crate) enum Warning {
         output: String,
     },
     NoLeader,
+    /// The user and a service have changed the same file.
+    Conflict {
+        service: String,
+        file: SavedFile,
+    },
     /// A service has failed, or has not opened its port. The cluster runs without it.
     ServiceFails {
         service: NodeId,
+        name: String,
         problem: String,
+    },
+    /// In a shared network.
+    OwnAddressDiffers,
+    /// Names the first service of `cluster compose` to which `warning` applies.
+    OfService {
+        name: String,
+        warning: Box<Warning>,
     },
 }
 
@@ -54,7 +70,10 @@ impl Warning {
             Warning::NoStatus { node, .. } => (4, Some(node.clone())),
             Warning::Flood { node, .. } => (5, Some(node.clone())),
             Warning::NoLeader => (6, None),
+            Warning::Conflict { .. } => (9, None),
             Warning::ServiceFails { service, .. } => (7, Some(service.clone())),
+            Warning::OwnAddressDiffers => (8, None),
+            Warning::OfService { warning, .. } => warning.topic(),
         }
     }
 
@@ -112,12 +131,24 @@ impl Warning {
                     "{node} inonde sa sortie, ce qui ralentit tous les nœuds ; seules les dernières lignes sont gardées"
                 ) + &quote(output)
             }
-            Warning::ServiceFails { service, problem } => say!(
+            Warning::ServiceFails { name, problem, .. } => say!(
                 lang,
-                "the service {service}: {problem}",
-                "le service {service} : {problem}"
+                "the service {name}: {problem}",
+                "le service {name} : {problem}"
             ),
-            // Only `grade` shows warnings in French, and it shows neither of these.
+            Warning::Conflict {
+                service,
+                file: SavedFile { original, place },
+            } => say!(
+                lang,
+                "you and the service {service} have both changed {original}; your change applies, and its version is in {place}",
+                "vous et le service {service} avez modifié {original} ; votre modification s'applique, et sa version est dans {place}"
+            ),
+            // Only `grade` shows warnings in French, and it shows none of these.
+            Warning::OfService { name, warning } => {
+                format!("the service {name}: {}", warning.describe(lang))
+            }
+            Warning::OwnAddressDiffers => OWN_ADDRESS_DIFFERS.to_owned(),
             Warning::OtherRoutes { node, answer } => format!(
                 "{node} fails at GET /status: {answer}; faults, logs and the page work, but roles, put, get and verdicts need `cluster up` with --routes FILE; for a file to fill in, type: cluster init routes"
             ),

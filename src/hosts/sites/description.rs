@@ -12,10 +12,10 @@ pub(crate) fn store_info(topology: Topology, failover: Duration) -> StoreInfo {
     let failover_ms = failover.as_millis() as u64;
     let conflicts = match topology.conflicts {
         Conflicts::LastWriteWins => {
-            "of concurrent writes to a key, the later timestamp stays and the others are lost"
+            "last-write-wins keeps the concurrent write with the latest timestamp, and the others are lost"
         }
         Conflicts::Siblings => {
-            "concurrent writes to a key all stay, until a write that has seen them replaces them"
+            "concurrent writes to a key are kept as siblings until a write that has seen them replaces them"
         }
     };
     StoreInfo {
@@ -30,7 +30,7 @@ pub(crate) fn store_info(topology: Topology, failover: Duration) -> StoreInfo {
             converges: true,
             siblings: topology.conflicts == Conflicts::Siblings,
             text: format!(
-                "every site accepts writes, and all nodes converge; {conflicts}; a wiped disk loses what only it held"
+                "every site accepts writes, and all nodes converge; {conflicts}; a wiped disk loses its unreplicated writes"
             ),
             ..Promise::default()
         },

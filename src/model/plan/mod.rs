@@ -363,22 +363,22 @@ pub type Intensity = Permille;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Expect {
-    /// What the mode promises
+    /// The guarantees of the mode
     #[default]
     Promised,
     /// Writes and the strongest reads that the mode offers are linearizable
     Linearizable,
-    /// The same operations are sequentially consistent: only the order of each client counts
+    /// The same operations are sequentially consistent: only each client's order must be preserved
     Sequential,
     /// A client that wrote a key never reads an older value
     ReadYourWrites,
     /// A client that read a key never reads an older value
     MonotonicReads,
-    /// Once all writes have ended, all nodes return the same values
+    /// After the last write, all replicas converge to the same values
     Eventual,
     /// No acknowledged write is missing at the end, even if its loss was reported
     NoLostAcks,
-    /// No two nodes lead at the same time, except for a short while after a change
+    /// There is at most one leader at a time, except briefly after a change
     OneLeader,
     /// Writes succeed while a majority of the nodes is alive and connected
     Available,

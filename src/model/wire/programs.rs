@@ -49,9 +49,9 @@ pub(crate) enum ProjectStart {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Networking {
-    /// Each service has its own network and files (only on Linux)
+    /// Each service has its own network and file system (Linux only)
     Private,
-    /// The nodes use the machine's network, with rewritten addresses
+    /// The nodes share the host network, with rewritten addresses
     #[default]
     Shared,
 }

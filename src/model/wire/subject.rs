@@ -1,6 +1,6 @@
 //! What is under test.
 //!
-//! The flags choose the nodes of a new cluster (`hosts/launch.rs`). Their description says which subject they are, before
+//! The flags choose the nodes of a new cluster (`external/launch.rs`). Their description says which subject they are, before
 //! the boot and after it, and only [`StoreInfo::subject`] reads that. Other code asks the questions below, or matches on
 //! all variants. No question has a default answer, so the compiler lists what a new subject needs.
 

@@ -41,16 +41,16 @@ pub(crate) const SUBSCRIPTIONS: [&str; 6] = [
 pub(crate) enum Moment {
     /// Before the node executes the request
     Before,
-    /// The leader has logged the write, and has sent it to no follower (built-in store)
+    /// The leader has logged the write but has not sent it to any follower (built-in store)
     Logged,
-    /// The request has taken effect, and the client has no answer yet
+    /// The request has taken effect, but the client has not received the response
     #[default]
     Applied,
-    /// The node has answered with an error, a redirect or bytes of an unknown meaning, and the client has no answer yet
+    /// The node has responded with an error, a redirect or unrecognized data, but the client has not received it
     Answered,
-    /// The node has sent the client the acknowledgement of a write
+    /// The node has acknowledged a write to the client
     Acknowledged,
-    /// The node has got a message of another node, and has answered it
+    /// The node has received a message from another node and has responded
     Delivered,
     /// The node has entered a new term
     Term,
@@ -75,24 +75,24 @@ impl Moment {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum RequestFault {
-    /// The client never gets an answer
+    /// The client never receives a response
     Drop,
-    /// The connection of the client is reset
+    /// The client connection is reset
     Reset,
     /// The node is killed
     #[value(alias = "crash")]
     Kill,
     /// The node is paused
     Pause,
-    /// The node is cut off from the other nodes
+    /// The node is isolated from the other nodes
     Isolate,
-    /// The messages of the node to other nodes are held
+    /// Messages from the node to other nodes are held
     Hold,
-    /// The request or its answer arrives late (your own server)
+    /// The request or its response is delayed (your own server)
     Delay,
-    /// The port resets its connections and refuses new ones (your own server)
+    /// Open connections are reset and new ones are refused (your own server)
     Outage,
-    /// Nothing: the trigger only reports that its event has happened
+    /// No fault; the trigger only reports the event
     None,
 }
 

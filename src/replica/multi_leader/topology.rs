@@ -11,10 +11,10 @@ pub(crate) const MAX_NODES: usize = 12;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Conflicts {
-    /// The later timestamp stays, and the other write is lost
+    /// Keep the write with the later timestamp and discard the other
     #[default]
     LastWriteWins,
-    /// Both values stay, until a write that has seen both replaces them
+    /// Keep both values as siblings until a write that has seen both replaces them
     Siblings,
 }
 

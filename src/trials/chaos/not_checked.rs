@@ -74,7 +74,7 @@ impl Judge<'_> {
             add(
                 Check::LinearizableReads,
                 format!(
-                    "the promise does not cover {level} reads; to judge them: --expect linearizable"
+                    "the guarantee does not cover {level} reads; to check them: --expect linearizable"
                 ),
             );
         }

@@ -112,7 +112,7 @@ impl StoreOptions<'_> {
                     "{name} has no store client that reads, so chaos has nothing to judge"
                 ),
                 hint:
-                    "name a client in the recipe; or let your command judge: --clients 0 -- COMMAND"
+                    "name a client in the recipe; or let your command check the result: --clients 0 -- COMMAND"
                         .to_owned(),
             });
         }

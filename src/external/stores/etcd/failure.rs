@@ -67,11 +67,6 @@ impl Refusal {
     }
 }
 
-/// Whether `answer` holds etcd's message for the alarm NOSPACE.
-pub(crate) fn is_out_of_space(answer: &str) -> bool {
-    answer.contains("mvcc: database space exceeded")
-}
-
 impl Failure {
     /// Reads an answer other than 200. The status alone proves nothing: a timeout is a 503 too.
     pub(super) fn of_answer(status: StatusCode, body: &[u8]) -> Failure {

@@ -312,7 +312,7 @@ mod tests {
     use super::*;
 
     fn schema() -> Json {
-        serde_json::from_str(include_str!("../../manual/schemas/routes.json")).expect("JSON")
+        serde_json::from_str(include_str!("../../../manual/schemas/routes.json")).expect("JSON")
     }
 
     fn keys_of(table: &Json) -> BTreeSet<String> {

@@ -6,15 +6,10 @@ use serde_json::Value as Json;
 use super::description::Routes;
 use super::request::{Body, Route};
 use crate::base::template::fill;
+use crate::stores::Recognizer;
 
-impl Routes {
-    /// Returns the operation (`PUT`, `DELETE` or `GET`) and the key. `target` is the path with its query.
-    pub(crate) fn recognize(
-        &self,
-        method: &str,
-        target: &str,
-        body: &[u8],
-    ) -> Option<(&'static str, String)> {
+impl Recognizer for Routes {
+    fn recognize(&self, method: &str, target: &str, body: &[u8]) -> Option<(&'static str, String)> {
         // The status comes first, because `GET /status` also fits `GET /{{key}}`.
         let routes = [
             ("", self.status.as_ref()),

@@ -68,11 +68,11 @@ impl ClusterCore {
             ));
         }
         let clients = self.host()?.store_clients();
-        if let Some(client) = clients.as_ref().and_then(|it| it.client.as_routes())
-            && !client.routes().is_chapter()
+        if let Some(clients) = &clients
+            && let Some(recognizer) = clients.client.recognizer()
         {
             let routes = &self.net.requests().routes;
-            routes.get_or_init(|| client.routes().clone());
+            routes.get_or_init(|| recognizer);
         }
         if trigger.at != Moment::Term {
             return self.arm_for_seen_request(trigger);
