@@ -298,7 +298,7 @@ fn commands_without_a_leader_hint_at_revive_and_get_reads_the_latest_data() {
     let read = up.run(&["get", "k"]).assert().success().stdout("v\n");
     let printed = String::from_utf8_lossy(&read.get_output().stderr).into_owned();
     assert!(
-        printed.contains("node-3") && printed.contains("may be old"),
+        printed.contains("node-3") && printed.contains("may be stale"),
         "{printed}"
     );
 }

@@ -520,6 +520,34 @@ fn logs_show_events_of_a_background_cluster() {
 }
 
 #[test]
+fn ls_lists_the_nodes_under_their_own_header() {
+    let up = Up::steady(&[]);
+    up.says(&["kill", "node-3"]);
+
+    let shown = up.says(&["ls"]);
+    let (_, nodes) = shown.split_once("\n\n").expect("two tables");
+    let rows: Vec<Vec<&str>> = nodes
+        .lines()
+        .map(|line| line.split_whitespace().collect())
+        .collect();
+
+    assert_eq!(rows.len(), 4, "{shown}");
+    assert_eq!(rows[0], ["cluster", "node", "url", "state"], "{shown}");
+    assert_eq!([rows[3][1], rows[3][3]], ["node-3", "killed"], "{shown}");
+    assert!(rows[3][2].starts_with("http://"), "{shown}");
+    assert_eq!(rows[1].len(), 3, "{shown}");
+    assert!(nodes.contains("\ndefault  node-1  http://"), "{shown}");
+}
+
+#[test]
+fn status_of_raft_says_once_which_reads_are_linearizable() {
+    let shown = Up::steady(&["--raft"]).says(&["status"]);
+
+    let mentions = shown.matches("--consistency linearizable").count();
+    assert_eq!(mentions, 1, "{shown}");
+}
+
+#[test]
 fn up_prints_events_as_json_lines() {
     let up = Up::steady(&["--json"]);
     await_that("a leader's event", || {

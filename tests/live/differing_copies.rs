@@ -20,7 +20,7 @@ pub fn split_brain(flags: &str) -> User {
 
 fn assert_both_writes_are_saved(user: &User, warning: &Assert) {
     for (node, key) in [("node-1", "x"), ("node-3", "y")] {
-        let line = hint(warning, &format!("saved copy of {node}:"));
+        let line = hint(warning, &format!("backup of {node}:"));
         let export = format!("{{\"key\":\"{key}\",\"value\":1}}\n");
 
         user.paste(&line).success().stdout(export);

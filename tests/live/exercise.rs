@@ -155,7 +155,7 @@ fn exercise_3_shows_each_improvement_with_the_same_fault() {
         "three terms have passed",
         "until there is a new leader",
         "until the majority has a leader",
-        "until node-3 has raised its term",
+        "until node-3 has incremented its term",
         "about as long as before",
         "Next: cluster exercise 4",
     ];
@@ -224,8 +224,8 @@ fn prompt_runs_cluster_commands_and_refuses_others() {
     let typed = "cluster get fruit\nls\ncluster down\ncluster get 'x\n7\n3\n\n2\n";
     let printed = run_exercise(&["2", "--step"], typed, 0);
     let lines = [
-        "? What does the follower answer?",
-        "3. It waits for the copy",
+        "? What does the follower return?",
+        "3. It waits for replication",
         "[press Enter to continue",
         "mango",
         "only cluster commands",
@@ -233,7 +233,7 @@ fn prompt_runs_cluster_commands_and_refuses_others() {
         "a closing quote is missing",
         "the choices are 1 to 3",
         "$ cluster put fruit apple",
-        "✗ You predicted: It waits for the copy",
+        "✗ You predicted: It waits for replication",
         "What happened: mango, the old value",
         "== 100 ms later",
         "✓ You were right: apple, the new value",
@@ -514,7 +514,7 @@ fn terminal_prints_the_rule_of_the_mode_before_the_first_question() {
     let words = [
         "The rule of bully + sync:",
         "highest id",
-        "all nodes have it",
+        "all replicas have it",
         "? ",
     ];
     in_order(&printed, &words);

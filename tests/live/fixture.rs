@@ -105,11 +105,11 @@ fn standard_error_of_a_failed_command_is_one_json_object() {
 
     let error = json_error(user.run("get absent --json"));
     assert_eq!(error["error"]["code"], "no-such-key");
-    assert!(error["notes"][0].as_str().unwrap().contains("may be old"));
+    assert!(error["notes"][0].as_str().unwrap().contains("may be stale"));
 
     user.run("get name --json")
         .success()
-        .stderr(contains("may be old"));
+        .stderr(contains("may be stale"));
 }
 
 #[test]

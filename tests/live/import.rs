@@ -229,14 +229,14 @@ fn guessed_cell_is_named_and_stays_text_with_the_flag() {
         ("-1.234,50", "stays a string"),
         ("+49", "stays a string"),
         ("2310009E13", "exponent"),
-        ("\"75001\"", "in quotes"),
+        ("\"75001\"", "it is quoted"),
         ("\" 42 \"", "without its spaces"),
         ("\"\"\"a\"\"\"", "without its quotes"),
         ("12345678901234567890", "may round"),
         ("007", "begins with 0"),
         ("true", "boolean"),
         ("TRUE", "lower case"),
-        ("null", "null of JSON"),
+        ("null", "JSON null"),
         ("[1]", "as JSON"),
     ] {
         let sheet = format!("key;value\nk;{cell}\n");
@@ -331,7 +331,7 @@ fn refused_key_is_named_with_the_true_count() {
         let mut import = up.run(&["import"]);
         let stopped = import.write_stdin(format!("key,value\n{rows}")).assert();
         let stopped = stopped.code(1).stderr(contains("after 1 of 3 keys: "));
-        stopped.stderr(contains(format!("remove {line}")).and(contains("safe to repeat").not()));
+        stopped.stderr(contains(format!("remove {line}")).and(contains("safe to retry").not()));
         assert_eq!(up.says(&["export", "--prefix", prefix]).lines().count(), 1);
     }
 }

@@ -51,14 +51,14 @@ fn right_choice(card: &Json) -> String {
 #[test]
 fn minority_refuses_under_raft_and_answers_with_two_leaders() {
     let under_raft = [
-        "Yes, when node-2 has a copy",
+        "Yes, once node-2 has replicated it",
         "An error, and no value",
         "It refuses mango",
         "kiwi on all three",
     ];
     let with_two_leaders = [
-        "Yes, without waiting for a copy",
-        "apple, from its own copy",
+        "Yes, without waiting for replication",
+        "apple, from its own replica",
         "It acknowledges mango",
         "mango, the later write",
     ];
@@ -70,13 +70,13 @@ fn minority_refuses_under_raft_and_answers_with_two_leaders() {
 #[test]
 fn only_a_linearizable_read_never_misses_the_own_write() {
     let expected = [
-        "No: node-3 answers apple",
+        "No: node-3 returns apple",
         "An error, then kiwi",
-        "kiwi, once the copy has arrived",
+        "kiwi, once it has been replicated",
         "node-1 and a new leader",
-        "No: node-1 answers apple",
+        "No: node-1 returns apple",
         "An error, after a wait",
-        "An error: it does not lead",
+        "An error: it is not the leader",
     ];
 
     assert_eq!(right_choices("consistency"), expected);
@@ -91,7 +91,7 @@ fn committed_entry_survives_and_uncommitted_entry_is_removed() {
         "node-2, even if node-3 asks first",
         "They elect a leader for a higher term",
         "It stores kiwi, but cannot commit it",
-        "Yes, when its follower has a copy",
+        "Yes, once its follower has replicated it",
         "node-1 removes it from its log",
     ];
 

@@ -71,7 +71,7 @@ fn revive_behind_a_fault_succeeds_and_names_the_flag_that_waits() {
     assert_eq!(
         notes(&up, &["revive", "node-3"], 0),
         "note: node-3 has not caught up yet; to wait for that: cluster revive node-3 --wait\n  \
-         if a fault is in the way, first type: cluster heal\n"
+         if a fault prevents it, first type: cluster heal\n"
     );
 }
 

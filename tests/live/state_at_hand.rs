@@ -44,7 +44,8 @@ fn leader_that_acknowledges_nothing_is_not_said_to_lose_writes() {
 fn last_node_has_the_only_copy_and_brings_it_back() {
     let user = User::with_cluster("");
     user.says("kill node-2 node-3");
-    user.run("status").stdout(contains("the last node goes on"));
+    user.run("status")
+        .stdout(contains("no quorum is required; writes are not replicated"));
 
     user.says("put x 1");
     user.says("kill node-1");

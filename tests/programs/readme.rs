@@ -425,16 +425,16 @@ fn released_topics_open_their_sections() {
         ("attach", "## An etcd that already runs"),
         ("compare", "### What a mode costs"),
         ("control", "## The control API"),
-        ("disk", "# Keep, repair and move data"),
+        ("disk", "# Persist, recover and export data"),
         ("exercises", "## Exercises"),
         ("export", "## Export and import"),
-        ("glossary", "# Concepts: leaders, lost writes and promises"),
+        ("glossary", "## Glossary"),
         ("hunt", "## The hunt"),
         ("modes", "## Modes"),
         ("postgres", "## PostgreSQL"),
         ("proxy", "## The proxy"),
         ("recordings", "## The live page"),
-        ("sites", "## Several leaders"),
+        ("sites", "## Multi-leader replication"),
     ] {
         let (_, text, _) = cluster(&["manual", topic]);
         assert_eq!(text.lines().next(), Some(heading), "{topic}");
@@ -443,10 +443,11 @@ fn released_topics_open_their_sections() {
 
 #[test]
 fn manual_stays_short() {
-    let texts = Vec::from_iter(readmes().iter().map(|path| read(path)));
-    assert!(texts[0].lines().count() <= 180);
+    assert!(read(&root().join("README.md")).lines().count() <= 180);
+
+    let texts = Vec::from_iter(pages().iter().map(|path| read(path)));
     let words = texts.iter().flat_map(|text| text.split_whitespace());
-    assert!(words.count() <= 36_000);
+    assert!(words.count() <= 30_000);
 }
 
 #[test]

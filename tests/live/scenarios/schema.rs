@@ -159,7 +159,7 @@ fn every_check_matches_the_schema() {
         keys_of(&schema["$defs"]["check"])
     );
     let files =
-        std::fs::read_dir(folder().join("../../src/trials/grade/checks")).expect("the checks");
+        std::fs::read_dir(folder().join("../../src/external/grade/checks")).expect("the checks");
     for path in files.flatten().map(|file| file.path()) {
         let check: Json =
             toml::from_str(&std::fs::read_to_string(&path).expect("a file")).expect("TOML");

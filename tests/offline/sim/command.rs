@@ -150,7 +150,7 @@ fn search_of_an_earlier_version_is_resumed_only_if_its_runs_are_the_same() {
     search("1").success();
     let saved = std::fs::read_to_string(file).expect("the saved search");
 
-    for (version, code) in [("0.3.0", 0), ("0.2.0", 2)] {
+    for (version, code) in [("0.4.0", 0), ("0.3.0", 0), ("0.2.0", 2)] {
         let earlier = saved.replace(env!("CARGO_PKG_VERSION"), version);
         std::fs::write(file, earlier).expect("a file");
 
@@ -294,7 +294,7 @@ fn first_of_several_failures_is_explained() {
         " leads term 1.\n",
         " acknowledges it:",
         " Broken: no acknowledged write may be lost. ",
-        " lowest-id + async does not promise",
+        " lowest-id + async does not guarantee",
         "\n  again: cluster sim --seed ",
     ] {
         assert!(text.contains(part), "{part}:\n{text}");

@@ -67,9 +67,7 @@ fn search_that_gives_up_is_not_called_a_proof() {
         .code(1)
         .stdout(
             predicate::str::contains("not a proof")
-                .and(predicate::str::contains(
-                    "no state that was looked at breaks",
-                ))
+                .and(predicate::str::contains("no explored state violates"))
                 .and(predicate::str::contains("proved").not()),
         );
 }

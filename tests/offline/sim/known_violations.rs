@@ -64,7 +64,7 @@ fn assert_explained(shrunk: &Shrunk) {
         panic!("{} sentences tell what is broken:\n{text}", broken.len());
     };
     assert!(what.contains(violation.invariant), "{text}");
-    assert!(why.contains("does not promise that"), "{text}");
+    assert!(why.contains("does not guarantee that"), "{text}");
     let key = violation.what.split([' ', ':']).find(|word| {
         let number = word.strip_prefix('k');
         number.is_some_and(|number| number.parse::<u16>().is_ok())

@@ -68,7 +68,7 @@ fn value_that_etcd_refuses_is_named_with_the_true_count() {
 
     let stopped = up.run(&["import"]).write_stdin(sheet).assert().code(1);
     let stopped = stopped.stderr(contains("after 300 of 302 keys: "));
-    stopped.stderr(contains("remove line 302").and(contains("safe to repeat").not()));
+    stopped.stderr(contains("remove line 302").and(contains("safe to retry").not()));
     assert_eq!(up.says(&["keys"]).lines().count(), 300);
 }
 

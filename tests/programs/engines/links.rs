@@ -79,7 +79,7 @@ fn faults_reach_a_replica_of_redis() {
 
 #[test]
 fn recipe_that_advertises_a_private_port_gets_no_cut() {
-    let recipe = include_str!("../../../src/stores/redis/recipe.toml");
+    let recipe = include_str!("../../../src/external/stores/redis/recipe.toml");
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("leaky.toml");
     std::fs::write(

@@ -93,8 +93,8 @@ fn stop_warns_if_it_cannot_read_a_node_of_redis_and_down_removes_all_files() {
     up.says(&["kill", "node-1", "--wipe"]);
 
     let stop = up.run(&["stop"]).assert().success();
-    stop.stderr(contains("node-1 did not answer"))
-        .stderr(contains("to save each copy"));
+    stop.stderr(contains("node-1 did not respond"))
+        .stderr(contains("to back up each replica"));
     assert_eq!(up.ended(), Some(0));
 
     up.says(&["down"]);

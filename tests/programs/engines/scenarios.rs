@@ -190,8 +190,8 @@ fn setup_that_does_not_fit_the_store_is_refused() {
 #[test]
 fn step_after_a_revival_waits_for_a_slow_node() {
     let slow = r#""sh", "-c", 'test -d data && sleep 3; exec etcd "$@"', "sh", "--name"#;
-    let recipe =
-        include_str!("../../../src/stores/etcd/recipe.toml").replace(r#""etcd", "--name"#, slow);
+    let recipe = include_str!("../../../src/external/stores/etcd/recipe.toml")
+        .replace(r#""etcd", "--name"#, slow);
     assert!(recipe.contains("sleep 3"));
     let home = Home::new();
     fs::write(home.path().join("slow.toml"), recipe).unwrap();

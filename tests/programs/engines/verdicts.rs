@@ -4,8 +4,8 @@ use serde_json::Value as Json;
 
 use crate::support::{Home, Up, cluster_in};
 
-const ETCD: &str = include_str!("../../../src/stores/etcd/recipe.toml");
-const REDIS: &str = include_str!("../../../src/stores/redis/recipe.toml");
+const ETCD: &str = include_str!("../../../src/external/stores/etcd/recipe.toml");
+const REDIS: &str = include_str!("../../../src/external/stores/redis/recipe.toml");
 
 /// Writes a recipe with other timers into `home`, and returns its path.
 fn with_timers(home: &Home, recipe: &str, changes: &[(&str, &str)]) -> String {

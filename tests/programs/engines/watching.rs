@@ -79,7 +79,10 @@ fn redis_loses_only_the_writes_that_a_cut_held_back() {
     redis_cli(&up, &["set", "unseen-put", "other"]);
     up.says(&["wait", "equal"]);
     let fault = up.says(&["isolate", "node-1"]);
-    assert!(fault.contains("does not promise to keep"), "{fault}");
+    assert!(
+        fault.contains("does not guarantee that acknowledged writes survive"),
+        "{fault}"
+    );
     up.says(&["put", "gone", "new", "--to", "node-1"]);
     up.says(&["put", "overwritten", "left", "--to", "node-1"]);
     up.says(&["delete", "returns", "--to", "node-1"]);

@@ -245,7 +245,7 @@ fn teachers_checks_follow_their_needs() {
 fn all_built_in_checks_are_written_out_and_overwrite_nothing() {
     let student = Student::new();
     student.run(&["--write-checks", "."], 0);
-    for file in fs::read_dir(format!("{ROOT}/src/trials/grade/checks"))
+    for file in fs::read_dir(format!("{ROOT}/src/external/grade/checks"))
         .unwrap()
         .flatten()
     {
