@@ -1,0 +1,364 @@
+//! Plays one check on a cluster of its own.
+
+use std::cell::{OnceCell, RefCell};
+use std::collections::BTreeSet;
+use std::time::Instant;
+
+use tokio::sync::{RwLock, Semaphore};
+use tokio_util::sync::CancellationToken;
+
+use crate::base::event::event_text::{Lang, say};
+use crate::base::text::clean;
+use crate::external::grade::finding::Finding;
+use crate::external::grade::overload::{self, Overload, measure_stalls};
+use crate::external::grade::suite::under_contract;
+use crate::external::grade::{Check, Graded, Verdict};
+use crate::external::processes::{EngineSpec, NodeFailure};
+use crate::hosts::cluster::StartError;
+use crate::hosts::cluster::warnings::Warning;
+use crate::model::recording::Recorder;
+use crate::trials::chaos::openings::describe_doubt;
+use crate::trials::chaos::reach::describe_openings_in_cuts;
+use crate::trials::harness::temporary_cluster::{Booting, TemporaryCluster};
+use crate::trials::scenario::Setup;
+use crate::trials::scenario::check::{CheckVerdict, Level, PlayedCheck, play_check};
+use crate::trials::scenario::findings::describe_missed;
+
+const RECORDING_BYTES: usize = 16 << 20;
+
+/// What is graded, and how.
+pub(crate) struct GradeSetup<'a> {
+    pub(crate) program: EngineSpec,
+    pub(crate) level: Level,
+    pub(crate) seed: u64,
+    pub(crate) lang: Lang,
+    /// How many checks run side by side.
+    pub(crate) jobs: usize,
+    /// Starts a cluster of the program, which need not have a leader yet.
+    pub(crate) start: &'a dyn Fn(&Setup, EngineSpec, Recorder) -> Booting<'a>,
+    /// Gets the steps of the checks as they happen.
+    pub(crate) log: &'a (dyn Fn(&str) + Sync),
+    /// Makes the page of a run from its recording.
+    pub(crate) draw: &'a dyn Fn(&Graded, &PlayedCheck, String) -> String,
+}
+
+pub(crate) struct Grader<'a> {
+    setup: GradeSetup<'a>,
+    /// Programs that compile at each start would time out if all clusters booted at once.
+    boots: Semaphore,
+    /// A check that runs alone holds this lock for writing.
+    machine: RwLock<()>,
+    /// The sizes of the clusters that have booted.
+    booted: RefCell<BTreeSet<usize>>,
+    /// The clusters repeat each other's warnings, so only the first ones are kept.
+    warnings: OnceCell<Vec<String>>,
+}
+
+impl<'a> Grader<'a> {
+    pub(crate) fn new(setup: GradeSetup<'a>) -> Grader<'a> {
+        Grader {
+            setup,
+            boots: Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from)),
+            machine: RwLock::default(),
+            booted: RefCell::default(),
+            warnings: OnceCell::new(),
+        }
+    }
+
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let warnings = self.warnings.get();
+        warnings.cloned().unwrap_or_default()
+    }
+
+    /// Adds a broken status to the finding, and keeps the warnings about the program as a whole.
+    fn collect_warnings(&self, cluster: &TemporaryCluster, graded: &mut Graded<'_>) {
+        let processes = cluster.host().process_control();
+        let warnings = processes.map(|processes| processes.warnings());
+
+        let mut general = Vec::new();
+        for warning in warnings.unwrap_or_default() {
+            let text = warning.describe(self.setup.lang);
+            match (warning, &mut graded.finding.seen) {
+                (
+                    Warning::NoStatus {
+                        has_routes: false, ..
+                    },
+                    Some(seen),
+                ) => *seen += &format!("\n{text}"),
+                // The checks themselves say what the status or the election lacks.
+                (
+                    Warning::NoStatus {
+                        has_routes: false, ..
+                    }
+                    | Warning::NoLeader,
+                    _,
+                ) => {}
+                _ => general.push(text),
+            }
+        }
+        if !general.is_empty() {
+            self.warnings.get_or_init(|| general);
+        }
+    }
+
+    pub(crate) async fn grade(&self, check: &'a Check, stop: &CancellationToken) -> Graded<'a> {
+        if let Some(exclusion) = &check.exclusion {
+            let finding = Finding::of_cause(exclusion.describe(self.setup.lang));
+            return Graded::new(check, Verdict::Skipped, finding);
+        }
+        let shared = self.machine.read().await;
+        let mut first = self.grade_once(check, stop).await;
+        drop(shared);
+        if !check.is_demanded && first.verdict != Verdict::Passed && !first.is_final {
+            let id = &check.table.id;
+            let why = say!(
+                self.setup.lang,
+                "it did not pass, but Raft does not demand it; to demand it, use --check {id}",
+                "elle n'a pas réussi, mais Raft ne l'exige pas ; pour l'exiger, utilisez --check {id}"
+            );
+            return Graded {
+                is_missed: true,
+                ..Graded::new(check, Verdict::Skipped, Finding::of_cause(why))
+            };
+        }
+        if first.overload == Overload::None {
+            return first;
+        }
+        (self.setup.log)(&format!(
+            "{}: a busy machine may have caused this result, so the check runs again, alone",
+            check.table.id
+        ));
+        let _alone = stop.run_until_cancelled(self.machine.write()).await;
+        let mut second = self.grade_once(check, stop).await;
+        let lang = self.setup.lang;
+        if second.overload == Overload::Likely {
+            if second.verdict == Verdict::Passed {
+                second.finding = Finding::of_cause(say!(
+                    lang,
+                    "no mistake showed, but late messages can hide one",
+                    "aucune erreur n'est apparue, mais des messages en retard peuvent en cacher une"
+                ));
+                second.is_missed = true;
+            }
+            second.verdict = Verdict::Unknown;
+            second.finding.hint = Some(say!(
+                lang,
+                "This run shows nothing, because the machine was too busy. Close other programs, and grade again.",
+                "Cet essai ne montre rien, car la machine était trop chargée. Fermez d'autres programmes, et relancez l'évaluation."
+            ));
+        } else if first.verdict == Verdict::Failed && second.verdict == Verdict::Passed {
+            (first.verdict, first.is_missed) = (Verdict::Unknown, true);
+            first.finding.hint = Some(say!(
+                lang,
+                "The check passed when it ran again, alone. Perhaps the machine was too busy, or the mistake shows only sometimes. Grade again with --jobs 1.",
+                "La vérification a réussi lorsqu'elle a été rejouée seule. La machine était peut-être trop chargée, ou l'erreur n'apparaît que parfois. Relancez avec --jobs 1."
+            ));
+            return first;
+        }
+        second
+    }
+
+    /// Plays a check, and then again with private networks if its failure is in doubt.
+    async fn grade_once(&self, check: &'a Check, stop: &CancellationToken) -> Graded<'a> {
+        let began = Instant::now();
+        let graded = match self.grade_on(check, &self.setup.program, stop).await {
+            Err(error) => self.not_booted(check, error),
+            Ok(graded) if graded.is_doubted => self.repeat_in_private(graded, stop).await,
+            Ok(graded) => graded,
+        };
+        Graded {
+            took: began.elapsed(),
+            ..graded
+        }
+    }
+
+    /// Returns `doubted` itself if the nodes cannot run with private networks.
+    async fn repeat_in_private(
+        &self,
+        mut doubted: Graded<'a>,
+        stop: &CancellationToken,
+    ) -> Graded<'a> {
+        let lang = self.setup.lang;
+        let Some(private) = self.setup.program.in_private_networks().await else {
+            return doubted;
+        };
+
+        match self.grade_on(doubted.check, &private, stop).await {
+            Ok(mut repeated) => {
+                repeated.finding.notes.push(say!(
+                    lang,
+                    "This result comes from private networks. On the shared one, the check failed after connections opened during a cut.",
+                    "Ce résultat vient des réseaux privés. Sur le réseau partagé, la vérification a échoué après l'ouverture de connexions pendant une coupure."
+                ));
+                repeated
+            }
+            Err(error) => {
+                doubted.finding.notes.push(say!(
+                    lang,
+                    "The project does not start with private networks: {error}",
+                    "Le projet ne démarre pas avec des réseaux privés : {error}"
+                ));
+                doubted
+            }
+        }
+    }
+
+    async fn grade_on(
+        &self,
+        check: &'a Check,
+        program: &EngineSpec,
+        stop: &CancellationToken,
+    ) -> Result<Graded<'a>, StartError> {
+        let mut graded = None;
+        if let Some(booted) = stop.run_until_cancelled(self.boot(check, program)).await {
+            let cluster = booted?;
+            graded = stop.run_until_cancelled(self.play(check, &cluster)).await;
+            cluster.stop().await;
+        }
+        Ok(graded.unwrap_or_else(|| interrupted(check, self.setup.lang)))
+    }
+
+    async fn boot(
+        &self,
+        check: &Check,
+        program: &EngineSpec,
+    ) -> Result<TemporaryCluster, StartError> {
+        let setup = &check.script.scenario.setup;
+        let recorder = match self.setup.lang {
+            Lang::En => Recorder::new(RECORDING_BYTES, |event| Lang::En.recorded_sentence(event)),
+            Lang::Fr => Recorder::new(RECORDING_BYTES, |event| Lang::Fr.recorded_sentence(event)),
+        };
+        let level = check.table.level.max(self.setup.level);
+        let mut engine = under_contract(program, level);
+        engine.lang = self.setup.lang;
+        let _turn = self.boots.acquire().await;
+        let cluster = (self.setup.start)(setup, engine, recorder).await?;
+        self.booted.borrow_mut().insert(setup.nodes);
+        Ok(cluster)
+    }
+
+    fn not_booted(&self, check: &'a Check, error: StartError) -> Graded<'a> {
+        let cause = match NodeFailure::of(&error) {
+            Some(failure) if failure.blames_program() => failure,
+            _ => return Graded::unknown(check, error.to_string()),
+        };
+        let mut finding = Finding::of_boot(cause, self.setup.lang);
+        if self.setup.program.has_routes() {
+            // These parts describe the chapter's contract.
+            (finding.done, finding.expected, finding.hint) = Default::default();
+        }
+        if self.setup.jobs == 1
+            || !self
+                .booted
+                .borrow()
+                .contains(&check.script.scenario.setup.nodes)
+        {
+            return Graded::new(check, Verdict::Failed, finding);
+        }
+        finding.hint = Some(say!(
+            self.setup.lang,
+            "The program started before. The machine may be busy, or the clusters share a port or a file outside DATA_DIR: try --jobs 1.",
+            "Le programme a déjà démarré. La machine est peut-être chargée, ou les clusters partagent un port ou un fichier hors de DATA_DIR : essayez --jobs 1."
+        ));
+        Graded::new(check, Verdict::Unknown, finding)
+    }
+
+    async fn play(&self, check: &'a Check, cluster: &TemporaryCluster) -> Graded<'a> {
+        let (control, lang) = (&cluster.control, self.setup.lang);
+        let log = self.setup.log;
+        let log = |line: &str| log(&format!("{}: {}", check.table.id, clean(line.trim())));
+        // The caller drops this future instead: a cluster that is about to end need not settle.
+        let never = CancellationToken::new();
+        let playing = play_check(
+            &check.script,
+            control.clone(),
+            cluster.host().store_clients(),
+            self.setup.seed,
+            lang,
+            &log,
+            &never,
+        );
+        let (played, stalled) = measure_stalls(playing).await;
+        let played = match played {
+            Ok(played) => played,
+            Err(why) => return Graded::unknown(check, why),
+        };
+        let mut graded = match &played.verdict {
+            CheckVerdict::Passed => {
+                let finding = Finding::of_pass(&played.schedules, lang);
+                let mut passed = Graded::new(check, Verdict::Passed, finding);
+                if check.script.has_given() && overload::is_heavy(stalled).await {
+                    passed.overload = Overload::Likely;
+                }
+                passed
+            }
+            CheckVerdict::Missed(_) if played.lacks_candidates => {
+                let why = say!(
+                    lang,
+                    "it needs a `term`, or a `role` that tells a candidate from a follower",
+                    "il lui faut un `term`, ou un `role` qui distingue un candidat d'un follower"
+                );
+                return Graded {
+                    is_missed: true,
+                    ..Graded::new(check, Verdict::Skipped, Finding::of_cause(why))
+                };
+            }
+            CheckVerdict::Missed(why) => Graded {
+                is_missed: true,
+                ..Graded::unknown(check, describe_missed(why, lang))
+            },
+            CheckVerdict::Unknown(why) => Graded::unknown(check, why.clone()),
+            CheckVerdict::Failed(failure) => {
+                let finding = Finding::of_failure(failure, &played.played.run, control, lang).await;
+                let is_heavy = !failure.is_final && overload::is_heavy(stalled).await;
+                Graded {
+                    overload: overload::assess(failure, &played.played.run, stalled, is_heavy),
+                    is_final: failure.is_final,
+                    ..Graded::new(check, Verdict::Failed, finding)
+                }
+            }
+        };
+        graded.finding.adapt_to(&self.setup.program);
+        self.collect_warnings(cluster, &mut graded);
+        if let Some(store) = cluster.host().store() {
+            let openings = describe_openings_in_cuts(&store, lang);
+            graded.finding.notes.extend(openings);
+
+            if graded.verdict == Verdict::Failed && played.is_doubted {
+                graded = doubted(graded, &describe_doubt(&store, lang), lang);
+            }
+        }
+        let recording = cluster.recording(graded.verdict != Verdict::Passed).await;
+        graded.page = recording.map(|recording| (self.setup.draw)(&graded, &played, recording));
+        graded
+    }
+}
+
+/// Takes back a failure. The checks that rest on this one still run, because they may find a sure one.
+fn doubted<'a>(failed: Graded<'a>, doubt: &str, lang: Lang) -> Graded<'a> {
+    let finding = Finding {
+        hint: Some(say!(
+            lang,
+            "No verdict: {doubt}.",
+            "Pas de verdict : {doubt}."
+        )),
+        ..failed.finding
+    };
+
+    Graded {
+        is_missed: true,
+        is_doubted: true,
+        ..Graded::new(failed.check, Verdict::Unknown, finding)
+    }
+}
+
+pub(crate) fn interrupted(check: &Check, lang: Lang) -> Graded<'_> {
+    Graded::unknown(
+        check,
+        say!(
+            lang,
+            "the grading was interrupted",
+            "l'évaluation a été interrompue"
+        ),
+    )
+}

@@ -1,0 +1,157 @@
+//! Grades a student's node: chooses checks, plays them side by side, and explains their failures.
+
+pub(crate) mod finding;
+pub(crate) mod grader;
+pub(crate) mod minimum;
+pub(crate) mod overload;
+pub(crate) mod schedule;
+pub(crate) mod suite;
+mod traffic;
+
+use std::time::Duration;
+
+use serde::Serialize;
+
+use crate::base::event::event_text::{Lang, say};
+use crate::external::grade::finding::Finding;
+use crate::external::grade::overload::Overload;
+use crate::model::wire::data::Consistency;
+use crate::trials::scenario::check::CheckTable;
+use crate::trials::scenario::engine::Lack;
+use crate::trials::scenario::extras::Script;
+
+pub(crate) struct Check {
+    /// The path of a teacher's file, or the name of a built-in one.
+    pub(crate) file: String,
+    pub(crate) table: CheckTable,
+    pub(crate) script: Script,
+    pub(crate) exclusion: Option<Exclusion>,
+    /// Otherwise only a pass, a crash or a wrong history counts.
+    pub(crate) is_demanded: bool,
+}
+
+/// Why the user's routes or Compose file rule a check out.
+pub(crate) enum Exclusion {
+    /// It sends requests of the chapter's API.
+    ChapterApi,
+    Lacks(Lack),
+    /// It needs this many nodes.
+    Nodes(usize),
+}
+
+impl Exclusion {
+    fn describe(&self, lang: Lang) -> String {
+        let lack = match self {
+            Exclusion::ChapterApi => {
+                return say!(
+                    lang,
+                    "only for the chapter's API",
+                    "seulement pour l'API du chapitre"
+                );
+            }
+            Exclusion::Nodes(count) => {
+                return say!(
+                    lang,
+                    "only for a Compose file with at least {count} nodes",
+                    "seulement pour un fichier Compose d'au moins {count} nœuds"
+                );
+            }
+            // A fixed leader is a design, and no mistake in the routes.
+            Exclusion::Lacks(Lack::Leaders) => {
+                return say!(
+                    lang,
+                    "only for nodes that elect their leader; the routes describe no elections",
+                    "seulement pour des nœuds qui élisent leur leader ; les routes ne décrivent pas d'élection"
+                );
+            }
+            Exclusion::Lacks(Lack::Terms) => say!(lang, "terms", "les termes"),
+            Exclusion::Lacks(Lack::Delete) => "[delete]".to_owned(),
+            Exclusion::Lacks(Lack::Reads(Consistency::Local, _)) => {
+                say!(lang, "reads at followers", "les lectures sur les followers")
+            }
+            Exclusion::Lacks(lack) => lack.what(),
+        };
+        say!(
+            lang,
+            "the routes lack what it needs: {lack}",
+            "les routes ne le permettent pas : {lack}"
+        )
+    }
+}
+
+impl Check {
+    pub(crate) fn title(&self, lang: Lang) -> &str {
+        let french = self.table.title_fr.as_ref().filter(|_| lang == Lang::Fr);
+        french.unwrap_or(&self.table.title)
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Verdict {
+    Passed,
+    Failed,
+    Skipped,
+    /// The run shows nothing about the program.
+    Unknown,
+}
+
+impl Verdict {
+    /// Returns the verdict of a whole grading, in which `count` counts the checks with each verdict.
+    pub(crate) fn overall(count: impl Fn(Verdict) -> usize) -> Verdict {
+        let decisive = [Verdict::Failed, Verdict::Unknown, Verdict::Passed];
+        // The routes may allow no check at all.
+        decisive
+            .into_iter()
+            .find(|it| count(*it) > 0)
+            .unwrap_or(Verdict::Unknown)
+    }
+}
+
+/// The result of a check.
+pub(crate) struct Graded<'a> {
+    pub(crate) check: &'a Check,
+    pub(crate) verdict: Verdict,
+    pub(crate) took: Duration,
+    pub(crate) finding: Finding,
+    /// The id of the check whose result skips this one.
+    pub(crate) blocked_by: Option<&'a str>,
+    /// The HTML of a run that did not pass.
+    pub(crate) page: Option<String>,
+    pub(crate) overload: Overload,
+    /// It failed because of a crash or a wrong history.
+    pub(crate) is_final: bool,
+    /// It is unknown only because a schedule did not happen or a failure did not repeat. That says nothing against the
+    /// checks that need it.
+    pub(crate) is_missed: bool,
+    /// It is unknown, because its failure may come from connections that opened during a cut.
+    is_doubted: bool,
+}
+
+impl<'a> Graded<'a> {
+    pub(crate) fn new(check: &'a Check, verdict: Verdict, finding: Finding) -> Graded<'a> {
+        Graded {
+            check,
+            verdict,
+            took: Duration::ZERO,
+            finding,
+            blocked_by: None,
+            page: None,
+            overload: Overload::None,
+            is_final: false,
+            is_missed: false,
+            is_doubted: false,
+        }
+    }
+
+    pub(crate) fn unknown(check: &'a Check, why: String) -> Graded<'a> {
+        Graded::new(check, Verdict::Unknown, Finding::of_cause(why))
+    }
+
+    fn skipped(check: &'a Check, need: &'a Check) -> Graded<'a> {
+        Graded {
+            blocked_by: Some(&need.table.id),
+            ..Graded::new(check, Verdict::Skipped, Finding::default())
+        }
+    }
+}
