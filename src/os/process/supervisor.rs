@@ -14,6 +14,7 @@ use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
+use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver};
 use std::time::{Duration, Instant};
 
@@ -37,6 +38,8 @@ const SHARED_MEMORY_TIMEOUT: Duration = Duration::from_secs(5);
 /// A server that restarts itself has no shared memory for a moment.
 const SHARED_MEMORY_GAP: Duration = Duration::from_millis(200);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// A terminal sends these to its whole foreground process group.
+const TERMINAL_SIGNALS: [i32; 2] = [SIGINT, SIGQUIT];
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Invocation {
@@ -195,11 +198,20 @@ impl Invocation {
 fn run() -> io::Result<()> {
     let mut socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     let (invocation, streams) = Invocation::receive(&socket)?;
-    let signals = Signals::new([SIGCHLD, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2])?;
+    let signals = Signals::new([SIGCHLD, SIGTERM, SIGUSR1, SIGUSR2])?;
     let handle = signals.handle();
     let events = listen(signals)?;
     let errors = File::from(streams[2].try_clone()?);
+
+    // Until `spawn` has left the program's group, Ctrl-C reaches both of us. Passing it on would deliver it twice.
+    for signal in TERMINAL_SIGNALS {
+        signal_hook::flag::register(signal, Arc::default())?;
+    }
     let program = invocation.spawn(streams);
+    for signal in TERMINAL_SIGNALS {
+        let _ = handle.add_signal(signal);
+    }
+
     if let Err(error) = &program
         && invocation.other_group.is_some()
     {
