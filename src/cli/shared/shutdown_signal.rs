@@ -80,6 +80,11 @@ impl ShutdownSignal {
         before_exit: impl FnOnce() + Send + 'static,
     ) -> CancellationToken {
         let token = CancellationToken::new();
+        // Tokio may have seen this signal too, so the next one from `wait` does not count as a second.
+        if self.is_received {
+            token.cancel();
+        }
+
         let cancelled = token.clone();
         task::spawn(async move {
             self.wait().await;
@@ -96,5 +101,27 @@ impl ShutdownSignal {
             self.wait().await;
             std::process::exit(130);
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn signal_that_tokio_has_missed_cancels_the_token() {
+        for is_received in [false, true] {
+            // A handler for SIGINT would keep Ctrl-C from ending the other tests.
+            let listen = || signal(SignalKind::window_change()).unwrap();
+            let shutdown = ShutdownSignal {
+                interrupt: listen(),
+                terminate: listen(),
+                hangup: None,
+                ignores_hangup: true,
+                is_received,
+            };
+
+            assert_eq!(shutdown.into_token().is_cancelled(), is_received);
+        }
     }
 }
