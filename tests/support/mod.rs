@@ -520,6 +520,11 @@ pub fn kill(pid: u32) {
 
 pub fn signal(pid: u32, name: &str) {
     assert!(send(pid, name));
+
+    // The threads of the process run on until one of them has taken the signal.
+    if name == "STOP" {
+        await_that("the stop", || process_state(pid) == Some('T'));
+    }
 }
 
 /// A small system has `kill` only in its shell.

@@ -167,7 +167,9 @@ fn only_executable_files_are_programs() {
 #[tokio::test]
 async fn stop_wakes_a_paused_program_for_sigterm_and_kills_one_that_ignores_it() {
     let guardian = Guardian::start().unwrap();
-    let mut process = start(&guardian, "trap 'exit 7' TERM; echo; read -r _");
+    // The shell must not block: if the signal came just before `read`, its trap would wait for input.
+    let script = "trap 'exit 7' TERM; echo; while :; do :; done";
+    let mut process = start(&guardian, script);
     process.stdout.take().unwrap().read_u8().await.unwrap();
     process.pause().await;
     process.stop(Duration::from_secs(60)).await;
