@@ -54,11 +54,13 @@ fn failover_loses_the_write_of_the_isolated_master() {
         up.json(&["status", "--json"])["term"].as_u64() > Some(0)
     });
     assert_eq!(redis_cli(&up, 1, &["GET", "name"]), "Bob");
-    assert_eq!(up.says(&["get", "name", "--from", "leader"]), "Alice");
 
-    // A master that returns as a replica of node-1, which replicates from it, would leave no master at all.
+    // Two nodes lead, and `--from leader` takes the old one if the new one answers late.
     let status = up.json(&["status", "--json"]);
     let leader = status["leader"].as_str().unwrap();
+    assert_eq!(up.says(&["get", "name", "--from", leader]), "Alice");
+
+    // A master that returns as a replica of node-1, which replicates from it, would leave no master at all.
     up.says(&["kill", leader, "--wipe"]);
     up.says(&["revive", leader]);
     let number = leader["node-".len()..].parse().unwrap();
