@@ -6,17 +6,31 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 
-use futures_util::FutureExt;
+pub(crate) use futures_util::future::{BoxFuture, LocalBoxFuture};
 use futures_util::future::{MaybeDone, maybe_done};
 use tokio::task::JoinHandle;
 use tokio_util::task::TaskTracker;
+
+/// Boxes the body of an async method, for a trait that is used as `dyn`.
+///
+/// Such a method gives all its references one lifetime, and has no `where` clause. `#[async_trait]` would add bounds
+/// between lifetimes. Under those, rustc does not cache its proofs of `Send`, and repeats them in each method
+/// (rust-lang/rust#157595). That would make the build of this crate a third longer.
+pub(crate) fn boxed<'a, T>(body: impl Future<Output = T> + Send + 'a) -> BoxFuture<'a, T> {
+    Box::pin(body)
+}
+
+/// Like [`boxed`], for a future that stays on its thread.
+pub(crate) fn boxed_local<'a, T>(body: impl Future<Output = T> + 'a) -> LocalBoxFuture<'a, T> {
+    Box::pin(body)
+}
 
 /// Runs `work` in a task of its own.
 ///
 /// The future is boxed. Otherwise the compiler builds Tokio's code for tasks anew for each future, as
 /// `cargo llvm-lines` shows.
 pub fn spawn<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
-    tokio::spawn(work.boxed())
+    tokio::spawn(boxed(work))
 }
 
 /// Like [`spawn`], for a task that `tracker` waits for.
@@ -24,7 +38,7 @@ pub(crate) fn spawn_in<T: Send + 'static>(
     tracker: &TaskTracker,
     work: impl Future<Output = T> + Send + 'static,
 ) {
-    tracker.spawn(work.boxed());
+    tracker.spawn(boxed(work));
 }
 
 /// Runs some futures side by side, and returns their results in the same order.

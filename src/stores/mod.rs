@@ -9,10 +9,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
-
 use self::digest::Digest;
 use crate::base::event::event_text::{Lang, say};
+use crate::base::task::{BoxFuture, boxed};
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::client::data::{RequestError, WriteOptions, WriteOutcome};
@@ -27,7 +26,6 @@ pub(crate) type WriteResult = Result<WriteOutcome, RequestError>;
 ///
 /// It sends a write at most once. It reports "not done" only if the store proves that; every other failure of a write
 /// is [`RequestError::OutcomeUnknown`]. Versions are opaque text that fits into an `ETag`.
-#[async_trait]
 pub(crate) trait StoreClient: Send + Sync {
     fn capabilities(&self) -> ClientCapabilities;
 
@@ -42,62 +40,88 @@ pub(crate) trait StoreClient: Send + Sync {
     }
 
     /// Returns what `node` itself believes, without asking other nodes.
-    async fn probe(&self, node: &NodeId) -> Result<NodeStatus, RequestError>;
+    fn probe<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Result<NodeStatus, RequestError>>;
 
-    async fn get(&self, node: &NodeId, key: &Key, consistency: Consistency) -> ReadResult;
+    fn get<'a>(
+        &'a self,
+        node: &'a NodeId,
+        key: &'a Key,
+        consistency: Consistency,
+    ) -> BoxFuture<'a, ReadResult>;
 
     /// Returns all concurrent values of the key, and their version.
-    async fn get_siblings(
-        &self,
-        node: &NodeId,
-        key: &Key,
+    fn get_siblings<'a>(
+        &'a self,
+        node: &'a NodeId,
+        key: &'a Key,
         consistency: Consistency,
-    ) -> Result<(Vec<Value>, Option<String>), RequestError> {
-        let found = self.get(node, key, consistency).await?;
-        Ok(found
-            .map(|(value, version)| (vec![value], version))
-            .unwrap_or_default())
+    ) -> BoxFuture<'a, Result<(Vec<Value>, Option<String>), RequestError>> {
+        boxed(async move {
+            let found = self.get(node, key, consistency).await?;
+            Ok(found
+                .map(|(value, version)| (vec![value], version))
+                .unwrap_or_default())
+        })
     }
 
     /// The body of [`WriteOutcome::Applied`] is not used.
-    async fn put(
-        &self,
-        node: &NodeId,
-        key: &Key,
-        value: &Value,
-        options: &WriteOptions,
-    ) -> WriteResult;
+    fn put<'a>(
+        &'a self,
+        node: &'a NodeId,
+        key: &'a Key,
+        value: &'a Value,
+        options: &'a WriteOptions,
+    ) -> BoxFuture<'a, WriteResult>;
 
-    async fn delete(&self, node: &NodeId, key: &Key, options: &WriteOptions) -> WriteResult;
+    fn delete<'a>(
+        &'a self,
+        node: &'a NodeId,
+        key: &'a Key,
+        options: &'a WriteOptions,
+    ) -> BoxFuture<'a, WriteResult>;
 
     /// Returns one page of the keys that `node` holds.
-    async fn scan(&self, _node: &NodeId, _scan: &Scan) -> Result<Page, RequestError> {
-        Err(unsupported("list keys"))
+    fn scan<'a>(
+        &'a self,
+        _node: &'a NodeId,
+        _scan: &'a Scan,
+    ) -> BoxFuture<'a, Result<Page, RequestError>> {
+        boxed(async move { Err(unsupported("list keys")) })
     }
 
     /// Reads all data of `node`, for a comparison with other nodes.
-    async fn digest(&self, node: &NodeId) -> Result<Digest, RequestError> {
-        let (mut scan, mut digest) = (Scan::default(), Digest::default());
-        loop {
-            let page = self.scan(node, &scan).await?;
-            for entry in page.entries {
-                digest.add(entry.key, entry.value, false);
+    fn digest<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Result<Digest, RequestError>> {
+        boxed(async move {
+            let (mut scan, mut digest) = (Scan::default(), Digest::default());
+            loop {
+                let page = self.scan(node, &scan).await?;
+                for entry in page.entries {
+                    digest.add(entry.key, entry.value, false);
+                }
+                scan.cursor = page.next;
+                if scan.cursor.is_none() {
+                    return Ok(digest);
+                }
             }
-            scan.cursor = page.next;
-            if scan.cursor.is_none() {
-                return Ok(digest);
-            }
-        }
+        })
     }
 
     /// Writes `entries` in their order, byte for byte. After an error any of them may have been written.
-    async fn put_all(&self, _node: &NodeId, _entries: &[RawEntry]) -> Result<(), RequestError> {
-        Err(unsupported("import keys"))
+    fn put_all<'a>(
+        &'a self,
+        _node: &'a NodeId,
+        _entries: &'a [RawEntry],
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        boxed(async move { Err(unsupported("import keys")) })
     }
 
     /// Asks `leader` to hand over to `to`.
-    async fn transfer(&self, _leader: &NodeId, _to: &NodeId) -> Result<(), RequestError> {
-        Err(unsupported("transfer the leadership"))
+    fn transfer<'a>(
+        &'a self,
+        _leader: &'a NodeId,
+        _to: &'a NodeId,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        boxed(async move { Err(unsupported("transfer the leadership")) })
     }
 }
 

@@ -5,11 +5,11 @@ use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
+use crate::base::task::{BoxFuture, boxed};
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::client::data::{
@@ -145,84 +145,114 @@ impl SitesClient {
     }
 }
 
-#[async_trait]
 impl StoreClient for SitesClient {
     fn capabilities(&self) -> ClientCapabilities {
         capabilities()
     }
 
-    async fn probe(&self, node: &NodeId) -> Result<NodeStatus, RequestError> {
-        self.http.status(self.url(node)?, false).await
+    fn probe<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Result<NodeStatus, RequestError>> {
+        boxed(async move { self.http.status(self.url(node)?, false).await })
     }
 
-    async fn get(&self, node: &NodeId, key: &Key, consistency: Consistency) -> ReadResult {
-        self.http.get(self.url(node)?, key, consistency).await
-    }
-
-    async fn get_siblings(
-        &self,
-        node: &NodeId,
-        key: &Key,
+    fn get<'a>(
+        &'a self,
+        node: &'a NodeId,
+        key: &'a Key,
         consistency: Consistency,
-    ) -> Result<(Vec<Value>, Option<String>), RequestError> {
-        self.http
-            .get_siblings(self.url(node)?, key, consistency)
-            .await
+    ) -> BoxFuture<'a, ReadResult> {
+        boxed(async move { self.http.get(self.url(node)?, key, consistency).await })
     }
 
-    async fn put(&self, node: &NodeId, key: &Key, value: &Value, _: &WriteOptions) -> WriteResult {
-        self.write(node, key, Some(value)).await
-    }
-
-    async fn delete(&self, node: &NodeId, key: &Key, _: &WriteOptions) -> WriteResult {
-        self.write(node, key, None).await
-    }
-
-    async fn scan(&self, node: &NodeId, scan: &Scan) -> Result<Page, RequestError> {
-        let encode = |text: &str| encode_key(&Key::new(text));
-        let values = if scan.keys_only { "no" } else { "yes" };
-        let prefix = encode(&String::from_utf8_lossy(&scan.prefix));
-        let after = scan
-            .cursor
-            .as_ref()
-            .map(|after| format!("&after={}", encode(after)));
-        let path = format!(
-            "/keys?values={values}&prefix={prefix}{}",
-            after.unwrap_or_default()
-        );
-        let response = send(self.http.request(Method::GET, self.url(node)?, &path)).await?;
-        let (status, body) = (response.status(), text(response).await?);
-        let page = serde_json::from_str::<EntryPage<Listed>>(&body).ok();
-        let page = page
-            .filter(|_| status == StatusCode::OK)
-            .ok_or_else(|| unavailable(&body))?;
-        let entry = |listed: &Listed| RawEntry {
-            key: listed.key.as_str().into(),
-            value: match listed
-                .value
-                .as_ref()
-                .and_then(|json| Value::stored(json.get()))
-            {
-                Some(value) => to_stored(&value),
-                None if scan.keys_only => Vec::new(),
-                None => "null".into(),
-            },
-        };
-        Ok(Page {
-            entries: page.entries.iter().map(entry).collect(),
-            next: page.next,
+    fn get_siblings<'a>(
+        &'a self,
+        node: &'a NodeId,
+        key: &'a Key,
+        consistency: Consistency,
+    ) -> BoxFuture<'a, Result<(Vec<Value>, Option<String>), RequestError>> {
+        boxed(async move {
+            self.http
+                .get_siblings(self.url(node)?, key, consistency)
+                .await
         })
     }
 
-    async fn put_all(&self, node: &NodeId, entries: &[RawEntry]) -> Result<(), RequestError> {
-        for entry in entries {
-            match self.oversized_siblings(node, entry).await {
-                Some((key, values)) => self.put_siblings(node, &key, &values).await?,
-                None => {
-                    super::put_each(self, node, slice::from_ref(entry), "the chapter's API").await?
+    fn put<'a>(
+        &'a self,
+        node: &'a NodeId,
+        key: &'a Key,
+        value: &'a Value,
+        _: &'a WriteOptions,
+    ) -> BoxFuture<'a, WriteResult> {
+        boxed(async move { self.write(node, key, Some(value)).await })
+    }
+
+    fn delete<'a>(
+        &'a self,
+        node: &'a NodeId,
+        key: &'a Key,
+        _: &'a WriteOptions,
+    ) -> BoxFuture<'a, WriteResult> {
+        boxed(async move { self.write(node, key, None).await })
+    }
+
+    fn scan<'a>(
+        &'a self,
+        node: &'a NodeId,
+        scan: &'a Scan,
+    ) -> BoxFuture<'a, Result<Page, RequestError>> {
+        boxed(async move {
+            let encode = |text: &str| encode_key(&Key::new(text));
+            let values = if scan.keys_only { "no" } else { "yes" };
+            let prefix = encode(&String::from_utf8_lossy(&scan.prefix));
+            let after = scan
+                .cursor
+                .as_ref()
+                .map(|after| format!("&after={}", encode(after)));
+            let path = format!(
+                "/keys?values={values}&prefix={prefix}{}",
+                after.unwrap_or_default()
+            );
+            let response = send(self.http.request(Method::GET, self.url(node)?, &path)).await?;
+            let (status, body) = (response.status(), text(response).await?);
+            let page = serde_json::from_str::<EntryPage<Listed>>(&body).ok();
+            let page = page
+                .filter(|_| status == StatusCode::OK)
+                .ok_or_else(|| unavailable(&body))?;
+            let entry = |listed: &Listed| RawEntry {
+                key: listed.key.as_str().into(),
+                value: match listed
+                    .value
+                    .as_ref()
+                    .and_then(|json| Value::stored(json.get()))
+                {
+                    Some(value) => to_stored(&value),
+                    None if scan.keys_only => Vec::new(),
+                    None => "null".into(),
+                },
+            };
+            Ok(Page {
+                entries: page.entries.iter().map(entry).collect(),
+                next: page.next,
+            })
+        })
+    }
+
+    fn put_all<'a>(
+        &'a self,
+        node: &'a NodeId,
+        entries: &'a [RawEntry],
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        boxed(async move {
+            for entry in entries {
+                match self.oversized_siblings(node, entry).await {
+                    Some((key, values)) => self.put_siblings(node, &key, &values).await?,
+                    None => {
+                        super::put_each(self, node, slice::from_ref(entry), "the chapter's API")
+                            .await?
+                    }
                 }
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 }

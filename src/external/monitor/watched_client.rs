@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use async_trait::async_trait;
 use http::{HeaderMap, Method, StatusCode};
 
+use crate::base::task::{BoxFuture, boxed};
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::client::data::{RequestError, WriteOptions, WriteOutcome, has_load_mark};
@@ -151,7 +151,6 @@ fn error_status(error: &RequestError) -> StatusCode {
     }
 }
 
-#[async_trait]
 impl StoreClient for WatchedClient {
     fn capabilities(&self) -> ClientCapabilities {
         self.inner.capabilities()
@@ -166,63 +165,91 @@ impl StoreClient for WatchedClient {
     }
 
     /// The monitor learns from each answer, so the events never lag behind what a command has seen.
-    async fn probe(&self, node: &NodeId) -> Result<NodeStatus, RequestError> {
-        let began = Instant::now();
-        let answer = self.inner.probe(node).await?;
-        self.shared.publish(node, began, Some(&answer));
-        Ok(answer)
+    fn probe<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Result<NodeStatus, RequestError>> {
+        boxed(async move {
+            let began = Instant::now();
+            let answer = self.inner.probe(node).await?;
+            self.shared.publish(node, began, Some(&answer));
+            Ok(answer)
+        })
     }
 
-    async fn get(&self, node: &NodeId, key: &Key, consistency: Consistency) -> ReadResult {
-        let operation = self
-            .records_reads
-            .then(|| self.begin(Method::GET, node, key));
-        let result = self.inner.get(node, key, consistency).await;
-        if let Some(mut operation) = operation {
-            operation.level = Some(consistency);
-            (operation.status, operation.value) = match &result {
-                Ok(Some((value, _))) => (Some(StatusCode::OK), Some(value.clone())),
-                Ok(None) => (Some(StatusCode::NOT_FOUND), None),
-                Err(error) => (Some(error_status(error)), None),
-            };
-        }
-        result
+    fn get<'a>(
+        &'a self,
+        node: &'a NodeId,
+        key: &'a Key,
+        consistency: Consistency,
+    ) -> BoxFuture<'a, ReadResult> {
+        boxed(async move {
+            let operation = self
+                .records_reads
+                .then(|| self.begin(Method::GET, node, key));
+            let result = self.inner.get(node, key, consistency).await;
+            if let Some(mut operation) = operation {
+                operation.level = Some(consistency);
+                (operation.status, operation.value) = match &result {
+                    Ok(Some((value, _))) => (Some(StatusCode::OK), Some(value.clone())),
+                    Ok(None) => (Some(StatusCode::NOT_FOUND), None),
+                    Err(error) => (Some(error_status(error)), None),
+                };
+            }
+            result
+        })
     }
 
-    async fn put(
-        &self,
-        node: &NodeId,
-        key: &Key,
-        value: &Value,
-        options: &WriteOptions,
-    ) -> WriteResult {
-        self.write(node, key, Some(value), options).await
+    fn put<'a>(
+        &'a self,
+        node: &'a NodeId,
+        key: &'a Key,
+        value: &'a Value,
+        options: &'a WriteOptions,
+    ) -> BoxFuture<'a, WriteResult> {
+        boxed(async move { self.write(node, key, Some(value), options).await })
     }
 
-    async fn delete(&self, node: &NodeId, key: &Key, options: &WriteOptions) -> WriteResult {
-        self.write(node, key, None, options).await
+    fn delete<'a>(
+        &'a self,
+        node: &'a NodeId,
+        key: &'a Key,
+        options: &'a WriteOptions,
+    ) -> BoxFuture<'a, WriteResult> {
+        boxed(async move { self.write(node, key, None, options).await })
     }
 
-    async fn scan(&self, node: &NodeId, scan: &Scan) -> Result<Page, RequestError> {
-        self.inner.scan(node, scan).await
+    fn scan<'a>(
+        &'a self,
+        node: &'a NodeId,
+        scan: &'a Scan,
+    ) -> BoxFuture<'a, Result<Page, RequestError>> {
+        boxed(async move { self.inner.scan(node, scan).await })
     }
 
-    async fn digest(&self, node: &NodeId) -> Result<Digest, RequestError> {
-        self.inner.digest(node).await
+    fn digest<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Result<Digest, RequestError>> {
+        boxed(async move { self.inner.digest(node).await })
     }
 
-    async fn put_all(&self, node: &NodeId, entries: &[RawEntry]) -> Result<(), RequestError> {
-        // An import may bring an earlier value back, which must not look like a loss.
-        for key in entries
-            .iter()
-            .filter_map(|entry| std::str::from_utf8(&entry.key).ok())
-        {
-            self.shared.state().ledger.close(&Key::new(key), u64::MAX);
-        }
-        self.inner.put_all(node, entries).await
+    fn put_all<'a>(
+        &'a self,
+        node: &'a NodeId,
+        entries: &'a [RawEntry],
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        boxed(async move {
+            // An import may bring an earlier value back, which must not look like a loss.
+            for key in entries
+                .iter()
+                .filter_map(|entry| std::str::from_utf8(&entry.key).ok())
+            {
+                self.shared.state().ledger.close(&Key::new(key), u64::MAX);
+            }
+            self.inner.put_all(node, entries).await
+        })
     }
 
-    async fn transfer(&self, leader: &NodeId, to: &NodeId) -> Result<(), RequestError> {
-        self.inner.transfer(leader, to).await
+    fn transfer<'a>(
+        &'a self,
+        leader: &'a NodeId,
+        to: &'a NodeId,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        boxed(async move { self.inner.transfer(leader, to).await })
     }
 }

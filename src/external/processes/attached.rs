@@ -2,10 +2,9 @@
 
 use std::sync::{Arc, OnceLock, Weak};
 
-use async_trait::async_trait;
-
 use crate::base::event::Event;
 use crate::base::rng::Rng;
+use crate::base::task::{BoxFuture, boxed};
 use crate::base::types::{Mode, NodeId};
 use crate::external::monitor::Monitor;
 use crate::external::processes::recipe::Recipe;
@@ -102,7 +101,6 @@ fn not_ours<T>() -> Result<T, EngineError> {
     Err(EngineError::Unsupported(why.to_owned()))
 }
 
-#[async_trait]
 impl NodeHost for AttachedHost {
     fn core(&self) -> &Arc<ClusterCore> {
         &self.core
@@ -116,33 +114,61 @@ impl NodeHost for AttachedHost {
         always_running(&self.info)
     }
 
-    async fn find_leader(&self) -> Option<NodeId> {
-        self.monitor.get()?.find_leader().await
+    fn find_leader(&self) -> BoxFuture<'_, Option<NodeId>> {
+        boxed(async move { self.monitor.get()?.find_leader().await })
     }
 
-    async fn kill(&self, _: &Caller, _: &NodeId, _: DiskDamage) -> Result<bool, EngineError> {
-        not_ours()
+    fn kill<'a>(
+        &'a self,
+        _: &'a Caller,
+        _: &'a NodeId,
+        _: DiskDamage,
+    ) -> BoxFuture<'a, Result<bool, EngineError>> {
+        boxed(async move { not_ours() })
     }
 
-    async fn revive(&self, _: &Caller, _: &NodeId, _: bool) -> Result<Revived, EngineError> {
-        not_ours()
+    fn revive<'a>(
+        &'a self,
+        _: &'a Caller,
+        _: &'a NodeId,
+        _: bool,
+    ) -> BoxFuture<'a, Result<Revived, EngineError>> {
+        boxed(async move { not_ours() })
     }
 
-    async fn check_fault(&self, _: &NodeId, _: &Fault) -> Result<(), EngineError> {
-        not_ours()
+    fn check_fault<'a>(
+        &'a self,
+        _: &'a NodeId,
+        _: &'a Fault,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        boxed(async move { not_ours() })
     }
 
-    async fn inject_on_node(&self, _: &NodeId, _: &Fault) -> Result<(), EngineError> {
-        not_ours()
+    fn inject_on_node<'a>(
+        &'a self,
+        _: &'a NodeId,
+        _: &'a Fault,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        boxed(async move { not_ours() })
     }
 
-    async fn heal_on_node(&self, _: &NodeId, _: &Fault) -> Result<(), EngineError> {
-        not_ours()
+    fn heal_on_node<'a>(
+        &'a self,
+        _: &'a NodeId,
+        _: &'a Fault,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        boxed(async move { not_ours() })
     }
 
-    async fn transfer(&self, _: &Caller, to: Option<NodeId>) -> Result<NodeId, EngineError> {
-        let monitor = self.monitor.get().ok_or(EngineError::Stopping)?;
-        monitor.transfer(to).await
+    fn transfer<'a>(
+        &'a self,
+        _: &'a Caller,
+        to: Option<NodeId>,
+    ) -> BoxFuture<'a, Result<NodeId, EngineError>> {
+        boxed(async move {
+            let monitor = self.monitor.get().ok_or(EngineError::Stopping)?;
+            monitor.transfer(to).await
+        })
     }
 
     fn unchecked_writes(&self) -> Option<UncheckedWrites> {
@@ -157,7 +183,9 @@ impl NodeHost for AttachedHost {
         Some(self.monitor.get()?.clients())
     }
 
-    async fn stop(&self) {
-        self.core.report(None, Event::Stopping);
+    fn stop(&self) -> BoxFuture<'_, ()> {
+        boxed(async move {
+            self.core.report(None, Event::Stopping);
+        })
     }
 }

@@ -4,7 +4,6 @@ use std::io;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use futures_util::future::select_all;
 use signal_hook::consts::{SIGCONT, SIGKILL, SIGTERM};
 use tokio::time::{Instant, sleep, timeout};
@@ -14,7 +13,7 @@ use crate::base::event::Event;
 use crate::base::event::event_text::Lang;
 use crate::base::rng::Rng;
 use crate::base::sync::Mutex as SyncMutex;
-use crate::base::task::{self, join_few};
+use crate::base::task::{self, BoxFuture, boxed, join_few};
 use crate::base::types::{NodeId, Term};
 use crate::external::monitor::Monitor;
 use crate::external::processes::description;
@@ -355,7 +354,6 @@ fn check_pause(fault: &Fault) -> Result<(), EngineError> {
     }
 }
 
-#[async_trait]
 impl NodeHost for ProcessHost {
     fn core(&self) -> &Arc<ClusterCore> {
         &self.core
@@ -373,112 +371,138 @@ impl NodeHost for ProcessHost {
         self.nodes().iter().map(desired).collect()
     }
 
-    async fn find_leader(&self) -> Option<NodeId> {
-        self.monitor.get()?.find_leader().await
+    fn find_leader(&self) -> BoxFuture<'_, Option<NodeId>> {
+        boxed(async move { self.monitor.get()?.find_leader().await })
     }
 
-    async fn term_of(&self, node: &NodeId) -> Option<Term> {
-        self.monitor.get()?.term_of(node).await
+    fn term_of<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<Term>> {
+        boxed(async move { self.monitor.get()?.term_of(node).await })
     }
 
-    async fn kill(
-        &self,
-        caller: &Caller,
-        id: &NodeId,
+    fn kill<'a>(
+        &'a self,
+        caller: &'a Caller,
+        id: &'a NodeId,
         damage: DiskDamage,
-    ) -> Result<bool, EngineError> {
-        let slot = self.slot(id)?;
-        if damage == DiskDamage::Wipe {
-            self.environment.check_wipe(slot.position)?;
-        }
-        self.environment
-            .services
-            .announce(slot.position, Wish::Kill);
-        let mut processes = slot.take_turn(caller).await?;
-        let was_running = !processes.running.is_empty() || self.is_pending(slot);
-        slot.set_desired(false, None);
-        if was_running {
-            self.core.end_pause_of_killed(id);
-            processes.kill().await;
-            self.report_stop(slot, &processes);
-        }
-        if damage == DiskDamage::Wipe {
-            let wiped = self.environment.wipe_volumes(processes.position);
-            wiped.map_err(|error| system(id, "cannot empty its volumes", error))?;
-        }
-        let wipes = damage == DiskDamage::Wipe && processes.directory().exists();
-        if wipes {
-            let removed = tokio::fs::remove_dir_all(processes.directory()).await;
-            removed.map_err(|error| system(id, "cannot remove its directory", error))?;
-            slot.report(&self.core, Event::Wiped);
-        }
-        Ok(was_running || wipes)
+    ) -> BoxFuture<'a, Result<bool, EngineError>> {
+        boxed(async move {
+            let slot = self.slot(id)?;
+            if damage == DiskDamage::Wipe {
+                self.environment.check_wipe(slot.position)?;
+            }
+            self.environment
+                .services
+                .announce(slot.position, Wish::Kill);
+            let mut processes = slot.take_turn(caller).await?;
+            let was_running = !processes.running.is_empty() || self.is_pending(slot);
+            slot.set_desired(false, None);
+            if was_running {
+                self.core.end_pause_of_killed(id);
+                processes.kill().await;
+                self.report_stop(slot, &processes);
+            }
+            if damage == DiskDamage::Wipe {
+                let wiped = self.environment.wipe_volumes(processes.position);
+                wiped.map_err(|error| system(id, "cannot empty its volumes", error))?;
+            }
+            let wipes = damage == DiskDamage::Wipe && processes.directory().exists();
+            if wipes {
+                let removed = tokio::fs::remove_dir_all(processes.directory()).await;
+                removed.map_err(|error| system(id, "cannot remove its directory", error))?;
+                slot.report(&self.core, Event::Wiped);
+            }
+            Ok(was_running || wipes)
+        })
     }
 
-    async fn revive(
-        &self,
-        caller: &Caller,
-        id: &NodeId,
+    fn revive<'a>(
+        &'a self,
+        caller: &'a Caller,
+        id: &'a NodeId,
         force_voter: bool,
-    ) -> Result<Revived, EngineError> {
-        let slot = self.slot(id)?;
-        let untrusted =
-            force_voter.then(|| "--bootstrap affects only the built-in store".to_owned());
-        if let Some(runner) = self.runner(slot) {
-            let changed = self.revive_service(caller, slot, runner).await?;
-            return Ok(Revived { changed, untrusted });
-        }
+    ) -> BoxFuture<'a, Result<Revived, EngineError>> {
+        boxed(async move {
+            let slot = self.slot(id)?;
+            let untrusted =
+                force_voter.then(|| "--bootstrap affects only the built-in store".to_owned());
+            if let Some(runner) = self.runner(slot) {
+                let changed = self.revive_service(caller, slot, runner).await?;
+                return Ok(Revived { changed, untrusted });
+            }
 
-        let mut processes = slot.take_turn(caller).await?;
-        let changed = processes.running.is_empty();
-        let mut awaited = None;
-        if changed {
-            let started = self
-                .tasks
-                .stopping
-                .run_until_cancelled(self.start_again(&mut processes));
-            awaited = match started.await.ok_or(EngineError::Stopping)? {
-                Ok(awaited) => awaited,
-                Err(why) => {
-                    let why = slot.crash(&self.core, &mut processes, &why).await;
-                    return Err(system(id, "cannot start again", io::Error::other(why)));
-                }
-            };
-            slot.set_desired(true, None);
-            self.core.report(Some(id.clone()), Event::Revived);
-            self.announce(slot, &processes);
-        }
-        Ok(Revived {
-            changed,
-            untrusted: untrusted.or(awaited),
+            let mut processes = slot.take_turn(caller).await?;
+            let changed = processes.running.is_empty();
+            let mut awaited = None;
+            if changed {
+                let started = self
+                    .tasks
+                    .stopping
+                    .run_until_cancelled(self.start_again(&mut processes));
+                awaited = match started.await.ok_or(EngineError::Stopping)? {
+                    Ok(awaited) => awaited,
+                    Err(why) => {
+                        let why = slot.crash(&self.core, &mut processes, &why).await;
+                        return Err(system(id, "cannot start again", io::Error::other(why)));
+                    }
+                };
+                slot.set_desired(true, None);
+                self.core.report(Some(id.clone()), Event::Revived);
+                self.announce(slot, &processes);
+            }
+            Ok(Revived {
+                changed,
+                untrusted: untrusted.or(awaited),
+            })
         })
     }
 
     // The capabilities leave the pause as the only fault of a node.
-    async fn check_fault(&self, id: &NodeId, _: &Fault) -> Result<(), EngineError> {
-        self.slot(id).map(drop)
+    fn check_fault<'a>(
+        &'a self,
+        id: &'a NodeId,
+        _: &'a Fault,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        boxed(async move { self.slot(id).map(drop) })
     }
 
-    async fn inject_on_node(&self, id: &NodeId, fault: &Fault) -> Result<(), EngineError> {
-        check_pause(fault)?;
-        self.set_paused(id, true).await
+    fn inject_on_node<'a>(
+        &'a self,
+        id: &'a NodeId,
+        fault: &'a Fault,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        boxed(async move {
+            check_pause(fault)?;
+            self.set_paused(id, true).await
+        })
     }
 
-    async fn heal_on_node(&self, id: &NodeId, fault: &Fault) -> Result<(), EngineError> {
-        check_pause(fault)?;
-        match self.set_paused(id, false).await {
-            // The node has died, which ends a pause too.
-            Err(EngineError::Refused(_)) => Ok(()),
-            resumed => resumed,
-        }
+    fn heal_on_node<'a>(
+        &'a self,
+        id: &'a NodeId,
+        fault: &'a Fault,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        boxed(async move {
+            check_pause(fault)?;
+            match self.set_paused(id, false).await {
+                // The node has died, which ends a pause too.
+                Err(EngineError::Refused(_)) => Ok(()),
+                resumed => resumed,
+            }
+        })
     }
 
-    async fn transfer(&self, _caller: &Caller, to: Option<NodeId>) -> Result<NodeId, EngineError> {
-        let monitor = self
-            .monitor
-            .get()
-            .ok_or_else(|| EngineError::Unsupported(NO_CLIENT.to_owned()))?;
-        monitor.transfer(to).await
+    fn transfer<'a>(
+        &'a self,
+        _caller: &'a Caller,
+        to: Option<NodeId>,
+    ) -> BoxFuture<'a, Result<NodeId, EngineError>> {
+        boxed(async move {
+            let monitor = self
+                .monitor
+                .get()
+                .ok_or_else(|| EngineError::Unsupported(NO_CLIENT.to_owned()))?;
+            monitor.transfer(to).await
+        })
     }
 
     fn lost_writes(&self) -> LostTotals {
@@ -529,22 +553,28 @@ impl NodeHost for ProcessHost {
         Some(self)
     }
 
-    async fn keep_data(&self, _caller: &Caller) -> Result<KeptData, EngineError> {
-        if self.keeps_data {
-            return Ok(KeptData::default());
-        }
+    fn keep_data<'a>(
+        &'a self,
+        _caller: &'a Caller,
+    ) -> BoxFuture<'a, Result<KeptData, EngineError>> {
+        boxed(async move {
+            if self.keeps_data {
+                return Ok(KeptData::default());
+            }
 
-        let root = &self.environment.layout.root;
-        self.environment.guardian.release(root);
-        Ok(KeptData::in_directory(root.clone()))
+            let root = &self.environment.layout.root;
+            self.environment.guardian.release(root);
+            Ok(KeptData::in_directory(root.clone()))
+        })
     }
 
-    async fn stop(&self) {
-        self.stop_within(STOP_GRACE).await;
+    fn stop(&self) -> BoxFuture<'_, ()> {
+        boxed(async move {
+            self.stop_within(STOP_GRACE).await;
+        })
     }
 }
 
-#[async_trait]
 impl ProcessControl for ProcessHost {
     fn output_after(&self, seq: u64, limit: usize) -> Vec<OutputLine> {
         self.environment.output.after(seq, limit)
@@ -554,115 +584,133 @@ impl ProcessControl for ProcessHost {
         self.environment.program_warnings(self.monitor.get())
     }
 
-    async fn check_bypasses(&self) -> Result<(), EngineError> {
-        let Some(bypass) = self.find_bypasses().await else {
-            return Ok(());
-        };
-        let advice = match self.subject().is_users_program() {
-            true => "a node must use only the addresses in PEERS",
-            false => "the recipe must advertise only {{front.NAME}} ports",
-        };
-        let why = format!("the fault would miss a connection: {bypass}; {advice}");
-        Err(EngineError::Refused(why))
+    fn check_bypasses(&self) -> BoxFuture<'_, Result<(), EngineError>> {
+        boxed(async move {
+            let Some(bypass) = self.find_bypasses().await else {
+                return Ok(());
+            };
+            let advice = match self.subject().is_users_program() {
+                true => "a node must use only the addresses in PEERS",
+                false => "the recipe must advertise only {{front.NAME}} ports",
+            };
+            let why = format!("the fault would miss a connection: {bypass}; {advice}");
+            Err(EngineError::Refused(why))
+        })
     }
 
     fn stop_grace(&self, id: &NodeId) -> Option<Duration> {
         Some(self.environment.stop_grace(self.slot(id).ok()?.position))
     }
 
-    async fn terminate(
-        &self,
-        caller: &Caller,
-        id: &NodeId,
+    fn terminate<'a>(
+        &'a self,
+        caller: &'a Caller,
+        id: &'a NodeId,
         grace: Duration,
-    ) -> Result<bool, EngineError> {
-        let slot = self.slot(id)?;
-        let services = &self.environment.services;
-        let wish = if grace.is_zero() {
-            Wish::Kill
-        } else {
-            Wish::Stop
-        };
-        services.announce(slot.position, wish);
+    ) -> BoxFuture<'a, Result<bool, EngineError>> {
+        boxed(async move {
+            let slot = self.slot(id)?;
+            let services = &self.environment.services;
+            let wish = if grace.is_zero() {
+                Wish::Kill
+            } else {
+                Wish::Stop
+            };
+            services.announce(slot.position, wish);
 
-        let mut processes = slot.take_turn(caller).await?;
-        if processes.running.is_empty() && !self.is_pending(slot) {
-            return Ok(false);
-        }
-        slot.set_desired(false, None);
-        self.core.end_pause_of_killed(id);
-        // The fronts stay open, so that a leader can hand over to its peers.
-        let ending = join_few(processes.running.iter().map(|it| it.stop(grace)));
-        tokio::select! {
-            _ = self.tasks.stopping.run_until_cancelled(ending) => {}
-            () = services.until_kill_is_wanted(slot.position) => {}
-        }
-        processes.kill().await;
-        self.report_stop(slot, &processes);
-        Ok(true)
+            let mut processes = slot.take_turn(caller).await?;
+            if processes.running.is_empty() && !self.is_pending(slot) {
+                return Ok(false);
+            }
+            slot.set_desired(false, None);
+            self.core.end_pause_of_killed(id);
+            // The fronts stay open, so that a leader can hand over to its peers.
+            let ending = join_few(processes.running.iter().map(|it| it.stop(grace)));
+            tokio::select! {
+                _ = self.tasks.stopping.run_until_cancelled(ending) => {}
+                () = services.until_kill_is_wanted(slot.position) => {}
+            }
+            processes.kill().await;
+            self.report_stop(slot, &processes);
+            Ok(true)
+        })
     }
 
-    async fn stop_quickly(&self) {
-        let grace = if self.keeps_data {
-            STOP_GRACE
-        } else {
-            Duration::ZERO
-        };
-        self.stop_within(grace).await;
+    fn stop_quickly(&self) -> BoxFuture<'_, ()> {
+        boxed(async move {
+            let grace = if self.keeps_data {
+                STOP_GRACE
+            } else {
+                Duration::ZERO
+            };
+            self.stop_within(grace).await;
+        })
     }
 }
 
-#[async_trait]
 impl ServiceControl for ProcessHost {
     fn services(&self) -> Vec<ServiceRow> {
         self.service_rows()
     }
 
-    async fn replace_services(
-        &self,
-        caller: &Caller,
+    fn replace_services<'a>(
+        &'a self,
+        caller: &'a Caller,
         request: Replacement,
-    ) -> Result<Replaced, EngineError> {
-        self.replace(caller, request).await
+    ) -> BoxFuture<'a, Result<Replaced, EngineError>> {
+        boxed(async move { self.replace(caller, request).await })
     }
 
     fn entrance(&self, id: &NodeId) -> Result<Entrance, EngineError> {
         self.environment.entrance(self.slot(id)?.position)
     }
 
-    async fn signal(&self, caller: &Caller, id: &NodeId, signal: i32) -> Result<(), EngineError> {
-        let slot = self.slot(id)?;
-        let processes = slot.take_turn(caller).await?;
-        let Some(process) = processes.running.first() else {
-            return Err(self.core.node_is_dead(id));
-        };
+    fn signal<'a>(
+        &'a self,
+        caller: &'a Caller,
+        id: &'a NodeId,
+        signal: i32,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        boxed(async move {
+            let slot = self.slot(id)?;
+            let processes = slot.take_turn(caller).await?;
+            let Some(process) = processes.running.first() else {
+                return Err(self.core.node_is_dead(id));
+            };
 
-        // Only `unpause` ends a pause, because that is a registered fault.
-        if processes.is_paused && signal == SIGCONT {
-            return Ok(());
-        }
+            // Only `unpause` ends a pause, because that is a registered fault.
+            if processes.is_paused && signal == SIGCONT {
+                return Ok(());
+            }
 
-        // `restart` does not undo a signal that asks for the end.
-        if matches!(signal, SIGKILL | SIGTERM) {
-            self.environment
-                .services
-                .announce(slot.position, Wish::Stop);
-        }
-        process.signal(signal);
-        Ok(())
+            // `restart` does not undo a signal that asks for the end.
+            if matches!(signal, SIGKILL | SIGTERM) {
+                self.environment
+                    .services
+                    .announce(slot.position, Wish::Stop);
+            }
+            process.signal(signal);
+            Ok(())
+        })
     }
 
-    async fn set_published(&self, id: &NodeId, is_published: bool) -> Result<(), EngineError> {
-        if !self.environment.spec.only_runs() {
-            return Ok(());
-        }
+    fn set_published<'a>(
+        &'a self,
+        id: &'a NodeId,
+        is_published: bool,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        boxed(async move {
+            if !self.environment.spec.only_runs() {
+                return Ok(());
+            }
 
-        let processes = self.slot(id)?.processes.lock().await;
-        self.environment.proxy.set_published(id, is_published);
-        for front in processes.fronts.values() {
-            let refreshed = front.refresh().await;
-            refreshed.map_err(|error| system(id, "cannot open its ports", error))?;
-        }
-        Ok(())
+            let processes = self.slot(id)?.processes.lock().await;
+            self.environment.proxy.set_published(id, is_published);
+            for front in processes.fronts.values() {
+                let refreshed = front.refresh().await;
+                refreshed.map_err(|error| system(id, "cannot open its ports", error))?;
+            }
+            Ok(())
+        })
     }
 }

@@ -2,7 +2,6 @@
 
 use std::sync::{Arc, Weak};
 
-use async_trait::async_trait;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -10,7 +9,7 @@ use super::Servers;
 use crate::base::error_code::ErrorCode;
 use crate::base::event::Event;
 use crate::base::rng::Rng;
-use crate::base::task::{self, join_few};
+use crate::base::task::{self, BoxFuture, boxed, join_few};
 use crate::base::types::NodeId;
 use crate::external::processes::layout::{claim_port, loopback};
 use crate::external::proxy::{Front, Proxy, Senders};
@@ -160,7 +159,6 @@ fn not_ours<T>() -> Result<T, EngineError> {
     Err(EngineError::Unsupported(NOT_OUR_SERVER.to_owned()))
 }
 
-#[async_trait]
 impl NodeHost for ServerHost {
     fn core(&self) -> &Arc<ClusterCore> {
         &self.core
@@ -174,42 +172,72 @@ impl NodeHost for ServerHost {
         crate::external::processes::attached::always_running(&self.info)
     }
 
-    async fn find_leader(&self) -> Option<NodeId> {
-        None
+    fn find_leader(&self) -> BoxFuture<'_, Option<NodeId>> {
+        boxed(async move { None })
     }
 
-    async fn kill(&self, _: &Caller, _: &NodeId, _: DiskDamage) -> Result<bool, EngineError> {
-        not_ours()
+    fn kill<'a>(
+        &'a self,
+        _: &'a Caller,
+        _: &'a NodeId,
+        _: DiskDamage,
+    ) -> BoxFuture<'a, Result<bool, EngineError>> {
+        boxed(async move { not_ours() })
     }
 
-    async fn revive(&self, _: &Caller, _: &NodeId, _: bool) -> Result<Revived, EngineError> {
-        not_ours()
+    fn revive<'a>(
+        &'a self,
+        _: &'a Caller,
+        _: &'a NodeId,
+        _: bool,
+    ) -> BoxFuture<'a, Result<Revived, EngineError>> {
+        boxed(async move { not_ours() })
     }
 
     // The capabilities leave the outage as the only fault of a node.
-    async fn check_fault(&self, id: &NodeId, _: &Fault) -> Result<(), EngineError> {
-        self.front(id).map(drop)
+    fn check_fault<'a>(
+        &'a self,
+        id: &'a NodeId,
+        _: &'a Fault,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        boxed(async move { self.front(id).map(drop) })
     }
 
-    async fn inject_on_node(&self, id: &NodeId, _: &Fault) -> Result<(), EngineError> {
-        self.front(id)?.close().await;
-        Ok(())
-    }
-
-    async fn heal_on_node(&self, id: &NodeId, _: &Fault) -> Result<(), EngineError> {
-        if self.stopping.is_cancelled() {
-            return Err(EngineError::Stopping);
-        }
-        let opened = self.front(id)?.open().await;
-        opened.map_err(|source| EngineError::System {
-            node: id.clone(),
-            what: "cannot listen again",
-            source,
+    fn inject_on_node<'a>(
+        &'a self,
+        id: &'a NodeId,
+        _: &'a Fault,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        boxed(async move {
+            self.front(id)?.close().await;
+            Ok(())
         })
     }
 
-    async fn transfer(&self, _: &Caller, _: Option<NodeId>) -> Result<NodeId, EngineError> {
-        not_ours()
+    fn heal_on_node<'a>(
+        &'a self,
+        id: &'a NodeId,
+        _: &'a Fault,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        boxed(async move {
+            if self.stopping.is_cancelled() {
+                return Err(EngineError::Stopping);
+            }
+            let opened = self.front(id)?.open().await;
+            opened.map_err(|source| EngineError::System {
+                node: id.clone(),
+                what: "cannot listen again",
+                source,
+            })
+        })
+    }
+
+    fn transfer<'a>(
+        &'a self,
+        _: &'a Caller,
+        _: Option<NodeId>,
+    ) -> BoxFuture<'a, Result<NodeId, EngineError>> {
+        boxed(async move { not_ours() })
     }
 
     fn store(&self) -> Option<StoreInfo> {
@@ -220,11 +248,13 @@ impl NodeHost for ServerHost {
         Protocol::Postgres
     }
 
-    async fn stop(&self) {
-        self.core.report(None, Event::Stopping);
-        self.stopping.cancel();
-        join_few(self.fronts.iter().map(Front::close)).await;
-        self.notices.close();
-        self.notices.wait().await;
+    fn stop(&self) -> BoxFuture<'_, ()> {
+        boxed(async move {
+            self.core.report(None, Event::Stopping);
+            self.stopping.cancel();
+            join_few(self.fronts.iter().map(Front::close)).await;
+            self.notices.close();
+            self.notices.wait().await;
+        })
     }
 }

@@ -9,8 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
-
+use crate::base::task::{LocalBoxFuture, boxed_local};
 use crate::client::data::RequestError;
 use crate::external::stores::redis::contents::Dump;
 
@@ -187,61 +186,60 @@ pub(crate) struct Work {
     pub(crate) is_running: bool,
 }
 
-#[async_trait(?Send)]
 pub(crate) trait Contents {
     /// Returns the server's own port.
     fn address(&self) -> SocketAddr;
 
     /// Hands the data on to other servers. This one takes no further request. `directory` is that of its node.
-    async fn save(&self, directory: &Path) -> Answer<Saved>;
+    fn save<'a>(&'a self, directory: &'a Path) -> LocalBoxFuture<'a, Answer<Saved>>;
 
     /// Whether [`restore`](Contents::restore) can undo all that has happened.
-    async fn can_restore(&self) -> Answer<bool> {
-        Ok(true)
+    fn can_restore(&self) -> LocalBoxFuture<'_, Answer<bool>> {
+        boxed_local(async move { Ok(true) })
     }
 
     /// Goes back to the data with which the server began. Its sessions must have ended.
-    async fn restore(&self, saved: &Saved) -> Answer<()>;
+    fn restore<'a>(&'a self, saved: &'a Saved) -> LocalBoxFuture<'a, Answer<()>>;
 
     /// Returns a text that changes with each durable change, also with one inside a function or a script.
-    async fn version(&self) -> Answer<String>;
+    fn version(&self) -> LocalBoxFuture<'_, Answer<String>>;
 
     /// Returns when the sessions of dead clients are gone, and with them their locks and their last statements.
-    async fn end_sessions(&self) -> Answer<()>;
+    fn end_sessions(&self) -> LocalBoxFuture<'_, Answer<()>>;
 
-    async fn has_session_waiting_for_lock(&self) -> Answer<bool> {
-        Ok(false)
+    fn has_session_waiting_for_lock(&self) -> LocalBoxFuture<'_, Answer<bool>> {
+        boxed_local(async move { Ok(false) })
     }
 
     /// Leaves a gap in each sequence, as a transaction does that is rolled back.
-    async fn advance_sequences(&self) -> Answer<()> {
-        Ok(())
+    fn advance_sequences(&self) -> LocalBoxFuture<'_, Answer<()>> {
+        boxed_local(async move { Ok(()) })
     }
 
     /// Leaves such a gap in a key that the command counts up.
-    async fn advance_counter(&self, _key: &str) -> Answer<()> {
-        Ok(())
+    fn advance_counter<'a>(&'a self, _key: &'a str) -> LocalBoxFuture<'a, Answer<()>> {
+        boxed_local(async move { Ok(()) })
     }
 
     /// Returns the work that does not yet show in the data.
-    async fn work(&self) -> Answer<Vec<Work>> {
-        Ok(Vec::new())
+    fn work(&self) -> LocalBoxFuture<'_, Answer<Vec<Work>>> {
+        boxed_local(async move { Ok(Vec::new()) })
     }
 
     /// Makes the next statement that is not atomic wait halfway, as long as the returned value lives.
-    async fn obstruct(&self) -> Answer<Box<dyn Any>> {
-        Ok(Box::new(()))
+    fn obstruct(&self) -> LocalBoxFuture<'_, Answer<Box<dyn Any>>> {
+        boxed_local(async move { Ok(Box::new(()) as Box<dyn Any>) })
     }
 
     /// Cancels a statement that waits for [`obstruct`](Contents::obstruct). Returns whether there was one.
-    async fn cancel_obstructed(&self) -> Answer<bool> {
-        Ok(false)
+    fn cancel_obstructed(&self) -> LocalBoxFuture<'_, Answer<bool>> {
+        boxed_local(async move { Ok(false) })
     }
 
-    async fn read(&self, wanted: Wanted<'_>) -> Answer<Vec<Table>>;
+    fn read<'a>(&'a self, wanted: Wanted<'a>) -> LocalBoxFuture<'a, Answer<Vec<Table>>>;
 
     /// Like [`read`](Contents::read) while the command runs. It only has to show whether something has changed.
-    async fn glance(&self, wanted: Wanted<'_>) -> Answer<Vec<Table>> {
-        self.read(wanted).await
+    fn glance<'a>(&'a self, wanted: Wanted<'a>) -> LocalBoxFuture<'a, Answer<Vec<Table>>> {
+        boxed_local(async move { self.read(wanted).await })
     }
 }

@@ -1,12 +1,12 @@
 //! `/api/time`: shows the time of the built-in nodes, stops it, and steps through it. `/api/entries` shows their logs.
 
-use async_trait::async_trait;
 use axum::body::Bytes;
 use axum::extract::State;
 use axum::response::Response;
 use http::StatusCode;
 
 use crate::base::error_code::ErrorCode;
+use crate::base::task::{BoxFuture, boxed};
 use crate::front::control::{
     ControlState, Shared, engine_error, error_response, json, query_status, run_change,
     unknown_route, wait,
@@ -102,21 +102,22 @@ impl<'a, E: Engine> Until<'a, E> {
     }
 }
 
-#[async_trait]
 impl<E: Engine> StepCondition for Until<'_, E> {
-    async fn unmet(&self) -> Option<String> {
-        // Only a busy machine makes a node silent. That must not let the step go further than it would on an idle one.
-        let mut status = query_status(self.shared).await;
-        while status
-            .nodes
-            .iter()
-            .any(|row| row.state == NodeState::Silent)
-        {
-            tokio::time::sleep(POLL_INTERVAL).await;
-            status = query_status(self.shared).await;
-        }
+    fn unmet(&self) -> BoxFuture<'_, Option<String>> {
+        boxed(async move {
+            // Only a busy machine makes a node silent. That must not let the step go further than it would on an idle one.
+            let mut status = query_status(self.shared).await;
+            while status
+                .nodes
+                .iter()
+                .any(|row| row.state == NodeState::Silent)
+            {
+                tokio::time::sleep(POLL_INTERVAL).await;
+                status = query_status(self.shared).await;
+            }
 
-        let has_equal_data = ClusterObservation::from(&status).has_equal_logs();
-        Condition::unmet(&self.conditions, &status, None, has_equal_data)
+            let has_equal_data = ClusterObservation::from(&status).has_equal_logs();
+            Condition::unmet(&self.conditions, &status, None, has_equal_data)
+        })
     }
 }

@@ -3,11 +3,11 @@
 //! The page reads the [`DeskState`], and posts a [`LessonRequest`]. The state lives here and not in the page, so a lesson survives
 //! a reload, and outlives the cluster of each part.
 
-use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use crate::base::event::event_text::Lang;
+use crate::base::task::{LocalBoxFuture, boxed_local};
 use crate::front::lessons::card::Card;
 use crate::front::lessons::catalog::{Lesson, Part};
 use crate::front::lessons::play::{Audience, Interruption, LessonError, News, Stage, Staged, play};
@@ -303,44 +303,57 @@ struct UninterruptedStage<'a> {
     desk: &'a Desk,
 }
 
-#[async_trait(?Send)]
 impl Stage for UninterruptedStage<'_> {
-    async fn prepare(&self, part: &Part) -> Result<Staged, LessonError> {
-        self.desk
-            .state
-            .send_modify(|state| state.is_preparing = true);
-        let staged = self.stage.prepare(part).await;
-        self.desk
-            .state
-            .send_modify(|state| state.is_preparing = false);
+    fn prepare<'a>(&'a self, part: &'a Part) -> LocalBoxFuture<'a, Result<Staged, LessonError>> {
+        boxed_local(async move {
+            self.desk
+                .state
+                .send_modify(|state| state.is_preparing = true);
+            let staged = self.stage.prepare(part).await;
+            self.desk
+                .state
+                .send_modify(|state| state.is_preparing = false);
 
-        staged
+            staged
+        })
     }
 }
 
-#[async_trait(?Send)]
 impl Audience for Desk {
-    async fn show(&self, card: &Card, news: News<'_>) -> Result<(), Interruption> {
-        self.state.send_modify(|state| {
-            if matches!(news, News::Text | News::Compared(_)) {
-                state.cards_shown += 1;
-            }
-            state.replace_card(card, Awaited::Cluster);
-        });
-        Ok(())
+    fn show<'a>(
+        &'a self,
+        card: &'a Card,
+        news: News<'a>,
+    ) -> LocalBoxFuture<'a, Result<(), Interruption>> {
+        boxed_local(async move {
+            self.state.send_modify(|state| {
+                if matches!(news, News::Text | News::Compared(_)) {
+                    state.cards_shown += 1;
+                }
+                state.replace_card(card, Awaited::Cluster);
+            });
+            Ok(())
+        })
     }
 
-    async fn await_action(&self, card: &Card) -> Result<Option<usize>, Interruption> {
-        Ok(self.await_button(card, Awaited::Action).await.prediction)
+    fn await_action<'a>(
+        &'a self,
+        card: &'a Card,
+    ) -> LocalBoxFuture<'a, Result<Option<usize>, Interruption>> {
+        boxed_local(async move { Ok(self.await_button(card, Awaited::Action).await.prediction) })
     }
 
-    async fn await_next(&self, card: &Card) -> Result<(), Interruption> {
-        self.await_button(card, Awaited::Next).await;
-        Ok(())
+    fn await_next<'a>(&'a self, card: &'a Card) -> LocalBoxFuture<'a, Result<(), Interruption>> {
+        boxed_local(async move {
+            self.await_button(card, Awaited::Next).await;
+            Ok(())
+        })
     }
 
-    async fn wants_again(&self) {
-        self.take_order(|order| *order == Order::Again).await;
+    fn wants_again(&self) -> LocalBoxFuture<'_, ()> {
+        boxed_local(async move {
+            self.take_order(|order| *order == Order::Again).await;
+        })
     }
 
     fn is_forgiving(&self) -> bool {

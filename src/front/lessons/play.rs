@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
-
 use crate::base::event::event_text::Lang;
 use crate::base::shell::CommandLine;
+use crate::base::task::{LocalBoxFuture, boxed_local};
 use crate::client::control::ControlClient;
 use crate::front::lessons::card::{Card, StepResult, cut_into_cards};
 use crate::front::lessons::catalog::{Ending, Lesson, Part};
@@ -17,10 +16,9 @@ use crate::hosts::cluster::StartError;
 use crate::hosts::cluster::host::NodeHost;
 
 /// Gives each part its cluster.
-#[async_trait(?Send)]
 pub(crate) trait Stage {
     /// Returns a cluster whose nodes all run and follow a leader.
-    async fn prepare(&self, part: &Part) -> Result<Staged, LessonError>;
+    fn prepare<'a>(&'a self, part: &'a Part) -> LocalBoxFuture<'a, Result<Staged, LessonError>>;
 
     /// Tells the user who runs the clusters of a flaw in the lesson's file.
     fn warn(&self, _flaw: &str) {}
@@ -36,19 +34,25 @@ pub(crate) struct Staged {
 }
 
 /// Follows a lesson, and sets its pace.
-#[async_trait(?Send)]
 pub(crate) trait Audience {
-    async fn show(&self, card: &Card, news: News<'_>) -> Result<(), Interruption>;
+    fn show<'a>(
+        &'a self,
+        card: &'a Card,
+        news: News<'a>,
+    ) -> LocalBoxFuture<'a, Result<(), Interruption>>;
 
     /// Returns when the experiment may begin, with the prediction if there is one.
-    async fn await_action(&self, card: &Card) -> Result<Option<usize>, Interruption>;
+    fn await_action<'a>(
+        &'a self,
+        card: &'a Card,
+    ) -> LocalBoxFuture<'a, Result<Option<usize>, Interruption>>;
 
     /// Returns when the audience has finished with the card.
-    async fn await_next(&self, card: &Card) -> Result<(), Interruption>;
+    fn await_next<'a>(&'a self, card: &'a Card) -> LocalBoxFuture<'a, Result<(), Interruption>>;
 
     /// Returns when the audience wants to begin the part again while its steps run.
-    async fn wants_again(&self) {
-        std::future::pending().await
+    fn wants_again(&self) -> LocalBoxFuture<'_, ()> {
+        boxed_local(async move { std::future::pending().await })
     }
 
     /// Whether the audience sits at this machine, where other clusters may run.

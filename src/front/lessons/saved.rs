@@ -2,10 +2,10 @@
 
 use std::cell::RefCell;
 
-use async_trait::async_trait;
 use serde::Serialize;
 
 use crate::base::event::event_text::Lang;
+use crate::base::task::{LocalBoxFuture, boxed_local};
 use crate::front::lessons::card::Card;
 use crate::front::lessons::catalog::Lesson;
 use crate::front::lessons::excerpt::{self, Excerpt};
@@ -79,23 +79,33 @@ impl Collector {
     }
 }
 
-#[async_trait(?Send)]
 impl Audience for Collector {
-    async fn show(&self, card: &Card, news: News<'_>) -> Result<(), Interruption> {
-        if let News::PartEnded(host) = news {
-            let excerpt = self.excerpt_of(card.part, host);
-            self.excerpts.borrow_mut().push(excerpt);
-        }
-        Ok(())
+    fn show<'a>(
+        &'a self,
+        card: &'a Card,
+        news: News<'a>,
+    ) -> LocalBoxFuture<'a, Result<(), Interruption>> {
+        boxed_local(async move {
+            if let News::PartEnded(host) = news {
+                let excerpt = self.excerpt_of(card.part, host);
+                self.excerpts.borrow_mut().push(excerpt);
+            }
+            Ok(())
+        })
     }
 
-    async fn await_action(&self, _: &Card) -> Result<Option<usize>, Interruption> {
-        Ok(None)
+    fn await_action<'a>(
+        &'a self,
+        _: &'a Card,
+    ) -> LocalBoxFuture<'a, Result<Option<usize>, Interruption>> {
+        boxed_local(async move { Ok(None) })
     }
 
-    async fn await_next(&self, card: &Card) -> Result<(), Interruption> {
-        self.cards.borrow_mut().push(card.clone());
-        Ok(())
+    fn await_next<'a>(&'a self, card: &'a Card) -> LocalBoxFuture<'a, Result<(), Interruption>> {
+        boxed_local(async move {
+            self.cards.borrow_mut().push(card.clone());
+            Ok(())
+        })
     }
 
     fn is_here(&self) -> bool {

@@ -5,10 +5,10 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::Lang;
+use crate::base::task::{LocalBoxFuture, boxed_local};
 use crate::base::types::Mode;
 use crate::client::control::{ControlClient, ControlError};
 use crate::front::lessons::catalog::{Ending, Lesson, Part, TOURS, tour_text};
@@ -95,20 +95,21 @@ impl OwnCluster {
     }
 }
 
-#[async_trait(?Send)]
 impl Stage for OwnCluster {
     /// The first step of each tour waits for a leader.
-    async fn prepare(&self, _: &Part) -> Result<Staged, LessonError> {
-        let repaired = self.heal_and_revive().await;
-        repaired.map_err(|error| {
-            LessonError::Cluster(format!("the cluster was not repaired: {error:?}"))
-        })?;
+    fn prepare<'a>(&'a self, _: &'a Part) -> LocalBoxFuture<'a, Result<Staged, LessonError>> {
+        boxed_local(async move {
+            let repaired = self.heal_and_revive().await;
+            repaired.map_err(|error| {
+                LessonError::Cluster(format!("the cluster was not repaired: {error:?}"))
+            })?;
 
-        Ok(Staged {
-            control: self.control.clone(),
-            host: self.host.clone(),
-            mode: self.host.info().mode.mode().to_string(),
-            up: None,
+            Ok(Staged {
+                control: self.control.clone(),
+                host: self.host.clone(),
+                mode: self.host.info().mode.mode().to_string(),
+                up: None,
+            })
         })
     }
 }

@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
-
+use crate::base::task::{BoxFuture, boxed};
 use crate::base::types::{NodeId, Term};
 use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::process_control::{ProcessControl, ServiceControl};
@@ -20,17 +19,15 @@ use crate::model::wire::triggers::Protocol;
 use crate::stores::StoreClients;
 
 /// What ends `time step --until`.
-#[async_trait]
 pub(crate) trait StepCondition: Sync {
     /// Names what does not hold yet.
-    async fn unmet(&self) -> Option<String>;
+    fn unmet(&self) -> BoxFuture<'_, Option<String>>;
 }
 
 /// Starts, kills, pauses and wipes nodes. Faults of links, the registry of faults, the events and the recorder belong
 /// to the [`ClusterCore`]. Methods with the names of [`Engine`](crate::model::engine::Engine) keep its contracts.
 ///
 /// A host that starts processes also offers [`ProcessControl`] and [`ServiceControl`].
-#[async_trait]
 pub(crate) trait NodeHost: Send + Sync + 'static {
     fn core(&self) -> &Arc<ClusterCore>;
 
@@ -39,66 +36,88 @@ pub(crate) trait NodeHost: Send + Sync + 'static {
     fn desired_states(&self) -> Vec<DesiredState>;
 
     /// Returns the running node that leads the highest term.
-    async fn find_leader(&self) -> Option<NodeId>;
+    fn find_leader(&self) -> BoxFuture<'_, Option<NodeId>>;
 
     /// Returns what predictions of faults start from. Only a healthy cluster of the built-in store has that.
-    async fn baseline(&self) -> Option<Baseline> {
-        None
+    fn baseline(&self) -> BoxFuture<'_, Option<Baseline>> {
+        boxed(async move { None })
     }
 
     /// Asks a running node for its term.
-    async fn term_of(&self, _node: &NodeId) -> Option<Term> {
-        None
+    fn term_of<'a>(&'a self, _node: &'a NodeId) -> BoxFuture<'a, Option<Term>> {
+        boxed(async move { None })
     }
 
-    async fn kill(
-        &self,
-        caller: &Caller,
-        node: &NodeId,
+    fn kill<'a>(
+        &'a self,
+        caller: &'a Caller,
+        node: &'a NodeId,
         damage: DiskDamage,
-    ) -> Result<bool, EngineError>;
+    ) -> BoxFuture<'a, Result<bool, EngineError>>;
 
-    async fn revive(
-        &self,
-        caller: &Caller,
-        node: &NodeId,
+    fn revive<'a>(
+        &'a self,
+        caller: &'a Caller,
+        node: &'a NodeId,
         force_voter: bool,
-    ) -> Result<Revived, EngineError>;
+    ) -> BoxFuture<'a, Result<Revived, EngineError>>;
 
     /// Checks that `fault`, a fault of single nodes, is possible on this node now.
-    async fn check_fault(&self, node: &NodeId, fault: &Fault) -> Result<(), EngineError>;
+    fn check_fault<'a>(
+        &'a self,
+        node: &'a NodeId,
+        fault: &'a Fault,
+    ) -> BoxFuture<'a, Result<(), EngineError>>;
 
     /// Carries out a fault of one node, such as a pause. Kills and faults of clients do not come here.
-    async fn inject_on_node(&self, node: &NodeId, fault: &Fault) -> Result<(), EngineError>;
+    fn inject_on_node<'a>(
+        &'a self,
+        node: &'a NodeId,
+        fault: &'a Fault,
+    ) -> BoxFuture<'a, Result<(), EngineError>>;
 
-    async fn heal_on_node(&self, node: &NodeId, fault: &Fault) -> Result<(), EngineError>;
+    fn heal_on_node<'a>(
+        &'a self,
+        node: &'a NodeId,
+        fault: &'a Fault,
+    ) -> BoxFuture<'a, Result<(), EngineError>>;
 
-    async fn add(&self, _caller: &Caller) -> Result<NodeAddress, EngineError> {
-        Err(fixed_members())
+    fn add<'a>(&'a self, _caller: &'a Caller) -> BoxFuture<'a, Result<NodeAddress, EngineError>> {
+        boxed(async move { Err(fixed_members()) })
     }
 
-    async fn remove(&self, _caller: &Caller, _node: &NodeId) -> Result<(), EngineError> {
-        Err(fixed_members())
+    fn remove<'a>(
+        &'a self,
+        _caller: &'a Caller,
+        _node: &'a NodeId,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        boxed(async move { Err(fixed_members()) })
     }
 
-    async fn transfer(&self, caller: &Caller, to: Option<NodeId>) -> Result<NodeId, EngineError>;
+    fn transfer<'a>(
+        &'a self,
+        caller: &'a Caller,
+        to: Option<NodeId>,
+    ) -> BoxFuture<'a, Result<NodeId, EngineError>>;
 
-    async fn time_state(&self) -> Result<TimeState, EngineError> {
-        Err(only_real_time())
+    fn time_state(&self) -> BoxFuture<'_, Result<TimeState, EngineError>> {
+        boxed(async move { Err(only_real_time()) })
     }
 
-    async fn change_time(
-        &self,
-        _caller: &Caller,
+    fn change_time<'a>(
+        &'a self,
+        _caller: &'a Caller,
         _request: TimeRequest,
-        _condition: Option<&dyn StepCondition>,
-    ) -> Result<TimeReport, EngineError> {
-        Err(only_real_time())
+        _condition: Option<&'a dyn StepCondition>,
+    ) -> BoxFuture<'a, Result<TimeReport, EngineError>> {
+        boxed(async move { Err(only_real_time()) })
     }
 
-    async fn log_tails(&self) -> Result<LogTails, EngineError> {
-        let why = "only the built-in store with one leader shows its log entries; start one with: cluster up";
-        Err(EngineError::Unsupported(why.to_owned()))
+    fn log_tails(&self) -> BoxFuture<'_, Result<LogTails, EngineError>> {
+        boxed(async move {
+            let why = "only the built-in store with one leader shows its log entries; start one with: cluster up";
+            Err(EngineError::Unsupported(why.to_owned()))
+        })
     }
 
     /// A host that shares its data with other clients finds none, because a changed value proves no loss.
@@ -149,12 +168,15 @@ pub(crate) trait NodeHost: Send + Sync + 'static {
 
     /// Prepares a stop after which the cluster can start again. If the data would end with this process, the host puts it
     /// into a directory that `--data-dir` can open, and returns that directory. It may kill the nodes for that.
-    async fn keep_data(&self, _caller: &Caller) -> Result<KeptData, EngineError> {
-        Ok(KeptData::default())
+    fn keep_data<'a>(
+        &'a self,
+        _caller: &'a Caller,
+    ) -> BoxFuture<'a, Result<KeptData, EngineError>> {
+        boxed(async move { Ok(KeptData::default()) })
     }
 
     /// Reports that the cluster stops, ends all nodes and frees their ports.
-    async fn stop(&self);
+    fn stop(&self) -> BoxFuture<'_, ()>;
 }
 
 impl dyn NodeHost {

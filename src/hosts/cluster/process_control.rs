@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
-
+use crate::base::task::BoxFuture;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::warnings::Warning;
 use crate::model::engine::{Caller, EngineError};
@@ -11,7 +10,6 @@ use crate::model::wire::services::{Entrance, Replaced, Replacement, ServiceRow};
 use crate::model::wire::store::OutputLine;
 
 /// Watches and ends the processes of the nodes.
-#[async_trait]
 pub(crate) trait ProcessControl: Sync {
     /// Returns at most `limit` stored lines of the processes with a number above `seq`, oldest first.
     fn output_after(&self, seq: u64, limit: usize) -> Vec<OutputLine>;
@@ -20,45 +18,48 @@ pub(crate) trait ProcessControl: Sync {
     fn warnings(&self) -> Vec<Warning>;
 
     /// Fails if a connection between two nodes has bypassed the proxy.
-    async fn check_bypasses(&self) -> Result<(), EngineError>;
+    fn check_bypasses(&self) -> BoxFuture<'_, Result<(), EngineError>>;
 
     /// Returns the time that the processes of a node get after SIGTERM, unless the user gives another one.
     fn stop_grace(&self, node: &NodeId) -> Option<Duration>;
 
     /// Lets the processes of a node end by themselves within `grace`, and then kills it. Returns whether it had any.
-    async fn terminate(
-        &self,
-        caller: &Caller,
-        node: &NodeId,
+    fn terminate<'a>(
+        &'a self,
+        caller: &'a Caller,
+        node: &'a NodeId,
         grace: Duration,
-    ) -> Result<bool, EngineError>;
+    ) -> BoxFuture<'a, Result<bool, EngineError>>;
 
     /// Stops the cluster, and kills the processes at once if that loses nothing and leaves nothing behind.
-    async fn stop_quickly(&self);
+    fn stop_quickly(&self) -> BoxFuture<'_, ()>;
 }
 
 /// Manages the services of a Compose project. Every method of a host that takes a node also takes a service.
-#[async_trait]
 pub(crate) trait ServiceControl: Sync {
     /// Returns an empty list if the processes do not come from a Compose file.
     fn services(&self) -> Vec<ServiceRow>;
 
-    async fn replace_services(
-        &self,
-        caller: &Caller,
+    fn replace_services<'a>(
+        &'a self,
+        caller: &'a Caller,
         request: Replacement,
-    ) -> Result<Replaced, EngineError>;
+    ) -> BoxFuture<'a, Result<Replaced, EngineError>>;
 
     fn entrance(&self, service: &NodeId) -> Result<Entrance, EngineError>;
 
     /// Sends a signal to the main process of a service.
-    async fn signal(
-        &self,
-        caller: &Caller,
-        service: &NodeId,
+    fn signal<'a>(
+        &'a self,
+        caller: &'a Caller,
+        service: &'a NodeId,
         signal: i32,
-    ) -> Result<(), EngineError>;
+    ) -> BoxFuture<'a, Result<(), EngineError>>;
 
     /// Opens or closes the published ports of a service. Only `cluster compose` ever closes them.
-    async fn set_published(&self, service: &NodeId, is_published: bool) -> Result<(), EngineError>;
+    fn set_published<'a>(
+        &'a self,
+        service: &'a NodeId,
+        is_published: bool,
+    ) -> BoxFuture<'a, Result<(), EngineError>>;
 }

@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use async_trait::async_trait;
 use tokio::net::TcpListener;
 use tokio::sync::{Mutex, MutexGuard};
 
@@ -14,6 +13,7 @@ use crate::base::event::Event;
 use crate::base::rng::Rng;
 use crate::base::server::Connections;
 use crate::base::sync::Mutex as SyncMutex;
+use crate::base::task::{BoxFuture, boxed};
 use crate::base::types::{Mode, NodeId};
 use crate::hosts::cluster::boot::{BootExtras, random_seed, reserve_node_port};
 use crate::hosts::cluster::clock::{Clock, rfc3339};
@@ -344,7 +344,6 @@ impl SitesHost {
     }
 }
 
-#[async_trait]
 impl NodeHost for SitesHost {
     fn core(&self) -> &Arc<ClusterCore> {
         &self.core
@@ -370,121 +369,150 @@ impl NodeHost for SitesHost {
         self.slots.iter().map(desired).collect()
     }
 
-    async fn find_leader(&self) -> Option<NodeId> {
-        let terms = self
-            .active_nodes()
-            .filter_map(|node| node.status().leader_term());
-        terms.max().map(|term| term.leader)
+    fn find_leader(&self) -> BoxFuture<'_, Option<NodeId>> {
+        boxed(async move {
+            let terms = self
+                .active_nodes()
+                .filter_map(|node| node.status().leader_term());
+            terms.max().map(|term| term.leader)
+        })
     }
 
-    async fn kill(
-        &self,
-        caller: &Caller,
-        id: &NodeId,
+    fn kill<'a>(
+        &'a self,
+        caller: &'a Caller,
+        id: &'a NodeId,
         damage: DiskDamage,
-    ) -> Result<bool, EngineError> {
-        let slot = self.slot(id)?;
-        let mut remains = slot.take_turn(caller).await?;
-        let node = slot.node();
-        if let Some(node) = &node {
-            self.end(slot, node, &mut remains).await;
-        }
-        let is_damaged = match (damage, self.log_path(slot)) {
-            (DiskDamage::Wipe, _) => self.wipe(slot, &mut remains),
-            (DiskDamage::TearTail, Some(path)) => disk::tear(&path).map(|()| true),
-            // Every kill loses what was not synced, and a disk in memory has no tail.
-            _ => Ok(false),
-        };
-        Ok(is_damaged.map_err(|error| slot.disk_failure(error))? || node.is_some())
-    }
-
-    async fn revive(
-        &self,
-        caller: &Caller,
-        id: &NodeId,
-        force_voter: bool,
-    ) -> Result<Revived, EngineError> {
-        let slot = self.slot(id)?;
-        let mut remains = slot.take_turn(caller).await?;
-        let changed = slot.node().is_none();
-        if changed {
-            let disk = self.recover(slot, &remains).await?;
-            let port = match remains.port.take() {
-                Some(port) => Ok(port),
-                None => ReservedPort::rebind(self.shared.addresses[slot.position]).await,
+    ) -> BoxFuture<'a, Result<bool, EngineError>> {
+        boxed(async move {
+            let slot = self.slot(id)?;
+            let mut remains = slot.take_turn(caller).await?;
+            let node = slot.node();
+            if let Some(node) = &node {
+                self.end(slot, node, &mut remains).await;
+            }
+            let is_damaged = match (damage, self.log_path(slot)) {
+                (DiskDamage::Wipe, _) => self.wipe(slot, &mut remains),
+                (DiskDamage::TearTail, Some(path)) => disk::tear(&path).map(|()| true),
+                // Every kill loses what was not synced, and a disk in memory has no tail.
+                _ => Ok(false),
             };
-            let listener = port
-                .and_then(listen)
-                .map_err(|error| slot.failure("cannot listen", error))?;
-            remains.registers.clear();
-            self.core.report(Some(id.clone()), Event::Revived);
-            // A user may have removed the log meanwhile.
-            self.shared
-                .losses
-                .lock()
-                .replace_disk(&self.core.events, slot.position, &disk.1);
-            self.start(slot, &mut remains, listener, disk);
-        }
-        let untrusted = force_voter
-            .then(|| "--bootstrap has no effect, because these nodes do not vote".to_owned());
-        Ok(Revived { changed, untrusted })
+            Ok(is_damaged.map_err(|error| slot.disk_failure(error))? || node.is_some())
+        })
     }
 
-    async fn check_fault(&self, id: &NodeId, fault: &Fault) -> Result<(), EngineError> {
-        let node = self.slot(id)?.node();
-        match fault {
-            Fault::Pause { .. } if node.is_none() => Err(self.core.node_is_dead(id)),
-            of_links!() | of_nodes!() => check_clock_or_disk(id, fault, &self.shared.options),
-        }
-    }
-
-    async fn inject_on_node(&self, id: &NodeId, fault: &Fault) -> Result<(), EngineError> {
-        let slot = self.slot(id)?;
-        match fault {
-            Fault::Pause { .. } => slot
-                .node()
-                .ok_or_else(|| self.core.node_is_dead(id))?
-                .pause
-                .begin(),
-            Fault::ClockSkew { rate_ppm, .. } => slot.clock.set_rate(*rate_ppm),
-            Fault::ClockJump { by, .. } => slot.clock.jump(*by),
-            Fault::SlowDisk { by, .. } => slot.disk_faults.set_sync_delay(*by),
-            Fault::FullDisk { .. } => slot.disk_faults.set_full(true),
-            Fault::FailSync { .. } => slot.disk_faults.set_failing(true),
-            Fault::CorruptTail { .. } => {
-                self.kill(&Caller::default(), id, DiskDamage::TearTail)
-                    .await?;
+    fn revive<'a>(
+        &'a self,
+        caller: &'a Caller,
+        id: &'a NodeId,
+        force_voter: bool,
+    ) -> BoxFuture<'a, Result<Revived, EngineError>> {
+        boxed(async move {
+            let slot = self.slot(id)?;
+            let mut remains = slot.take_turn(caller).await?;
+            let changed = slot.node().is_none();
+            if changed {
+                let disk = self.recover(slot, &remains).await?;
+                let port = match remains.port.take() {
+                    Some(port) => Ok(port),
+                    None => ReservedPort::rebind(self.shared.addresses[slot.position]).await,
+                };
+                let listener = port
+                    .and_then(listen)
+                    .map_err(|error| slot.failure("cannot listen", error))?;
+                remains.registers.clear();
+                self.core.report(Some(id.clone()), Event::Revived);
+                // A user may have removed the log meanwhile.
+                self.shared
+                    .losses
+                    .lock()
+                    .replace_disk(&self.core.events, slot.position, &disk.1);
+                self.start(slot, &mut remains, listener, disk);
             }
-            Fault::Client { .. } | Fault::Kill { .. } | of_links!() => {}
-        }
-        Ok(())
+            let untrusted = force_voter
+                .then(|| "--bootstrap has no effect, because these nodes do not vote".to_owned());
+            Ok(Revived { changed, untrusted })
+        })
     }
 
-    async fn heal_on_node(&self, id: &NodeId, fault: &Fault) -> Result<(), EngineError> {
-        let slot = self.slot(id)?;
-        match fault {
-            Fault::Pause { .. } => {
-                if let Some(node) = slot.node() {
-                    node.pause.end().await;
+    fn check_fault<'a>(
+        &'a self,
+        id: &'a NodeId,
+        fault: &'a Fault,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        boxed(async move {
+            let node = self.slot(id)?.node();
+            match fault {
+                Fault::Pause { .. } if node.is_none() => Err(self.core.node_is_dead(id)),
+                of_links!() | of_nodes!() => check_clock_or_disk(id, fault, &self.shared.options),
+            }
+        })
+    }
+
+    fn inject_on_node<'a>(
+        &'a self,
+        id: &'a NodeId,
+        fault: &'a Fault,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        boxed(async move {
+            let slot = self.slot(id)?;
+            match fault {
+                Fault::Pause { .. } => slot
+                    .node()
+                    .ok_or_else(|| self.core.node_is_dead(id))?
+                    .pause
+                    .begin(),
+                Fault::ClockSkew { rate_ppm, .. } => slot.clock.set_rate(*rate_ppm),
+                Fault::ClockJump { by, .. } => slot.clock.jump(*by),
+                Fault::SlowDisk { by, .. } => slot.disk_faults.set_sync_delay(*by),
+                Fault::FullDisk { .. } => slot.disk_faults.set_full(true),
+                Fault::FailSync { .. } => slot.disk_faults.set_failing(true),
+                Fault::CorruptTail { .. } => {
+                    self.kill(&Caller::default(), id, DiskDamage::TearTail)
+                        .await?;
                 }
+                Fault::Client { .. } | Fault::Kill { .. } | of_links!() => {}
             }
-            Fault::ClockSkew { .. } => slot.clock.set_rate(ACCURATE_RATE),
-            Fault::SlowDisk { .. } => slot.disk_faults.set_sync_delay(Duration::ZERO),
-            Fault::FullDisk { .. } => slot.disk_faults.set_full(false),
-            Fault::FailSync { .. } => slot.disk_faults.set_failing(false),
-            Fault::ClockJump { .. }
-            | Fault::CorruptTail { .. }
-            | Fault::Kill { .. }
-            | Fault::Client { .. }
-            | of_links!() => {}
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
-    async fn transfer(&self, _: &Caller, _: Option<NodeId>) -> Result<NodeId, EngineError> {
-        let why =
-            "the lowest living id of each site leads; to let the next one lead, kill or pause it";
-        Err(EngineError::Unsupported(why.to_owned()))
+    fn heal_on_node<'a>(
+        &'a self,
+        id: &'a NodeId,
+        fault: &'a Fault,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        boxed(async move {
+            let slot = self.slot(id)?;
+            match fault {
+                Fault::Pause { .. } => {
+                    if let Some(node) = slot.node() {
+                        node.pause.end().await;
+                    }
+                }
+                Fault::ClockSkew { .. } => slot.clock.set_rate(ACCURATE_RATE),
+                Fault::SlowDisk { .. } => slot.disk_faults.set_sync_delay(Duration::ZERO),
+                Fault::FullDisk { .. } => slot.disk_faults.set_full(false),
+                Fault::FailSync { .. } => slot.disk_faults.set_failing(false),
+                Fault::ClockJump { .. }
+                | Fault::CorruptTail { .. }
+                | Fault::Kill { .. }
+                | Fault::Client { .. }
+                | of_links!() => {}
+            }
+            Ok(())
+        })
+    }
+
+    fn transfer<'a>(
+        &'a self,
+        _: &'a Caller,
+        _: Option<NodeId>,
+    ) -> BoxFuture<'a, Result<NodeId, EngineError>> {
+        boxed(async move {
+            let why = "the lowest living id of each site leads; to let the next one lead, kill or pause it";
+            Err(EngineError::Unsupported(why.to_owned()))
+        })
     }
 
     fn lost_writes(&self) -> LostTotals {
@@ -521,38 +549,42 @@ impl NodeHost for SitesHost {
         Some(self.clients.clone())
     }
 
-    async fn keep_data(&self, caller: &Caller) -> Result<KeptData, EngineError> {
-        if self.shared.options.data_dir.is_some() {
-            return Ok(KeptData::default());
-        }
-
-        let read_disks = async {
-            let mut disks = Vec::new();
-            for slot in &self.slots {
-                let remains = slot.remains.lock().await;
-                let (disk, registers) = self.recover(slot, &remains).await?;
-                disks.push((self.header(slot, disk), registers));
+    fn keep_data<'a>(&'a self, caller: &'a Caller) -> BoxFuture<'a, Result<KeptData, EngineError>> {
+        boxed(async move {
+            if self.shared.options.data_dir.is_some() {
+                return Ok(KeptData::default());
             }
 
-            let topology = self.shared.topology;
-            let cluster = self.shared.id;
-            Ok(move |path: &Path| directory::write_new(path, topology, cluster, disks))
-        };
-        let directory = write_memory(self, caller, read_disks).await?;
-        Ok(KeptData::in_directory(directory))
+            let read_disks = async {
+                let mut disks = Vec::new();
+                for slot in &self.slots {
+                    let remains = slot.remains.lock().await;
+                    let (disk, registers) = self.recover(slot, &remains).await?;
+                    disks.push((self.header(slot, disk), registers));
+                }
+
+                let topology = self.shared.topology;
+                let cluster = self.shared.id;
+                Ok(move |path: &Path| directory::write_new(path, topology, cluster, disks))
+            };
+            let directory = write_memory(self, caller, read_disks).await?;
+            Ok(KeptData::in_directory(directory))
+        })
     }
 
-    async fn stop(&self) {
-        self.core.report(None, Event::Stopping);
-        for slot in &self.slots {
-            let mut remains = slot.remains.lock().await;
-            (remains.is_stopped, remains.port) = (true, None);
-            if let Some(node) = slot.node() {
-                slot.set_node(None);
-                node.kill().await;
+    fn stop(&self) -> BoxFuture<'_, ()> {
+        boxed(async move {
+            self.core.report(None, Event::Stopping);
+            for slot in &self.slots {
+                let mut remains = slot.remains.lock().await;
+                (remains.is_stopped, remains.port) = (true, None);
+                if let Some(node) = slot.node() {
+                    slot.set_node(None);
+                    node.kill().await;
+                }
             }
-        }
-        self.directory_lock.lock().take();
+            self.directory_lock.lock().take();
+        })
     }
 }
 

@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
-
 use crate::base::event::Event;
+use crate::base::task::{BoxFuture, boxed};
 use crate::base::types::{NodeId, Term};
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::core::ClusterCore;
@@ -54,7 +53,6 @@ pub(crate) fn check_clock_or_disk(
     }
 }
 
-#[async_trait]
 impl NodeHost for Cluster {
     fn core(&self) -> &Arc<ClusterCore> {
         &self.core
@@ -85,156 +83,192 @@ impl NodeHost for Cluster {
         slots.iter().map(desired).collect()
     }
 
-    async fn find_leader(&self) -> Option<NodeId> {
-        self.leader().await.map(|(id, _)| id)
+    fn find_leader(&self) -> BoxFuture<'_, Option<NodeId>> {
+        boxed(async move { self.leader().await.map(|(id, _)| id) })
     }
 
-    async fn baseline(&self) -> Option<Baseline> {
-        self.healthy_baseline().await
+    fn baseline(&self) -> BoxFuture<'_, Option<Baseline>> {
+        boxed(async move { self.healthy_baseline().await })
     }
 
-    async fn term_of(&self, node: &NodeId) -> Option<Term> {
-        let (_, slot) = self.slots().into_iter().find(|(id, _)| id == node)?;
-        Some(role_and_term(&slot).await?.1)
+    fn term_of<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<Term>> {
+        boxed(async move {
+            let (_, slot) = self.slots().into_iter().find(|(id, _)| id == node)?;
+            Some(role_and_term(&slot).await?.1)
+        })
     }
 
-    async fn kill(
-        &self,
-        caller: &Caller,
-        id: &NodeId,
+    fn kill<'a>(
+        &'a self,
+        caller: &'a Caller,
+        id: &'a NodeId,
         damage: DiskDamage,
-    ) -> Result<bool, EngineError> {
-        self.kill_node(caller, id, damage).await
+    ) -> BoxFuture<'a, Result<bool, EngineError>> {
+        boxed(async move { self.kill_node(caller, id, damage).await })
     }
 
-    async fn revive(
-        &self,
-        caller: &Caller,
-        id: &NodeId,
+    fn revive<'a>(
+        &'a self,
+        caller: &'a Caller,
+        id: &'a NodeId,
         force_voter: bool,
-    ) -> Result<Revived, EngineError> {
-        let changed = self.revive_node(caller, id, Event::Revived).await?;
-        if force_voter {
-            self.force_voter(caller, id, changed).await
-        } else {
-            Ok(Revived {
-                changed,
-                untrusted: None,
-            })
-        }
+    ) -> BoxFuture<'a, Result<Revived, EngineError>> {
+        boxed(async move {
+            let changed = self.revive_node(caller, id, Event::Revived).await?;
+            if force_voter {
+                self.force_voter(caller, id, changed).await
+            } else {
+                Ok(Revived {
+                    changed,
+                    untrusted: None,
+                })
+            }
+        })
     }
 
-    async fn add(&self, caller: &Caller) -> Result<NodeAddress, EngineError> {
-        self.check_time_runs()?;
-        self.add_node(caller).await
+    fn add<'a>(&'a self, caller: &'a Caller) -> BoxFuture<'a, Result<NodeAddress, EngineError>> {
+        boxed(async move {
+            self.check_time_runs()?;
+            self.add_node(caller).await
+        })
     }
 
-    async fn remove(&self, caller: &Caller, id: &NodeId) -> Result<(), EngineError> {
-        self.check_time_runs()?;
-        self.remove_node(caller, id).await
+    fn remove<'a>(
+        &'a self,
+        caller: &'a Caller,
+        id: &'a NodeId,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        boxed(async move {
+            self.check_time_runs()?;
+            self.remove_node(caller, id).await
+        })
     }
 
-    async fn transfer(&self, caller: &Caller, to: Option<NodeId>) -> Result<NodeId, EngineError> {
-        self.check_time_runs()?;
-        self.transfer_to(caller, to).await
+    fn transfer<'a>(
+        &'a self,
+        caller: &'a Caller,
+        to: Option<NodeId>,
+    ) -> BoxFuture<'a, Result<NodeId, EngineError>> {
+        boxed(async move {
+            self.check_time_runs()?;
+            self.transfer_to(caller, to).await
+        })
     }
 
-    async fn time_state(&self) -> Result<TimeState, EngineError> {
-        Ok(self.describe_time().await)
+    fn time_state(&self) -> BoxFuture<'_, Result<TimeState, EngineError>> {
+        boxed(async move { Ok(self.describe_time().await) })
     }
 
-    async fn change_time(
-        &self,
-        caller: &Caller,
+    fn change_time<'a>(
+        &'a self,
+        caller: &'a Caller,
         request: TimeRequest,
-        condition: Option<&dyn StepCondition>,
-    ) -> Result<TimeReport, EngineError> {
-        self.carry_out(caller, request, condition).await
+        condition: Option<&'a dyn StepCondition>,
+    ) -> BoxFuture<'a, Result<TimeReport, EngineError>> {
+        boxed(async move { self.carry_out(caller, request, condition).await })
     }
 
-    async fn log_tails(&self) -> Result<LogTails, EngineError> {
-        Ok(self.read_log_tails().await)
+    fn log_tails(&self) -> BoxFuture<'_, Result<LogTails, EngineError>> {
+        boxed(async move { Ok(self.read_log_tails().await) })
     }
 
-    async fn check_fault(&self, id: &NodeId, fault: &Fault) -> Result<(), EngineError> {
-        let slot = self.slot(id)?;
-        match fault {
-            Fault::Pause { .. } => {
-                // The node may hold its lock while it starts on a slow disk, and this check blocks changes of members.
-                let _fast_disk = self.suspend_slow_disk(id);
-                match &*slot.state.lock().await {
-                    SlotState::Running(_) => Ok(()),
-                    SlotState::Killed(..) => Err(self.core.node_is_dead(id)),
-                    SlotState::Gone => Err(EngineError::Stopping),
+    fn check_fault<'a>(
+        &'a self,
+        id: &'a NodeId,
+        fault: &'a Fault,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        boxed(async move {
+            let slot = self.slot(id)?;
+            match fault {
+                Fault::Pause { .. } => {
+                    // The node may hold its lock while it starts on a slow disk, and this check blocks changes of members.
+                    let _fast_disk = self.suspend_slow_disk(id);
+                    match &*slot.state.lock().await {
+                        SlotState::Running(_) => Ok(()),
+                        SlotState::Killed(..) => Err(self.core.node_is_dead(id)),
+                        SlotState::Gone => Err(EngineError::Stopping),
+                    }
                 }
+                Fault::Client { .. }
+                | Fault::ClockSkew { .. }
+                | Fault::ClockJump { .. }
+                | Fault::SlowDisk { .. }
+                | Fault::FullDisk { .. }
+                | Fault::FailSync { .. }
+                | Fault::Kill { .. }
+                | Fault::CorruptTail { .. }
+                | of_links!() => check_clock_or_disk(id, fault, self.options()),
             }
-            Fault::Client { .. }
-            | Fault::ClockSkew { .. }
-            | Fault::ClockJump { .. }
-            | Fault::SlowDisk { .. }
-            | Fault::FullDisk { .. }
-            | Fault::FailSync { .. }
-            | Fault::Kill { .. }
-            | Fault::CorruptTail { .. }
-            | of_links!() => check_clock_or_disk(id, fault, self.options()),
-        }
+        })
     }
 
-    async fn inject_on_node(&self, id: &NodeId, fault: &Fault) -> Result<(), EngineError> {
-        let (slot, disk_faults) = (self.slot(id)?, self.disk_faults(id));
-        match fault {
-            Fault::Pause { .. } => match &*slot.state.lock().await {
-                SlotState::Running(node) => node.pause(),
-                SlotState::Killed(..) => return Err(self.core.node_is_dead(id)),
-                SlotState::Gone => return Err(EngineError::Stopping),
-            },
-            Fault::ClockSkew { rate_ppm, .. } => slot.clock.set_rate(*rate_ppm),
-            Fault::ClockJump { by, .. } => slot.clock.jump(*by),
-            Fault::SlowDisk { by, .. } => disk_faults.set_sync_delay(*by),
-            Fault::FullDisk { .. } => disk_faults.set_full(true),
-            Fault::FailSync { .. } => disk_faults.set_failing(true),
-            Fault::CorruptTail { .. } => {
-                self.kill_node(&Caller::default(), id, DiskDamage::TearTail)
-                    .await?;
-            }
-            Fault::Client { .. } | Fault::Kill { .. } | of_links!() => {}
-        }
-        Ok(())
-    }
-
-    async fn heal_on_node(&self, id: &NodeId, fault: &Fault) -> Result<(), EngineError> {
-        // The node may have been removed.
-        let Ok(slot) = self.slot(id) else {
-            return Ok(());
-        };
-        let disk_faults = self.disk_faults(id);
-        match fault {
-            Fault::Pause { .. } => {
-                let pause_control = match &*slot.state.lock().await {
-                    SlotState::Running(node) => Some(node.pause_control.clone()),
-                    SlotState::Killed(..) | SlotState::Gone => None,
-                };
-                if let Some(pause_control) = pause_control {
-                    pause_control.end().await;
+    fn inject_on_node<'a>(
+        &'a self,
+        id: &'a NodeId,
+        fault: &'a Fault,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        boxed(async move {
+            let (slot, disk_faults) = (self.slot(id)?, self.disk_faults(id));
+            match fault {
+                Fault::Pause { .. } => match &*slot.state.lock().await {
+                    SlotState::Running(node) => node.pause(),
+                    SlotState::Killed(..) => return Err(self.core.node_is_dead(id)),
+                    SlotState::Gone => return Err(EngineError::Stopping),
+                },
+                Fault::ClockSkew { rate_ppm, .. } => slot.clock.set_rate(*rate_ppm),
+                Fault::ClockJump { by, .. } => slot.clock.jump(*by),
+                Fault::SlowDisk { by, .. } => disk_faults.set_sync_delay(*by),
+                Fault::FullDisk { .. } => disk_faults.set_full(true),
+                Fault::FailSync { .. } => disk_faults.set_failing(true),
+                Fault::CorruptTail { .. } => {
+                    self.kill_node(&Caller::default(), id, DiskDamage::TearTail)
+                        .await?;
                 }
+                Fault::Client { .. } | Fault::Kill { .. } | of_links!() => {}
             }
-            Fault::ClockSkew { .. } => slot.clock.set_rate(ACCURATE_RATE),
-            Fault::SlowDisk { .. } => disk_faults.set_sync_delay(std::time::Duration::ZERO),
-            Fault::FullDisk { .. } => {
-                disk_faults.set_full(false);
-                self.restart_if_failed(id, &slot).await?;
+            Ok(())
+        })
+    }
+
+    fn heal_on_node<'a>(
+        &'a self,
+        id: &'a NodeId,
+        fault: &'a Fault,
+    ) -> BoxFuture<'a, Result<(), EngineError>> {
+        boxed(async move {
+            // The node may have been removed.
+            let Ok(slot) = self.slot(id) else {
+                return Ok(());
+            };
+            let disk_faults = self.disk_faults(id);
+            match fault {
+                Fault::Pause { .. } => {
+                    let pause_control = match &*slot.state.lock().await {
+                        SlotState::Running(node) => Some(node.pause_control.clone()),
+                        SlotState::Killed(..) | SlotState::Gone => None,
+                    };
+                    if let Some(pause_control) = pause_control {
+                        pause_control.end().await;
+                    }
+                }
+                Fault::ClockSkew { .. } => slot.clock.set_rate(ACCURATE_RATE),
+                Fault::SlowDisk { .. } => disk_faults.set_sync_delay(std::time::Duration::ZERO),
+                Fault::FullDisk { .. } => {
+                    disk_faults.set_full(false);
+                    self.restart_if_failed(id, &slot).await?;
+                }
+                Fault::FailSync { .. } => {
+                    disk_faults.set_failing(false);
+                    self.restart_if_failed(id, &slot).await?;
+                }
+                Fault::Client { .. }
+                | Fault::ClockJump { .. }
+                | Fault::Kill { .. }
+                | Fault::CorruptTail { .. }
+                | of_links!() => {}
             }
-            Fault::FailSync { .. } => {
-                disk_faults.set_failing(false);
-                self.restart_if_failed(id, &slot).await?;
-            }
-            Fault::Client { .. }
-            | Fault::ClockJump { .. }
-            | Fault::Kill { .. }
-            | Fault::CorruptTail { .. }
-            | of_links!() => {}
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     fn lost_writes(&self) -> LostTotals {
@@ -245,15 +279,19 @@ impl NodeHost for Cluster {
         self.core.events.explain_losses(key, self.mode())
     }
 
-    async fn keep_data(&self, caller: &Caller) -> Result<KeptData, EngineError> {
-        let directory = self.write_data_directory(caller).await?;
-        let at_risk = self.context.acknowledged.not_on_all_disks();
+    fn keep_data<'a>(&'a self, caller: &'a Caller) -> BoxFuture<'a, Result<KeptData, EngineError>> {
+        boxed(async move {
+            let directory = self.write_data_directory(caller).await?;
+            let at_risk = self.context.acknowledged.not_on_all_disks();
 
-        Ok(KeptData { directory, at_risk })
+            Ok(KeptData { directory, at_risk })
+        })
     }
 
-    async fn stop(&self) {
-        Cluster::stop(self).await;
+    fn stop(&self) -> BoxFuture<'_, ()> {
+        boxed(async move {
+            Cluster::stop(self).await;
+        })
     }
 }
 

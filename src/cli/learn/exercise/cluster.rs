@@ -5,11 +5,11 @@ use std::cell::RefCell;
 use std::process::Stdio;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::error_code::ErrorCode;
 use crate::base::event::event_text::Lang;
+use crate::base::task::{LocalBoxFuture, boxed_local};
 use crate::base::types::{Config, Mode, RaftOptions};
 use crate::cli::shared::command_line::{CommandLine, format_duration};
 use crate::cli::shared::mode_args::ModeFlags;
@@ -121,26 +121,27 @@ impl ExerciseCluster {
     }
 }
 
-#[async_trait(?Send)]
 impl Stage for ExerciseCluster {
-    async fn prepare(&self, part: &Part) -> Result<Staged, LessonError> {
-        self.down().await;
+    fn prepare<'a>(&'a self, part: &'a Part) -> LocalBoxFuture<'a, Result<Staged, LessonError>> {
+        boxed_local(async move {
+            self.down().await;
 
-        let setup = &part.script.setup;
-        let nodes = part.sites.map_or(Nodes::BuiltIn, Nodes::Sites);
-        let mut launch = temporary_cluster::launch(nodes, Some(setup), &named());
+            let setup = &part.script.setup;
+            let nodes = part.sites.map_or(Nodes::BuiltIn, Nodes::Sites);
+            let mut launch = temporary_cluster::launch(nodes, Some(setup), &named());
 
-        let directory = temporary_cluster::directory_for(&part.script);
-        let directory = directory.map_err(|error| LessonError::Cluster(error.line()))?;
-        launch.options.data_dir = directory
-            .as_ref()
-            .map(|directory| directory.path().to_owned());
-        self.directory.replace(directory);
+            let directory = temporary_cluster::directory_for(&part.script);
+            let directory = directory.map_err(|error| LessonError::Cluster(error.line()))?;
+            launch.options.data_dir = directory
+                .as_ref()
+                .map(|directory| directory.path().to_owned());
+            self.directory.replace(directory);
 
-        Ok(Staged {
-            mode: mode_name(part, self.lang),
-            up: Some(up(setup, part.sites)),
-            ..self.boot(launch).await?
+            Ok(Staged {
+                mode: mode_name(part, self.lang),
+                up: Some(up(setup, part.sites)),
+                ..self.boot(launch).await?
+            })
         })
     }
 

@@ -3,10 +3,10 @@
 use std::cell::{Cell, RefCell};
 
 use anstyle::Style;
-use async_trait::async_trait;
 use tokio::sync::Mutex;
 
 use crate::base::event::event_text::Lang;
+use crate::base::task::{LocalBoxFuture, boxed_local};
 use crate::base::text::{fill_lines, wrap};
 use crate::cli::learn::exercise::cluster::run_command;
 use crate::cli::learn::exercise::prompt::{Prompt, PromptInput};
@@ -27,48 +27,60 @@ pub(super) struct Terminal {
     has_surprised: Cell<bool>,
 }
 
-#[async_trait(?Send)]
 impl Audience for Terminal {
-    async fn show(&self, card: &Card, news: News<'_>) -> Result<(), Interruption> {
-        let printed = match news {
-            News::Text => self.print_text(card),
-            News::Result(result) => self.print_result(result).await,
-            News::Ending => self.print_ending(card),
-            News::PartEnded(_) => Ok(()),
-            News::Compared(outcomes) => self.print_summary(card, outcomes),
-        };
+    fn show<'a>(
+        &'a self,
+        card: &'a Card,
+        news: News<'a>,
+    ) -> LocalBoxFuture<'a, Result<(), Interruption>> {
+        boxed_local(async move {
+            let printed = match news {
+                News::Text => self.print_text(card),
+                News::Result(result) => self.print_result(result).await,
+                News::Ending => self.print_ending(card),
+                News::PartEnded(_) => Ok(()),
+                News::Compared(outcomes) => self.print_summary(card, outcomes),
+            };
 
-        printed.map_err(|error| self.leave(error))
+            printed.map_err(|error| self.leave(error))
+        })
     }
 
-    async fn await_action(&self, card: &Card) -> Result<Option<usize>, Interruption> {
-        let Some(question) = &card.question else {
-            return Ok(None);
-        };
+    fn await_action<'a>(
+        &'a self,
+        card: &'a Card,
+    ) -> LocalBoxFuture<'a, Result<Option<usize>, Interruption>> {
+        boxed_local(async move {
+            let Some(question) = &card.question else {
+                return Ok(None);
+            };
 
-        self.print_question(question)
-            .map_err(|error| self.leave(error))?;
-        let choices = question.choices.len();
-        let text = "[press Enter to continue, or first type your prediction: 1 to {n}]";
-        self.ask(&say_with(self.lang, text, choices), choices).await
+            self.print_question(question)
+                .map_err(|error| self.leave(error))?;
+            let choices = question.choices.len();
+            let text = "[press Enter to continue, or first type your prediction: 1 to {n}]";
+            self.ask(&say_with(self.lang, text, choices), choices).await
+        })
     }
 
-    async fn await_next(&self, card: &Card) -> Result<(), Interruption> {
-        let text = if card.offers_again {
-            say(
-                self.lang,
-                "[press Enter to continue, or restart this part: type again]",
-            )
-        } else if card.has_pause {
-            say(
-                self.lang,
-                "[press Enter to continue, or type a command: cluster status]",
-            )
-        } else {
-            return Ok(());
-        };
+    fn await_next<'a>(&'a self, card: &'a Card) -> LocalBoxFuture<'a, Result<(), Interruption>> {
+        boxed_local(async move {
+            let text = if card.offers_again {
+                say(
+                    self.lang,
+                    "[press Enter to continue, or restart this part: type again]",
+                )
+            } else if card.has_pause {
+                say(
+                    self.lang,
+                    "[press Enter to continue, or type a command: cluster status]",
+                )
+            } else {
+                return Ok(());
+            };
 
-        self.ask(&text, 0).await.map(drop)
+            self.ask(&text, 0).await.map(drop)
+        })
     }
 }
 

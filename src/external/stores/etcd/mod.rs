@@ -14,7 +14,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use async_trait::async_trait;
 use serde::de::IgnoredAny;
 use serde_json::{Value as Json, json};
 
@@ -26,6 +25,7 @@ use self::member::Member;
 pub(crate) use self::remote::{Remote, remote, url_of};
 pub(crate) use self::tls::Tls;
 use crate::base::sync::Mutex;
+use crate::base::task::{BoxFuture, boxed};
 use crate::base::types::{NodeId, Role};
 use crate::base::value::{Key, Value};
 use crate::client::data::{RequestError, WriteOptions, WriteOutcome};
@@ -141,7 +141,6 @@ impl Etcd {
     }
 }
 
-#[async_trait]
 impl StoreClient for Etcd {
     fn capabilities(&self) -> ClientCapabilities {
         ClientCapabilities {
@@ -157,89 +156,121 @@ impl StoreClient for Etcd {
         }
     }
 
-    async fn probe(&self, node: &NodeId) -> Result<NodeStatus, RequestError> {
-        let member = self.member(node)?;
-        let status = self.status(member).await?;
-        let (role, leader_id, total_keys) = tokio::join!(
-            member.role(&status),
-            self.leader_name(status.leader, &member.connection),
-            member.total_keys(status.header.revision, &self.readable),
-        );
-        let leader_id = leader_id.filter(|_| role != Role::Candidate);
-        Ok(NodeStatus {
-            node_id: node.clone(),
-            role,
-            term: status.term,
-            leader_id,
-            total_keys,
-            keys: None,
-            detail: None,
+    fn probe<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Result<NodeStatus, RequestError>> {
+        boxed(async move {
+            let member = self.member(node)?;
+            let status = self.status(member).await?;
+            let (role, leader_id, total_keys) = tokio::join!(
+                member.role(&status),
+                self.leader_name(status.leader, &member.connection),
+                member.total_keys(status.header.revision, &self.readable),
+            );
+            let leader_id = leader_id.filter(|_| role != Role::Candidate);
+            Ok(NodeStatus {
+                node_id: node.clone(),
+                role,
+                term: status.term,
+                leader_id,
+                total_keys,
+                keys: None,
+                detail: None,
+            })
         })
     }
 
-    async fn get(&self, node: &NodeId, key: &Key, consistency: Consistency) -> ReadResult {
-        let read = |serializable: bool| {
-            Call::new(
-                "kv/range",
-                json!({ "key": json::encode(key.as_str()), "serializable": serializable }),
-            )
-        };
-        let call = match consistency {
-            Consistency::Local => read(true),
-            Consistency::Linearizable => read(false).needs_leader(),
-            Consistency::Leader => {
-                return Err(RequestError::Unavailable(
-                    "etcd offers only local and linearizable reads".to_owned(),
-                ));
-            }
-        };
-        let answer: json::Range = self.connection(node).await?.call(call).await?;
-        let Some(found) = answer.kvs.first() else {
-            return Ok(None);
-        };
-        let value = bytes::from_stored(&found.value).ok_or_else(|| {
-            RequestError::Unavailable(format!(
-                "the value of {:?} is not UTF-8; read it with cluster export or etcdctl",
-                key.as_str()
-            ))
-        })?;
-        Ok(Some((value, Some(found.mod_revision.to_string()))))
+    fn get<'a>(
+        &'a self,
+        node: &'a NodeId,
+        key: &'a Key,
+        consistency: Consistency,
+    ) -> BoxFuture<'a, ReadResult> {
+        boxed(async move {
+            let read = |serializable: bool| {
+                Call::new(
+                    "kv/range",
+                    json!({ "key": json::encode(key.as_str()), "serializable": serializable }),
+                )
+            };
+            let call = match consistency {
+                Consistency::Local => read(true),
+                Consistency::Linearizable => read(false).needs_leader(),
+                Consistency::Leader => {
+                    return Err(RequestError::Unavailable(
+                        "etcd offers only local and linearizable reads".to_owned(),
+                    ));
+                }
+            };
+            let answer: json::Range = self.connection(node).await?.call(call).await?;
+            let Some(found) = answer.kvs.first() else {
+                return Ok(None);
+            };
+            let value = bytes::from_stored(&found.value).ok_or_else(|| {
+                RequestError::Unavailable(format!(
+                    "the value of {:?} is not UTF-8; read it with cluster export or etcdctl",
+                    key.as_str()
+                ))
+            })?;
+            Ok(Some((value, Some(found.mod_revision.to_string()))))
+        })
     }
 
-    async fn put(
-        &self,
-        node: &NodeId,
-        key: &Key,
-        value: &Value,
-        options: &WriteOptions,
-    ) -> WriteResult {
-        let put = writes::put(key.as_str().as_bytes(), &bytes::to_stored(value));
-        self.write(node, key, put, options).await
+    fn put<'a>(
+        &'a self,
+        node: &'a NodeId,
+        key: &'a Key,
+        value: &'a Value,
+        options: &'a WriteOptions,
+    ) -> BoxFuture<'a, WriteResult> {
+        boxed(async move {
+            let put = writes::put(key.as_str().as_bytes(), &bytes::to_stored(value));
+            self.write(node, key, put, options).await
+        })
     }
 
-    async fn delete(&self, node: &NodeId, key: &Key, options: &WriteOptions) -> WriteResult {
-        self.write(node, key, writes::delete(key), options).await
+    fn delete<'a>(
+        &'a self,
+        node: &'a NodeId,
+        key: &'a Key,
+        options: &'a WriteOptions,
+    ) -> BoxFuture<'a, WriteResult> {
+        boxed(async move { self.write(node, key, writes::delete(key), options).await })
     }
 
-    async fn scan(&self, node: &NodeId, scan: &Scan) -> Result<Page, RequestError> {
-        Ok(scan::page(self.connection(node).await?, &self.readable, scan).await?)
+    fn scan<'a>(
+        &'a self,
+        node: &'a NodeId,
+        scan: &'a Scan,
+    ) -> BoxFuture<'a, Result<Page, RequestError>> {
+        boxed(
+            async move { Ok(scan::page(self.connection(node).await?, &self.readable, scan).await?) },
+        )
     }
 
-    async fn put_all(&self, node: &NodeId, entries: &[RawEntry]) -> Result<(), RequestError> {
-        Ok(writes::put_all(self.connection(node).await?, entries).await?)
+    fn put_all<'a>(
+        &'a self,
+        node: &'a NodeId,
+        entries: &'a [RawEntry],
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        boxed(async move { Ok(writes::put_all(self.connection(node).await?, entries).await?) })
     }
 
-    async fn transfer(&self, leader: &NodeId, to: &NodeId) -> Result<(), RequestError> {
-        let successor = self.status(self.member(to)?).await.map_err(|failure| {
-            RequestError::Unavailable(format!("{to} cannot take over: {failure}"))
-        })?;
-        let request = json!({ "targetID": successor.header.member_id.to_string() });
-        let call = Call::new("maintenance/transfer-leadership", request);
-        self.connection(leader)
-            .await?
-            .call::<IgnoredAny>(call)
-            .await?;
-        Ok(())
+    fn transfer<'a>(
+        &'a self,
+        leader: &'a NodeId,
+        to: &'a NodeId,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        boxed(async move {
+            let successor = self.status(self.member(to)?).await.map_err(|failure| {
+                RequestError::Unavailable(format!("{to} cannot take over: {failure}"))
+            })?;
+            let request = json!({ "targetID": successor.header.member_id.to_string() });
+            let call = Call::new("maintenance/transfer-leadership", request);
+            self.connection(leader)
+                .await?
+                .call::<IgnoredAny>(call)
+                .await?;
+            Ok(())
+        })
     }
 }
 

@@ -10,12 +10,12 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use async_trait::async_trait;
 use rustix::process::{Pid, Signal, kill_process};
 use serde::Deserialize;
 use tokio::sync::OnceCell;
 use tokio::time::sleep;
 
+use crate::base::task::{LocalBoxFuture, boxed_local};
 use crate::client::data::RequestError;
 use crate::external::stores::contents::{
     Answer, Column, Contents, MAX_ROWS, NULL, Reference, Saved, Size, Table, TableKind, Wanted,
@@ -220,157 +220,180 @@ impl Postgres {
     }
 }
 
-#[async_trait(?Send)]
 impl Contents for Postgres {
     fn address(&self) -> SocketAddr {
         self.address
     }
 
     /// After a copy of a running server, the recovery would empty the unlogged tables.
-    async fn save(&self, directory: &Path) -> Answer<Saved> {
-        let (file, began) = (directory.join("data/postmaster.pid"), Instant::now());
-        let text = std::fs::read_to_string(&file).unwrap_or_default();
-        let pid = text
-            .lines()
-            .next()
-            .and_then(|it| Pid::from_raw(it.parse().ok()?));
-        let is_asked = pid.is_some_and(|pid| kill_process(pid, Signal::INT).is_ok());
-        while file.exists() {
-            if !is_asked || began.elapsed() > START_TIMEOUT {
-                return Err(RequestError::Unavailable("it does not shut down".to_owned()).into());
+    fn save<'a>(&'a self, directory: &'a Path) -> LocalBoxFuture<'a, Answer<Saved>> {
+        boxed_local(async move {
+            let (file, began) = (directory.join("data/postmaster.pid"), Instant::now());
+            let text = std::fs::read_to_string(&file).unwrap_or_default();
+            let pid = text
+                .lines()
+                .next()
+                .and_then(|it| Pid::from_raw(it.parse().ok()?));
+            let is_asked = pid.is_some_and(|pid| kill_process(pid, Signal::INT).is_ok());
+            while file.exists() {
+                if !is_asked || began.elapsed() > START_TIMEOUT {
+                    return Err(
+                        RequestError::Unavailable("it does not shut down".to_owned()).into(),
+                    );
+                }
+                sleep(POLL_INTERVAL).await;
             }
-            sleep(POLL_INTERVAL).await;
-        }
-        Ok(Saved::Directory)
+            Ok(Saved::Directory)
+        })
     }
 
-    async fn can_restore(&self) -> Answer<bool> {
-        let now = value(&self.own, SHARED_OBJECTS).await?;
-        Ok(self.start.get().is_some_and(|it| it.shared_objects == now))
+    fn can_restore(&self) -> LocalBoxFuture<'_, Answer<bool>> {
+        boxed_local(async move {
+            let now = value(&self.own, SHARED_OBJECTS).await?;
+            Ok(self.start.get().is_some_and(|it| it.shared_objects == now))
+        })
     }
 
-    async fn restore(&self, _: &Saved) -> Answer<()> {
-        let start = self.start.get_or_try_init(|| self.keep_start()).await?;
-        for row in rows(&self.own, DATABASES).await? {
-            rows(&self.own, &format!("drop database {}", row[1])).await?;
-        }
-        for statement in &start.statements {
-            rows(&self.own, statement).await?;
-        }
-        Ok(())
+    fn restore<'a>(&'a self, _: &'a Saved) -> LocalBoxFuture<'a, Answer<()>> {
+        boxed_local(async move {
+            let start = self.start.get_or_try_init(|| self.keep_start()).await?;
+            for row in rows(&self.own, DATABASES).await? {
+                rows(&self.own, &format!("drop database {}", row[1])).await?;
+            }
+            for statement in &start.statements {
+                rows(&self.own, statement).await?;
+            }
+            Ok(())
+        })
     }
 
     /// The snapshot changes when a transaction ends that has written.
-    async fn version(&self) -> Answer<String> {
-        value(&self.own, "select txid_current_snapshot()").await
+    fn version(&self) -> LocalBoxFuture<'_, Answer<String>> {
+        boxed_local(async move { value(&self.own, "select txid_current_snapshot()").await })
     }
 
-    async fn end_sessions(&self) -> Answer<()> {
-        match self.start.initialized() {
-            true => self.await_sessions().await,
-            false => Ok(()),
-        }
-    }
-
-    async fn has_session_waiting_for_lock(&self) -> Answer<bool> {
-        let waiting = format!(
-            "select 1 {OTHER_SESSIONS} and wait_event_type = 'Lock' and application_name <> 'cluster'"
-        );
-        Ok(!rows(&self.own, &waiting).await?.is_empty())
-    }
-
-    async fn advance_sequences(&self) -> Answer<()> {
-        for database in rows(&self.own, DATABASES).await? {
-            let pool = self.pool(&database[0]);
-            for statement in ADVANCE_SEQUENCES {
-                rows(&pool, statement).await?;
+    fn end_sessions(&self) -> LocalBoxFuture<'_, Answer<()>> {
+        boxed_local(async move {
+            match self.start.initialized() {
+                true => self.await_sessions().await,
+                false => Ok(()),
             }
-        }
-        Ok(())
+        })
     }
 
-    async fn work(&self) -> Answer<Vec<Work>> {
-        let work = |row: Vec<String>| Work {
-            is_running: row[2] == "t",
-            began: row[1].clone(),
-            kind: row[0].clone(),
-        };
-        Ok(rows(&self.own, WORK).await?.into_iter().map(work).collect())
+    fn has_session_waiting_for_lock(&self) -> LocalBoxFuture<'_, Answer<bool>> {
+        boxed_local(async move {
+            let waiting = format!(
+                "select 1 {OTHER_SESSIONS} and wait_event_type = 'Lock' and application_name <> 'cluster'"
+            );
+            Ok(!rows(&self.own, &waiting).await?.is_empty())
+        })
     }
 
-    async fn obstruct(&self) -> Answer<Box<dyn Any>> {
-        let mut pools = Vec::new();
-        for database in rows(&self.own, DATABASES).await? {
-            // A pool without other users keeps its one connection, and so the transaction.
-            let pool = self.pool(&database[0]);
-            for statement in OBSTRUCT {
-                rows(&pool, statement).await?;
+    fn advance_sequences(&self) -> LocalBoxFuture<'_, Answer<()>> {
+        boxed_local(async move {
+            for database in rows(&self.own, DATABASES).await? {
+                let pool = self.pool(&database[0]);
+                for statement in ADVANCE_SEQUENCES {
+                    rows(&pool, statement).await?;
+                }
             }
-            pools.push(pool);
-        }
-        Ok(Box::new(pools))
+            Ok(())
+        })
     }
 
-    async fn cancel_obstructed(&self) -> Answer<bool> {
-        let cancel = format!(
-            "select pg_cancel_backend(pid) {OTHER_SESSIONS} and wait_event = 'virtualxid' \
+    fn work(&self) -> LocalBoxFuture<'_, Answer<Vec<Work>>> {
+        boxed_local(async move {
+            let work = |row: Vec<String>| Work {
+                is_running: row[2] == "t",
+                began: row[1].clone(),
+                kind: row[0].clone(),
+            };
+            Ok(rows(&self.own, WORK).await?.into_iter().map(work).collect())
+        })
+    }
+
+    fn obstruct(&self) -> LocalBoxFuture<'_, Answer<Box<dyn Any>>> {
+        boxed_local(async move {
+            let mut pools = Vec::new();
+            for database in rows(&self.own, DATABASES).await? {
+                // A pool without other users keeps its one connection, and so the transaction.
+                let pool = self.pool(&database[0]);
+                for statement in OBSTRUCT {
+                    rows(&pool, statement).await?;
+                }
+                pools.push(pool);
+            }
+            Ok(Box::new(pools) as Box<dyn Any>)
+        })
+    }
+
+    fn cancel_obstructed(&self) -> LocalBoxFuture<'_, Answer<bool>> {
+        boxed_local(async move {
+            let cancel = format!(
+                "select pg_cancel_backend(pid) {OTHER_SESSIONS} and wait_event = 'virtualxid' \
              and pg_blocking_pids(pid) && array(select pid from pg_stat_activity where application_name = 'cluster')"
-        );
-        Ok(!rows(&self.own, &cancel).await?.is_empty())
+            );
+            Ok(!rows(&self.own, &cancel).await?.is_empty())
+        })
     }
 
-    async fn read(&self, wanted: Wanted<'_>) -> Answer<Vec<Table>> {
-        let programs = &self.start.get().expect("a restore comes first").programs;
-        let reading = async {
-            let (mut tables, mut size, mut facts) = (Vec::new(), Size::default(), Vec::new());
+    fn read<'a>(&'a self, wanted: Wanted<'a>) -> LocalBoxFuture<'a, Answer<Vec<Table>>> {
+        boxed_local(async move {
+            let programs = &self.start.get().expect("a restore comes first").programs;
+            let reading = async {
+                let (mut tables, mut size, mut facts) = (Vec::new(), Size::default(), Vec::new());
+                for database in rows(&self.own, DATABASES).await? {
+                    let pool = self.pool(&database[0]);
+                    tables.extend(read_tables(&pool, &database[0], wanted, &mut size).await?);
+                    facts.push((database[0].clone(), read_facts(&pool).await?));
+                }
+                Ok((tables, facts))
+            };
+            let (dump, (mut tables, facts)) =
+                tokio::try_join!(schema::dump(programs, self.address), reading)?;
+            let mut schema = Schema::read(&dump);
+            for (database, facts) in facts {
+                for (row, is_of_sequence) in facts {
+                    if is_of_sequence {
+                        // A table of its own hides nothing else if gaps in the sequences make it vary.
+                        let (usual, full) = names(&database, &row[0], &row[1]);
+                        let mut table = Table::new(
+                            TableKind::Schema,
+                            format!("sequence of {usual}"),
+                            &["object", "state"],
+                        );
+                        table.aliases = vec![usual, full, "schema".to_owned()];
+                        table.rows.push([
+                            &row[2],
+                            "behind its column, so an insert can get an id that is taken",
+                        ]);
+                        tables.extend(Some(table).filter(wanted));
+                    } else {
+                        let table = (!row[1].is_empty()).then_some((&*row[0], &*row[1]));
+                        schema.add(&database, table, &row[2], &row[3]);
+                    }
+                }
+            }
+            tables.extend(schema.tables().filter(wanted));
+            Ok(tables)
+        })
+    }
+
+    fn glance<'a>(&'a self, wanted: Wanted<'a>) -> LocalBoxFuture<'a, Answer<Vec<Table>>> {
+        boxed_local(async move {
+            let (mut tables, mut size) = (Vec::new(), Size::default());
+            let mut schema = Table::new(TableKind::Schema, "schema".to_owned(), &["sign"]);
             for database in rows(&self.own, DATABASES).await? {
                 let pool = self.pool(&database[0]);
                 tables.extend(read_tables(&pool, &database[0], wanted, &mut size).await?);
-                facts.push((database[0].clone(), read_facts(&pool).await?));
+                schema
+                    .rows
+                    .push([rows(&pool, SIGN_OF_SCHEMA).await?.concat().join(" ")]);
             }
-            Ok((tables, facts))
-        };
-        let (dump, (mut tables, facts)) =
-            tokio::try_join!(schema::dump(programs, self.address), reading)?;
-        let mut schema = Schema::read(&dump);
-        for (database, facts) in facts {
-            for (row, is_of_sequence) in facts {
-                if is_of_sequence {
-                    // A table of its own hides nothing else if gaps in the sequences make it vary.
-                    let (usual, full) = names(&database, &row[0], &row[1]);
-                    let mut table = Table::new(
-                        TableKind::Schema,
-                        format!("sequence of {usual}"),
-                        &["object", "state"],
-                    );
-                    table.aliases = vec![usual, full, "schema".to_owned()];
-                    table.rows.push([
-                        &row[2],
-                        "behind its column, so an insert can get an id that is taken",
-                    ]);
-                    tables.extend(Some(table).filter(wanted));
-                } else {
-                    let table = (!row[1].is_empty()).then_some((&*row[0], &*row[1]));
-                    schema.add(&database, table, &row[2], &row[3]);
-                }
-            }
-        }
-        tables.extend(schema.tables().filter(wanted));
-        Ok(tables)
-    }
-
-    async fn glance(&self, wanted: Wanted<'_>) -> Answer<Vec<Table>> {
-        let (mut tables, mut size) = (Vec::new(), Size::default());
-        let mut schema = Table::new(TableKind::Schema, "schema".to_owned(), &["sign"]);
-        for database in rows(&self.own, DATABASES).await? {
-            let pool = self.pool(&database[0]);
-            tables.extend(read_tables(&pool, &database[0], wanted, &mut size).await?);
-            schema
-                .rows
-                .push([rows(&pool, SIGN_OF_SCHEMA).await?.concat().join(" ")]);
-        }
-        tables.extend(Some(schema).filter(wanted));
-        Ok(tables)
+            tables.extend(Some(schema).filter(wanted));
+            Ok(tables)
+        })
     }
 }
 

@@ -10,9 +10,8 @@ mod schema;
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
-
 use self::connection::{Failure, Pool, Rows};
+use crate::base::task::{BoxFuture, boxed};
 use crate::base::types::{NodeId, Role};
 use crate::base::value::{Key, Value};
 use crate::client::data::{RequestError, WriteOptions, WriteOutcome};
@@ -188,121 +187,148 @@ impl PostgresClient {
     }
 }
 
-#[async_trait]
 impl StoreClient for PostgresClient {
     fn capabilities(&self) -> ClientCapabilities {
         capabilities(self.0.len() == 1)
     }
 
-    async fn probe(&self, id: &NodeId) -> Result<NodeStatus, RequestError> {
-        let node = self.node(id)?;
-        let rows = node.server.query(PROBE, &[]).await?;
-        let count = match column(&rows, 3) {
-            Some("t") => node.read("select count(*) from cluster.kv", &[]).await?,
-            _ => Rows::new(),
-        };
-        let is_standby = column(&rows, 0) == Some("t");
-        let upstream = self
-            .0
-            .iter()
-            .find(|other| Some(&*other.advertised) == column(&rows, 2));
-        Ok(NodeStatus {
-            node_id: id.clone(),
-            role: if is_standby {
-                Role::Follower
-            } else {
-                Role::Leader
-            },
-            term: column(&rows, 1)
-                .and_then(|timeline| u64::from_str_radix(timeline, 16).ok())
-                .unwrap_or(0),
-            leader_id: if is_standby {
-                upstream.map(|other| other.id.clone())
-            } else {
-                Some(id.clone())
-            },
-            total_keys: column(&count, 0)
-                .and_then(|count| count.parse().ok())
-                .unwrap_or(0),
-            keys: None,
-            detail: None,
-        })
-    }
-
-    async fn get(&self, id: &NodeId, key: &Key, consistency: Consistency) -> ReadResult {
-        if !self.capabilities().reads.contains(&consistency) {
-            return Err(unsupported(
-                "read linearizably: use the consistency leader or local",
-            ));
-        }
-        let node = self.node(id)?;
-        let sql = format!(
-            "select pg_is_in_recovery(), value, {VERSION} from (select) as one left join cluster.kv on key = $1"
-        );
-        let mut rows = node.read(&sql, &[key.as_str().as_bytes()]).await?;
-        if rows.is_empty() {
-            // The role comes first, so that a standby that is promoted meanwhile does not deny a key as the leader.
-            let role = node.server.query("select pg_is_in_recovery()", &[]).await?;
-            rows = node.read(&sql, &[key.as_str().as_bytes()]).await?;
-            rows.extend(role);
-        }
-        if consistency != Consistency::Local && column(&rows, 0) == Some("t") {
-            return Err(RequestError::Unavailable("it is a follower".to_owned()));
-        }
-        let value = column(&rows, 1).and_then(|text| bytes::from_stored(text.as_bytes()));
-        Ok(value.map(|value| (value, column(&rows, 2).map(str::to_owned))))
-    }
-
-    async fn put(
-        &self,
-        id: &NodeId,
-        key: &Key,
-        value: &Value,
-        options: &WriteOptions,
-    ) -> WriteResult {
-        self.write(id, key, Some(&bytes::to_stored(value)), options)
-            .await
-    }
-
-    async fn delete(&self, id: &NodeId, key: &Key, options: &WriteOptions) -> WriteResult {
-        self.write(id, key, None, options).await
-    }
-
-    async fn scan(&self, id: &NodeId, scan: &Scan) -> Result<Page, RequestError> {
-        let after = scan.cursor.as_deref().unwrap_or_default();
-        let keys_only: &[u8] = if scan.keys_only { b"t" } else { b"f" };
-        let rows = self
-            .node(id)?
-            .read(SCAN, &[&scan.prefix, after.as_bytes(), keys_only])
-            .await?;
-        let next = rows.last().and_then(|row| row[0].clone());
-        let entry = |row: Vec<Option<String>>| {
-            let mut columns = row
-                .into_iter()
-                .map(|text| text.unwrap_or_default().into_bytes());
-            Some(RawEntry {
-                key: columns.next()?,
-                value: columns.next()?,
+    fn probe<'a>(&'a self, id: &'a NodeId) -> BoxFuture<'a, Result<NodeStatus, RequestError>> {
+        boxed(async move {
+            let node = self.node(id)?;
+            let rows = node.server.query(PROBE, &[]).await?;
+            let count = match column(&rows, 3) {
+                Some("t") => node.read("select count(*) from cluster.kv", &[]).await?,
+                _ => Rows::new(),
+            };
+            let is_standby = column(&rows, 0) == Some("t");
+            let upstream = self
+                .0
+                .iter()
+                .find(|other| Some(&*other.advertised) == column(&rows, 2));
+            Ok(NodeStatus {
+                node_id: id.clone(),
+                role: if is_standby {
+                    Role::Follower
+                } else {
+                    Role::Leader
+                },
+                term: column(&rows, 1)
+                    .and_then(|timeline| u64::from_str_radix(timeline, 16).ok())
+                    .unwrap_or(0),
+                leader_id: if is_standby {
+                    upstream.map(|other| other.id.clone())
+                } else {
+                    Some(id.clone())
+                },
+                total_keys: column(&count, 0)
+                    .and_then(|count| count.parse().ok())
+                    .unwrap_or(0),
+                keys: None,
+                detail: None,
             })
-        };
-        Ok(Page {
-            entries: rows.into_iter().filter_map(entry).collect(),
-            next,
         })
     }
 
-    async fn put_all(&self, id: &NodeId, entries: &[RawEntry]) -> Result<(), RequestError> {
-        let text = |bytes| {
-            str::from_utf8(bytes).map_err(|_| unsupported("store bytes that are not UTF-8"))
-        };
-        // A later value of a key replaces an earlier one.
-        let pairs = entries
-            .iter()
-            .map(|entry| Ok((text(&entry.key)?, text(&entry.value)?)));
-        let pairs: std::collections::BTreeMap<&str, &str> =
-            pairs.collect::<Result<_, RequestError>>()?;
-        let json = serde_json::to_vec(&pairs).expect("texts are JSON");
-        self.node(id)?.write(IMPORT, &[&json]).await?;
-        Ok(())
+    fn get<'a>(
+        &'a self,
+        id: &'a NodeId,
+        key: &'a Key,
+        consistency: Consistency,
+    ) -> BoxFuture<'a, ReadResult> {
+        boxed(async move {
+            if !self.capabilities().reads.contains(&consistency) {
+                return Err(unsupported(
+                    "read linearizably: use the consistency leader or local",
+                ));
+            }
+            let node = self.node(id)?;
+            let sql = format!(
+                "select pg_is_in_recovery(), value, {VERSION} from (select) as one left join cluster.kv on key = $1"
+            );
+            let mut rows = node.read(&sql, &[key.as_str().as_bytes()]).await?;
+            if rows.is_empty() {
+                // The role comes first, so that a standby that is promoted meanwhile does not deny a key as the leader.
+                let role = node.server.query("select pg_is_in_recovery()", &[]).await?;
+                rows = node.read(&sql, &[key.as_str().as_bytes()]).await?;
+                rows.extend(role);
+            }
+            if consistency != Consistency::Local && column(&rows, 0) == Some("t") {
+                return Err(RequestError::Unavailable("it is a follower".to_owned()));
+            }
+            let value = column(&rows, 1).and_then(|text| bytes::from_stored(text.as_bytes()));
+            Ok(value.map(|value| (value, column(&rows, 2).map(str::to_owned))))
+        })
+    }
+
+    fn put<'a>(
+        &'a self,
+        id: &'a NodeId,
+        key: &'a Key,
+        value: &'a Value,
+        options: &'a WriteOptions,
+    ) -> BoxFuture<'a, WriteResult> {
+        boxed(async move {
+            self.write(id, key, Some(&bytes::to_stored(value)), options)
+                .await
+        })
+    }
+
+    fn delete<'a>(
+        &'a self,
+        id: &'a NodeId,
+        key: &'a Key,
+        options: &'a WriteOptions,
+    ) -> BoxFuture<'a, WriteResult> {
+        boxed(async move { self.write(id, key, None, options).await })
+    }
+
+    fn scan<'a>(
+        &'a self,
+        id: &'a NodeId,
+        scan: &'a Scan,
+    ) -> BoxFuture<'a, Result<Page, RequestError>> {
+        boxed(async move {
+            let after = scan.cursor.as_deref().unwrap_or_default();
+            let keys_only: &[u8] = if scan.keys_only { b"t" } else { b"f" };
+            let rows = self
+                .node(id)?
+                .read(SCAN, &[&scan.prefix, after.as_bytes(), keys_only])
+                .await?;
+            let next = rows.last().and_then(|row| row[0].clone());
+            let entry = |row: Vec<Option<String>>| {
+                let mut columns = row
+                    .into_iter()
+                    .map(|text| text.unwrap_or_default().into_bytes());
+                Some(RawEntry {
+                    key: columns.next()?,
+                    value: columns.next()?,
+                })
+            };
+            Ok(Page {
+                entries: rows.into_iter().filter_map(entry).collect(),
+                next,
+            })
+        })
+    }
+
+    fn put_all<'a>(
+        &'a self,
+        id: &'a NodeId,
+        entries: &'a [RawEntry],
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        boxed(async move {
+            let text = |bytes| {
+                str::from_utf8(bytes).map_err(|_| unsupported("store bytes that are not UTF-8"))
+            };
+            // A later value of a key replaces an earlier one.
+            let pairs = entries
+                .iter()
+                .map(|entry| Ok((text(&entry.key)?, text(&entry.value)?)));
+            let pairs: std::collections::BTreeMap<&str, &str> =
+                pairs.collect::<Result<_, RequestError>>()?;
+            let json = serde_json::to_vec(&pairs).expect("texts are JSON");
+            self.node(id)?.write(IMPORT, &[&json]).await?;
+            Ok(())
+        })
     }
 }

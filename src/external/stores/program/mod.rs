@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use futures_util::future::try_join_all;
 
 use self::pool::{Pool, Program};
 use self::protocol::{Request, Response};
+use crate::base::task::{BoxFuture, boxed};
 use crate::base::types::{NodeId, Role};
 use crate::base::value::{Key, Value};
 use crate::client::data::{RequestError, WriteOptions};
@@ -75,84 +75,101 @@ struct ProgramClient {
     pools: BTreeMap<NodeId, Arc<Pool>>,
 }
 
-#[async_trait]
 impl StoreClient for ProgramClient {
     fn capabilities(&self) -> ClientCapabilities {
         self.capabilities.clone()
     }
 
-    async fn probe(&self, node: &NodeId) -> Result<NodeStatus, RequestError> {
-        let response = self.call(node, &Request::Probe).await?.into_ok()?;
-        if self.capabilities.terms && response.term.is_none() {
-            return Err(missing("probe", "term"));
-        }
-        let leader = if self.capabilities.leaders {
-            response.leader.ok_or_else(|| missing("probe", "leader"))?
-        } else {
-            None
-        };
-        if let Some(stranger) = leader.as_ref().filter(|id| !self.pools.contains_key(*id)) {
-            return Err(RequestError::OutcomeUnknown(format!(
-                "the client program named the leader \"{stranger}\", which is no node id such as {node}"
-            )));
-        }
-        Ok(NodeStatus {
-            node_id: node.clone(),
-            role: if leader.as_ref() == Some(node) {
-                Role::Leader
+    fn probe<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Result<NodeStatus, RequestError>> {
+        boxed(async move {
+            let response = self.call(node, &Request::Probe).await?.into_ok()?;
+            if self.capabilities.terms && response.term.is_none() {
+                return Err(missing("probe", "term"));
+            }
+            let leader = if self.capabilities.leaders {
+                response.leader.ok_or_else(|| missing("probe", "leader"))?
             } else {
-                Role::Follower
-            },
-            term: response.term.unwrap_or(0),
-            leader_id: leader,
-            total_keys: 0,
-            keys: None,
-            detail: None,
+                None
+            };
+            if let Some(stranger) = leader.as_ref().filter(|id| !self.pools.contains_key(*id)) {
+                return Err(RequestError::OutcomeUnknown(format!(
+                    "the client program named the leader \"{stranger}\", which is no node id such as {node}"
+                )));
+            }
+            Ok(NodeStatus {
+                node_id: node.clone(),
+                role: if leader.as_ref() == Some(node) {
+                    Role::Leader
+                } else {
+                    Role::Follower
+                },
+                term: response.term.unwrap_or(0),
+                leader_id: leader,
+                total_keys: 0,
+                keys: None,
+                detail: None,
+            })
         })
     }
 
-    async fn get(&self, node: &NodeId, key: &Key, consistency: Consistency) -> ReadResult {
-        // A stronger read can stand in for a weaker one.
-        let offered = self.capabilities.reads.iter().copied();
-        let consistency = offered
-            .filter(|level| *level as u8 >= consistency as u8)
-            .min_by_key(|level| *level as u8)
-            .ok_or_else(|| {
-                unsupported(&format!(
-                    "read with the consistency {}",
-                    consistency.as_str()
-                ))
-            })?;
-        let key = key.as_str().to_owned();
-        let response = self
-            .call(node, &Request::Read { key, consistency })
-            .await?
-            .into_ok()?;
-        let Some(text) = response.value.ok_or_else(|| missing("read", "value"))? else {
-            return Ok(None);
-        };
-        if self.capabilities.compare_and_set && response.version.is_none() {
-            return Err(missing("read", "version"));
-        }
-        let value = bytes::from_stored(text.as_bytes()).expect("a string is UTF-8");
-        Ok(Some((value, response.version)))
+    fn get<'a>(
+        &'a self,
+        node: &'a NodeId,
+        key: &'a Key,
+        consistency: Consistency,
+    ) -> BoxFuture<'a, ReadResult> {
+        boxed(async move {
+            // A stronger read can stand in for a weaker one.
+            let offered = self.capabilities.reads.iter().copied();
+            let consistency = offered
+                .filter(|level| *level as u8 >= consistency as u8)
+                .min_by_key(|level| *level as u8)
+                .ok_or_else(|| {
+                    unsupported(&format!(
+                        "read with the consistency {}",
+                        consistency.as_str()
+                    ))
+                })?;
+            let key = key.as_str().to_owned();
+            let response = self
+                .call(node, &Request::Read { key, consistency })
+                .await?
+                .into_ok()?;
+            let Some(text) = response.value.ok_or_else(|| missing("read", "value"))? else {
+                return Ok(None);
+            };
+            if self.capabilities.compare_and_set && response.version.is_none() {
+                return Err(missing("read", "version"));
+            }
+            let value = bytes::from_stored(text.as_bytes()).expect("a string is UTF-8");
+            Ok(Some((value, response.version)))
+        })
     }
 
-    async fn put(
-        &self,
-        node: &NodeId,
-        key: &Key,
-        value: &Value,
-        options: &WriteOptions,
-    ) -> WriteResult {
-        let text = String::from_utf8(bytes::to_stored(value)).expect("a value is UTF-8");
-        let request = self.write_request(key, Some(text), options)?;
-        self.call(node, &request).await?.into_outcome(&request)
+    fn put<'a>(
+        &'a self,
+        node: &'a NodeId,
+        key: &'a Key,
+        value: &'a Value,
+        options: &'a WriteOptions,
+    ) -> BoxFuture<'a, WriteResult> {
+        boxed(async move {
+            let text = String::from_utf8(bytes::to_stored(value)).expect("a value is UTF-8");
+            let request = self.write_request(key, Some(text), options)?;
+            self.call(node, &request).await?.into_outcome(&request)
+        })
     }
 
-    async fn delete(&self, node: &NodeId, key: &Key, options: &WriteOptions) -> WriteResult {
-        let request = self.write_request(key, None, options)?;
-        self.call(node, &request).await?.into_outcome(&request)
+    fn delete<'a>(
+        &'a self,
+        node: &'a NodeId,
+        key: &'a Key,
+        options: &'a WriteOptions,
+    ) -> BoxFuture<'a, WriteResult> {
+        boxed(async move {
+            let request = self.write_request(key, None, options)?;
+            self.call(node, &request).await?.into_outcome(&request)
+        })
     }
 }
 

@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use async_trait::async_trait;
 use redis::{Cmd, Value as Reply, cmd};
 
+use crate::base::task::{LocalBoxFuture, boxed_local};
 use crate::client::data::RequestError;
 use crate::external::stores::contents::{
     Answer, Contents, Expiry, Saved, Size, Table, TableKind, Wanted,
@@ -119,123 +119,136 @@ impl Redis {
     }
 }
 
-#[async_trait(?Send)]
 impl Contents for Redis {
     fn address(&self) -> SocketAddr {
         self.address
     }
 
-    async fn save(&self, _: &Path) -> Answer<Saved> {
-        let (connection, mut commands) = (&mut self.pool.take().await?, Vec::new());
-        // Versions before 7 have no functions, and answer with an error.
-        if let [Reply::BulkString(functions)] = connection.send([command("FUNCTION DUMP")]).await? {
-            commands.push(
-                command("FUNCTION RESTORE")
-                    .arg(functions)
-                    .arg("FLUSH")
-                    .clone(),
-            );
-        }
-        for database in databases(connection).await? {
-            let keys = keys(connection, &database).await?;
-            let dumps = Vec::from_iter(keys.iter().map(|(key, _)| of_key("DUMP", key)));
-            commands.push(cmd("SELECT").arg(database).clone());
-            for ((key, time), value) in keys.iter().zip(send(connection, &dumps).await?) {
-                let time = if *time < 0 { 0 } else { (*time).max(1) };
-                commands.extend(
-                    words(value)
-                        .pop()
-                        .map(|it| of_key("RESTORE", key).arg(time).arg(it).clone()),
+    fn save<'a>(&'a self, _: &'a Path) -> LocalBoxFuture<'a, Answer<Saved>> {
+        boxed_local(async move {
+            let (connection, mut commands) = (&mut self.pool.take().await?, Vec::new());
+            // Versions before 7 have no functions, and answer with an error.
+            if let [Reply::BulkString(functions)] =
+                connection.send([command("FUNCTION DUMP")]).await?
+            {
+                commands.push(
+                    command("FUNCTION RESTORE")
+                        .arg(functions)
+                        .arg("FLUSH")
+                        .clone(),
                 );
             }
-        }
-        Ok(Saved::Keys(Dump(commands).into()))
-    }
-
-    async fn restore(&self, saved: &Saved) -> Answer<()> {
-        let connection = &mut self.pool.take().await?;
-        // Versions before 7 answer with an error.
-        connection.send([command("FUNCTION FLUSH")]).await?;
-        // A client sends other requests if the server knows its scripts.
-        send(connection, &[cmd("FLUSHALL"), command("SCRIPT FLUSH")]).await?;
-        if let Saved::Keys(dump) = saved {
-            send(connection, &dump.0).await?;
-        }
-        Ok(())
-    }
-
-    async fn version(&self) -> Answer<String> {
-        let [info] = self.pool.send([command("INFO persistence")]).await?;
-        let info = one_text(info);
-        let mut lines = info.lines();
-        Ok(lines
-            .find(|it| it.starts_with("rdb_changes_since_last_save"))
-            .unwrap_or_default()
-            .to_owned())
-    }
-
-    async fn end_sessions(&self) -> Answer<()> {
-        self.pool.send([command("CLIENT KILL TYPE normal")]).await?;
-        Ok(())
-    }
-
-    async fn advance_counter(&self, key: &str) -> Answer<()> {
-        self.pool
-            .send([cmd("INCRBY").arg(key).arg(1000).clone()])
-            .await?;
-        Ok(())
-    }
-
-    async fn read(&self, wanted: Wanted<'_>) -> Answer<Vec<Table>> {
-        let connection = &mut self.pool.take().await?;
-        let (mut tables, mut size) = (Vec::new(), Size::default());
-        for database in databases(connection).await? {
-            let describe = |(key, time): (Vec<u8>, i64)| {
-                let mut table = Table::new(TableKind::Key, text(key.clone()), &["value"]);
-                if database != "0" {
-                    let name = format!("db{database}/{}", table.name);
-                    table.aliases.push(std::mem::replace(&mut table.name, name));
+            for database in databases(connection).await? {
+                let keys = keys(connection, &database).await?;
+                let dumps = Vec::from_iter(keys.iter().map(|(key, _)| of_key("DUMP", key)));
+                commands.push(cmd("SELECT").arg(database).clone());
+                for ((key, time), value) in keys.iter().zip(send(connection, &dumps).await?) {
+                    let time = if *time < 0 { 0 } else { (*time).max(1) };
+                    commands.extend(
+                        words(value)
+                            .pop()
+                            .map(|it| of_key("RESTORE", key).arg(time).arg(it).clone()),
+                    );
                 }
-                table.expiry = u64::try_from(time).ok().map(|left| Expiry {
-                    key: table.name.clone(),
-                    left: Duration::from_millis(left),
-                });
-                wanted(&table).then_some((key, table))
-            };
-            let keys = keys(connection, &database).await?.into_iter();
-            let (keys, described): (Vec<_>, Vec<_>) = keys.filter_map(describe).unzip();
-            tables.extend(described.iter().filter_map(expiry).filter(wanted));
-            let types = send(
-                connection,
-                &Vec::from_iter(keys.iter().map(|key| of_key("TYPE", key))),
-            )
-            .await?;
-            let types = Vec::from_iter(types.into_iter().map(one_text));
-            let streams = keys
-                .iter()
-                .zip(&described)
-                .zip(&types)
-                .filter(|(_, kind)| *kind == "stream");
-            for ((key, stream), _) in streams {
-                tables.extend(Some(groups(connection, key, stream).await?).filter(wanted));
             }
-            let reads = Vec::from_iter(
-                keys.iter()
+            Ok(Saved::Keys(Dump(commands).into()))
+        })
+    }
+
+    fn restore<'a>(&'a self, saved: &'a Saved) -> LocalBoxFuture<'a, Answer<()>> {
+        boxed_local(async move {
+            let connection = &mut self.pool.take().await?;
+            // Versions before 7 answer with an error.
+            connection.send([command("FUNCTION FLUSH")]).await?;
+            // A client sends other requests if the server knows its scripts.
+            send(connection, &[cmd("FLUSHALL"), command("SCRIPT FLUSH")]).await?;
+            if let Saved::Keys(dump) = saved {
+                send(connection, &dump.0).await?;
+            }
+            Ok(())
+        })
+    }
+
+    fn version(&self) -> LocalBoxFuture<'_, Answer<String>> {
+        boxed_local(async move {
+            let [info] = self.pool.send([command("INFO persistence")]).await?;
+            let info = one_text(info);
+            let mut lines = info.lines();
+            Ok(lines
+                .find(|it| it.starts_with("rdb_changes_since_last_save"))
+                .unwrap_or_default()
+                .to_owned())
+        })
+    }
+
+    fn end_sessions(&self) -> LocalBoxFuture<'_, Answer<()>> {
+        boxed_local(async move {
+            self.pool.send([command("CLIENT KILL TYPE normal")]).await?;
+            Ok(())
+        })
+    }
+
+    fn advance_counter<'a>(&'a self, key: &'a str) -> LocalBoxFuture<'a, Answer<()>> {
+        boxed_local(async move {
+            self.pool
+                .send([cmd("INCRBY").arg(key).arg(1000).clone()])
+                .await?;
+            Ok(())
+        })
+    }
+
+    fn read<'a>(&'a self, wanted: Wanted<'a>) -> LocalBoxFuture<'a, Answer<Vec<Table>>> {
+        boxed_local(async move {
+            let connection = &mut self.pool.take().await?;
+            let (mut tables, mut size) = (Vec::new(), Size::default());
+            for database in databases(connection).await? {
+                let describe = |(key, time): (Vec<u8>, i64)| {
+                    let mut table = Table::new(TableKind::Key, text(key.clone()), &["value"]);
+                    if database != "0" {
+                        let name = format!("db{database}/{}", table.name);
+                        table.aliases.push(std::mem::replace(&mut table.name, name));
+                    }
+                    table.expiry = u64::try_from(time).ok().map(|left| Expiry {
+                        key: table.name.clone(),
+                        left: Duration::from_millis(left),
+                    });
+                    wanted(&table).then_some((key, table))
+                };
+                let keys = keys(connection, &database).await?.into_iter();
+                let (keys, described): (Vec<_>, Vec<_>) = keys.filter_map(describe).unzip();
+                tables.extend(described.iter().filter_map(expiry).filter(wanted));
+                let types = send(
+                    connection,
+                    &Vec::from_iter(keys.iter().map(|key| of_key("TYPE", key))),
+                )
+                .await?;
+                let types = Vec::from_iter(types.into_iter().map(one_text));
+                let streams = keys
+                    .iter()
+                    .zip(&described)
                     .zip(&types)
-                    .map(|(key, kind)| read_command(key, kind)),
-            );
-            for ((table, kind), reply) in described
-                .into_iter()
-                .zip(&types)
-                .zip(send(connection, &reads).await?)
-            {
-                for table in filled(table, kind, reply).into_iter().filter(wanted) {
-                    size.add(table.rows.len(), table.rows.text.len())?;
-                    tables.push(table);
+                    .filter(|(_, kind)| *kind == "stream");
+                for ((key, stream), _) in streams {
+                    tables.extend(Some(groups(connection, key, stream).await?).filter(wanted));
+                }
+                let reads = Vec::from_iter(
+                    keys.iter()
+                        .zip(&types)
+                        .map(|(key, kind)| read_command(key, kind)),
+                );
+                for ((table, kind), reply) in described
+                    .into_iter()
+                    .zip(&types)
+                    .zip(send(connection, &reads).await?)
+                {
+                    for table in filled(table, kind, reply).into_iter().filter(wanted) {
+                        size.add(table.rows.len(), table.rows.text.len())?;
+                        tables.push(table);
+                    }
                 }
             }
-        }
-        Ok(tables)
+            Ok(tables)
+        })
     }
 }
 

@@ -13,11 +13,11 @@ mod scan;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use redis::{Cmd, FromRedisValue, ToRedisArgs, Value as Reply, cmd};
 
 use self::connection::{Connection, Pool};
 use self::probe::{MASTER_NAME, SentinelView, ServerView};
+use crate::base::task::{BoxFuture, boxed};
 use crate::base::text;
 use crate::base::types::{NodeId, Role};
 use crate::base::value::{Key, Value};
@@ -80,7 +80,6 @@ impl Node {
     }
 }
 
-#[async_trait]
 impl StoreClient for RedisClient {
     fn capabilities(&self) -> ClientCapabilities {
         ClientCapabilities {
@@ -92,95 +91,123 @@ impl StoreClient for RedisClient {
         }
     }
 
-    async fn probe(&self, node: &NodeId) -> Result<NodeStatus, RequestError> {
-        let node = self.node(node)?;
-        let server = ServerView::fetch(&node.server).await?;
-        // Without this answer, the node would seem to disagree about the leader.
-        let sentinel = SentinelView::fetch(&node.sentinel).await.ok_or_else(|| {
-            RequestError::Unavailable(format!("its sentinel gives no state of {MASTER_NAME}"))
-        })?;
-        Ok(NodeStatus {
-            node_id: node.id.clone(),
-            role: if server.is_master {
-                Role::Leader
-            } else {
-                Role::Follower
-            },
-            term: sentinel.term(&server, &node.advertised),
-            leader_id: sentinel.leader(&server).and_then(|at| self.node_at(at)),
-            total_keys: server.keys,
-            keys: None,
-            detail: None,
+    fn probe<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Result<NodeStatus, RequestError>> {
+        boxed(async move {
+            let node = self.node(node)?;
+            let server = ServerView::fetch(&node.server).await?;
+            // Without this answer, the node would seem to disagree about the leader.
+            let sentinel = SentinelView::fetch(&node.sentinel).await.ok_or_else(|| {
+                RequestError::Unavailable(format!("its sentinel gives no state of {MASTER_NAME}"))
+            })?;
+            Ok(NodeStatus {
+                node_id: node.id.clone(),
+                role: if server.is_master {
+                    Role::Leader
+                } else {
+                    Role::Follower
+                },
+                term: sentinel.term(&server, &node.advertised),
+                leader_id: sentinel.leader(&server).and_then(|at| self.node_at(at)),
+                total_keys: server.keys,
+                keys: None,
+                detail: None,
+            })
         })
     }
 
-    async fn get(&self, node: &NodeId, key: &Key, consistency: Consistency) -> ReadResult {
-        let Some(stored) = self.read(node, key, consistency).await? else {
-            return Ok(None);
-        };
-        let value = bytes::from_stored(&stored).ok_or_else(|| {
-            let key = key.as_str();
-            RequestError::Unavailable(format!(
-                "the value of {key:?} is not UTF-8: read it with redis-cli"
-            ))
-        })?;
-        Ok(Some((value, Some(version(&stored)))))
+    fn get<'a>(
+        &'a self,
+        node: &'a NodeId,
+        key: &'a Key,
+        consistency: Consistency,
+    ) -> BoxFuture<'a, ReadResult> {
+        boxed(async move {
+            let Some(stored) = self.read(node, key, consistency).await? else {
+                return Ok(None);
+            };
+            let value = bytes::from_stored(&stored).ok_or_else(|| {
+                let key = key.as_str();
+                RequestError::Unavailable(format!(
+                    "the value of {key:?} is not UTF-8: read it with redis-cli"
+                ))
+            })?;
+            Ok(Some((value, Some(version(&stored)))))
+        })
     }
 
-    async fn put(
-        &self,
-        node: &NodeId,
-        key: &Key,
-        value: &Value,
-        options: &WriteOptions,
-    ) -> WriteResult {
-        let stored = bytes::to_stored(value);
-        let value = Some(stored.as_slice());
-        self.write(
-            node,
-            &Write {
-                key: key.as_str(),
-                value,
-                options,
-            },
-        )
-        .await
+    fn put<'a>(
+        &'a self,
+        node: &'a NodeId,
+        key: &'a Key,
+        value: &'a Value,
+        options: &'a WriteOptions,
+    ) -> BoxFuture<'a, WriteResult> {
+        boxed(async move {
+            let stored = bytes::to_stored(value);
+            let value = Some(stored.as_slice());
+            self.write(
+                node,
+                &Write {
+                    key: key.as_str(),
+                    value,
+                    options,
+                },
+            )
+            .await
+        })
     }
 
-    async fn delete(&self, node: &NodeId, key: &Key, options: &WriteOptions) -> WriteResult {
-        self.write(
-            node,
-            &Write {
-                key: key.as_str(),
-                value: None,
-                options,
-            },
-        )
-        .await
+    fn delete<'a>(
+        &'a self,
+        node: &'a NodeId,
+        key: &'a Key,
+        options: &'a WriteOptions,
+    ) -> BoxFuture<'a, WriteResult> {
+        boxed(async move {
+            self.write(
+                node,
+                &Write {
+                    key: key.as_str(),
+                    value: None,
+                    options,
+                },
+            )
+            .await
+        })
     }
 
-    async fn scan(&self, node: &NodeId, scan: &Scan) -> Result<Page, RequestError> {
-        scan::page(&self.node(node)?.server, scan).await
+    fn scan<'a>(
+        &'a self,
+        node: &'a NodeId,
+        scan: &'a Scan,
+    ) -> BoxFuture<'a, Result<Page, RequestError>> {
+        boxed(async move { scan::page(&self.node(node)?.server, scan).await })
     }
 
-    async fn digest(&self, node: &NodeId) -> Result<Digest, RequestError> {
-        digest::read(&self.node(node)?.server).await
+    fn digest<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Result<Digest, RequestError>> {
+        boxed(async move { digest::read(&self.node(node)?.server).await })
     }
 
-    async fn put_all(&self, node: &NodeId, entries: &[RawEntry]) -> Result<(), RequestError> {
-        if entries.is_empty() {
-            return Ok(());
-        }
-        let pairs: Vec<_> = entries
-            .iter()
-            .map(|entry| (&entry.key, &entry.value))
-            .collect();
-        let [reply] = self
-            .node(node)?
-            .server
-            .send([command("MSET", pairs)])
-            .await?;
-        parse(reply)
+    fn put_all<'a>(
+        &'a self,
+        node: &'a NodeId,
+        entries: &'a [RawEntry],
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        boxed(async move {
+            if entries.is_empty() {
+                return Ok(());
+            }
+            let pairs: Vec<_> = entries
+                .iter()
+                .map(|entry| (&entry.key, &entry.value))
+                .collect();
+            let [reply] = self
+                .node(node)?
+                .server
+                .send([command("MSET", pairs)])
+                .await?;
+            parse(reply)
+        })
     }
 }
 

@@ -21,10 +21,9 @@ mod trial;
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
-
 use crate::base::event::event_text::Lang;
 use crate::base::sync::Mutex;
+use crate::base::task::{BoxFuture, boxed};
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::client::data::{RequestError, WriteOptions, WriteOutcome};
@@ -158,7 +157,6 @@ impl RoutesClient {
     }
 }
 
-#[async_trait]
 impl StoreClient for RoutesClient {
     fn capabilities(&self) -> ClientCapabilities {
         self.routes.capabilities(self.is_raft)
@@ -175,45 +173,75 @@ impl StoreClient for RoutesClient {
         Some(self.routes.clone())
     }
 
-    async fn probe(&self, node: &NodeId) -> Result<NodeStatus, RequestError> {
-        Ok(NodeStatus {
-            keys: None,
-            ..self.status(node).await?
+    fn probe<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Result<NodeStatus, RequestError>> {
+        boxed(async move {
+            Ok(NodeStatus {
+                keys: None,
+                ..self.status(node).await?
+            })
         })
     }
 
-    async fn get(&self, node: &NodeId, key: &Key, consistency: Consistency) -> ReadResult {
-        let mut request = self.request(&self.routes.get, key, None)?;
-        if self.routes.is_chapter && consistency != Consistency::Local {
-            request.path += "?consistency=linearizable";
-        }
-        let answer = self.send(node, &request).await?;
-        let value = match self.routes.is_chapter {
-            true => answer.value(),
-            false => self.routes.value(&answer, key),
-        };
-        if let Err(Unavailable(why) | UnexpectedResponse(why)) = &value {
-            self.note_bad_answer(node, key, &answer, why);
-        }
-        Ok(value?.map(|value| (compact(&value), None)))
+    fn get<'a>(
+        &'a self,
+        node: &'a NodeId,
+        key: &'a Key,
+        consistency: Consistency,
+    ) -> BoxFuture<'a, ReadResult> {
+        boxed(async move {
+            let mut request = self.request(&self.routes.get, key, None)?;
+            if self.routes.is_chapter && consistency != Consistency::Local {
+                request.path += "?consistency=linearizable";
+            }
+            let answer = self.send(node, &request).await?;
+            let value = match self.routes.is_chapter {
+                true => answer.value(),
+                false => self.routes.value(&answer, key),
+            };
+            if let Err(Unavailable(why) | UnexpectedResponse(why)) = &value {
+                self.note_bad_answer(node, key, &answer, why);
+            }
+            Ok(value?.map(|value| (compact(&value), None)))
+        })
     }
 
-    async fn put(&self, node: &NodeId, key: &Key, value: &Value, _: &WriteOptions) -> WriteResult {
-        self.write(node, key, Some(value)).await
+    fn put<'a>(
+        &'a self,
+        node: &'a NodeId,
+        key: &'a Key,
+        value: &'a Value,
+        _: &'a WriteOptions,
+    ) -> BoxFuture<'a, WriteResult> {
+        boxed(async move { self.write(node, key, Some(value)).await })
     }
 
-    async fn delete(&self, node: &NodeId, key: &Key, _: &WriteOptions) -> WriteResult {
-        self.write(node, key, None).await
+    fn delete<'a>(
+        &'a self,
+        node: &'a NodeId,
+        key: &'a Key,
+        _: &'a WriteOptions,
+    ) -> BoxFuture<'a, WriteResult> {
+        boxed(async move { self.write(node, key, None).await })
     }
 
-    async fn scan(&self, node: &NodeId, scan: &Scan) -> Result<Page, RequestError> {
-        match self.routes.is_chapter {
-            true => self.page(node, scan).await,
-            false => Err(unsupported("list keys")),
-        }
+    fn scan<'a>(
+        &'a self,
+        node: &'a NodeId,
+        scan: &'a Scan,
+    ) -> BoxFuture<'a, Result<Page, RequestError>> {
+        boxed(async move {
+            match self.routes.is_chapter {
+                true => self.page(node, scan).await,
+                false => Err(unsupported("list keys")),
+            }
+        })
     }
 
-    async fn put_all(&self, node: &NodeId, entries: &[RawEntry]) -> Result<(), RequestError> {
-        put_each(self, node, entries, "the API").await
+    fn put_all<'a>(
+        &'a self,
+        node: &'a NodeId,
+        entries: &'a [RawEntry],
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        boxed(async move { put_each(self, node, entries, "the API").await })
     }
 }
