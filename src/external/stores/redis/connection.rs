@@ -1,19 +1,21 @@
 //! Connections to one Redis server or sentinel.
 //!
 //! The `redis` crate encodes commands and parses replies. This file owns the sockets, because an outcome depends on
-//! whether a request has left, which the crate's shared connections do not tell.
+//! whether a request has left, which the crate's shared connections do not tell. The crate's async features stay off,
+//! because they would triple its build time.
 
 use std::io;
 use std::time::Duration;
 
-use redis::{Cmd, RedisResult, Value as Reply};
+use redis::{Cmd, Value as Reply};
 use rustix::net::RecvFlags;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::base::sync::Mutex;
 use crate::client::data::RequestError;
+use crate::external::stores::redis::resp::{self, Head};
 
 const MAX_IDLE: usize = 32;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -86,21 +88,23 @@ impl Connection {
     pub(crate) async fn send_all(&mut self, commands: &[Cmd]) -> Result<Vec<Reply>, RequestError> {
         let why = match timeout(REPLY_TIMEOUT, self.exchange(commands)).await {
             Ok(Ok(replies)) => return Ok(replies),
-            Ok(Err(error)) if error.is_io_error() => "the connection broke before an answer came",
-            Ok(Err(_)) => "the answer is incomplete, or not in the protocol of Redis",
+            Ok(Err(NoReply::Broken)) => "the connection broke before an answer came",
+            Ok(Err(NoReply::Unreadable)) => "the answer is incomplete, or not in the protocol of Redis",
             Err(_) => "no answer came in time",
         };
         Err(RequestError::OutcomeUnknown(why.to_owned()))
     }
 
-    async fn exchange(&mut self, commands: &[Cmd]) -> RedisResult<Vec<Reply>> {
+    async fn exchange(&mut self, commands: &[Cmd]) -> Result<Vec<Reply>, NoReply> {
         let packed: Vec<_> = commands.iter().map(Cmd::get_packed_command).collect();
         self.0.write_all(&packed.concat()).await?;
-        let mut decoder = Default::default();
+
+        let mut reader = BufReader::new(&mut self.0);
         let mut replies = Vec::with_capacity(commands.len());
         for _ in commands {
-            replies.push(redis::parse_redis_value_async(&mut decoder, &mut self.0).await?);
+            replies.push(read_reply(&mut reader).await?);
         }
+
         Ok(replies)
     }
 
@@ -111,6 +115,85 @@ impl Connection {
     }
 }
 
+#[derive(Debug, PartialEq)]
+enum NoReply {
+    Broken,
+    Unreadable,
+}
+
+impl From<io::Error> for NoReply {
+    fn from(_: io::Error) -> NoReply {
+        NoReply::Broken
+    }
+}
+
+/// Reads the bytes of one reply, and no more.
+async fn read_reply(reader: &mut (impl AsyncBufRead + Unpin)) -> Result<Reply, NoReply> {
+    let mut bytes = Vec::new();
+    let mut missing_values = 1_usize;
+
+    while missing_values > 0 {
+        missing_values -= 1;
+
+        let start = bytes.len();
+        reader.read_until(b'\n', &mut bytes).await?;
+
+        let line = resp::parse_head(&bytes[start..]).or(Err(NoReply::Unreadable))?;
+        let (_, head) = line.ok_or(NoReply::Broken)?;
+
+        match head {
+            Head::Values(count) => missing_values = missing_values.saturating_add(count),
+            Head::Bytes(length) => {
+                let with_line_end = length + 2;
+                let mut content = reader.take(with_line_end as u64);
+
+                if content.read_to_end(&mut bytes).await? < with_line_end {
+                    return Err(NoReply::Broken);
+                }
+            }
+        }
+    }
+
+    redis::parse_redis_value(&bytes).or(Err(NoReply::Unreadable))
+}
+
 fn into_array<const N: usize>(replies: Vec<Reply>) -> [Reply; N] {
     replies.try_into().expect("each command has one reply")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NESTED: &[u8] = b"*3\r\n$4\r\na\r\nb\r\n*2\r\n:7\r\n$-1\r\n$0\r\n\r\n";
+
+    #[tokio::test]
+    async fn replies_are_read_one_by_one_from_single_bytes() {
+        let stream = [NESTED, b"+OK\r\n"].concat();
+        let mut reader = BufReader::with_capacity(1, &stream[..]);
+
+        let nested = Reply::Array(vec![
+            Reply::BulkString(b"a\r\nb".to_vec()),
+            Reply::Array(vec![Reply::Int(7), Reply::Nil]),
+            Reply::BulkString(Vec::new()),
+        ]);
+        assert_eq!(read_reply(&mut reader).await, Ok(nested));
+        assert_eq!(read_reply(&mut reader).await, Ok(Reply::Okay));
+    }
+
+    #[tokio::test]
+    async fn reply_that_ends_early_means_a_broken_connection() {
+        for length in 0..NESTED.len() {
+            let reply = read_reply(&mut &NESTED[..length]).await;
+
+            assert_eq!(reply, Err(NoReply::Broken), "{length} bytes");
+        }
+    }
+
+    #[tokio::test]
+    async fn reply_of_another_protocol_is_unreadable() {
+        for mut stream in [&b"HTTP/1.1 400 Bad Request\r\n"[..], b":seven\r\n"] {
+            assert_eq!(read_reply(&mut stream).await, Err(NoReply::Unreadable));
+        }
+    }
 }
