@@ -15,12 +15,22 @@ fn main() {
 
     if std::env::var("OPT_LEVEL").is_ok_and(|level| level == "0") {
         println!("cargo::rustc-cfg=unoptimized");
+        link_at_fixed_address();
     }
 
     join::write_script().expect("each import of the page names a module");
 
     #[cfg(feature = "planted")]
     copy::with_bugs().expect("the build directory takes a copy of the source");
+}
+
+/// Without the optimizer, the program has about 300,000 addresses of functions. If it is position-independent, the
+/// loader relocates them at each start, which takes a third of the time of a command such as `put`.
+fn link_at_fixed_address() {
+    // macOS and musl require a position-independent program.
+    if std::env::var("TARGET").is_ok_and(|target| target.ends_with("-linux-gnu")) {
+        println!("cargo::rustc-link-arg-bins=-no-pie");
+    }
 }
 
 #[cfg(feature = "planted")]
