@@ -41,6 +41,15 @@ pub(crate) fn spawn_in<T: Send + 'static>(
     tracker.spawn(boxed(work));
 }
 
+/// Runs `work` on a thread that may block. It is boxed for the same reason as in [`spawn`].
+pub(crate) fn spawn_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> JoinHandle<T> {
+    let work: Box<dyn FnOnce() -> T + Send> = Box::new(work);
+
+    tokio::task::spawn_blocking(work)
+}
+
 /// Runs some futures side by side, and returns their results in the same order.
 ///
 /// Each wake polls all of them, so use `join_all` for hundreds. For that function, the compiler builds a scheduler anew at

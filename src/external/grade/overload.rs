@@ -57,10 +57,19 @@ pub(crate) async fn measure_stalls<T>(work: impl Future<Output = T>) -> (T, f64)
 
 /// Returns whether the machine is heavily loaded now, or was during a run with this share of stalls.
 pub(crate) async fn is_heavy(stalled: f64) -> bool {
+    let load = task::spawn_blocking(|| 1.0 / share_of_core()).await;
+    load.is_ok_and(|load| load > max_load()) || (stalled >= HEAVY_STALLS && !accepts_stalls())
+}
+
+/// Returns whether the user wants verdicts despite heavy stalls.
+pub(crate) fn accepts_stalls() -> bool {
+    max_load() > HEAVY_LOAD
+}
+
+fn max_load() -> f64 {
     let limit = std::env::var(MAX_LOAD_VARIABLE).ok();
-    let limit = limit.and_then(|it| it.parse().ok()).unwrap_or(HEAVY_LOAD);
-    let load = tokio::task::spawn_blocking(|| 1.0 / share_of_core()).await;
-    load.is_ok_and(|load| load > limit) || (stalled >= HEAVY_STALLS && HEAVY_LOAD >= limit)
+
+    limit.and_then(|it| it.parse().ok()).unwrap_or(HEAVY_LOAD)
 }
 
 fn share_of_core() -> f64 {

@@ -25,6 +25,7 @@ use super::{
 };
 use crate::base::debug_log::{self, OrLog};
 use crate::base::sync::Mutex;
+use crate::base::task;
 
 /// The network of one program, with its front. It outlives the program.
 pub(crate) struct PrivateNetwork {
@@ -69,7 +70,7 @@ impl PrivateNetwork {
             kind,
         };
 
-        tokio::task::spawn_blocking(move || keeper.open_sockets(&request)).await?
+        task::spawn_blocking(move || keeper.open_sockets(&request)).await?
     }
 
     pub(crate) async fn socket(&self, kind: Kind) -> io::Result<Socket> {

@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::base::debug_log::OrLog;
 use crate::base::error_code::ErrorCode;
+use crate::base::task;
 use crate::base::text::{clean, clean_lines, cut};
 use crate::base::types::Role;
 use crate::external::processes::EngineSpec;
@@ -78,7 +79,7 @@ impl Fallback {
 
     async fn project(self: Arc<Self>) -> Option<PrivateProject> {
         let load_once = move || self.loaded.get_or_init(|| (self.load)()).clone();
-        tokio::task::spawn_blocking(load_once).await.ok()?
+        task::spawn_blocking(load_once).await.ok()?
     }
 }
 

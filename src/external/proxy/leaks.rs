@@ -22,6 +22,7 @@ use super::front::Route;
 use super::sender::Sender;
 use crate::base::own_connections;
 use crate::base::sync::Mutex;
+use crate::base::task;
 use crate::base::types::NodeId;
 use crate::os::sockets::{self, ENDED, LISTENING, Socket};
 
@@ -194,7 +195,7 @@ async fn connections(ports: Vec<u16>) -> Vec<Connection> {
             .filter_map(connection)
             .collect()
     };
-    tokio::task::spawn_blocking(list).await.unwrap_or_default()
+    task::spawn_blocking(list).await.unwrap_or_default()
 }
 
 impl Route {

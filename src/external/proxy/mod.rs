@@ -32,6 +32,7 @@ use tokio::sync::{Semaphore, watch};
 
 use crate::base::debug_log::OrLog;
 use crate::base::sync::Mutex;
+use crate::base::task;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::net::Network;
 use crate::hosts::cluster::sockets::ReservedPort;
@@ -210,7 +211,7 @@ impl Proxy {
         look: impl FnOnce(&Groups) -> T + Send + 'static,
     ) -> T {
         let groups = self.groups.borrow().clone();
-        match tokio::task::spawn_blocking(move || look(&groups)).await {
+        match task::spawn_blocking(move || look(&groups)).await {
             Ok(found) => found,
             Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
             // The runtime shuts down, and is about to drop this task.

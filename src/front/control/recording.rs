@@ -17,6 +17,7 @@ use crate::base::error_code::ErrorCode;
 use crate::base::event::event_text::Lang;
 use crate::base::event::{Event, Loss};
 use crate::base::sync::Mutex;
+use crate::base::task;
 use crate::base::types::NodeId;
 use crate::front::control::{ControlState, Shared, error_response, query_number, query_text};
 use crate::front::page;
@@ -294,7 +295,7 @@ pub(super) async fn stream<E: Engine>(
         _ => lines,
     };
     // Nodes run on the same threads, and must not wait until all messages are in words.
-    let lines = tokio::task::spawn_blocking(|| lines.into_lines()).await;
+    let lines = task::spawn_blocking(|| lines.into_lines()).await;
     let store = shared.other_store().and_then(|host| host.store());
     let present = [
         recorder.header_with(&shared.engine.info(), store.as_ref()),

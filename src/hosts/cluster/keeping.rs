@@ -12,6 +12,7 @@ use futures_util::future::try_join_all;
 use tempfile::TempDir;
 use tracing::debug;
 
+use crate::base::task;
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::engine::{Caller, EngineError};
 use crate::model::faults::DiskDamage;
@@ -37,7 +38,7 @@ where
         try_join_all(kills).await?;
 
         let write = read_disks.await?;
-        let written = tokio::task::spawn_blocking(|| write_new_directory(write)).await;
+        let written = task::spawn_blocking(|| write_new_directory(write)).await;
         let written = written.unwrap_or_else(|panic| Err(io::Error::other(panic)));
         let directory = written.map_err(|error| {
             let parent = std::env::temp_dir();

@@ -13,7 +13,7 @@ use crate::base::event::Event;
 use crate::base::rng::Rng;
 use crate::base::server::Connections;
 use crate::base::sync::Mutex as SyncMutex;
-use crate::base::task::{BoxFuture, boxed};
+use crate::base::task::{self, BoxFuture, boxed};
 use crate::base::types::{Mode, NodeId};
 use crate::hosts::cluster::boot::{BootExtras, random_seed, reserve_node_port};
 use crate::hosts::cluster::clock::{Clock, rfc3339};
@@ -298,7 +298,7 @@ impl SitesHost {
         let Some(path) = self.log_path(slot) else {
             return Ok((remains.disk.unwrap_or(new.disk), remains.registers.clone()));
         };
-        let read = tokio::task::spawn_blocking(move || disk::read(&path, new)).await;
+        let read = task::spawn_blocking(move || disk::read(&path, new)).await;
         let read =
             read.map_err(|error| slot.failure("cannot read its disk", io::Error::other(error)))?;
         read.map_err(|error| slot.disk_failure(error))

@@ -5,6 +5,7 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use crate::base::task;
 use crate::base::types::Time;
 use crate::replica::disk::io::failed;
 use crate::replica::disk::{Disk, DiskError};
@@ -37,7 +38,7 @@ impl DiskWriter {
             let result = disk.write(&records);
             (disk, result)
         };
-        let (disk, result) = tokio::task::spawn_blocking(work)
+        let (disk, result) = task::spawn_blocking(work)
             .await
             .map_err(|_| thread_panicked())?;
         self.0 = Some(disk);
@@ -58,7 +59,7 @@ impl DiskWriter {
             });
             (disk, recovered)
         };
-        let (disk, recovered) = tokio::task::spawn_blocking(work)
+        let (disk, recovered) = task::spawn_blocking(work)
             .await
             .map_err(|_| thread_panicked())?;
         self.0 = Some(disk);

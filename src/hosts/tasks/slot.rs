@@ -9,6 +9,7 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use crate::base::sync::Mutex as SyncMutex;
+use crate::base::task;
 use crate::base::types::{Index, NodeId, index_of};
 use crate::hosts::cluster::clock::{Clock, timestamp};
 use crate::hosts::cluster::sockets::ReservedPort;
@@ -173,7 +174,7 @@ pub(super) async fn recover_disk(
         let recovered = disk.recover();
         (disk, recovered)
     };
-    match tokio::task::spawn_blocking(work).await {
+    match task::spawn_blocking(work).await {
         Ok(result) => result,
         Err(panic) => std::panic::resume_unwind(panic.into_panic()),
     }

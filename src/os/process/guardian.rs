@@ -17,6 +17,7 @@ use super::supervisor::{self, Invocation};
 
 use crate::base::debug_log::OrLog;
 use crate::base::sync::Mutex;
+use crate::base::task;
 
 /// Its orders hold only names that we made. It repeats a removal, because a program may have left a read-only
 /// directory.
@@ -169,7 +170,7 @@ impl Guardian {
             supervisor.gone().await;
         }
         let shell = self.shell.clone();
-        tokio::task::spawn_blocking(move || shell.finish(&directories))
+        task::spawn_blocking(move || shell.finish(&directories))
             .await
             .or_log("finish the clean-up");
     }

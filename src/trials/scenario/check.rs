@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::Lang;
+use crate::base::task;
 use crate::client::control::ControlClient;
 use crate::stores::StoreClients;
 use crate::trials::chaos::duplicates;
@@ -122,7 +123,7 @@ pub(crate) async fn play_check(
     let may_repeat = store.duplicates_are_requests() && script.may_repeat_forwarded();
     let scenario = script.scenario.clone();
     // A long search must not hold up the checks that run beside this one.
-    let judging = tokio::task::spawn_blocking(move || {
+    let judging = task::spawn_blocking(move || {
         let (outcome, _) = judge_on_store(&scenario, &plan(&scenario, seed), &played, &store);
         (played, outcome, store)
     });

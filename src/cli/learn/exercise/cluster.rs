@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::error_code::ErrorCode;
 use crate::base::event::event_text::Lang;
-use crate::base::task::{LocalBoxFuture, boxed_local};
+use crate::base::task::{self, LocalBoxFuture, boxed_local};
 use crate::base::types::{Config, Mode, RaftOptions};
 use crate::cli::shared::command_line::{CommandLine, format_duration};
 use crate::cli::shared::mode_args::ModeFlags;
@@ -185,7 +185,7 @@ pub(super) fn up(setup: &Setup, sites: Option<Topology>) -> CommandLine {
 
 /// Runs a `cluster` command against the cluster of the exercise, as from another terminal, and returns what it prints.
 pub(super) async fn run_command(words: Vec<String>) -> Result<String, CliError> {
-    let running = tokio::task::spawn_blocking(move || {
+    let running = task::spawn_blocking(move || {
         let program = std::env::current_exe()?;
         let mut command = std::process::Command::new(program);
         command

@@ -5,8 +5,7 @@
 
 use std::{fs, io};
 
-use tokio::task::spawn_blocking;
-
+use crate::base::task::spawn_blocking;
 use crate::external::processes::node::Environment;
 use crate::external::programs::{Program, Scope};
 use crate::hosts::cluster::warnings::Warning;

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use tokio::process::Command;
 
 use super::Isolated;
+use crate::base::task;
 use crate::external::namespaces::{Bind, Plan, resolve_in};
 use crate::external::processes::node::{Environment, remove_unset};
 use crate::external::processes::own_program::with_own_directory;
@@ -150,7 +151,7 @@ impl Environment {
             root: self.root(position),
             shown: self.prepare_files(service, position, needs_copy).await?,
             mounts: self.mounts_of(service, position)?,
-            hidden: tokio::task::spawn_blocking(move || files.folders_to_hide()).await?,
+            hidden: task::spawn_blocking(move || files.folders_to_hide()).await?,
             hostname: service.isolation.hostname.clone(),
             directory: service.program.directory.clone(),
             is_root: !service.isolation.is_installed,
@@ -186,7 +187,7 @@ impl Environment {
             make_missing_origins(&files, &root)?;
             machine::show(&files, &root, &first_word)
         };
-        tokio::task::spawn_blocking(prepare).await?
+        task::spawn_blocking(prepare).await?
     }
 
     fn set_variables(&self, command: &mut Command, service: &Isolated) {

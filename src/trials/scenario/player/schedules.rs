@@ -6,6 +6,7 @@
 
 use std::ops::Range;
 
+use crate::base::task;
 use crate::base::types::NodeId;
 use crate::base::value::Key;
 use crate::model::plan::Micros;
@@ -199,10 +200,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         let run = self.recorder.lock().run.clone();
         let judge =
             move || Judge::new(&plan, store.as_ref()).observations(&run, &Losses::default());
-        matches!(
-            tokio::task::spawn_blocking(judge).await,
-            Ok(Verdict::Broken(_))
-        )
+        matches!(task::spawn_blocking(judge).await, Ok(Verdict::Broken(_)))
     }
 }
 
