@@ -37,9 +37,13 @@ pub(super) fn parse(
     };
 
     let adapt = |command: Command| command.mut_args(|arg| with_aliases(arg, &aliases));
+    let adapt_with_verbs = |command: Command| match command.get_name() {
+        "time" => adapt(command).mut_subcommands(adapt),
+        _ => adapt(command),
+    };
+
     command()
-        .mut_subcommands(adapt)
-        .mut_subcommand("time", |time| time.mut_subcommands(adapt))
+        .mut_subcommands(adapt_with_verbs)
         .try_get_matches_from(words)
 }
 

@@ -163,7 +163,9 @@ fn group(command: &Command, title: &str, names: &[&str]) -> String {
     let mut text = format!("{}\n", heading(command, title));
     for name in names {
         let about = command.find_subcommand(name).and_then(Command::get_about);
-        let about = about.map(ToString::to_string).unwrap_or_default();
+        // The text has no styles, and `to_string` would search it for some at each start.
+        let about = about.map(|text| text.ansi().to_string());
+        let about = about.unwrap_or_default();
         let style = command.get_styles().get_literal();
         text.push_str(&format!("  {style}{name:<13}{style:#}{about}\n"));
     }
@@ -177,7 +179,7 @@ fn heading(command: &Command, title: &str) -> String {
 
 /// Clap lists its own `--help` and `--version` among the options of each command, not among the global ones. So it is
 /// told to omit them, and they are defined here.
-fn with_global_options_last(command: Command) -> Command {
+pub(super) fn with_global_options_last(command: Command) -> Command {
     let help = Arg::new("help").short('h').long("help");
     let version = Arg::new("version").short('V').long("version");
     command

@@ -4,6 +4,7 @@
 //!
 //! | module | contents |
 //! |---|---|
+//! | `short_parser` | builds the parser of one frequent command, without the others |
 //! | `help` | arranges `cluster --help` |
 //! | `usage` | explains a line that the parser refuses, and finds the line that the user means |
 //! | `aliases` | replaces the second names of nodes in a command line |
@@ -25,6 +26,7 @@ mod judge;
 mod learn;
 mod run;
 mod shared;
+mod short_parser;
 mod up_flags;
 mod usage;
 
@@ -347,7 +349,10 @@ fn parse(words: Vec<OsString>) -> Result<Cli, clap::Error> {
         }
     };
 
-    let matches = aliases::parse(parser, words, await_needed_cluster)?;
+    let matches = match parse_frequent_command(&words) {
+        Some(matches) => matches,
+        None => aliases::parse(parser, words, await_needed_cluster)?,
+    };
     typed_command::remember(command, &matches);
     let mut cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command()))?;
 
@@ -355,6 +360,14 @@ fn parse(words: Vec<OsString>) -> Result<Cli, clap::Error> {
         up.lasting_flags = up_option::lasting_flags(given);
     }
     Ok(cli)
+}
+
+/// Returns `None` for another command, and for a line that asks for help or is wrong.
+fn parse_frequent_command(words: &[OsString]) -> Option<ArgMatches> {
+    let parser = short_parser::of(words.get(1)?.to_str()?)?;
+    let parser = without_empty_variables(parser);
+
+    aliases::parse(|| parser.clone(), words.to_vec(), await_needed_cluster).ok()
 }
 
 /// Gives a starting cluster a moment, if the command needs one.

@@ -32,7 +32,12 @@ fn add_predictions(table: &mut BTreeMap<String, String>) {
 pub(crate) fn say(lang: Lang, english: &str) -> String {
     debug_assert!(FRENCH.contains_key(english), "no French for {english:?}");
 
-    let french = FRENCH.get(english).filter(|_| lang == Lang::Fr);
+    // Each `up` comes here, and parsing the table would take a third of its start.
+    if lang != Lang::Fr {
+        return english.to_owned();
+    }
+
+    let french = FRENCH.get(english);
     french.map_or(english, String::as_str).to_owned()
 }
 
