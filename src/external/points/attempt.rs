@@ -6,7 +6,7 @@
 
 use std::time::SystemTime;
 
-use crate::external::grade::overload::{HEAVY_STALLS, measure_stalls};
+use crate::external::grade::overload::{HEAVY_STALLS, accepts_stalls, measure_stalls};
 use crate::external::points::data::RunData;
 use crate::external::points::point::{Matching, Point};
 use crate::external::points::run::{Ending, Run, RunError};
@@ -92,7 +92,12 @@ impl Runner<'_> {
             };
             let (run, stalled) = measure_stalls(self.run(Some(&trigger), baseline.limit)).await;
             let run = run.transpose()?.map_err(Miss::Error);
-            match run.and_then(|run| self.assess(point, run, stalled, requests)) {
+
+            // On a machine that is always busy, stalls excuse only the first attempt. Otherwise no point could fail.
+            let is_excusable = misses.is_empty() || !accepts_stalls();
+            let is_busy = is_excusable && stalled >= HEAVY_STALLS;
+
+            match run.and_then(|run| self.assess(point, run, is_busy, requests)) {
                 Ok(hit) => return Some(Ok(hit)),
                 Err(miss) => misses.push(miss),
             }
@@ -104,12 +109,12 @@ impl Runner<'_> {
         &self,
         point: Point,
         run: Run,
-        stalled: f64,
+        is_busy: bool,
         baseline: &[LoggedRequest],
     ) -> Result<Hit, Miss> {
         let is_success = run.ending.is_success();
         // The user's servers have no elections that a stall could spoil.
-        if !is_success && stalled >= HEAVY_STALLS && self.data() == RunData::Fresh {
+        if !is_success && is_busy && self.data() == RunData::Fresh {
             return Err(Miss::Busy(run.ending));
         }
         let fired = run

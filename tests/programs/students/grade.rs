@@ -534,7 +534,7 @@ fn heavy_load_makes_a_timeout_and_the_pass_of_a_given_unknown() {
     let student = Student::new();
     student.write("node.py", &PUPPET.replace(r#""term": 0"#, r#""term": 1"#));
     student.write_check("a", &[], "given = { leaders = 0 }");
-    student.write_check("b", &[], "eventually = 'leader'\nwithin = '100ms'");
+    student.write_check("b", &[], "eventually = 'leader'\nwithin = '2s'");
     let mut command = student.command(&["--exec", "python3 node.py", "--checks=.", "--json"]);
     let output = command.env("CLUSTER_MAX_LOAD", "0").output().unwrap();
     let report = serde_json::from_str(&printed(output, 4).0).unwrap();

@@ -89,7 +89,9 @@ impl Connection {
         let why = match timeout(REPLY_TIMEOUT, self.exchange(commands)).await {
             Ok(Ok(replies)) => return Ok(replies),
             Ok(Err(NoReply::Broken)) => "the connection broke before an answer came",
-            Ok(Err(NoReply::Unreadable)) => "the answer is incomplete, or not in the protocol of Redis",
+            Ok(Err(NoReply::Unreadable)) => {
+                "the answer is incomplete, or not in the protocol of Redis"
+            }
             Err(_) => "no answer came in time",
         };
         Err(RequestError::OutcomeUnknown(why.to_owned()))
