@@ -375,7 +375,11 @@ mod tests {
                 flow.sent(now, seq, bytes, seq);
             }
             now = now + MS;
-            while let Some((_, seq)) = answers.pop_front_if(|(at, _)| *at <= now) {
+            while let Some(&(at, seq)) = answers.front()
+                && at <= now
+            {
+                answers.pop_front();
+
                 let message = flow.acknowledged(now, seq, &LIMITS).expect("it was sent");
                 done += message.bytes;
                 longest = longest.max(now - message.sent);
