@@ -196,20 +196,19 @@ fn depth_first<O: CandidateOrder>(mut order: O, budget: Budget, steps: &mut u64)
 
 /// The configurations that a search has visited. When memory is full it forgets the oldest ones, which costs time if
 /// the search reaches them again, but never changes the result.
+///
+/// It holds two generations of configurations, each of at most `GENERATION_BYTES`.
 #[derive(Default)]
-pub(super) struct Visited {
+pub(super) struct Visited<const GENERATION_BYTES: usize = { 64 << 20 }> {
     recent: Set<Box<[u32]>>,
     old: Set<Box<[u32]>>,
     recent_bytes: usize,
 }
 
-/// [`Visited`] holds two generations of configurations, each of at most this many bytes.
-const GENERATION_BYTES: usize = 64 << 20;
-
 /// The memory that the hash set needs for an entry beside its numbers.
 const ENTRY_OVERHEAD_BYTES: usize = 48;
 
-impl Visited {
+impl<const GENERATION_BYTES: usize> Visited<GENERATION_BYTES> {
     /// Adds a configuration. Returns whether it was new, or forgotten.
     pub(super) fn insert(&mut self, configuration: Vec<u32>) -> bool {
         if self.old.contains(configuration.as_slice()) {
@@ -234,15 +233,17 @@ mod tests {
 
     #[test]
     fn visited_configurations_are_recognized_and_the_oldest_forgotten_when_memory_is_full() {
-        let mut visited = Visited::default();
+        const GENERATION_BYTES: usize = 1 << 20;
+
+        let mut visited = Visited::<GENERATION_BYTES>::default();
         assert!(visited.insert(vec![1, 2]) && !visited.insert(vec![1, 2]));
-        let long = |n: u32| vec![n; 1 << 16];
-        let count = 4 * GENERATION_BYTES / (1 << 18);
+        let long = |n: u32| vec![n; 1 << 10];
+        let count = 4 * GENERATION_BYTES / (1 << 12);
         for n in 0..count as u32 {
             assert!(visited.insert(long(n)));
         }
         let kept = visited.recent.len() + visited.old.len();
-        assert!(kept <= 2 * GENERATION_BYTES / (1 << 18) + 1, "{kept}");
+        assert!(kept <= 2 * GENERATION_BYTES / (1 << 12) + 1, "{kept}");
         assert!(!visited.insert(long(count as u32 - 1)), "the latest");
         assert!(visited.insert(vec![1, 2]), "the first was forgotten");
     }

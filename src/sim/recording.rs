@@ -335,21 +335,21 @@ mod tests {
 
     #[test]
     fn recording_has_the_messages_with_their_fates() {
-        let text = |seed| {
-            record(
-                &plan("raft + quorum", seed),
-                |event| format!("{event:?}"),
-                true,
-            )
-        };
-        let texts: Vec<String> = (1..6).map(text).collect();
         let fates = ["arrived", "lost", "unheard"].map(|fate| format!(r#""fate":"{fate}""#));
-        for expected in fates.iter().map(String::as_str).chain([" (a duplicate)"]) {
-            assert!(
-                texts.iter().any(|text| text.contains(expected)),
-                "{expected}"
-            );
+        let mut missing = Vec::from(fates);
+        missing.push(" (a duplicate)".to_owned());
+
+        for seed in 1..6 {
+            let plan = plan("raft + quorum", seed);
+            let text = record(&plan, |event| format!("{event:?}"), true);
+
+            missing.retain(|part| !text.contains(part));
+            if missing.is_empty() {
+                return;
+            }
         }
+
+        panic!("no run has {missing:?}");
     }
 
     #[test]

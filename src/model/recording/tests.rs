@@ -1,4 +1,5 @@
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use http::{HeaderMap, Method, StatusCode};
@@ -264,10 +265,11 @@ fn record_large_values(limit: usize, writes: u64) -> Recording {
     let mut recording = Recording::new(limit);
     recording.add_node(Time::ZERO, node.clone(), None, true);
     let starts = [Input::Start { new_cluster: true }, Input::Tick];
+    let value = Value::string(&"x".repeat(1 << 20));
     let puts = (0..writes).map(|number| Input::Write {
         request: RequestId(number),
         key: Key::new("key"),
-        change: WriteOp::Put(Value::string(&"x".repeat(1 << 20))),
+        change: WriteOp::Put(value.clone()),
         preconditions: None,
     });
     for (second, input) in (1..).zip(starts.into_iter().chain(puts)) {
@@ -330,6 +332,8 @@ fn large_append(entries: u64) -> Message {
 
 /// Lets a node send a message that is lost, and answer a client.
 fn record_traffic(recorder: &Recorder, message: &Message) {
+    static VALUE: LazyLock<Value> = LazyLock::new(|| Value::string(&"x".repeat(10_000)));
+
     let [from, to] = [NodeId::nth(1), NodeId::nth(2)];
     let now = Instant::now();
     if let Some(sent) = recorder.begin_message(&from, &to, message, true) {
@@ -339,7 +343,7 @@ fn record_traffic(recorder: &Recorder, message: &Message) {
         node: &from,
         method: &Method::GET,
         key: &Key::new(&"</script>".repeat(100)),
-        value: Some(&Value::string(&"x".repeat(10_000))),
+        value: Some(&VALUE),
         answer: Some((StatusCode::OK, &HeaderMap::new())),
     };
     recorder.add_operation(now, &ended);

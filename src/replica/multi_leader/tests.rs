@@ -11,7 +11,7 @@ use crate::base::rng::Rng;
 use crate::base::types::Time;
 use crate::base::value::{Key, Value};
 
-const SEEDS: u64 = 150;
+const FEW_SEEDS: u64 = 30;
 const STEP: Duration = Duration::from_millis(10);
 
 /// A write by its number, which is also its true time and, for a put, its value.
@@ -342,20 +342,28 @@ impl World {
 
 #[test]
 fn with_siblings_exactly_the_writes_that_no_write_has_seen_remain() {
+    check_siblings(FEW_SEEDS);
+}
+
+fn check_siblings(seeds: u64) {
     let mut conflicts = 0;
-    for seed in 0..SEEDS {
+    for seed in 0..seeds {
         let world = World::play(seed, Conflicts::Siblings, false);
         assert_eq!(world.survivors(), world.unseen(), "seed {seed}");
         assert_eq!(world.lost, BTreeMap::new(), "seed {seed}");
         conflicts += world.survivors().len().saturating_sub(4);
     }
-    assert!(conflicts > 100, "{conflicts}");
+    assert!(conflicts as u64 > seeds * 2 / 3, "{conflicts}");
 }
 
 #[test]
 fn with_last_write_wins_each_discarded_write_is_reported_once_with_its_winner() {
+    check_last_write_wins(FEW_SEEDS);
+}
+
+fn check_last_write_wins(seeds: u64) {
     let (mut concurrent, mut skewed) = (0, 0);
-    for seed in 0..SEEDS {
+    for seed in 0..seeds {
         let world = World::play(seed, Conflicts::LastWriteWins, false);
         let reported: BTreeSet<Number> = world.lost.keys().copied().collect();
         // A loser that was still on its way may be overwritten after its report, so there may be more reports.
@@ -376,14 +384,21 @@ fn with_last_write_wins_each_discarded_write_is_reported_once_with_its_winner() 
             );
         }
     }
-    assert!(concurrent > 100 && skewed > 100, "{concurrent}, {skewed}");
+    assert!(
+        concurrent.min(skewed) > seeds * 2 / 3,
+        "{concurrent}, {skewed}"
+    );
 }
 
 #[test]
 fn with_wipes_nodes_converge_and_each_vanished_write_is_reported() {
+    check_wipes(FEW_SEEDS);
+}
+
+fn check_wipes(seeds: u64) {
     for conflicts in [Conflicts::LastWriteWins, Conflicts::Siblings] {
         let mut wiped = 0;
-        for seed in 0..SEEDS {
+        for seed in 0..seeds {
             let world = World::play(seed, conflicts, true);
             let reported: BTreeSet<Number> = world.lost.keys().copied().collect();
             let vanished = &world.unseen() - &world.survivors();
@@ -403,8 +418,16 @@ fn with_wipes_nodes_converge_and_each_vanished_write_is_reported() {
             );
             wiped += by_wipe;
         }
-        assert!(wiped > 10, "{wiped}");
+        assert!(wiped as u64 > seeds / 15, "{wiped}");
     }
+}
+
+#[test]
+#[ignore = "it plays 600 runs"]
+fn conflicts_are_resolved_and_reported_at_length() {
+    check_siblings(150);
+    check_last_write_wins(150);
+    check_wipes(150);
 }
 
 fn single_node() -> Replica {

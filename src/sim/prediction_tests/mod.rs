@@ -28,6 +28,12 @@ const SERIOUS: [Effect; 3] = [
 
 #[test]
 fn sample_of_predictions_holds() {
+    check_one_in(4_000);
+}
+
+#[test]
+#[ignore = "it simulates about ninety settings"]
+fn sample_of_predictions_holds_at_length() {
     check_one_in(1_000);
 }
 
@@ -65,7 +71,10 @@ fn check_one_in(share: u64) {
     }
 
     println!("{checked_claims} claims in one of {share} of {number} settings");
-    assert!(checked_claims >= 40, "only {checked_claims} claims");
+    assert!(
+        checked_claims as u64 * share >= 40_000,
+        "only {checked_claims} claims"
+    );
     assert!(mistakes.is_empty(), "{}", mistakes.join("\n"));
 }
 
