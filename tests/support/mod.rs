@@ -117,7 +117,7 @@ pub fn clean(process: &mut Process, home: &Path) {
         process.env_remove(name);
     }
     process.env("XDG_RUNTIME_DIR", home).env("TMPDIR", home);
-    // The tests load the machine themselves, and still need the verdicts of `grade`.
+    // The tests load the machine themselves, and still need the verdicts of `grade` and `sweep`.
     process.env("CLUSTER_MAX_LOAD", "inf");
 
     let stored_ports = stored_ports::own_range().unwrap_or_default();
@@ -227,15 +227,43 @@ impl Up {
 
     /// Starts a cluster like [`Up::start`], with the timers [`STEADY`]. The arguments may set another election timeout.
     pub fn steady(arguments: &[&str]) -> Up {
-        let [heartbeat, timeout] = STEADY;
-        let is_timeout = |word: &&str| word.starts_with("--election-timeout");
+        Up::start(&with_steady_timers(arguments))
+    }
 
-        let mut all_arguments = [arguments, &[heartbeat]].concat();
-        if !arguments.iter().any(is_timeout) {
-            all_arguments.push(timeout);
-        }
+    /// Starts a cluster whose time has never run.
+    pub fn seeded(arguments: &[&str], seed: u64) -> Up {
+        let seed = format!("--seed={seed}");
+        let arguments = [arguments, &["--time=stopped", &seed]].concat();
 
-        Up::start(&all_arguments)
+        let up = Up::spawn(Home::new(), &arguments);
+        up.await_state();
+        up
+    }
+
+    /// Starts a cluster with stopped time, and steps until all nodes follow one leader. Such a cluster uses no CPU while
+    /// it waits, and a stall of the machine cannot change what it does.
+    pub fn stopped(arguments: &[&str]) -> Up {
+        let up = Up::seeded(arguments, 1);
+
+        // A new leader replicates at once only after the responses to its first heartbeat.
+        up.play("time step --until leader; time step 20ms");
+        up
+    }
+
+    /// Like [`Up::stopped`], and node-1 wins the first election of Raft.
+    pub fn led_by_node_1(arguments: &[&str]) -> Up {
+        let up = Up::seeded(arguments, 1);
+
+        up.play("time expire 1; time step --until 1=leader leader");
+        up
+    }
+
+    /// Like [`Up::steady`], but it steps through the first election. After a restart, that takes an election timeout.
+    pub fn restarted(arguments: &[&str]) -> Up {
+        let up = Up::stopped(&with_steady_timers(arguments));
+
+        up.play("time run");
+        up
     }
 
     /// Starts up to nine nodes like [`Up::start`], for a test that needs a port after the cluster has closed it. With
@@ -335,6 +363,34 @@ impl Up {
             .to_owned()
     }
 
+    /// Runs commands that must succeed, and returns the output of the last one. Semicolons part the commands, and spaces
+    /// their words.
+    pub fn play(&self, commands: &str) -> String {
+        let mut output = String::new();
+
+        for command in commands.split(';') {
+            output = self.says(&Vec::from_iter(command.split_whitespace()));
+            println!("$ {}\n{output}", command.trim());
+        }
+
+        output
+    }
+
+    /// Steps until the conditions of `wait` hold, and lets the time run again. So a test that needs running time does not
+    /// wait for an election timeout.
+    pub fn fast_forward(&self, conditions: &str) {
+        self.play(&format!(
+            "time stop; time step --until {conditions}; time run"
+        ));
+    }
+
+    /// Writes to the nth node without starting a command, for a test that needs many keys.
+    pub fn put_at(&self, n: usize, key: &str, json: &str) {
+        let (status, _, body) = ask(&self.url(n), "PUT", &format!("/key/{key}"), json.as_bytes());
+
+        assert_eq!(status, 200, "{body}");
+    }
+
     pub fn json(&self, arguments: &[&str]) -> serde_json::Value {
         serde_json::from_str(&self.says(arguments)).expect("JSON")
     }
@@ -372,6 +428,18 @@ impl Up {
     pub fn printed(&self) -> String {
         std::fs::read_to_string(self.home.path().join("up.out")).expect("its output")
     }
+}
+
+fn with_steady_timers<'a>(arguments: &[&'a str]) -> Vec<&'a str> {
+    let [heartbeat, timeout] = STEADY;
+    let is_timeout = |word: &&str| word.starts_with("--election-timeout");
+
+    let mut all_arguments = [arguments, &[heartbeat]].concat();
+    if !arguments.iter().any(is_timeout) {
+        all_arguments.push(timeout);
+    }
+
+    all_arguments
 }
 
 /// Waits until `child` ends, and returns its exit code. Kills it and fails if it takes too long.

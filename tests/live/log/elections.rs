@@ -1,10 +1,10 @@
-use super::{assert_in_order, log_with, play};
+use super::{assert_in_order, log_with};
 use crate::support::Up;
 
 #[test]
 fn raft_failover_shows_its_pre_votes_and_votes() {
-    let up = Up::steady(&["--raft"]);
-    play(&up, "kill leader --wait");
+    let up = Up::stopped(&["--raft"]);
+    up.play("kill leader; time step --until leader");
 
     let expected = [
         "was killed",
@@ -22,13 +22,11 @@ fn raft_failover_shows_its_pre_votes_and_votes() {
 
 #[test]
 fn voter_says_that_it_refuses_an_old_log() {
-    let up = Up::steady(&["--raft"]);
+    let up = Up::led_by_node_1(&["--raft"]);
+    up.play("kill node-3; put a 1 --no-wait; time step 50ms; kill node-1");
 
     // node-2 has the write, and never gets a vote, because its messages do not arrive.
-    play(
-        &up,
-        "put a 1; wait equal; kill node-3; put a 2; kill node-1; link node-2 node-3 --one-way --loss 100%; revive node-3",
-    );
+    up.play("link node-2 node-3 --one-way --loss 100%; revive node-3; time step 2s");
     log_with(&up, "to node-3, because the log of node-3 is behind");
 
     let records = super::fields::records(&up);
@@ -45,14 +43,10 @@ fn voter_says_that_it_refuses_an_old_log() {
 
 #[test]
 fn log_says_why_the_lowest_id_does_not_lead() {
-    let up = Up::steady(&[]);
+    let up = Up::stopped(&[]);
+    up.play("kill node-1; time step --until leader; put a 1; time step --until equal");
 
-    // Neither node may lead before the other one runs, so both restart while their clocks are slow.
-    play(
-        &up,
-        "kill node-1 --wait; put a 1; wait equal; kill node-2 node-3",
-    );
-    play(&up, "skew node-1 --rate 0.01; revive node-1 node-3");
+    up.play("kill node-2 node-3; revive node-1 node-3; time step --until leader");
 
     log_with(
         &up,
@@ -63,7 +57,7 @@ fn log_says_why_the_lowest_id_does_not_lead() {
 #[test]
 fn end_of_a_pause_stands_before_what_the_node_does_next() {
     let up = Up::steady(&[crate::stop_and_start::CALM]);
-    play(&up, "pause node-3; put a 1 --to node-1; resume node-3");
+    up.play("pause node-3; put a 1 --to node-1; resume node-3");
 
     let copy = "[node-3] stores a = 1";
     assert_in_order(&log_with(&up, copy), &["is undone", copy]);

@@ -1,6 +1,5 @@
 use serde_json::{Value, json};
 
-use super::play;
 use crate::stop_and_start::CALM;
 use crate::support::{Up, await_that, get};
 
@@ -64,7 +63,7 @@ fn operations_and_messages_have_typed_fields_whatever_their_text_looks_like() {
     up.run(&["put", "a=b", "2", "--if-absent"])
         .assert()
         .failure();
-    play(&up, "get a=b");
+    up.play("get a=b");
 
     // The first entry is the one with which the leader begins its term.
     let value = "\"meet 6@noon ✓\"";
@@ -91,16 +90,16 @@ fn operations_and_messages_have_typed_fields_whatever_their_text_looks_like() {
 fn dead_node_shows_its_value_of_a_key_that_comes_into_use() {
     for mode in ["--replication=async", "--leaders=2"] {
         let up = Up::steady(&[CALM, "--nodes=4", mode]);
-        play(&up, "put old 7");
+        up.play("put old 7");
         for number in 0..32 {
-            play(&up, &format!("put k{number} 1"));
+            up.put_at(1, &format!("k{number}"), "1");
         }
 
         let has_all = json!({"view": {"node": "node-4", "changes": {"data": {"count": 33}}}});
         await_records(&up, &[has_all]);
         assert_eq!(used_values(&up, "node-4", "old"), None, "{mode}");
 
-        play(&up, "kill node-4; put old 8");
+        up.play("kill node-4; put old 8");
         assert_eq!(
             used_values(&up, "node-4", "old"),
             Some(json!(["7"])),
@@ -112,7 +111,7 @@ fn dead_node_shows_its_value_of_a_key_that_comes_into_use() {
 #[test]
 fn held_copy_is_listed_until_its_fault_ends() {
     let up = Up::steady(&[CALM]);
-    play(&up, "link node-1 node-3 --only replicate --hold; put a 1");
+    up.play("link node-1 node-3 --only replicate --hold; put a 1");
     await_records(
         &up,
         &[
@@ -122,7 +121,7 @@ fn held_copy_is_listed_until_its_fault_ends() {
         ],
     );
 
-    play(&up, "heal");
+    up.play("heal");
     await_that("an empty list", || {
         records(&up)
             .iter()
@@ -134,7 +133,7 @@ fn held_copy_is_listed_until_its_fault_ends() {
 fn load_marks_its_requests_and_brings_no_key_into_use() {
     for mode in ["--replication=async", "--leaders=2"] {
         let up = Up::steady(&[CALM, "--nodes=4", mode]);
-        play(&up, "load --for 1s");
+        up.play("load --for 1s");
         await_records(&up, &[json!({"operation": {"isLoad": true}})]);
 
         for record in records(&up) {
@@ -149,7 +148,7 @@ fn page_of_a_simulated_run_has_the_fields_too() {
     let file = home.path().join("run.html");
     let mut sim = crate::support::cluster_in(
         home.path(),
-        &["sim", "--raft", "--seed", "1", "--time=3s", "--html"],
+        &["sim", "--raft", "--seed", "1", "--time=1s", "--html"],
     );
     sim.arg(&file).assert().success();
 

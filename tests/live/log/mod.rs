@@ -32,10 +32,3 @@ fn assert_in_order(log: &str, parts: &[&str]) {
         (_, rest) = found.unwrap_or_else(|| panic!("{part:?} is missing or too early in:\n{log}"));
     }
 }
-
-/// Runs commands that must succeed. Semicolons part them.
-fn play(up: &Up, commands: &str) {
-    for command in commands.split(';') {
-        up.says(&Vec::from_iter(command.split_whitespace()));
-    }
-}

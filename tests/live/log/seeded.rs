@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cluster::rng::Rng;
 use cluster::types::Mode;
 
-use super::{node_lines, play};
+use super::node_lines;
 use crate::support::{Up, ask};
 
 const NODES: usize = 3;
@@ -57,32 +57,36 @@ impl Client {
     }
 
     fn kill(&mut self, up: &Up, node: usize) {
-        play(up, &format!("kill node-{node}"));
+        up.play(&format!("kill node-{node}"));
         self.dead.insert(node);
         self.changes.push(format!("[node-{node}] ✗ was killed"));
     }
 
     fn repair(&mut self, up: &Up) {
-        play(up, "heal");
+        up.play("heal");
         for node in std::mem::take(&mut self.dead) {
-            play(up, &format!("revive node-{node}"));
+            up.play(&format!("revive node-{node}"));
             self.changes.push(format!("[node-{node}] was revived"));
         }
     }
 
     /// Plays one fault. The client sometimes waits for the election, and sometimes not.
     fn round(&mut self, up: &Up, rng: &mut Rng) {
-        play(up, "wait leader --timeout 50s");
+        up.play("wait leader --timeout 50s");
         self.put(up, rng.below(2));
 
         let node = 1 + rng.below(NODES as u64) as usize;
         match rng.below(4) {
-            0 => play(up, &format!("isolate node-{node}")),
-            1 => play(up, &format!("isolate node-{node} --wait")),
+            0 => {
+                up.play(&format!("isolate node-{node}"));
+            }
+            1 => {
+                up.play(&format!("isolate node-{node} --wait"));
+            }
             2 => self.kill(up, node),
             _ => {
                 self.kill(up, node);
-                play(up, "wait leader --timeout 50s");
+                up.play("wait leader --timeout 50s");
             }
         }
 
@@ -226,7 +230,7 @@ fn play_and_compare(mode: Mode, seed: u64) -> usize {
     let mut client = Client::default();
     let mut rng = Rng::new(seed);
     (0..5).for_each(|_| client.round(&up, &mut rng));
-    play(&up, "down");
+    up.play("down");
     up.ended();
 
     let printed = up.printed();

@@ -3,11 +3,7 @@
 use serde_json::Value;
 
 use super::fields::records;
-use super::{log_with, play};
 use crate::support::{Up, await_that, get};
-
-/// Long enough that a busy machine causes no election.
-const TIMEOUT: &str = "--election-timeout=2s";
 
 /// Waits for a recorded event of this kind, and returns a field of the first one.
 fn recorded(up: &Up, kind: &str, field: &str) -> String {
@@ -19,15 +15,14 @@ fn recorded(up: &Up, kind: &str, field: &str) -> String {
 }
 
 fn lose_a_write(up: &Up) {
-    play(up, "isolate node-1; put k 1 --to node-1");
-    log_with(up, "[node-2] 👑");
-    play(up, "heal");
+    up.play("isolate node-1; put k 1 --to node-1; time step --until 2=leader");
+    up.play("heal; time step --until leader equal");
 }
 
 #[test]
 fn raft_node_asks_for_pre_votes() {
-    let up = Up::steady(&["--raft"]);
-    play(&up, "kill leader");
+    let up = Up::stopped(&["--raft"]);
+    up.play("kill leader; time step --until leader");
 
     assert!(recorded(&up, "election", "text").ends_with("asks for pre-votes"));
     assert!(recorded(&up, "leader", "text").starts_with("leads term"));
@@ -35,8 +30,8 @@ fn raft_node_asks_for_pre_votes() {
 
 #[test]
 fn asynchronous_write_is_lost_without_nested_brackets_and_never_committed() {
-    let up = Up::steady(&[TIMEOUT]);
-    play(&up, "put before 1");
+    let up = Up::stopped(&[]);
+    up.play("put before 1; time step --until equal");
     lose_a_write(&up);
 
     let text = recorded(&up, "lost", "text");
@@ -49,7 +44,7 @@ fn asynchronous_write_is_lost_without_nested_brackets_and_never_committed() {
 
 #[test]
 fn french_cluster_has_a_french_page_and_recording() {
-    let up = Up::steady(&[TIMEOUT, "--lang", "fr"]);
+    let up = Up::stopped(&["--lang", "fr"]);
     lose_a_write(&up);
 
     for kind in ["fault-set", "fault-undone"] {
@@ -76,8 +71,8 @@ fn french_cluster_has_a_french_page_and_recording() {
 #[test]
 fn answer_to_a_fault_speaks_only_of_the_mode_that_runs() {
     for election in ["raft", "bully", "lowest-id"] {
-        let up = Up::steady(&["--election", election]);
-        play(&up, "wait equal");
+        let up = Up::stopped(&["--election", election]);
+        up.play("time step 100ms");
 
         let answer = up.says(&["isolate", "follower"]);
         assert!(answer.contains("expect:"), "{answer}");

@@ -1,11 +1,11 @@
-use super::{assert_in_order, log_with, node_lines, play};
+use super::{assert_in_order, log_with, node_lines};
 use crate::stop_and_start::CALM;
 use crate::support::{Home, Up, ask, await_that, cluster_in};
 
 #[test]
 fn up_and_logs_show_a_write_at_the_leader_and_then_at_each_follower() {
     let up = Up::steady(&[CALM]);
-    play(&up, "put name Alice; delete name; wait equal; kill node-3");
+    up.play("put name Alice; delete name; wait equal; kill node-3");
 
     let log = up.says(&["logs"]);
     for what in [r#"name = "Alice""#, "the deletion of name"] {
@@ -32,7 +32,7 @@ fn copies_stand_before_the_kill_in_each_form_of_the_log() {
         ("--record=1MiB", "stores"),
     ] {
         let up = Up::steady(&[CALM, flag]);
-        play(&up, "put a 1; put b 1; put c 1; wait equal; kill node-1");
+        up.play("put a 1; put b 1; put c 1; wait equal; kill node-1");
 
         let log = up.says(&["logs"]);
         let (before, after) = log.split_once("was killed").expect("the kill");
@@ -57,7 +57,7 @@ fn copies_stand_before_the_kill_in_each_form_of_the_log() {
 #[test]
 fn write_whose_condition_fails_is_not_shown_as_committed() {
     let up = Up::steady(&[CALM, "--replication=quorum"]);
-    play(&up, "put lock Ann");
+    up.play("put lock Ann");
     up.run(&["put", "lock", "Eve", "--if-absent"])
         .assert()
         .failure();
@@ -85,7 +85,7 @@ fn each_write_of_a_flood_is_named_or_counted_on_its_side_of_a_kill() {
     let flood =
         |count| (0..count).for_each(|_| assert_eq!(ask(&leader, "PUT", "/key/k", b"1").0, 200));
     flood(300);
-    play(&up, "wait equal; kill node-3");
+    up.play("wait equal; kill node-3");
     flood(100);
 
     let log = up.says(&["logs"]);
@@ -126,7 +126,7 @@ fn keys_and_values_are_cut_and_cannot_control_the_terminal() {
 #[test]
 fn cluster_without_a_recording_names_no_write() {
     let up = Up::steady(&[CALM, "--record=0"]);
-    play(&up, "put password secret");
+    up.play("put password secret");
 
     let log = log_with(&up, "stores 1 entry from node-1") + &up.printed();
     assert!(
@@ -155,7 +155,7 @@ fn file_of_a_background_cluster_names_no_write_but_logs_does() {
 #[test]
 fn write_reaches_the_other_site_in_french() {
     let up = Up::steady(&[CALM, "--nodes=4", "--leaders=2", "--lang=fr"]);
-    play(&up, "put ville Lyon --to node-1");
+    up.play("put ville Lyon --to node-1");
 
     let copy = r#"[node-4] stocke ville = "Lyon" de node-"#;
     assert_in_order(
@@ -167,20 +167,14 @@ fn write_reaches_the_other_site_in_french() {
 #[test]
 fn old_leader_discards_its_entry_before_it_stores_the_next() {
     // Without this check, the leader takes the write however late it comes.
-    let up = Up::steady(&["--raft", "--no-check-quorum", "--election-timeout=2s"]);
-    let old = up.json(&["status", "--json"])["leader"]
-        .as_str()
-        .expect("a leader")
-        .to_owned();
-    play(&up, &format!("isolate {old} --wait"));
-    up.run(&["put", "old", "1", "--to", &old])
-        .assert()
-        .failure();
-    play(&up, "put new 1; heal");
+    let up = Up::led_by_node_1(&["--raft", "--no-check-quorum", "--write-timeout=200ms"]);
+    up.play("time step 50ms; isolate node-1; put old 1 --to node-1 --no-wait; time step 1s");
 
-    let copy = format!("[{old}] stores new = 1");
+    up.play("put new 1 --no-wait; time step 50ms; heal; time step --until leader equal");
+
+    let copy = "[node-1] stores new = 1";
     assert_in_order(
-        &log_with(&up, &copy),
-        &["cannot acknowledge old = 1", "replaces 1 entry", &copy],
+        &log_with(&up, copy),
+        &["cannot acknowledge old = 1", "replaces 1 entry", copy],
     );
 }

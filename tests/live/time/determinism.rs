@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use cluster::rng::Rng;
 
-use super::{play, seeded};
+use super::seeded;
 use crate::support::{Home, Up, cluster_in};
 
 const ELECTIONS: [&str; 3] = ["raft", "lowest-id", "bully"];
@@ -196,7 +196,7 @@ fn scripts_repeat_on_busy_cores_at_length() {
 fn different_seeds_elect_different_raft_leaders() {
     let leader = |seed| {
         let up = seeded("--raft", seed);
-        play(&up, "time step --until leader");
+        up.play("time step --until leader");
         up.json(&["status", "--json"])["leader"]
             .as_str()
             .expect("a leader")
@@ -219,7 +219,7 @@ fn chosen_seed_is_printed_and_start_lets_the_time_run() {
     let seed = rest.split(';').next().unwrap().parse().unwrap();
     assert_eq!(
         says("time").trim(),
-        play(&seeded("--raft --nodes=1", seed), "time")
+        seeded("--raft --nodes=1", seed).play("time")
     );
 
     says("stop");

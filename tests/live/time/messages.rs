@@ -2,26 +2,24 @@
 
 use predicates::str::contains;
 
-use super::{assert_has, await_message, drop_message, messages, play, seeded};
+use super::{assert_has, await_message, drop_message, messages};
 use crate::support::Up;
 
 /// node-1 leads, and all nodes have `first = 0`.
 fn led_by_node_1(flags: &str) -> Up {
-    let up = seeded(flags, 1);
-    play(
-        &up,
-        "time expire 1; time step --until 1=leader leader; put first 0 --no-wait; time step 100ms",
-    );
+    let up = Up::led_by_node_1(&Vec::from_iter(flags.split_whitespace()));
+
+    up.play("put first 0 --no-wait; time step 100ms");
     up
 }
 
 #[test]
 fn steps_stop_at_a_rejected_append_and_at_its_retransmission() {
     let up = led_by_node_1("--nodes=2");
-    play(&up, "put a 1; time step 3ms; put b 2");
+    up.play("put a 1; time step 3ms; put b 2");
     drop_message(&up, "append", "node-2");
 
-    let rejection = play(&up, "time step");
+    let rejection = up.play("time step");
     assert_has(
         &rejection,
         "node-2 rejects a copy of entry 3 (b = 2) from node-1",
@@ -30,7 +28,7 @@ fn steps_stop_at_a_rejected_append_and_at_its_retransmission() {
     up.run(&["get", "b", "--from=node-2"]).assert().code(1);
 
     assert_has(
-        &play(&up, "time step"),
+        &up.play("time step"),
         "node-1 resends a copy of entries 2 to 3",
     );
 }
@@ -38,26 +36,23 @@ fn steps_stop_at_a_rejected_append_and_at_its_retransmission() {
 #[test]
 fn held_message_is_listed_and_can_overtake_or_be_dropped() {
     let up = led_by_node_1("--raft");
-    play(
-        &up,
-        "link from leader --only replicate --hold requests; put a 1 --no-wait",
-    );
+    up.play("link from leader --only replicate --hold requests; put a 1 --no-wait");
 
-    let listed = play(&up, "time -v");
+    let listed = up.play("time -v");
     assert_has(
         &listed,
         "held  node-1 → node-2: AppendEntries(term=1, leaderId=node-1, prevLogIndex=2, prevLogTerm=1, entries=[3: t1 a = 1], leaderCommit=2) (hold-1)",
     );
 
     let held = up.json(&["time", "--json"])["held"].take();
-    let delivery = play(&up, &format!("time deliver {}", held[1]["number"]));
+    let delivery = up.play(&format!("time deliver {}", held[1]["number"]));
     assert_has(&delivery, "hold-1 keeps it");
     assert_has(&delivery, "+0 ms  node-3 stores a = 1");
 
-    let step = play(
-        &up,
-        &format!("time drop {}; heal; time step 10ms", held[0]["number"]),
-    );
+    let step = up.play(&format!(
+        "time drop {}; heal; time step 10ms",
+        held[0]["number"]
+    ));
     assert_has(&step, "client: node-1 acknowledges put a = 1");
     assert!(!step.contains("node-2 stores"), "{step}");
 }
@@ -65,7 +60,7 @@ fn held_message_is_listed_and_can_overtake_or_be_dropped() {
 #[test]
 fn drop_takes_all_of_its_messages_or_none() {
     let up = led_by_node_1("");
-    play(&up, "put a 1");
+    up.play("put a 1");
     let [second, third] = ["node-2", "node-3"].map(|to| await_message(&up, "append", to));
     let before = messages(&up);
 
@@ -83,14 +78,14 @@ fn step_says_why_a_message_passes_a_fault_or_is_lost() {
     let up = led_by_node_1("");
 
     assert_has(
-        &play(&up, "put a 1; kill 3; isolate 1"),
+        &up.play("put a 1; kill 3; isolate 1"),
         "in flight still arrive",
     );
-    let step = play(&up, "time step 10ms");
+    let step = up.play("time step 10ms");
     assert_has(&step, "it was sent before the link was cut");
     assert_has(&step, "node-3 went down");
 
-    let step = play(&up, "put b 2; time step 100ms");
+    let step = up.play("put b 2; time step 100ms");
     assert_has(&step, "(b = 2) from node-1 to node-2 is lost");
     assert!(!step.contains("heartbeat"), "{step}");
 }
@@ -99,10 +94,7 @@ fn step_says_why_a_message_passes_a_fault_or_is_lost() {
 fn duplicate_is_ignored() {
     let up = led_by_node_1("--raft");
 
-    let step = play(
-        &up,
-        "link from leader --duplicate 100%; put a 1 --no-wait; time step 200ms",
-    );
+    let step = up.play("link from leader --duplicate 100%; put a 1 --no-wait; time step 200ms");
 
     assert_has(
         &step,
@@ -118,7 +110,7 @@ fn until_moves_no_time_if_it_holds_and_fails_after_100_timeouts() {
         0
     );
 
-    play(&up, "kill 1 2");
+    up.play("kill 1 2");
     let step = up.run(&["time", "step", "--until=leader"]).assert().code(1);
     step.stdout(contains(
         "+30000 ms  next timer: the election timeout of node-3",
@@ -130,23 +122,23 @@ fn until_moves_no_time_if_it_holds_and_fails_after_100_timeouts() {
 fn write_that_does_not_wait_gets_its_answer_in_a_step() {
     let up = led_by_node_1("--raft");
 
-    let receipt = play(&up, "delete first --no-wait");
+    let receipt = up.play("delete first --no-wait");
     assert_eq!(
         receipt,
         "node-1 has the request; for its answer: cluster time step"
     );
     assert_has(
-        &play(&up, "time step 50ms"),
+        &up.play("time step 50ms"),
         "+20 ms  client: node-1 acknowledges delete first",
     );
 
-    let refused = play(&up, "delete first --no-wait; time step 50ms");
+    let refused = up.play("delete first --no-wait; time step 50ms");
     assert_has(&refused, "refuses delete first: there is no such key");
 
-    let unknown = play(&up, "put a 1 --no-wait; kill 1; time step");
+    let unknown = up.play("put a 1 --no-wait; kill 1; time step");
     assert_has(&unknown, "the outcome of put a = 1 at node-1 is unknown");
 
-    play(&up, "time run");
+    up.play("time run");
     let put = up.run(&["put", "b", "2", "--no-wait"]).assert();
     put.code(1).stderr(contains("needs stopped time"));
 }
@@ -155,9 +147,7 @@ fn write_that_does_not_wait_gets_its_answer_in_a_step() {
 fn write_that_does_not_wait_can_count_as_lost() {
     let up = led_by_node_1("");
 
-    play(
-        &up,
-        "isolate 1; put a 1 --no-wait; time step --until 2=leader; heal; time step --until leader equal",
+    up.play("isolate 1; put a 1 --no-wait; time step --until 2=leader; heal; time step --until leader equal",
     );
 
     assert_eq!(up.json(&["status", "--json"])["lost"]["count"], 1);
@@ -167,7 +157,7 @@ fn write_that_does_not_wait_can_count_as_lost() {
 fn clients_keep_real_time() {
     let up = led_by_node_1("");
 
-    let written = play(&up, "trigger reset --method PUT --key a; put a 1 --retry");
+    let written = up.play("trigger reset --method PUT --key a; put a 1 --retry");
     assert_eq!(written, "a = 1  (node-1)");
 
     let waiting = ["trigger", "hold", "--at=term", "--wait", "--timeout=1s"];
@@ -181,7 +171,7 @@ fn clients_keep_real_time() {
 fn entries_show_running_paused_and_dead_nodes() {
     let up = led_by_node_1("--raft");
 
-    let status = play(&up, "pause 2; kill 3; put a 1 --no-wait; status --entries");
+    let status = up.play("pause 2; kill 3; put a 1 --no-wait; status --entries");
 
     let words = Vec::from_iter(status.split_whitespace()).join(" ");
     assert_has(&words, "index node-1 (leader) node-2 node-3 (dead)");
@@ -208,17 +198,14 @@ fn entries_are_the_last_twenty_with_running_time() {
 #[test]
 fn step_stays_at_a_lost_write_and_then_names_the_end_of_the_fault() {
     let up = led_by_node_1("--nodes=2");
-    play(
-        &up,
-        "link all --only replicate --loss 100% --for 1m; put a 1",
-    );
+    up.play("link all --only replicate --loss 100% --for 1m; put a 1");
 
     let step = up.json(&["time", "step", "--json"]);
     assert_eq!(step["passedUs"], 0);
     assert_eq!(step["events"][0]["reason"]["code"], "link-fault");
 
     assert_has(
-        &play(&up, "pause all --for 5s; time step"),
+        &up.play("pause all --for 5s; time step"),
         "a fault ends in 2000 ms",
     );
 }
@@ -227,13 +214,12 @@ fn step_stays_at_a_lost_write_and_then_names_the_end_of_the_fault() {
 fn cause_of_a_loss_follows_the_time_of_the_cluster() {
     for (span, is_cause) in [("1ms", true), ("101ms", false)] {
         let up = led_by_node_1("--nodes=2");
-        play(&up, "link all --only replicate --hold requests; put a 1");
-        play(
-            &up,
-            &format!("time step {span}; cut 1 2; time step --until 2=leader"),
-        );
+        up.play("link all --only replicate --hold requests; put a 1");
+        up.play(&format!(
+            "time step {span}; cut 1 2; time step --until 2=leader"
+        ));
 
-        let step = play(&up, "heal; time step --until leader equal");
+        let step = up.play("heal; time step --until leader equal");
 
         assert_has(&step, "LOST 1 acknowledged write");
         assert_eq!(step.contains("cut-1 kept the writes"), is_cause, "{step}");
@@ -244,15 +230,12 @@ fn cause_of_a_loss_follows_the_time_of_the_cluster() {
 fn step_goes_past_an_incident_to_an_arrival_or_an_election() {
     let up = led_by_node_1("");
 
-    let step = play(
-        &up,
-        "link from leader --only replicate --delay 200ms; put a 1; time step",
-    );
+    let step = up.play("link from leader --only replicate --delay 200ms; put a 1; time step");
     assert_has(&step, "node-1 resends");
     assert_has(&step, "+200 ms  node-2 stores a = 1");
 
     let up = led_by_node_1("");
-    let step = play(&up, "put a 1; time step; kill 1; time step");
+    let step = up.play("put a 1; time step; kill 1; time step");
     assert_has(&step, "node-1 went down");
     assert_has(&step, "starts an election");
 }

@@ -6,7 +6,7 @@ use std::thread;
 use cluster::rng::Rng;
 use serde_json::{Value, json};
 
-use super::{assert_has, messages, play};
+use super::{assert_has, messages};
 use crate::support::{STEADY, Up, cluster_in};
 
 /// `N` stands for a node, and `M` for a message.
@@ -202,10 +202,10 @@ fn play_round(
         successes.writes += clients.count_successes("write") - earlier_writes;
         successes.reads += clients.count_successes("read") - earlier_reads;
 
-        play(up, "time run; heal; revive all");
+        up.play("time run; heal; revive all");
     });
 
-    play(up, "wait leader equal --timeout=50s");
+    up.play("wait leader equal --timeout=50s");
 }
 
 /// Only Raft has linearizable reads, so the other modes get even numbers. 0 and 1 begin and end the run.

@@ -8,52 +8,25 @@ mod steps;
 
 use serde_json::Value;
 
-use crate::support::{Home, Up, await_that};
+use crate::support::{Up, await_that};
 
-/// Real posts have the election timeout, and must not reach it on busy cores. In steps, long timers cost nothing.
+/// With these, no heartbeat and no election comes between the steps that a test means.
 const LONG_TIMERS: [&str; 2] = ["--heartbeat=2s", "--election-timeout=12s"];
 
-/// Starts a cluster in which all nodes have `name = Alice`, and stops its time.
+/// Returns a cluster with stopped time, in which node-1 leads, and all nodes have `name = Alice`.
 fn stopped(options: &[&str]) -> Up {
-    let up = Up::start(&[options, &LONG_TIMERS].concat());
+    let up = Up::led_by_node_1(&[options, &LONG_TIMERS].concat());
 
-    // On busy cores, another node may win the first election of Raft, or a later term.
-    play(&up, "wait leader --timeout=50s");
-    if up.json(&["status", "--json"])["leader"] != "node-1" {
-        play(&up, "transfer node-1");
-    }
-    play(
-        &up,
-        "put name Alice --timeout=50s; wait equal --timeout=50s",
-    );
-
-    // The last confirmations may still be on their way.
-    play(&up, "time stop; time step 100ms");
+    up.play("put name Alice --no-wait; time step --until equal; time step 100ms");
     up
 }
 
-/// Starts a cluster whose time has never run.
 fn seeded(flags: &str, seed: u64) -> Up {
-    let flags = format!("--time=stopped --seed={seed} {flags}");
-    let up = Up::spawn(Home::new(), &Vec::from_iter(flags.split_whitespace()));
-
-    up.await_state();
-    up
-}
-
-/// Runs commands that must succeed, and returns the output of the last one.
-fn play(up: &Up, commands: &str) -> String {
-    let mut output = String::new();
-
-    for command in commands.split(';') {
-        output = up.says(&Vec::from_iter(command.split_whitespace()));
-        println!("$ {command}\n{output}");
-    }
-    output
+    Up::seeded(&Vec::from_iter(flags.split_whitespace()), seed)
 }
 
 fn step_until(up: &Up, text: &str) {
-    let has_come = (0..30).any(|_| play(up, "time step").contains(text));
+    let has_come = (0..30).any(|_| up.play("time step").contains(text));
     assert!(has_come, "no step says: {text}");
 }
 

@@ -2,39 +2,36 @@
 
 use std::thread;
 
-use super::{assert_has, drop_message, next_term, play, step_until, stopped};
+use super::{assert_has, drop_message, next_term, step_until, stopped};
 use crate::support::await_that;
 
 #[test]
 fn read_is_stale_until_the_delayed_copy_arrives() {
     let up = stopped(&[]);
-    play(
-        &up,
-        "link from leader --only replicate --delay 100ms; put name Bob",
-    );
-    assert_eq!(play(&up, "get name --from node-2"), "Alice");
+    up.play("link from leader --only replicate --delay 100ms; put name Bob");
+    assert_eq!(up.play("get name --from node-2"), "Alice");
 
     assert_has(
-        &play(&up, "time step"),
+        &up.play("time step"),
         "+100 ms  node-2 stores name = \"Bob\" from node-1",
     );
-    assert_eq!(play(&up, "get name --from node-2"), "Bob");
+    assert_eq!(up.play("get name --from node-2"), "Bob");
 }
 
 #[test]
 fn write_is_lost_with_its_copies_and_its_leader() {
     let up = stopped(&[]);
     let term = next_term(&up);
-    play(&up, "put name Bob");
+    up.play("put name Bob");
     drop_message(&up, "append", "node-2");
     drop_message(&up, "append", "node-3");
 
-    play(&up, "kill node-1");
+    up.play("kill node-1");
     step_until(&up, &format!("leads term {term}"));
-    play(&up, "revive node-1");
+    up.play("revive node-1");
     step_until(&up, "LOST 1 acknowledged write: name");
 
-    assert_eq!(play(&up, "get name --from node-1"), "Alice");
+    assert_eq!(up.play("get name --from node-1"), "Alice");
 }
 
 #[test]
@@ -42,10 +39,7 @@ fn two_candidates_split_the_vote() {
     let up = stopped(&["--raft", "--no-pre-vote", "--no-check-quorum"]);
     let term = next_term(&up);
 
-    let votes = play(
-        &up,
-        "kill node-1; time expire node-2; time expire node-3; time step 100ms",
-    );
+    let votes = up.play("kill node-1; time expire node-2; time expire node-3; time step 100ms");
 
     assert_has(
         &votes,
@@ -68,13 +62,10 @@ fn old_log_gets_no_vote() {
         "--no-check-quorum",
     ]);
     let term = next_term(&up);
-    play(&up, "put name Bob");
+    up.play("put name Bob");
     drop_message(&up, "append", "node-3");
 
-    let votes = play(
-        &up,
-        "kill node-1; time step 20ms; time expire node-3; time step",
-    );
+    let votes = up.play("kill node-1; time step 20ms; time expire node-3; time step");
 
     assert_has(
         &votes,
@@ -89,21 +80,21 @@ fn old_log_gets_no_vote() {
 fn replaced_leader_takes_a_write_and_never_commits_it() {
     let up = stopped(&["--raft"]);
     let term = next_term(&up);
-    play(&up, "isolate node-1; time step 20ms; time expire node-3");
+    up.play("isolate node-1; time step 20ms; time expire node-3");
     drop_message(&up, "pre-vote", "node-2");
     assert_has(
-        &play(&up, "time expire node-2; time step 200ms"),
+        &up.play("time expire node-2; time step 200ms"),
         &format!("node-2 👑 leads term {term}"),
     );
 
     let mut put = up.run(&["put", "name", "Eve", "--to=node-1", "--timeout=50s"]);
     let client = thread::spawn(move || put.output().expect("the binary"));
     await_that("the write at the old leader", || {
-        play(&up, "logs").contains("name = \"Eve\"")
+        up.play("logs").contains("name = \"Eve\"")
     });
 
     assert_has(
-        &play(&up, "heal; time step 10s"),
+        &up.play("heal; time step 10s"),
         &format!("node-1 follows node-2 in term {term}"),
     );
     assert!(!client.join().expect("no panic").status.success());

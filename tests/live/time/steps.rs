@@ -3,8 +3,7 @@
 use predicates::str::contains;
 
 use super::{
-    LONG_TIMERS, assert_has, await_message, drop_message, messages, next_term, play, step_until,
-    stopped,
+    LONG_TIMERS, assert_has, await_message, drop_message, messages, next_term, step_until, stopped,
 };
 use crate::support::{Up, ask, await_that};
 
@@ -14,31 +13,30 @@ fn step_passes_over_idle_heartbeats_and_says_so() {
 
     let expected =
         "+120000 ms  no node has changed\n+120000 ms  next timer: the election timeout of node-";
-    let step = play(&up, "time step");
+    let step = up.play("time step");
     assert!(step.starts_with(expected), "{step}");
-    assert_has(&play(&up, "time"), "node-2  times out in ");
+    assert_has(&up.play("time"), "node-2  times out in ");
 }
 
 #[test]
 fn fault_ends_in_the_time_of_the_cluster() {
     let up = stopped(&[]);
-    play(&up, "cut node-2 node-3 --for 2ms; time step 1ms");
-    assert_has(&play(&up, "faults"), "cut-1");
+    up.play("cut node-2 node-3 --for 2ms; time step 1ms");
+    assert_has(&up.play("faults"), "cut-1");
 
-    assert_has(&play(&up, "time step"), "+1 ms  ✓ cut-1 is undone");
+    assert_has(&up.play("time step"), "+1 ms  ✓ cut-1 is undone");
 }
 
 #[test]
 fn copy_that_was_delayed_before_the_stop_can_be_dropped() {
     let up = Up::start(&LONG_TIMERS);
-    play(
-        &up,
+    up.play(
         "put name Alice; wait equal; link from leader --only replicate --delay 1m; put name Bob",
     );
     await_message(&up, "append", "node-2");
     await_message(&up, "append", "node-3");
 
-    play(&up, "time stop; kill node-1; partition node-2");
+    up.play("time stop; kill node-1; partition node-2");
     while messages(&up)
         .iter()
         .any(|message| message["type"] == "append" && message["to"] == "node-3")
@@ -46,7 +44,7 @@ fn copy_that_was_delayed_before_the_stop_can_be_dropped() {
         drop_message(&up, "append", "node-3");
     }
 
-    let listed = play(&up, "time");
+    let listed = up.play("time");
     assert_has(
         &listed,
         "node-1 → node-2: a copy of entry 2 (name = \"Bob\")",
@@ -58,10 +56,10 @@ fn copy_that_was_delayed_before_the_stop_can_be_dropped() {
 fn step_waits_for_no_paused_node() {
     let up = stopped(&[]);
 
-    let step = play(&up, "pause node-3; put name Bob; time step");
+    let step = up.play("pause node-3; put name Bob; time step");
     assert_eq!(step, "+10 ms  node-2 stores name = \"Bob\" from node-1");
 
-    play(&up, "resume node-3");
+    up.play("resume node-3");
     step_until(&up, "node-3 stores name = \"Bob\"");
 }
 
@@ -70,8 +68,8 @@ fn waiting_messages_arrive_when_the_time_is_slow_or_runs() {
     let up = stopped(&[]);
 
     for pace in ["slow", "run"] {
-        play(&up, &format!("time stop; put name {pace}; time {pace}"));
-        await_that("the copy", || play(&up, "get name --from node-3") == pace);
+        up.play(&format!("time stop; put name {pace}; time {pace}"));
+        await_that("the copy", || up.play("get name --from node-3") == pace);
     }
 }
 
@@ -80,7 +78,7 @@ fn ended_timeout_wins_nothing_while_the_others_hear_their_leader() {
     let up = stopped(&["--raft"]);
     let term = next_term(&up);
 
-    let votes = play(&up, "time expire node-3; time step 20ms");
+    let votes = up.play("time expire node-3; time step 20ms");
 
     assert_has(
         &votes,
@@ -93,7 +91,7 @@ fn ended_timeout_wins_nothing_while_the_others_hear_their_leader() {
 #[test]
 fn step_finds_the_next_attempt_of_a_failed_disk() {
     let up = stopped(&["--nodes=1"]);
-    play(&up, "disk node-1 --fail-fsync");
+    up.play("disk node-1 --fail-fsync");
     up.run(&["put", "name", "Bob", "--timeout=2s"])
         .assert()
         .failure();
@@ -104,28 +102,22 @@ fn step_finds_the_next_attempt_of_a_failed_disk() {
 #[test]
 fn copy_on_a_narrow_link_waits_only_as_long_as_the_fault() {
     let up = stopped(&[]);
-    play(
-        &up,
-        "link from leader --only replicate --bandwidth 1B/s; put name Bob",
-    );
-    assert_eq!(
-        play(&up, "time step 100ms; get name --from node-2"),
-        "Alice"
-    );
+    up.play("link from leader --only replicate --bandwidth 1B/s; put name Bob");
+    assert_eq!(up.play("time step 100ms; get name --from node-2"), "Alice");
 
-    play(&up, "heal");
+    up.play("heal");
     await_that("a short way", || {
         messages(&up)
             .iter()
             .all(|message| message["leftUs"].as_u64() <= Some(10_000))
     });
-    assert_eq!(play(&up, "time step 10ms; get name --from node-2"), "Bob");
+    assert_eq!(up.play("time step 10ms; get name --from node-2"), "Bob");
 }
 
 #[test]
 fn impossible_request_says_what_to_type() {
     let up = stopped(&["--raft"]);
-    play(&up, "kill node-3");
+    up.play("kill node-3");
 
     for (command, advice) in [
         ("time drop 99999", "list the messages with: cluster time"),
