@@ -51,7 +51,7 @@ fn faults_can_be_injected_listed_and_healed() {
 
 #[test]
 fn invalid_request_is_refused_with_the_reason() {
-    let up = Up::steady(&[]);
+    let up = Up::stopped(&[]);
     for (path, body, status, expected) in [
         ("/api/faults", "{", 400, "invalid request body"),
         (
@@ -117,7 +117,7 @@ fn invalid_request_is_refused_with_the_reason() {
 
 #[test]
 fn node_can_be_paused_and_resumed_by_its_own_routes() {
-    let up = Up::steady(&[]);
+    let up = Up::stopped(&[]);
     for (action, changed, state) in [
         ("pause", true, "paused"),
         ("pause", false, "paused"),
@@ -140,7 +140,7 @@ fn node_can_be_paused_and_resumed_by_its_own_routes() {
 
 #[test]
 fn kill_resolves_roles_and_names_the_command_that_revives_the_node() {
-    let up = Up::steady(&[]);
+    let up = Up::stopped(&[]);
     let kill = r#"{"kind":"kill","nodes":["follower"],"disk":"lose-unsynced"}"#;
     let (status, answer) = call(&up, "POST", "/api/faults", kill, true);
     assert_eq!(status, 200, "{answer}");
@@ -152,7 +152,7 @@ fn kill_resolves_roles_and_names_the_command_that_revives_the_node() {
 
 #[test]
 fn request_with_invalid_values_injects_nothing() {
-    let up = Up::steady(&[]);
+    let up = Up::stopped(&[]);
     for (request, why) in [
         (r#"{"kind":"ring","forMs":0}"#, "no time"),
         (
@@ -178,7 +178,7 @@ fn request_with_invalid_values_injects_nothing() {
 
 #[test]
 fn unknown_field_of_a_fault_is_refused() {
-    let up = Up::steady(&[]);
+    let up = Up::stopped(&[]);
     for (request, why) in [
         (
             r#"{"kind":"isolate","nodes":["node-2"],"oneWay":true}"#,
@@ -205,7 +205,7 @@ fn unknown_field_of_a_fault_is_refused() {
 
 #[test]
 fn fault_is_removed_when_two_clients_heal_its_parts_at_the_same_time() {
-    let up = Up::steady(&[]);
+    let up = Up::stopped(&[]);
     for _ in 0..10 {
         up.says(&["isolate", "node-1"]);
         std::thread::scope(|scope| {

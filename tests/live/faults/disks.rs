@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::{active_faults, await_held, leader, status_of, time_to_put};
+use super::{active_faults, await_held, holds, status_of, time_to_put};
 use crate::support::{PATIENT, Up, ask, await_that};
 
 fn on_disk(home: &Path) -> Up {
@@ -57,10 +57,10 @@ fn node_with_a_full_disk_returns_when_there_is_space() {
         "{shown}"
     );
     // The other nodes elect a leader and continue.
+    up.fast_forward("leader");
     up.run(&["put", "meanwhile", "2", PATIENT])
         .assert()
         .success();
-    up.run(&["wait", "leader", PATIENT]).assert().success();
     up.run(&["heal", "--wait"]).assert().success();
     assert!(active_faults(&up).is_empty());
     for n in 1..=3 {
@@ -92,7 +92,8 @@ fn node_with_a_failed_sync_works_again_after_a_restart() {
         up.says(&["disk", "leader", "--fail-fsync"]);
         let output = fails_to_put(up);
         assert!(output.contains("Input/output error"), "{output}");
-        up.run(&["heal", "--wait"]).assert().success();
+        up.play("heal");
+        up.fast_forward("leader equal");
         up.says(&["put", "k", "2"]);
         assert_eq!(up.says(&["get", "k"]), "2");
     }
@@ -138,9 +139,9 @@ fn node_with_a_failed_disk_does_not_wait_for_its_delayed_messages() {
     up.says(&["link", "from", leader, "--delay", "1h"]);
     // The node writes to its disk, whether it still leads or follows the next leader.
     let _ = up.run(&["put", "k", "1", "--timeout", "5s"]).output();
-    await_that("the disk works again", || {
-        up.says(&["logs"]).contains("its disk works again")
-    });
+
+    let log = up.play("time stop; time step 10s; logs");
+    assert!(log.contains("its disk works again"), "{log}");
 }
 
 #[test]
@@ -199,7 +200,7 @@ fn torn_log_is_truncated_without_losing_acknowledged_writes() {
 
 #[test]
 fn log_in_memory_cannot_be_corrupted() {
-    let up = Up::steady(&[]);
+    let up = Up::stopped(&[]);
     let refused = up
         .run(&["disk", "node-2", "--corrupt-tail"])
         .assert()
@@ -319,26 +320,23 @@ fn fault_that_cannot_be_healed_does_not_block_others() {
 #[test]
 fn fault_of_a_disk_does_not_prevent_its_damage() {
     let home = tempfile::tempdir().expect("a directory");
-    let up = on_disk(home.path());
-    up.says(&["put", "k", "1"]);
+    let data = home.path().join("data");
+    let up = Up::led_by_node_1(&["--raft", "--data-dir", &data.to_string_lossy()]);
+    up.play("put k 1 --no-wait; time step 100ms");
 
     for fault in ["--full", "--fail-fsync"] {
         for damage in [
-            ["kill", "--wipe"],
-            ["kill", "--lose-unsynced"],
-            ["disk", "--corrupt-tail"],
+            "kill node-2 --wipe",
+            "kill node-2 --lose-unsynced",
+            "disk node-2 --corrupt-tail",
         ] {
-            up.says(&["wait", "leader", "equal"]);
-            let node = format!("node-{}", leader(&up) % 3 + 1);
-            up.says(&["disk", &node, fault]);
-            up.says(&[damage[0], &node, damage[1]]);
+            up.play(&format!("disk node-2 {fault}; {damage}"));
             if fault == "--full" {
-                assert_eq!(active_faults(&up).len(), 1, "{damage:?}");
+                assert_eq!(active_faults(&up).len(), 1, "{damage}");
             }
 
-            up.says(&["heal"]);
-            up.says(&["revive", &node, "--wait"]);
-            assert_eq!(up.says(&["get", "k", "--from", &node]), "1");
+            up.play("heal; revive node-2; time step --until leader equal");
+            assert!(holds(&up, 2, "k"), "{fault}, {damage}");
         }
     }
 }

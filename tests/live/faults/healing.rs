@@ -26,7 +26,7 @@ fn fault_with_a_duration_ends_without_its_client() {
 
 #[test]
 fn each_fault_has_a_unique_name_by_which_it_is_healed() {
-    let up = Up::steady(&[]);
+    let up = Up::stopped(&[]);
     assert_eq!(up.says(&["faults"]), "no fault is active");
     assert_eq!(up.says(&["heal"]), "no fault was active");
     up.says(&["link", "node-1", "node-2", "--delay", "5ms"]);
@@ -53,16 +53,16 @@ fn each_fault_has_a_unique_name_by_which_it_is_healed() {
 
 #[test]
 fn heal_does_not_revive_dead_nodes() {
-    let up = Up::steady(&[]);
-    up.says(&["kill", "node-3"]);
-    up.says(&["isolate", "node-2"]);
-    up.run(&["heal", "--wait"]).assert().success();
-    assert!(up.says(&["status"]).contains("2 of 3 up"));
+    let up = Up::stopped(&[]);
+
+    let status = up.play("kill node-3; isolate node-2; heal; time step 100ms; status");
+
+    assert!(status.contains("2 of 3 up"), "{status}");
 }
 
 #[test]
 fn response_shows_how_roles_were_resolved() {
-    let up = Up::steady(&["--nodes", "5"]);
+    let up = Up::stopped(&["--nodes", "5"]);
     let injected = up.json(&["isolate", "minority", "leader", "--json"]);
     let roles = injected["set"][0]["roles"]
         .as_array()
@@ -88,7 +88,7 @@ fn response_shows_how_roles_were_resolved() {
 
 #[test]
 fn events_report_injected_and_healed_faults() {
-    let up = Up::steady(&[]);
+    let up = Up::stopped(&[]);
     up.says(&["cut", "node-1", "node-2"]);
     up.says(&["heal"]);
     let events = up.says(&["logs", "--json"]);

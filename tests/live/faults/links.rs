@@ -2,37 +2,26 @@
 
 use std::io::Write;
 use std::net::TcpStream;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::Value;
 
 use super::api::call;
-use super::{
-    active_faults, await_held, await_other_leader, holds, logged, median, status_of, time_to_put,
-};
+use super::{active_faults, await_held, holds, logged, median, status_of, time_to_put};
 use crate::support::{Up, ask, await_that, connect, get, get_within};
 
 const SYNC: [&str; 4] = ["--replication", "sync", "--write-timeout", "30s"];
 
 #[test]
 fn delayed_replication_makes_a_follower_stale_without_an_election() {
-    let up = Up::steady(&[]);
-    up.says(&[
-        "link",
-        "from",
-        "leader",
-        "--only",
-        "replicate",
-        "--delay",
-        "3s",
-    ]);
-    let begun = Instant::now();
-    up.says(&["put", "k", "1"]);
-    // The read is stale, unless this machine was suspended for three seconds.
-    let is_stale = !holds(&up, 2, "k");
-    assert!(is_stale || begun.elapsed() > Duration::from_secs(3));
-    await_held(&up, 2, "k");
-    assert!(begun.elapsed() >= Duration::from_secs(3));
+    let up = Up::stopped(&[]);
+
+    // The delay is longer than the election timeout.
+    up.play("link from leader --only replicate --delay 500ms; put k 1; time step 499ms");
+    assert!(!holds(&up, 2, "k"));
+
+    up.play("time step 1ms");
+    assert!(holds(&up, 2, "k"));
     assert_eq!(status_of(&up, 1)["term"], 1);
     assert!(!logged(&up, "election"));
 }
@@ -52,18 +41,14 @@ fn write_in_sync_mode_waits_for_the_delay_in_both_directions() {
 
 #[test]
 fn delayed_messages_do_not_delay_each_other() {
-    let up = Up::start(&["--heartbeat", "50ms", "--election-timeout", "10s"]);
-    up.says(&["link", "from", "node-1", "--delay", "1s"]);
-    // Twenty heartbeats are sent while the first one is delayed. If they waited for each other, the last would take 20
-    // seconds.
+    let up = Up::stopped(&["--heartbeat=50ms", "--election-timeout=10s"]);
     let received = || status_of(&up, 2)["received"].as_u64().expect("a number");
-    let (before, begun) = (received(), Instant::now());
-    await_that("twenty heartbeats", || received() >= before + 20);
-    assert!(
-        begun.elapsed() < Duration::from_secs(10),
-        "{:?}",
-        begun.elapsed()
-    );
+    let before = received();
+
+    // Ten heartbeats are sent while the first one is delayed. If they waited for each other, one would arrive.
+    up.play("link from node-1 --delay 500ms; time step 1s");
+
+    assert!(received() >= before + 10, "{}", received() - before);
     assert_eq!(status_of(&up, 2)["leaderId"], "node-1");
 }
 
@@ -87,21 +72,14 @@ fn reordered_message_is_delayed() {
 
 #[test]
 fn lost_message_does_not_arrive() {
-    let up = Up::steady(&[]);
-    up.says(&[
-        "link",
-        "to",
-        "node-3",
-        "--loss",
-        "100%",
-        "--only",
-        "replicate",
-    ]);
-    up.says(&["put", "k", "1"]);
-    await_held(&up, 2, "k");
+    let up = Up::stopped(&[]);
+
+    up.play("link to node-3 --loss 100% --only replicate; put k 1; time step 100ms");
+    assert!(holds(&up, 2, "k"));
     assert!(!holds(&up, 3, "k"));
-    up.says(&["heal"]);
-    await_held(&up, 3, "k");
+
+    up.play("heal; time step --until equal");
+    assert!(holds(&up, 3, "k"));
 }
 
 /// Returns the recorded messages of node-1 in the order of sending.
@@ -123,15 +101,8 @@ fn is_lost(message: &Value) -> bool {
 
 #[test]
 fn burst_loses_consecutive_messages() {
-    let up = Up::start(&["--heartbeat=50ms", "--election-timeout=1m"]);
-    up.says(&[
-        "link",
-        "from",
-        "node-1",
-        "--only=heartbeats",
-        "--loss=20%",
-        "--burst=100%",
-    ]);
+    let up = Up::stopped(&["--heartbeat=50ms", "--election-timeout=1m"]);
+    up.play("link from node-1 --only=heartbeats --loss=20% --burst=100%; time step 2s");
 
     let mut heartbeats = Vec::new();
     await_that("a lost heartbeat and ten later ones", || {
@@ -150,18 +121,12 @@ fn burst_loses_consecutive_messages() {
 
 #[test]
 fn duplicated_message_arrives_twice() {
-    let up = Up::start(&[]);
-    up.says(&[
-        "link",
-        "node-1",
-        "node-2",
-        "--duplicate",
-        "100%",
-        "--one-way",
-    ]);
+    let up = Up::stopped(&[]);
     let received = |n: usize| status_of(&up, n)["received"].as_u64().expect("a number");
     let (two, three) = (received(2), received(3));
-    await_that("forty messages", || received(3) >= three + 40);
+
+    up.play("link node-1 node-2 --duplicate 100% --one-way; time step 500ms");
+
     let (duplicated, single) = (received(2) - two, received(3) - three);
     assert!(2 * duplicated > 3 * single, "{duplicated} beside {single}");
 }
@@ -180,39 +145,25 @@ fn limited_bandwidth_delays_large_messages() {
 
 #[test]
 fn loss_can_be_limited_to_votes() {
-    let up = Up::start(&["--raft"]);
-    up.says(&["link", "all", "--loss", "100%", "--only", "votes"]);
-    up.says(&["put", "k", "1"]);
-    up.says(&["kill", "leader"]);
+    let up = Up::led_by_node_1(&["--raft"]);
+
+    let step = up.play("link all --loss 100% --only votes; put k 1 --no-wait; time step 50ms");
+    assert!(step.contains("acknowledges put k"), "{step}");
+
     // Heartbeats and entries have arrived, but no election can succeed.
-    await_that("an election without a winner", || {
-        let log = up.says(&["logs"]);
-        log.split_once("was killed")
-            .is_some_and(|(_, later)| later.contains("asks for pre-votes"))
-    });
-    up.run(&["wait", "leader", "--timeout", "1s"])
-        .assert()
-        .code(1);
-    up.says(&["heal"]);
-    up.run(&["wait", "leader"]).assert().success();
+    let step = up.play("kill leader; time step 2s");
+    assert!(step.contains("asks for pre-votes"), "{step}");
+    assert!(!step.contains("leads"), "{step}");
+
+    up.play("heal; time step --until leader");
 }
 
 #[test]
 fn loss_can_be_limited_to_heartbeats() {
-    let up = Up::steady(&["--raft"]);
-    up.says(&["transfer", "node-1"]);
-    up.says(&[
-        "link",
-        "from",
-        "node-1",
-        "--loss",
-        "100%",
-        "--only",
-        "heartbeats",
-    ]);
-    await_other_leader(&up, 1);
+    let up = Up::led_by_node_1(&["--raft"]);
+    up.play("link from node-1 --loss 100% --only heartbeats; time step --until 1=follower leader");
 
-    // An election alone proves little: busy cores can cause one, and so does the loss of all messages.
+    // An election alone proves little, because the loss of all messages causes one too.
     let mut lost = Vec::new();
     await_that("a lost message", || {
         lost = messages_of_node_1(&up);

@@ -1,28 +1,19 @@
 //! `cluster lost` explains why acknowledged writes were lost.
 
-use crate::support::{PATIENT, Up, await_that};
+use crate::support::Up;
 
 #[test]
 fn lost_command_names_the_fault_the_leaders_and_the_values() {
-    let up = Up::steady(&[]);
+    let up = Up::stopped(&[]);
     assert!(
         up.says(&["lost"])
             .starts_with("✓ no acknowledged write was lost")
     );
-    up.says(&["put", "x", "1"]);
-    up.says(&["put", "kept", "1"]);
-    up.says(&[
-        "partition",
-        "node-1",
-        "/",
-        "node-2,node-3",
-        "--wait",
-        PATIENT,
-    ]);
-    up.says(&["put", "x", "<2>", "--to", "node-1"]);
-    up.says(&["delete", "kept", "--to", "node-1"]);
-    up.says(&["put", "x", "3", "--to", "node-2"]);
-    up.says(&["heal", "--wait"]);
+
+    up.play("put x 1; put kept 1; time step --until equal");
+    up.play("partition node-1 / node-2,node-3; time step --until 2=leader");
+    up.play("put x <2> --to node-1; delete kept --to node-1; put x 3 --to node-2");
+    up.play("heal; time step --until leader equal");
 
     let causes = up.says(&["lost"]);
     assert!(
@@ -57,12 +48,10 @@ fn lost_command_names_the_fault_the_leaders_and_the_values() {
 
 #[test]
 fn write_on_a_wiped_disk_is_lost_because_of_the_disk() {
-    let up = Up::steady(&[]);
-    up.says(&["kill", "node-2"]);
-    up.says(&["kill", "node-3"]);
-    up.says(&["put", "x", "1"]);
-    up.says(&["kill", "node-1", "--wipe"]);
-    let causes = up.says(&["lost"]);
+    let up = Up::stopped(&[]);
+
+    let causes = up.play("kill node-2 node-3; put x 1; kill node-1 --wipe; lost");
+
     let because = "1 write: the disk of node-1, which alone held the writes, was wiped";
     assert!(causes.contains(because), "{causes}");
 }
@@ -75,17 +64,14 @@ fn write_is_kept_if_the_run_is_repeated_without_the_fault_that_lost_names() {
         ("delay-1", "link node-2 node-3 --delay 5ms"),
     ];
     let play = |left_out: &str| {
-        let up = Up::steady(&[]);
+        let up = Up::stopped(&[]);
         for (_, command) in faults.iter().filter(|(name, _)| *name != left_out) {
-            up.says(&command.split(' ').collect::<Vec<_>>());
+            up.play(command);
         }
-        up.says(&["put", "x", "1"]);
-        if !left_out.is_empty() {
-            up.says(&["wait", "equal"]);
-        }
-        up.says(&["kill", "node-1", "--wait"]);
-        up.says(&["revive", "node-1", "--wait"]);
-        up.says(&["wait", "equal"]);
+
+        up.play("put x 1; time step 100ms; kill node-1; time step --until leader");
+        up.play("revive node-1; time step --until leader equal");
+
         up.json(&["lost", "--json"])
     };
     let lost = play("");
@@ -101,18 +87,14 @@ fn lost_knows_each_key_that_status_names_after_a_restart() {
     let directory = tempfile::tempdir().expect("a directory");
     let data = directory.path().join("data");
     let flags = ["--data-dir", data.to_str().expect("a path")];
-    let mut up = Up::steady(&flags);
-    up.says(&["isolate", "node-1"]);
-    up.says(&["put", "k", "v", "--to", "node-1"]);
-    up.says(&["kill", "node-1", "--wait"]);
-    up.says(&["put", "other", "1"]);
-    up.says(&["down"]);
+    let mut up = Up::stopped(&flags);
+    up.play("isolate node-1; put k v --to node-1; kill node-1; time step --until leader");
+    up.play("put other 1; down");
     up.ended();
 
-    let up = Up::steady(&flags);
-    await_that("status names the key", || {
-        up.says(&["status"]).contains("1 acknowledged write: k")
-    });
+    let up = Up::stopped(&flags);
+    let status = up.play("time step --until equal; status");
+    assert!(status.contains("1 acknowledged write: k"), "{status}");
 
     let all = up.says(&["lost"]);
     assert!(all.contains("keys: k"), "{all}");
@@ -130,7 +112,7 @@ fn lost_knows_each_key_that_status_names_after_a_restart() {
 
 #[test]
 fn lost_shows_values_as_they_were_written() {
-    let up = Up::steady(&[]);
+    let up = Up::stopped(&[]);
     let values = ["12e4567", "123456789012345678901234567890"];
     up.says(&["kill", "node-2", "node-3"]);
     for value in values {

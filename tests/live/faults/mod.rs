@@ -41,14 +41,6 @@ pub fn leader(up: &Up) -> usize {
     name.trim_start_matches("node-").parse().expect("a number")
 }
 
-/// Waits until another node than `old` leads. After a split vote, the `--wait` of a fault can end before that.
-pub fn await_other_leader(up: &Up, old: usize) {
-    await_that("another leader", || {
-        let leader = up.json(&["status", "--json"])["leader"].take();
-        leader.is_string() && leader != format!("node-{old}")
-    });
-}
-
 /// Returns the names of the active faults.
 pub fn active_faults(up: &Up) -> Vec<String> {
     let list = up.json(&["faults", "--json"]);

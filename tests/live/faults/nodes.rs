@@ -3,8 +3,8 @@
 use std::io::{Read, Write};
 use std::time::{Duration, Instant};
 
-use super::{active_faults, await_held, await_other_leader, leader, logged, status_of};
-use crate::support::{PATIENT, TIMEOUT, Up, await_that, connect};
+use super::{active_faults, await_held, holds, leader, logged, status_of};
+use crate::support::{PATIENT, TIMEOUT, Up, connect};
 
 #[test]
 fn paused_leader_accepts_connections_without_answering_and_is_replaced() {
@@ -52,7 +52,8 @@ fn reads_do_not_wait_for_a_paused_node() {
     let up = Up::steady(&[]);
     up.says(&["put", "k", "1"]);
     await_held(&up, 2, "k");
-    up.says(&["pause", "node-1", "--wait", PATIENT]);
+    up.play("pause node-1");
+    up.fast_forward("leader");
 
     for (command, answer) in [(&["get", "k"][..], "1"), (&["keys"], "k")] {
         let start = Instant::now();
@@ -65,7 +66,7 @@ fn reads_do_not_wait_for_a_paused_node() {
 
 #[test]
 fn paused_node_can_be_killed_and_is_not_paused_when_revived() {
-    let up = Up::steady(&[]);
+    let up = Up::stopped(&[]);
     up.says(&["pause", "node-2,node-3"]);
     assert_eq!(active_faults(&up), ["pause-1", "pause-2"]);
     up.says(&["kill", "node-2"]);
@@ -76,18 +77,17 @@ fn paused_node_can_be_killed_and_is_not_paused_when_revived() {
     let resumed = up.json(&["resume", "node-2", "--json"]);
     assert_eq!(resumed[0]["state"], "killed");
 
-    up.run(&["revive", "node-2", "--wait"]).assert().success();
+    up.play("revive node-2; time step --until leader");
     assert_eq!(up.says(&["resume", "node-2"]), "node-2 was not paused");
 }
 
 #[test]
 fn node_paused_by_role_can_be_resumed_by_the_same_role() {
-    let up = Up::steady(&["--raft"]);
-    up.says(&["transfer", "node-2"]);
-    up.says(&["pause", "leader"]);
-    up.says(&["pause", "node-1"]);
+    let up = Up::led_by_node_1(&["--raft"]);
+    up.play("pause leader; pause node-2");
+
     // There is no leader now, so `leader` means the node that was paused as leader.
-    assert_eq!(up.says(&["resume", "leader"]), "node-2 resumed");
+    assert_eq!(up.says(&["resume", "leader"]), "node-1 resumed");
     assert_eq!(active_faults(&up), ["pause-2"]);
     let refused = up.run(&["resume", "leader"]).assert().code(1);
     let output = String::from_utf8_lossy(&refused.get_output().stderr).into_owned();
@@ -100,62 +100,48 @@ fn node_paused_by_role_can_be_resumed_by_the_same_role() {
 
 #[test]
 fn follower_with_a_fast_clock_starts_an_election() {
-    let up = Up::steady(&["--raft"]);
-    up.says(&["transfer", "node-1"]);
+    let up = Up::led_by_node_1(&["--raft"]);
 
-    // The first election of the cluster may have left the same line.
-    let timeouts = || {
-        up.says(&["logs"])
-            .matches("[node-2] hears no leader")
-            .count()
-    };
-    let before = timeouts();
+    let step = up.play("skew node-2 --rate 100; time step 50ms");
+    assert!(step.contains("node-2 hears no leader"), "{step}");
 
-    up.says(&["skew", "node-2", "--rate", "100"]);
-    await_that("node-2 starts an election", || timeouts() > before);
-
-    up.says(&["heal", "skew-1"]);
-    up.run(&["wait", "leader", PATIENT]).assert().success();
+    up.play("heal skew-1; time step --until leader");
 }
 
 #[test]
 fn leader_with_a_slow_clock_is_replaced() {
-    let up = Up::steady(&["--raft"]);
-    let old = leader(&up);
-    up.says(&["skew", "leader", "--rate", "0.01"]);
-    await_other_leader(&up, old);
-    up.says(&["heal"]);
+    let up = Up::led_by_node_1(&["--raft"]);
+
+    up.play("skew leader --rate 0.01; time step --until 1=follower leader");
+
+    assert_ne!(leader(&up), 1);
 }
 
 #[test]
 fn clock_jump_ends_a_long_timeout() {
-    let up = Up::steady(&["--replication", "sync", "--write-timeout", "1h"]);
-    up.says(&["kill", "node-3"]);
-    std::thread::scope(|scope| {
-        let put = scope.spawn(|| {
-            let mut put = up.run(&["put", "k", "1", "--timeout", "50s"]);
-            let put = put.assert().code(1);
-            String::from_utf8_lossy(&put.get_output().stderr).into_owned()
-        });
-        await_held(&up, 1, "k");
-        let output = up.says(&["skew", "leader", "--jump", "2h"]);
-        assert!(output.contains("it cannot be undone"), "{output}");
-        let output = put.join().expect("the client");
-        assert!(output.contains("missing: node-3"), "{output}");
-    });
+    let up = Up::stopped(&["--replication", "sync", "--write-timeout", "1h"]);
+    up.play("kill node-3; put k 1 --no-wait; time step 50ms");
+    assert!(holds(&up, 1, "k"));
+
+    let output = up.play("skew leader --jump 2h");
+    assert!(output.contains("it cannot be undone"), "{output}");
     assert!(active_faults(&up).is_empty());
+
+    let step = up.play("time step 10ms");
+    assert!(step.contains("missing: node-3"), "{step}");
 
     let received = || status_of(&up, 2)["received"].as_u64().expect("a number");
     let before = received();
-    await_that("the heartbeats go on", || received() >= before + 3);
+    up.play("time step 200ms");
+    assert!(received() >= before + 3, "the heartbeats go on");
     assert_eq!(status_of(&up, 2)["leaderId"], "node-1");
 }
 
 #[test]
 fn write_goes_to_the_new_leader_while_the_old_one_is_paused() {
-    let up = Up::steady(&[]);
-    up.says(&["pause", "leader"]);
-    up.says(&["wait", "leader", "--timeout", "60s"]);
+    let up = Up::stopped(&[]);
+    up.play("pause leader; time step --until leader");
+
     let output = up.says(&["put", "k", "1"]);
     assert!(output.starts_with("k = 1  (node-2)"), "{output}");
     // Paused nodes are not asked while other nodes answer, even if there is no leader.

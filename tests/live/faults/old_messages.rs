@@ -167,7 +167,7 @@ fn fault_follows_an_acknowledgement_or_a_delivered_message() {
 
 #[test]
 fn impossible_holds_and_triggers_are_refused() {
-    let up = Up::start(&[]);
+    let up = Up::stopped(&[]);
     for (command, why) in [
         ("link all --hold --delay 1s", "a hold is a fault of its own"),
         ("link all --grow 1s", "--delay"),

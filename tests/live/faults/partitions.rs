@@ -1,20 +1,14 @@
 //! Partitions and cut links: a write on one side does not reach the other.
 
-use super::{active_faults, await_held, await_other_leader, holds, leader, status_of};
-use crate::stop_and_start::CALM;
-use crate::support::{PATIENT, Up, await_that};
+use super::{active_faults, await_held, holds, leader, status_of};
+use crate::support::{PATIENT, Up};
 
 /// Writes to the leader node-1. The nodes in `those` must receive the write, and the nodes in `not` must not.
 fn assert_reaches_only(up: &Up, key: &str, those: &[usize], not: &[usize]) {
-    up.says(&["put", key, "1", "--to", "node-1"]);
+    up.play(&format!("put {key} 1 --to node-1; time step 100ms"));
+
     for n in those {
-        await_held(up, *n, key);
-    }
-    // A second write gives the first one time to arrive everywhere.
-    let second = format!("{key}-again");
-    up.says(&["put", &second, "1", "--to", "node-1"]);
-    for n in those {
-        await_held(up, *n, &second);
+        assert!(holds(up, *n, key), "node-{n} lacks {key}");
     }
     for n in not {
         assert!(!holds(up, *n, key), "node-{n} holds {key}");
@@ -56,28 +50,24 @@ fn partition_causes_two_leaders_and_lost_writes_in_lowest_id() {
 
 #[test]
 fn each_lost_write_is_counted_once() {
-    let up = Up::steady(&[]);
-    up.says(&["put", "k", "0"]);
-    up.says(&[
-        "partition",
-        "node-1,node-2",
-        "/",
-        "node-3",
-        "--wait",
-        PATIENT,
-    ]);
-    up.says(&["put", "kept", "1", "--to", "node-3"]);
-    for value in ["1", "2", "3"] {
-        up.says(&["put", "k", value, "--to", "node-1"]);
-    }
+    let up = Up::stopped(&[]);
+    up.play("put k 0; time step --until equal");
+    up.play("partition node-1,node-2 / node-3; time step --until 3=leader");
+
+    up.play(
+        "put kept 1 --to node-3; put k 1 --to node-1; put k 2 --to node-1; put k 3 --to node-1",
+    );
     // Node-1 refuses this write, so it cannot be lost.
     up.run(&["put", "k", "4", "--to", "node-1", "--if-absent"])
         .assert()
         .code(1);
     up.says(&["delete", "k", "--to", "node-1"]);
     up.says(&["put", "here", "1", "--to", "node-1"]);
-    await_held(&up, 2, "here");
-    up.says(&["heal", "--wait"]);
+    up.play("time step 20ms");
+    assert!(holds(&up, 2, "here"));
+
+    up.play("heal; time step --until leader equal");
+
     // Node-1 and node-2 both discard four writes and the delete.
     let lost = &up.json(&["status", "--json"])["lost"];
     assert_eq!(lost["count"], 5, "{lost:#}");
@@ -96,7 +86,7 @@ fn each_lost_write_is_counted_once() {
 
 #[test]
 fn nodes_that_are_not_named_form_another_group_of_a_partition() {
-    let up = Up::steady(&["--nodes", "5", CALM]);
+    let up = Up::stopped(&["--nodes=5"]);
     up.says(&["partition", "node-1,node-4", "/", "node-3"]);
     assert_reaches_only(&up, "k", &[4], &[2, 3, 5]);
     let list = up.json(&["faults", "--json"]);
@@ -107,21 +97,21 @@ fn nodes_that_are_not_named_form_another_group_of_a_partition() {
 
 #[test]
 fn only_the_majority_accepts_writes_in_raft() {
-    let up = Up::steady(&["--raft"]);
-    let output = up.says(&["partition", "--isolate-leader", "--wait", PATIENT]);
-    assert!(output.contains("leader means node-"), "{output}");
-    let old = output
-        .split("isolate-1: node-")
-        .nth(1)
-        .expect("the isolated node");
-    let old: usize = old[..1].parse().expect("a number");
-    await_other_leader(&up, old);
-    up.says(&["put", "k", "new"]);
-    assert!(!holds(&up, old, "k"));
+    let up = Up::led_by_node_1(&["--raft"]);
+
+    let output = up.play("partition --isolate-leader");
+    assert!(output.contains("leader means node-1"), "{output}");
+
+    up.play("time step --until 1=follower; time step 1s");
+    let step = up.play("put k new --no-wait; time step 50ms");
+    assert!(step.contains("acknowledges put k"), "{step}");
+    assert!(!holds(&up, 1, "k"));
+
     // The node is isolated from its peers, but clients still reach it.
-    assert_ne!(status_of(&up, old)["role"], "leader");
-    up.run(&["heal", "--wait"]).assert().success();
-    await_held(&up, old, "k");
+    assert_ne!(status_of(&up, 1)["role"], "leader");
+
+    up.play("heal; time step --until leader equal");
+    assert!(holds(&up, 1, "k"));
 }
 
 #[test]
@@ -140,7 +130,7 @@ fn one_way_partition_drops_only_messages_of_the_first_group() {
 
 #[test]
 fn random_partition_splits_off_the_smaller_half() {
-    let up = Up::steady(&["--nodes", "5", CALM]);
+    let up = Up::stopped(&["--nodes=5"]);
     let injected = up.json(&["partition", "--random", "--json"]);
     let groups = injected["set"][0]["groups"]
         .as_array()
@@ -164,23 +154,23 @@ fn random_partition_splits_off_the_smaller_half() {
 
 #[test]
 fn bridge_connects_two_halves() {
-    let up = Up::steady(&["--nodes", "5", CALM]);
+    let up = Up::stopped(&["--nodes=5"]);
     up.says(&["partition", "--bridge", "node-3"]);
     assert_reaches_only(&up, "k", &[2, 3], &[4, 5]);
-    up.run(&["heal", "--wait"]).assert().success();
+    up.play("heal; time step --until leader equal");
 }
 
 #[test]
 fn node_in_a_ring_reaches_only_its_neighbours() {
-    let up = Up::steady(&["--nodes", "5", CALM]);
+    let up = Up::stopped(&["--nodes=5"]);
     up.says(&["partition", "--ring"]);
     assert_reaches_only(&up, "k", &[2, 5], &[3, 4]);
-    up.run(&["heal", "--wait"]).assert().success();
+    up.play("heal; time step --until leader equal");
 }
 
 #[test]
 fn isolated_nodes_do_not_hear_each_other() {
-    let up = Up::steady(&["--nodes", "4", CALM]);
+    let up = Up::stopped(&["--nodes=4"]);
     up.says(&["isolate", "node-3", "node-4"]);
     assert_reaches_only(&up, "k", &[2], &[3, 4]);
     let matrix = up.says(&["status", "--links"]);
@@ -194,47 +184,45 @@ fn isolated_nodes_do_not_hear_each_other() {
 
 #[test]
 fn leader_that_hears_no_majority_steps_down_in_raft() {
-    let up = Up::steady(&["--raft"]);
-    let old = leader(&up);
-    let output = up.says(&["isolate", "leader", "--deaf", "--wait", PATIENT]);
+    let up = Up::led_by_node_1(&["--raft"]);
+
+    let output = up.play("isolate leader --deaf");
     assert!(output.contains("deaf"), "{output}");
-    assert_ne!(status_of(&up, old)["role"], "leader");
-    let log = up.says(&["logs"]);
+
+    let log = up.play("time step --until 1=follower; logs");
     assert!(log.contains("it hears 1 of 3 voters, no majority"), "{log}");
 }
 
 #[test]
 fn leader_that_hears_no_majority_is_replaced_in_all_modes() {
     for election in ["lowest-id", "bully"] {
-        let up = Up::steady(&["--election", election, "--replication", "quorum"]);
-        up.says(&["isolate", "leader", "--deaf", "--wait", PATIENT]);
+        let up = Up::stopped(&["--election", election, "--replication", "quorum"]);
+        up.play("isolate leader --deaf; time step --until 2=leader; time step 100ms");
+
         // The old leader still leads its term, but can commit nothing.
-        assert_eq!(
-            up.says(&["put", "k", "v"]),
-            "k = \"v\"  (node-2)",
-            "{election}"
+        let step = up.play("put k v --no-wait; time step 50ms");
+        assert!(
+            step.contains("node-2 acknowledges put k"),
+            "{election}: {step}"
         );
     }
 }
 
 #[test]
 fn leader_that_cannot_send_is_replaced_and_follows() {
-    let up = Up::steady(&["--raft"]);
-    let old = leader(&up);
-    up.says(&["isolate", "leader", "--mute", "--wait", PATIENT]);
-    await_other_leader(&up, old);
-    let new = leader(&up);
-    assert_ne!(new, old);
+    let up = Up::led_by_node_1(&["--raft"]);
+
+    up.play("isolate leader --mute; time step --until 1=follower leader");
+
     // The old leader still receives messages, so it follows the new one.
-    await_that("it follows", || {
-        status_of(&up, old)["leaderId"] == format!("node-{new}")
-    });
+    let new = leader(&up);
+    assert_ne!(new, 1);
+    assert_eq!(status_of(&up, 1)["leaderId"], format!("node-{new}"));
 }
 
 #[test]
 fn cut_affects_only_its_own_link() {
-    // Prevents an election on a slow machine, in which the write would be lost.
-    let up = Up::steady(&["--election-timeout", "60s"]);
+    let up = Up::stopped(&[]);
     up.says(&["cut", "node-1", "node-2"]);
     assert_reaches_only(&up, "k", &[3], &[2]);
     up.says(&["cut", "node-1", "node-3", "--one-way"]);
@@ -243,13 +231,13 @@ fn cut_affects_only_its_own_link() {
     let output = up.says(&["heal", "node-2", "node-1"]);
     assert!(output.starts_with("cut-1 is undone"), "{output}");
     assert_eq!(active_faults(&up), ["cut-2"]);
-    await_held(&up, 2, "k");
+    up.play("time step --until equal");
+    assert!(holds(&up, 2, "k"));
 }
 
 #[test]
 fn one_link_of_a_partition_can_be_healed() {
-    // The other nodes elect no leader of their own meanwhile.
-    let up = Up::steady(&["--election-timeout", "30s"]);
+    let up = Up::stopped(&[]);
     up.says(&["partition", "node-1"]);
     let output = up.says(&["heal", "node-1", "node-3"]);
     assert!(output.contains("partition-1 is eased"), "{output}");
@@ -259,7 +247,7 @@ fn one_link_of_a_partition_can_be_healed() {
 
 #[test]
 fn partition_of_names_without_a_slash_explains_how_to_separate_them() {
-    let up = Up::steady(&[]);
+    let up = Up::stopped(&[]);
     let output = up.says(&["partition", "node-2", "node-3"]);
     assert!(
         output.starts_with("partition-1: node-2, node-3 / node-1:"),
@@ -272,7 +260,7 @@ fn partition_of_names_without_a_slash_explains_how_to_separate_them() {
     assert!(!output.contains("one group"), "{output}");
 }
 
-/// Starts a raft cluster that node-1 leads. A node can be added while one voter is cut off only if there are at least
+/// Starts a Raft cluster that node-1 leads. Its time runs, because `add` needs that. A node can be added while one voter is cut off only if there are at least
 /// four: the others must be a majority without the new node.
 fn led_by_node_1(nodes: &str) -> Up {
     let up = Up::steady(&["--raft", "--nodes", nodes]);

@@ -5,7 +5,7 @@ use crate::support::{Up, cluster_in};
 
 #[test]
 fn invalid_command_is_refused_without_effect() {
-    let up = Up::steady(&[]);
+    let up = Up::stopped(&[]);
     for (arguments, code, message) in [
         (&["partition"][..], 2, "required"),
         (
@@ -102,7 +102,7 @@ fn invalid_command_is_refused_without_effect() {
 
 #[test]
 fn heal_with_an_unknown_name_heals_nothing_and_lists_the_active_faults() {
-    let up = Up::steady(&[]);
+    let up = Up::stopped(&[]);
     up.says(&["link", "all", "--delay", "1ms"]);
     up.says(&["link", "all", "--loss", "1%"]);
     for names in [&["delay-1", "loss-7"][..], &["loss-7", "delay-1", "loss-1"]] {
