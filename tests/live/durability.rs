@@ -2,11 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use serde_json::{Map, Value, json};
 use tempfile::TempDir;
 
-use crate::support::{self, Up, await_that, cluster_in, quoted};
+use crate::faults;
+use crate::support::{self, Up, ask_with, await_that, cluster_in, quoted};
+
+/// Does for a request what `--no-wait` does for `put`.
+const NO_WAIT: &str = "x-cluster-no-wait: yes\r\n";
 
 fn directory() -> (TempDir, String) {
     let directory = TempDir::new().expect("a directory");
@@ -55,6 +61,24 @@ fn log_of(data: &str, node: &str) -> PathBuf {
             .is_some_and(|name| name.to_string_lossy().starts_with("log-"))
     };
     files.keys().rfind(is_log).expect("a log").clone()
+}
+
+/// Steps until all running nodes follow one leader, and have applied its log.
+fn settle(up: &Up) {
+    up.play("time step 100ms; time step --until leader equal; time step 200ms");
+}
+
+/// Writes the value `v` to a key for each number. The time of the cluster must be stopped.
+fn put_keys(up: &Up, prefix: &str, numbers: Range<usize>) {
+    let leader = faults::leader(up);
+
+    for number in numbers {
+        let path = format!("/key/{prefix}{number}");
+        let (status, _, body) = ask_with(&up.url(leader), "PUT", &path, NO_WAIT, br#""v""#);
+        assert!((200..300).contains(&status), "{body}");
+    }
+
+    settle(up);
 }
 
 fn crash(mut up: Up) {
@@ -122,12 +146,12 @@ fn directory_accepts_one_process_and_only_its_own_members() {
         "{message}"
     );
     // Without flags, the directory keeps its mode.
-    let up = Up::steady(&["--data-dir", &data]);
+    let up = Up::restarted(&["--data-dir", &data]);
     let table = up.says(&["status"]);
     assert!(table.contains("raft + quorum"), "{table}");
     crash(up);
     // Another mode is allowed, and an event reports it.
-    let up = Up::steady(&["--data-dir", &data, "--election", "lowest-id"]);
+    let up = Up::restarted(&["--data-dir", &data, "--election", "lowest-id"]);
     assert!(
         up.says(&["logs"])
             .contains("runs in lowest-id + async; its disk was last used in raft + quorum"),
@@ -140,7 +164,7 @@ fn directory_accepts_one_process_and_only_its_own_members() {
 #[test]
 fn directory_of_a_newer_version_is_refused() {
     let (_directory, data) = directory();
-    crash(Up::steady(&["--data-dir", &data]));
+    crash(Up::stopped(&["--data-dir", &data]));
     let meta = Path::new(&data).join("node-2/meta.json");
     let text = fs::read_to_string(&meta).expect("text");
     // Another version may have a checksum in a different format, or none.
@@ -161,18 +185,15 @@ fn torn_log_is_truncated_and_a_damaged_log_stops_only_its_own_node() {
     for mode in [&["--raft"][..], &[]] {
         let (_directory, data) = directory();
         let flags = [&["--data-dir", &data], mode].concat();
-        let up = Up::steady(&flags);
-        for n in 0..20 {
-            up.says(&["put", &format!("k{n}"), "v"]);
-        }
-        up.run(&["wait", "equal"]).assert().success();
+        let up = Up::stopped(&flags);
+        put_keys(&up, "k", 0..20);
         crash(up);
         let log = log_of(&data, "node-1");
         let intact = fs::read(&log).expect("a log");
         // A crash can leave half a record at the end.
         fs::write(&log, [&intact[..], &intact[..20]].concat()).expect("to write");
-        let up = Up::steady(&flags);
-        up.run(&["wait", "equal"]).assert().success();
+        let up = Up::stopped(&flags);
+        settle(&up);
         assert_eq!(up.says(&["get", "k19", "--from", "node-1"]), "v");
         crash(up);
         // Flips a bit in the middle.
@@ -181,8 +202,8 @@ fn torn_log_is_truncated_and_a_damaged_log_stops_only_its_own_node() {
         let middle = damaged.len() / 3;
         damaged[middle] ^= 4;
         fs::write(&log, &damaged).expect("to write");
-        let up = Up::steady(&flags);
-        up.run(&["wait", "leader"]).assert().success();
+        let up = Up::stopped(&flags);
+        settle(&up);
         assert_eq!(up.says(&["get", "k19"]), "v");
         let status = up.says(&["status"]);
         let moved = format!("move {data}/node-1 away");
@@ -201,17 +222,16 @@ fn torn_log_is_truncated_and_a_damaged_log_stops_only_its_own_node() {
         // Follows the advice of the message. No write is lost.
         let aside = Path::new(&data).join("aside");
         fs::rename(Path::new(&data).join("node-1"), aside).expect("to move");
-        up.run(&["revive", "node-1", "--wait"]).assert().success();
+        up.play("revive node-1");
+        settle(&up);
         assert!(logs().contains("it is empty now"), "{}", logs());
         assert_eq!(up.says(&["get", "k19", "--from", "node-1"]), "v");
         crash(up);
         // The same while the cluster is down.
         fs::remove_dir_all(Path::new(&data).join("node-1")).expect("to remove");
-        let up = Up::steady(&flags);
-        await_that("it has caught up", || {
-            up.says(&["logs", "node-1"]).contains("has recovered")
-        });
-        up.run(&["wait", "equal"]).assert().success();
+        let up = Up::stopped(&flags);
+        settle(&up);
+        assert!(up.says(&["logs", "node-1"]).contains("has recovered"));
         assert_eq!(up.says(&["get", "k19", "--from", "node-1"]), "v");
         assert_eq!(up.json(&["status", "--json"])["lost"]["count"], 0);
     }
@@ -225,7 +245,7 @@ fn members_survive_a_restart() {
     up.says(&["add"]);
     up.says(&["remove", "node-1"]);
     crash(up);
-    let up = Up::steady(&["--raft", "--data-dir", &data]);
+    let up = Up::restarted(&["--raft", "--data-dir", &data]);
     let names: Vec<String> = up.json(&["ls", "--json"])[0]["nodes"]
         .as_array()
         .into_iter()
@@ -239,7 +259,7 @@ fn members_survive_a_restart() {
     // The disk of an added node is gone. The cluster knows that the node had one, so it does not vote before it has
     // caught up.
     fs::remove_dir_all(Path::new(&data).join("node-5")).expect("to remove");
-    let up = Up::steady(&["--raft", "--data-dir", &data]);
+    let up = Up::restarted(&["--raft", "--data-dir", &data]);
     assert!(up.says(&["logs", "node-5"]).contains("lost its disk"));
     up.run(&["wait", "equal"]).assert().success();
     await_that("it votes again", || {
@@ -253,25 +273,16 @@ fn members_survive_a_restart() {
 fn nodes_with_different_histories_converge_when_the_mode_changes_to_raft() {
     let (_directory, data) = directory();
     let flags = ["--data-dir", &data, "--snapshot-every", "10"];
-    let up = Up::steady(&[&flags[..], &["--election", "lowest-id"]].concat());
-    let put = |key: &str, count: usize| {
-        for n in 0..count {
-            up.says(&["put", &format!("{key}{n}"), key]);
-        }
-    };
+    let up = Up::stopped(&[&flags[..], &["--election", "lowest-id"]].concat());
+
     // Creates two histories. Node-1 has the longer one, which the others do not know.
-    put("shared", 5);
-    up.run(&["wait", "equal"]).assert().success();
-    up.says(&["kill", "node-2"]);
-    up.says(&["kill", "node-3"]);
-    put("alone", 20);
-    up.says(&["kill", "node-1"]);
-    up.says(&["revive", "node-2"]);
-    up.run(&["revive", "node-3", "--wait"]).assert().success();
-    put("others", 12);
-    up.run(&["wait", "equal"]).assert().success();
+    put_keys(&up, "shared", 0..5);
+    up.play("kill node-2 node-3");
+    put_keys(&up, "alone", 0..20);
+    up.play("kill node-1; revive node-2 node-3; time step --until leader");
+    put_keys(&up, "others", 0..12);
     crash(up);
-    let up = Up::steady(&["--data-dir", &data, "--raft"]);
+    let up = Up::restarted(&["--data-dir", &data, "--raft"]);
     up.run(&["wait", "equal"]).assert().success();
     let from = |node: &str| {
         let key = "others11";
@@ -288,7 +299,7 @@ fn nodes_with_different_histories_converge_when_the_mode_changes_to_raft() {
         .collect();
     assert!(keys.iter().all(|list| *list == keys[0]), "{keys:?}");
     if keys[0].contains("others11") {
-        assert_eq!(from("node-1"), "others");
+        assert_eq!(from("node-1"), "v");
     } else {
         assert!(keys[0].contains("alone19"), "{keys:?}");
     }
@@ -299,30 +310,26 @@ fn acknowledged_writes_survive_a_power_failure_in_raft() {
     let (_directory, data) = directory();
     let on_disk: &[&str] = &["--raft", "--data-dir", &data];
     for flags in [on_disk, &["--raft"]] {
-        let up = Up::steady(flags);
-        for n in 0..20 {
-            up.says(&["put", &format!("k{n}"), &n.to_string()]);
-        }
-        up.says(&["kill", "all", "--lose-unsynced"]);
-        up.run(&["revive", "all", "--wait"]).assert().success();
-        up.run(&["wait", "leader", "equal"]).assert().success();
-        for n in 0..20 {
-            let key = format!("k{n}");
-            let read = ["get", &key, "--consistency", "linearizable"];
-            assert_eq!(up.says(&read), n.to_string());
-        }
+        let up = Up::stopped(flags);
+        put_keys(&up, "k", 0..19);
+
+        // The power fails at the moment of the last acknowledgement.
+        let step = up.play("put last v --no-wait; time step 20ms");
+        assert!(step.contains("acknowledges put last"), "{step}");
+        up.play("kill all --lose-unsynced; revive all");
+        settle(&up);
+
+        let export = up.play("export --from follower");
+        assert_eq!(export.matches(r#""value":"v""#).count(), 20, "{export}");
         assert_eq!(up.json(&["status", "--json"])["lost"]["count"], 0);
     }
 }
 
 #[test]
 fn writes_that_only_a_destroyed_disk_held_are_reported_as_lost() {
-    let up = Up::steady(&[]);
-    up.says(&["put", "shared", "1"]);
-    up.run(&["wait", "equal"]).assert().success();
-    up.says(&["kill", "node-2"]);
-    up.says(&["kill", "node-3"]);
-    up.says(&["put", "only-here", "2"]);
+    let up = Up::stopped(&[]);
+    up.play("put shared 1; time step --until equal; kill node-2 node-3; put only-here 2; time step 50ms");
+
     assert_eq!(
         up.says(&["kill", "node-1", "--wipe"]),
         "node-1 killed, and its disk destroyed"
@@ -333,9 +340,7 @@ fn writes_that_only_a_destroyed_disk_held_are_reported_as_lost() {
         "{status}"
     );
     // Another node leads now, with the data that was replicated.
-    up.run(&["revive", "node-2", "--wait"]).assert().success();
-    up.run(&["revive", "all", "--wait"]).assert().success();
-    up.run(&["wait", "leader", "equal"]).assert().success();
+    up.play("revive node-2; time step --until leader; revive all; time step --until leader equal");
     assert_eq!(up.says(&["keys"]), "shared");
 }
 
@@ -368,51 +373,35 @@ fn directory_deleted_while_the_cluster_runs_counts_as_a_lost_disk() {
         status.contains("! missing: 1 acknowledged write is only on node-2, node-3"),
         "{status}"
     );
-    up.run(&["revive", "all", "--wait"]).assert().success();
-    up.run(&["wait", "leader", "equal"]).assert().success();
+    up.play("revive all");
+    up.fast_forward("leader equal");
     assert_eq!(up.says(&["keys"]), "shared");
 
     // The loss of a dead node's directory is noticed when the node is revived.
     up.says(&["kill", "node-1"]);
     up.says(&["kill", "node-3"]);
-    up.run(&["wait", "node-2=leader"]).assert().success();
+    up.fast_forward("node-2=leader");
     up.says(&["put", "only-there", "4"]);
     up.says(&["kill", "node-2"]);
     fs::remove_dir_all(Path::new(&data).join("node-2")).expect("its directory");
     up.says(&["revive", "node-2"]);
     lost(2);
-    up.run(&["revive", "all", "--wait"]).assert().success();
-    up.run(&["wait", "leader", "equal"]).assert().success();
+    up.play("revive all");
+    up.fast_forward("leader equal");
     assert_eq!(up.says(&["keys"]), "shared");
 }
 
 #[test]
 fn wiped_voter_does_not_vote_before_it_has_caught_up() {
-    let up = Up::start(&["--raft"]);
-    up.says(&["put", "k", "v"]);
-    up.run(&["wait", "equal"]).assert().success();
-    up.says(&["kill", "follower", "--wipe"]);
-    up.run(&["revive", "all", "--wait"]).assert().success();
-    await_that("it votes again", || {
-        up.says(&["logs"]).contains("has recovered")
-    });
-    up.run(&["wait", "equal"]).assert().success();
+    let up = Up::led_by_node_1(&["--raft"]);
+    up.play("put k v --no-wait; time step 100ms; kill node-2 --wipe; revive node-2");
+    settle(&up);
+    assert!(up.says(&["logs"]).contains("has recovered"));
+
     // Two of three disks are lost. The node with data cannot lead alone, and the others do not vote.
-    let leader = up.json(&["status", "--json"])["leader"]
-        .as_str()
-        .expect("a leader")
-        .to_owned();
-    let others = ["node-1", "node-2", "node-3"]
-        .into_iter()
-        .filter(|node| *node != leader);
-    let others: Vec<&str> = others.collect();
-    for other in &others {
-        up.says(&["kill", other, "--wipe"]);
-    }
-    up.says(&["revive", others[0]]);
-    up.says(&["revive", others[1]]);
-    let refused = up.run(&["put", "k", "w", "--timeout", "2s"]).assert();
-    refused.code(1);
+    let step = up.play("kill node-2 node-3 --wipe; revive all; put k w --no-wait; time step 3s");
+    assert!(!step.contains("acknowledges put"), "{step}");
+
     let status = up.says(&["status"]);
     assert!(
         status.contains("recovering") && status.contains("lost its disk: it does not vote"),
@@ -421,20 +410,22 @@ fn wiped_voter_does_not_vote_before_it_has_caught_up() {
     let hint = "--bootstrap lets this one vote";
     assert_eq!(status.matches(hint).count(), 1, "{status}");
     // The user takes the risk. Two nodes without data could elect each other, so only one of them may vote.
-    up.says(&["revive", others[0], others[1], "--bootstrap"]);
-    up.run(&["wait", "leader", "equal"]).assert().success();
+    up.play("revive node-2 node-3 --bootstrap");
+    settle(&up);
     let log = up.says(&["logs"]);
     assert_eq!(log.matches("an operator allowed it").count(), 1, "{log}");
     // The value is `v`, or `w` if the unacknowledged write has happened.
     assert!(["v", "w"].contains(&up.says(&["get", "k"]).as_str()));
-    up.says(&["put", "k", "x"]);
+
+    let step = up.play("put k x --no-wait; time step 50ms");
+    assert!(step.contains("acknowledges put k"), "{step}");
 }
 
 #[test]
 fn node_without_its_disk_outvotes_no_data_in_a_cluster_that_grew() {
     let (_directory, data) = directory();
     let flags = ["--raft", "--data-dir", &data];
-    let up = Up::start(&[&flags[..], &["--nodes", "1"]].concat());
+    let up = Up::steady(&[&flags[..], &["--nodes", "1"]].concat());
     up.says(&["add"]);
     up.says(&["add"]);
     up.run(&["wait", "equal"]).assert().success();
@@ -442,17 +433,15 @@ fn node_without_its_disk_outvotes_no_data_in_a_cluster_that_grew() {
     crash(up);
     // A node that began alone may vote only after a majority has confirmed that it has caught up.
     fs::remove_dir_all(Path::new(&data).join("node-1")).expect("to remove");
-    let up = Up::start(&flags);
-    await_that("it has caught up", || {
-        up.says(&["logs", "node-1"]).contains("has recovered")
-    });
+    let up = Up::stopped(&flags);
+    settle(&up);
+    assert!(up.says(&["logs", "node-1"]).contains("has recovered"));
+
     // Two disks are lost. The node that may vote again must know all members, or it would elect itself.
-    up.run(&["wait", "equal"]).assert().success();
-    up.says(&["kill", "node-1", "node-2", "--wipe"]);
-    up.says(&["revive", "node-1", "--bootstrap"]);
-    up.run(&["wait", "leader"]).assert().success();
+    up.play("kill node-1 node-2 --wipe; revive node-1 --bootstrap");
+    settle(&up);
     assert_eq!(up.json(&["status", "--json"])["leader"], "node-3");
-    assert_eq!(up.says(&["get", "k", "--consistency", "linearizable"]), "v");
+    assert_eq!(up.says(&["get", "k"]), "v");
 }
 
 #[test]
@@ -477,8 +466,8 @@ fn full_disk_stops_only_its_own_node() {
     await_that("a leader", || {
         run(&["wait", "leader", "--timeout", "5s"]).ok().is_ok()
     });
-    let value = "x".repeat(4000);
-    for n in 0..40 {
+    let value = "x".repeat(16_000);
+    for n in 0..10 {
         // If node-3 leads at this moment, the outcome is unknown, and `--retry` repeats the write with its idempotency
         // key.
         let key = format!("k{n}");
@@ -504,17 +493,15 @@ fn full_disk_stops_only_its_own_node() {
         "the process is running"
     );
     run(&["put", "after", "1", "--retry"]).assert().success();
-    run(&["get", "k39"]).assert().success();
+    run(&["get", "k9"]).assert().success();
 }
 
 #[test]
 fn all_acknowledged_writes_are_reported_when_all_disks_are_destroyed() {
     let (_folder, data) = directory();
-    let up = Up::steady(&["--raft", "--data-dir", &data]);
-    for key in ["a", "b", "c"] {
-        up.says(&["put", key, "1", "--retry"]);
-    }
-    up.says(&["wait", "equal"]);
+    let up = Up::stopped(&["--raft", "--data-dir", &data]);
+    put_keys(&up, "k", 0..3);
+
     up.says(&["kill", "all", "--wipe"]);
     // No disk records that the last write is committed, but it was acknowledged.
     assert_eq!(up.json(&["status", "--json"])["lost"]["count"], 3);
@@ -523,27 +510,31 @@ fn all_acknowledged_writes_are_reported_when_all_disks_are_destroyed() {
 #[test]
 fn write_with_unknown_outcome_is_not_lost_after_a_restart_in_sync_mode() {
     let (_folder, data) = directory();
-    let mut up = Up::steady(&["--replication", "sync", "--data-dir", &data]);
-    up.says(&["put", "a", "1"]);
-    up.says(&["kill", "node-1", "--wait"]);
-    up.run(&["put", "u", "1"]).assert().code(1);
-    up.says(&["down"]);
-    assert_eq!(up.ended(), Some(0));
-    let up = Up::steady(&["--data-dir", &data]);
-    up.says(&["wait", "equal"]);
+    let up = Up::stopped(&[
+        "--replication=sync",
+        "--write-timeout=200ms",
+        "--data-dir",
+        &data,
+    ]);
+    up.play("put a 1 --no-wait; time step 100ms; kill node-1; time step --until leader");
+
+    let step = up.play("put u 1 --no-wait; time step 250ms");
+    assert!(step.contains("is unknown"), "{step}");
+    end(up, false);
+
+    let up = Up::stopped(&["--data-dir", &data]);
+    settle(&up);
     assert_eq!(up.json(&["status", "--json"])["lost"]["count"], 0);
 }
 
 #[test]
 fn write_in_flight_when_its_leader_loses_its_disk_is_not_lost() {
-    // The followers do not elect another leader before the write arrives, since they would then refuse it.
-    let up = Up::steady(&["--election-timeout", "60s"]);
-    up.says(&["link", "from", "leader", "--delay", "2s"]);
-    up.says(&["put", "k", "v"]);
-    up.says(&["kill", "leader", "--wipe"]);
-    await_that("the write arrives", || {
-        up.says(&["keys", "--from", "node-2"]) == "k"
-    });
+    let up = Up::stopped(&[]);
+    up.play("link from leader --delay 100ms; put k v; kill leader --wipe");
+
+    // The write arrives before the election, after which the followers would refuse it.
+    assert_eq!(up.play("time step 150ms; keys --from node-2"), "k");
+
     let status = up.says(&["status"]);
     assert!(!status.contains("lost:"), "{status}");
     let log = up.says(&["logs"]);
@@ -557,15 +548,14 @@ fn write_in_flight_when_its_leader_loses_its_disk_is_not_lost() {
 #[test]
 fn writes_on_deleted_directories_are_lost_by_name() {
     let (_directory, data) = directory();
-    let up = Up::steady(&["--data-dir", &data]);
-    up.says(&["put", "one", "1"]);
-    up.says(&["put", "two", "2"]);
-    up.says(&["kill", "all"]);
+    let up = Up::stopped(&["--data-dir", &data]);
+    up.play("put one 1; put two 2; time step --until equal; kill all");
+
     for n in 1..=3 {
         let path = Path::new(&data).join(format!("node-{n}"));
         fs::remove_dir_all(path).expect("its directory");
     }
-    up.run(&["revive", "all", "--wait"]).assert().success();
+    up.play("revive all; time step --until leader");
     let status = up.says(&["status"]);
     let lost = "✗ lost: 2 acknowledged writes: two, one";
     assert!(status.contains(lost), "{status}");
@@ -573,17 +563,16 @@ fn writes_on_deleted_directories_are_lost_by_name() {
 
 #[test]
 fn missing_write_is_lost_if_its_node_returns_to_a_leader_without_it() {
-    let up = Up::steady(&[]);
-    up.says(&["kill", "node-2"]);
-    up.says(&["kill", "node-3"]);
-    up.says(&["put", "k", "v"]);
-    up.says(&["kill", "node-1"]);
-    up.run(&["revive", "node-2", "--wait"]).assert().success();
+    let up = Up::stopped(&[]);
+    up.play("kill node-2 node-3; put k v; time step 50ms; kill node-1");
+    up.play("revive node-2; time step --until leader");
+
     let status = up.says(&["status"]);
     let missing = "! missing: 1 acknowledged write is only on node-1, which is down; \
         it may be lost if another node leads when node-1 returns";
     assert!(status.contains(missing), "{status}");
-    up.run(&["revive", "node-1", "--wait"]).assert().success();
+
+    up.play("revive node-1; time step --until leader equal");
     let status = up.says(&["status"]);
     let lost = "✗ lost: 1 acknowledged write: k";
     assert!(
@@ -666,7 +655,7 @@ fn directory_of_another_cluster_stops_only_its_own_node() {
     fs::rename(place(&data), Path::new(&data).join("aside")).expect("to move");
     fs::remove_file(Path::new(&data).join("node-1.synced")).expect("to remove");
     fs::rename(place(&other), place(&data)).expect("to move");
-    let up = Up::steady(&["--data-dir", &data]);
+    let up = Up::restarted(&["--data-dir", &data]);
     let status = up.says(&["status"]);
     assert!(
         status.contains("holds the data of another cluster"),
@@ -692,13 +681,12 @@ fn damage(data: &str, node: &str) {
 fn user_learns_what_is_gone_with_a_majority_of_the_logs_and_can_go_back_to_a_kept_one() {
     let (directory, data) = directory();
     let mut up = Up::steady(&["--raft", "--data-dir", &data]);
-    let put = |up: &Up, keys: std::ops::Range<usize>| {
-        for n in keys {
-            up.says(&["put", &format!("k{n}"), "v", "--retry"]);
-        }
+    let put = |up: &Up, keys: Range<usize>| {
+        up.play("time stop; time step --until leader");
+        put_keys(up, "k", keys);
+        up.play("time run");
     };
     put(&up, 0..10);
-    up.run(&["wait", "equal"]).assert().success();
     up.says(&["kill", "node-3"]);
     put(&up, 10..20);
     up.says(&["down"]);
@@ -814,9 +802,9 @@ fn kept_directory_of_any_node_can_be_started_alone_in_every_mode() {
         let mode = up.json(&["status", "--json"])["mode"].clone();
         let is_old = |up: &Up| {
             await_that("all nodes vote", || {
+                up.fast_forward("leader equal");
                 !up.says(&["status"]).contains("recovering")
             });
-            up.run(&["wait", "equal"]).assert().success();
             assert_eq!(up.says(&["keys"]), "old", "{node} {flags:?}");
             assert_eq!(up.json(&["status", "--json"])["mode"], mode);
         };
@@ -824,7 +812,8 @@ fn kept_directory_of_any_node_can_be_started_alone_in_every_mode() {
         up.run(&["wait", "equal"]).assert().success();
         up.says(&["kill", node]);
         fs::rename(&place, &kept).expect("to move");
-        up.run(&["revive", node, "--wait"]).assert().success();
+        up.says(&["revive", node]);
+        up.fast_forward("leader equal");
         up.says(&["put", "new", "v", "--retry"]);
         up.run(&["wait", "equal"]).assert().success();
         // Follows the README.
@@ -835,7 +824,8 @@ fn kept_directory_of_any_node_can_be_started_alone_in_every_mode() {
         let place = directory.path().join("old").join(node);
         up.says(&["kill", node]);
         fs::rename(&place, &kept).expect("to move");
-        up.run(&["revive", node, "--wait"]).assert().success();
+        up.says(&["revive", node]);
+        up.fast_forward("leader equal");
         up.says(&["put", "new", "v", "--retry"]);
         up.says(&["kill", node]);
         fs::rename(&place, directory.path().join("newer")).expect("to move");
@@ -881,16 +871,16 @@ fn mode_in_which_a_write_was_made_decides_whether_it_is_lost() {
     for (before, after, lost) in [("async", "sync", 1), ("quorum", "async", 0)] {
         for is_crash in [false, true] {
             let (_directory, data) = directory();
-            let up = Up::steady(&["--replication", before, "--data-dir", &data]);
-            up.says(&["kill", "node-2", "node-3"]);
+            let up = Up::stopped(&["--replication", before, "--data-dir", &data]);
+
             // Only `async` acknowledges this write.
-            up.run(&["put", "alone", "1"]).assert().code(1 - lost);
-            up.says(&["kill", "node-1"]);
-            up.says(&["revive", "node-2", "node-3", "--wait"]);
-            up.says(&["put", "later", "1", "--retry"]);
+            up.play("kill node-2 node-3; put alone 1 --no-wait; time step 50ms; kill node-1");
+            up.play("revive node-2 node-3; time step --until leader");
+            up.play("put later 1 --no-wait; time step 100ms");
             end(up, is_crash);
-            let up = Up::steady(&["--replication", after, "--data-dir", &data]);
-            up.says(&["wait", "equal"]);
+
+            let up = Up::stopped(&["--replication", after, "--data-dir", &data]);
+            settle(&up);
             assert_eq!(up.says(&["keys"]), "later");
             let count = &up.json(&["lost", "--json"])["count"];
             assert_eq!(count, lost, "{before} to {after}, crash: {is_crash}");
@@ -905,11 +895,9 @@ fn writes_on_disks_that_vanish_with_their_marks_between_two_runs_are_reported() 
         (true, "! perhaps lost"),
     ] {
         let (_directory, data) = directory();
-        let up = Up::steady(&["--raft", "--data-dir", &data]);
-        up.says(&["kill", "node-3", "--wait"]);
-        for key in ["a", "b"] {
-            up.says(&["put", key, "1", "--retry"]);
-        }
+        let up = Up::led_by_node_1(&["--raft", "--data-dir", &data]);
+        up.play("time step 100ms; kill node-3");
+        put_keys(&up, "k", 0..2);
         end(up, is_crash);
         for node in ["node-1", "node-2"] {
             fs::remove_dir_all(format!("{data}/{node}")).expect("a directory");
@@ -931,7 +919,8 @@ fn older_copy_of_one_raft_node_and_its_mark_costs_no_write_at_the_next_start() {
     up.says(&["kill", "node-1", "node-2"]);
     let mut copy = contents(Path::new(&data));
     copy.retain(|path, _| path.to_string_lossy().contains("/node-2"));
-    up.says(&["revive", "node-2", "--wait"]);
+    up.says(&["revive", "node-2"]);
+    up.fast_forward("leader equal");
     up.says(&["transfer", "node-3"]);
     up.says(&["put", "new", "1", "--retry"]);
     crash(up);
@@ -946,21 +935,16 @@ fn older_copy_of_one_raft_node_and_its_mark_costs_no_write_at_the_next_start() {
     );
 }
 
-/// Runs commands that must succeed.
-fn run_all(up: &Up, commands: &str) {
-    for command in commands.split("; ") {
-        up.says(&command.split(' ').collect::<Vec<_>>());
-    }
-}
-
 #[test]
 fn members_that_raft_added_count_in_the_other_elections() {
     for election in ["lowest-id", "bully"] {
         let (_directory, data) = directory();
         let up = Up::steady(&["--raft", "--nodes", "1", "--data-dir", &data]);
-        run_all(&up, "add; add; kill node-1 --wait; put a 1 --retry");
+        up.play("add; add; kill node-1");
+        up.fast_forward("leader");
+        up.play("put a 1 --retry");
         end(up, false);
-        let up = Up::steady(&[
+        let up = Up::restarted(&[
             "--data-dir",
             &data,
             "--election",
@@ -968,14 +952,13 @@ fn members_that_raft_added_count_in_the_other_elections() {
             "--replication",
             "sync",
         ]);
-        run_all(
-            &up,
-            "wait equal; get a; kill all; kill node-1 --wipe; revive node-1",
-        );
+        up.play("wait equal; get a; kill all; kill node-1 --wipe; revive node-1");
         up.run(&["put", "alone", "1", "--timeout", "1s"])
             .assert()
             .code(1);
-        run_all(&up, "revive all --wait; wait equal; get a");
+        up.play("revive all");
+        up.fast_forward("leader equal");
+        up.play("get a");
     }
 }
 
@@ -983,10 +966,7 @@ fn members_that_raft_added_count_in_the_other_elections() {
 fn kept_directory_can_be_started_alone_after_the_members_have_changed() {
     let (directory, data) = directory();
     let up = Up::steady(&["--raft", "--data-dir", &data]);
-    run_all(
-        &up,
-        "put a 1 --retry; add; add; wait equal; remove node-1; remove node-2; wait equal",
-    );
+    up.play("put a 1 --retry; add; add; wait equal; remove node-1; remove node-2; wait equal");
     end(up, false);
     for node in ["node-1", "node-3", "node-5"] {
         let files = fs::read_dir(&data).expect("a directory").flatten();
@@ -997,25 +977,23 @@ fn kept_directory_can_be_started_alone_after_the_members_have_changed() {
         fs::rename(kept.expect("its disk").path(), old.join(node)).expect("to move");
         let old = old.to_str().expect("text");
         if node == "node-3" {
-            let up = Up::steady(&["--election", "bully", "--data-dir", old]);
+            let up = Up::restarted(&["--election", "bully", "--data-dir", old]);
             await_that("all nodes have recovered", || {
                 !up.says(&["status"]).contains("recovering")
             });
             end(up, false);
         }
-        let up = Up::steady(&["--raft", "--data-dir", old]);
-        run_all(&up, "put b 1 --retry; wait equal; get a");
+        let up = Up::restarted(&["--raft", "--data-dir", old]);
+        up.play("put b 1 --retry; wait equal; get a");
     }
 }
 
 #[test]
 fn cluster_whose_first_members_were_removed_can_start_again_without_any_disk() {
     let up = Up::steady(&["--raft"]);
-    run_all(
-        &up,
-        "add; add; remove node-1; remove node-2; kill all --wipe; revive all --bootstrap --wait",
-    );
-    run_all(&up, "put a 1 --retry; wait equal");
+    up.play("add; add; remove node-1; remove node-2; kill all --wipe; revive all --bootstrap");
+    up.fast_forward("leader");
+    up.play("put a 1 --retry; wait equal");
 }
 
 #[test]
@@ -1024,9 +1002,9 @@ fn disk_that_missed_a_change_of_mode_does_not_undo_it() {
     end(Up::steady(&["--data-dir", &data]), false);
     let meta = Path::new(&data).join("node-1/meta.json");
     let old = fs::read(&meta).expect("a file");
-    end(Up::steady(&["--raft", "--data-dir", &data]), false);
+    end(Up::restarted(&["--raft", "--data-dir", &data]), false);
     fs::write(&meta, old).expect("to restore");
-    let up = Up::steady(&["--data-dir", &data]);
+    let up = Up::restarted(&["--data-dir", &data]);
     assert_eq!(up.json(&["status", "--json"])["mode"]["election"], "raft");
 }
 
@@ -1034,14 +1012,12 @@ fn disk_that_missed_a_change_of_mode_does_not_undo_it() {
 fn lost_disk_with_a_shorter_but_different_log_is_reported() {
     for (is_crash, report) in [(false, "✗ 1 acknowledged write"), (true, "! perhaps lost")] {
         let (_directory, data) = directory();
-        let up = Up::steady(&["--data-dir", &data]);
-        run_all(
-            &up,
-            "partition node-1 --wait; put a 1 --to node-1; put b 1; put c 1",
-        );
+        let up = Up::stopped(&["--data-dir", &data]);
+        up.play("partition node-1; time step --until 2=leader");
+        up.play("put a 1 --to node-1; put b 1; put c 1; time step 50ms");
         end(up, is_crash);
         fs::remove_dir_all(format!("{data}/node-1")).expect("a directory");
-        let lost = Up::steady(&["--data-dir", &data]).says(&["lost"]);
+        let lost = Up::stopped(&["--data-dir", &data]).says(&["lost"]);
         assert!(lost.contains(report), "{lost}");
     }
 }
@@ -1049,13 +1025,10 @@ fn lost_disk_with_a_shorter_but_different_log_is_reported() {
 #[test]
 fn node_that_led_terms_alone_and_missed_the_change_to_raft_erases_no_committed_write() {
     let (_directory, data) = directory();
-    let up = Up::steady(&["--data-dir", &data]);
+    let up = Up::stopped(&["--data-dir", &data]);
     up.says(&["kill", "node-2", "node-3"]);
     for _ in 0..4 {
-        run_all(
-            &up,
-            "kill node-1; revive node-1 --wait; put alone 1 --retry",
-        );
+        up.play("kill node-1; revive node-1; time step --until leader; put alone 1");
     }
     end(up, false);
     let mut copy = contents(Path::new(&data));
@@ -1064,28 +1037,30 @@ fn node_that_led_terms_alone_and_missed_the_change_to_raft_erases_no_committed_w
     fs::remove_file(place.join("meta.json")).expect("a file");
     assert!(refused(&data, &["--raft"]).contains("cannot change the mode"));
     fs::remove_dir_all(&place).expect("a directory");
-    let up = Up::steady(&["--raft", "--data-dir", &data]);
+    let up = Up::restarted(&["--raft", "--data-dir", &data]);
     up.says(&["put", "committed", "1", "--retry"]);
     end(up, false);
     for (path, content) in copy {
         fs::write(path, content).expect("to restore");
     }
-    let up = Up::steady(&["--data-dir", &data]);
-    run_all(
-        &up,
-        "wait node-1=follower equal; get committed --consistency linearizable",
-    );
+    let up = Up::restarted(&["--data-dir", &data]);
+    up.play("wait node-1=follower equal; get committed --consistency linearizable");
 }
 
 #[test]
 fn lost_disk_without_an_acknowledged_write_of_its_own_is_no_loss() {
     let (_directory, data) = directory();
-    let up = Up::steady(&["--replication", "quorum", "--data-dir", &data]);
+    let up = Up::steady(&[
+        "--replication=quorum",
+        "--write-timeout=100ms",
+        "--data-dir",
+        &data,
+    ]);
     up.says(&["kill", "node-2", "node-3"]);
     up.run(&["put", "unknown", "1"]).assert().code(1);
     end(up, false);
     fs::remove_dir_all(format!("{data}/node-1")).expect("a directory");
-    let lost = Up::steady(&["--data-dir", &data]).says(&["lost"]);
+    let lost = Up::restarted(&["--data-dir", &data]).says(&["lost"]);
     assert!(lost.starts_with('✓'), "{lost}");
 }
 
@@ -1100,7 +1075,7 @@ fn cluster_that_lost_all_directories_keeps_its_nodes_and_mode_and_reports_the_lo
     }
     let up = Up::spawn(support::Home::new(), &["--data-dir", &data]);
     up.await_state();
-    run_all(&up, "revive all --bootstrap --wait; put b 1 --retry");
+    up.play("revive all --bootstrap --wait; put b 1 --retry");
     let status = up.says(&["status"]);
     assert!(
         status.contains("2 of 2 up, raft") && status.contains("✗ lost"),
@@ -1181,34 +1156,39 @@ fn data_directory_of_each_format_opens_whole() {
         let (_directory, data) = directory();
         copy_directory(&fixtures.join(name), Path::new(&data));
         // The second start reads what this version has made of the directory.
-        for k0 in ["12", "99"] {
-            let up = Up::steady(&["--data-dir", &data]);
-            up.says(&["wait", "equal"]);
+        for k0 in [12, 99] {
+            let up = Up::stopped(&["--data-dir", &data]);
+            settle(&up);
             let status = up.says(&["status"]);
             assert!(
                 status.contains("3 of 3 up, raft + quorum") && !status.contains("lost:"),
                 "{name}: {status}"
             );
-            let expected = [
-                ("k0", k0),
-                ("k1", "13"),
-                ("k2", "14"),
-                ("k4", "10"),
-                ("k5", "11"),
-                ("clé", r#"{"a":[1,null]}"#),
-            ];
+
+            let expected = json!({
+                "k0": k0, "k1": 13, "k2": 14, "k4": 10, "k5": 11, "clé": {"a": [1, null]},
+            });
             for node in ["node-1", "node-2", "node-3"] {
-                for (key, value) in expected {
-                    let read = ["get", key, "--from", node, "--consistency", "linearizable"];
-                    assert_eq!(up.says(&read), value, "{name}, {node}");
-                }
-                assert_eq!(
-                    up.says(&["keys", "--from", node]).lines().count(),
-                    expected.len()
-                );
+                assert_eq!(data_of(&up, node), expected, "{name}, {node}");
             }
-            up.says(&["put", "k0", "99"]);
+
+            let step = up.play("put k0 99 --no-wait; time step 50ms");
+            assert!(step.contains("acknowledges put k0"), "{step}");
             crash(up);
         }
     }
+}
+
+/// Returns the keys and values of a node as one object.
+fn data_of(up: &Up, node: &str) -> Value {
+    let mut data = Map::new();
+
+    for line in up.says(&["export", "--from", node]).lines() {
+        let mut entry: Value = line.parse().expect("JSON");
+        let key = entry["key"].as_str().expect("a key").to_owned();
+
+        data.insert(key, entry["value"].take());
+    }
+
+    data.into()
 }
