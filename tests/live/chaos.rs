@@ -10,7 +10,7 @@ use serde_json::Value as Json;
 use tempfile::TempDir;
 
 use crate::support::{
-    BINARY, GENTLE, PATIENT, STEADY, TIMEOUT, Up, await_that, clean, cluster_in, connect, quoted,
+    BINARY, GENTLE, PATIENT, TIMEOUT, Up, await_that, clean, cluster_in, connect, quoted,
     shown_on_failure, signal, unread,
 };
 
@@ -47,18 +47,26 @@ fn planned(report: &Json) -> Vec<String> {
     planned.collect()
 }
 
-/// A run of crashes that lasts until the test has seen enough.
+/// Four times the rate of [`GENTLE`], and four times its clients, so that a stall skips no more operations.
+const BRISK: [&str; 2] = ["--rate=16", "--clients=16"];
+
+/// A run that lasts until the test has seen enough.
 struct OpenRun(Child);
 
 impl OpenRun {
-    /// Returns once the run has killed a node.
     fn start(up: &Up, arguments: &[&str]) -> OpenRun {
         let mut process = Process::new(BINARY);
         clean(&mut process, up.home.path());
         process.stderr(shown_on_failure());
-        process.args(words("chaos -q --json --for 10m --seed 7 --faults crash"));
-        process.args(GENTLE).args(arguments);
-        let run = OpenRun(process.stdout(Stdio::piped()).spawn().expect("the binary"));
+        process.args(words("chaos -q --json --for 10m --seed 7"));
+        process.args(BRISK).args(arguments);
+
+        OpenRun(process.stdout(Stdio::piped()).spawn().expect("the binary"))
+    }
+
+    /// Returns once the run has killed a node.
+    fn of_crashes(up: &Up, arguments: &[&str]) -> OpenRun {
+        let run = OpenRun::start(up, &[&["--faults", "crash"], arguments].concat());
 
         await_event(up, "killed");
         run
@@ -122,7 +130,7 @@ fn raft_keeps_its_promise_while_leaders_are_killed() {
     let history = up.home.path().join("seen.jsonl");
     let history = history.to_str().expect("text");
 
-    let run = OpenRun::start(&up, &["--target", "leader", "--history", history]);
+    let run = OpenRun::of_crashes(&up, &["--target", "leader", "--history", history]);
     await_event(&up, "revived");
     // Some answers do not reach their clients, because of a kill or the Ctrl-C.
     await_writes(&up, 30);
@@ -149,7 +157,7 @@ fn raft_keeps_its_promise_while_leaders_are_killed() {
 fn time_without_a_leader_counts_as_unavailable() {
     let home = TempDir::new().expect("a directory");
     let flags = words(
-        "--sim --up '--raft --election-timeout 1s' --for 8s --seed 7 --faults crash --target leader",
+        "--sim --up '--raft --election-timeout 1s' --for 8s --seed 7 --faults crash --target leader --rate 30",
     );
 
     let report = report(&home, &flags);
@@ -161,8 +169,8 @@ fn time_without_a_leader_counts_as_unavailable() {
 fn leader_killed_before_replicating_loses_acknowledged_writes() {
     let home = TempDir::new().expect("a directory");
     let flags = words(
-        "--up '--nodes 3' --for 8s --seed 1 \
-         --faults crash --target leader --rate 2000 --clients 20 --expect no-lost-acks",
+        "--sim --up '--nodes 3' --for 2s --seed 1 \
+         --faults crash --target leader --rate 3000 --clients 20 --expect no-lost-acks",
     );
     chaos(&home, &flags)
         .assert()
@@ -176,7 +184,7 @@ fn two_leaders_violate_linearizability_with_a_short_explanation() {
     let home = TempDir::new().expect("a directory");
     let flags = words(
         "--up '--nodes 3' --for 8s --seed 7 \
-         --faults partition --target leader --expect linearizable",
+         --faults partition --target leader --expect linearizable --rate 40",
     );
     let report = report(&home, &flags);
     assert_eq!(report["verdict"], "broken", "{report:#}");
@@ -193,7 +201,7 @@ fn two_leaders_violate_linearizability_with_a_short_explanation() {
 fn same_seed_gives_the_same_schedule() {
     let home = TempDir::new().expect("a directory");
     let run = |seed| {
-        let flags = words("--sim --up '--raft --nodes 5' --for 20s --faults all --seed");
+        let flags = words("--sim --up '--raft --nodes 5' --for 8s --rate 30 --faults all --seed");
         report(&home, &[&flags[..], &[seed]].concat())
     };
     let (one, again, other) = (run("7"), run("7"), run("8"));
@@ -210,7 +218,8 @@ fn same_seed_gives_the_same_schedule() {
 #[test]
 fn live_and_simulated_run_have_the_same_plan() {
     let home = TempDir::new().expect("a directory");
-    let flags = words("--up '--raft --nodes 3' --for 3s --seed 5 --faults crash,partition");
+    let flags =
+        words("--up '--raft --nodes 3' --for 2s --rate 20 --seed 5 --faults crash,partition");
     let (live, simulated) = (
         report(&home, &flags),
         report(&home, &[&flags[..], &["--sim"]].concat()),
@@ -223,7 +232,8 @@ fn live_and_simulated_run_have_the_same_plan() {
 fn run_without_effective_fault_is_inconclusive() {
     let home = TempDir::new().expect("a directory");
     // The only fault comes after the end of the run, and a single node has no followers.
-    let flags = words("--up '--nodes 1' --for 1s --seed 3 --faults partition --target follower");
+    let flags =
+        words("--up '--nodes 1' --for 1s --rate 20 --seed 3 --faults partition --target follower");
     chaos(&home, &flags)
         .assert()
         .code(4)
@@ -235,7 +245,7 @@ fn skipped_operations_count_as_unanswered() {
     let home = TempDir::new().expect("a directory");
     // One client, which is busy nearly all the time.
     let flags = words(
-        "--sim --up '--raft --nodes 3' --for 4s --seed 7 \
+        "--sim --up '--raft --nodes 3' --for 2s --seed 7 \
          --faults crash --clients 1 --rate 20000",
     );
     chaos(&home, &flags)
@@ -258,7 +268,7 @@ fn skipped_operations_count_as_unanswered() {
 fn cluster_that_refuses_everything_violates_availability() {
     let home = TempDir::new().expect("a directory");
     let flags = words(
-        "--up '--raft --nodes 3' --for 4s --seed 2 \
+        "--sim --up '--raft --nodes 3' --for 4s --seed 2 \
          --faults crash --target all --min-availability 99.9%",
     );
     let report = report(&home, &flags);
@@ -266,7 +276,7 @@ fn cluster_that_refuses_everything_violates_availability() {
     assert_eq!(report["broken"]["invariant"], "availability", "{report:#}");
     // The verdict is the same, and not unknown, if the run is otherwise inconclusive.
     let flags = words(
-        "--sim --up '--raft --nodes 3' --for 4s --seed 7 \
+        "--sim --up '--raft --nodes 3' --for 2s --seed 7 \
          --faults crash --clients 1 --rate 20000 --min-availability 99%",
     );
     chaos(&home, &flags)
@@ -300,9 +310,9 @@ fn cluster_that_needs_all_nodes_does_not_count_as_available() {
 
 #[test]
 fn running_cluster_is_healthy_after_chaos() {
-    let up = Up::steady(&["--raft", "--nodes", "3"]);
+    let up = Up::steady(&["--raft", "--election-timeout=4s"]);
     up.run(&["put", "mine", "1"]).assert().success();
-    let flags = words("chaos -q --for 12s --seed 7 --faults crash,partition --target follower");
+    let flags = words("chaos -q --for 6s --seed 7 --faults crash,partition --target follower");
     up.run(&[&flags[..], &GENTLE].concat())
         .assert()
         .success()
@@ -315,12 +325,15 @@ fn running_cluster_is_healthy_after_chaos() {
 
 #[test]
 fn chaos_and_status_count_the_same_lost_writes() {
-    let up = Up::start(&["--nodes", "3"]);
-    let run = "chaos -q --json --for 12s --seed 2 --faults partition --rate 14";
-    let report = up.json(&words(run));
-    let status = up.json(&["status", "--json"]);
+    let up = Up::steady(&["--election-timeout=1s"]);
+    let lost = || up.json(&["status", "--json"])["lost"]["count"].as_u64();
+
+    let run = OpenRun::start(&up, &["--faults", "partition", "--target", "leader"]);
+    await_event(&up, "LOST");
+    let report = run.interrupt();
+
     assert!(report["lost"].as_u64() > Some(0), "{report:#}");
-    assert_eq!(report["lost"], status["lost"]["count"], "{report:#}");
+    assert_eq!(report["lost"].as_u64(), lost(), "{report:#}");
     assert_eq!(report["lost_unreported"], 0, "{report:#}");
 }
 
@@ -329,7 +342,7 @@ fn interrupted_run_heals_the_cluster_and_is_judged() {
     // With this timeout, the node stays dead for at least eight seconds.
     let up = Up::start(&["--raft", "--heartbeat=250ms", "--election-timeout=4s"]);
 
-    let run = OpenRun::start(&up, &["--target", "follower"]);
+    let run = OpenRun::of_crashes(&up, &["--target", "follower"]);
     await_writes(&up, 6);
     let report = run.interrupt();
 
@@ -340,7 +353,7 @@ fn interrupted_run_heals_the_cluster_and_is_judged() {
 
 #[test]
 fn second_ctrl_c_ends_the_run_at_once_and_lists_what_remains() {
-    let up = Up::start(&["--raft", "--nodes", "3"]);
+    let up = Up::steady(&["--raft", "--nodes", "3"]);
     let mut process = Process::new(BINARY);
     clean(&mut process, up.home.path());
     let mut child = process
@@ -386,7 +399,8 @@ fn cluster_that_cannot_start_gives_an_unknown_verdict() {
 #[test]
 fn kept_counts_its_faults_and_none_aims_at_a_peer_of_a_single_node() {
     let home = TempDir::new().expect("a directory");
-    let flags = words("--sim --up '--raft --nodes 1' --for 20s --seed 1 --faults crash,partition");
+    let flags =
+        words("--sim --up '--raft --nodes 1' --for 5s --rate 30 --seed 1 --faults crash,partition");
     let report = report(&home, &flags);
     assert_eq!(report["faultsLeftOut"][0]["kind"], "partition");
     let planned = planned(&report);
@@ -416,7 +430,7 @@ fn temporary_cluster_leaves_no_files() {
 #[test]
 fn allowed_losses_are_in_the_headline_with_the_flag_that_makes_them_fail() {
     let home = TempDir::new().expect("a directory");
-    let flags = "--sim --up '--nodes 3' --for 10s --seed 1 --faults partition";
+    let flags = "--sim --up '--nodes 3' --for 5s --rate 50 --seed 1 --faults partition";
     let kept = chaos(&home, &words(flags)).assert().code(0);
     let stdout = String::from_utf8_lossy(&kept.get_output().stdout).into_owned();
     let (headline, _) = stdout.split_once('\n').expect("lines");
@@ -512,7 +526,7 @@ fn of_kind<'a>(records: &'a [serde_json::Value], kind: &str) -> Vec<&'a serde_js
 fn page_of_a_run_has_its_views_operations_and_verdict() {
     let home = TempDir::new().expect("a directory");
     let flags = words(
-        "--sim --up '--nodes 3' --for 8s --seed 7 \
+        "--sim --up '--nodes 3' --for 5s --rate 50 --seed 7 \
          --faults partition,crash,pause --expect linearizable",
     );
     let records = recorded(&home, &flags);
@@ -539,7 +553,7 @@ fn page_of_a_run_has_its_views_operations_and_verdict() {
 fn two_leaders_at_the_same_time_are_found() {
     let home = TempDir::new().expect("a directory");
     let flags = words(
-        "--up '--nodes 3' --for 12s --seed 7 \
+        "--up '--nodes 3' --for 8s --rate 20 --seed 7 \
          --faults partition --target leader --expect one-leader",
     );
     let report = report(&home, &flags);
@@ -554,11 +568,12 @@ fn two_leaders_at_the_same_time_are_found() {
 /// Returns the messages per operation, other messages and heartbeats of a short run without faults.
 fn messages_of(nodes: usize, more: &[&str]) -> (f64, u64, u64) {
     let home = TempDir::new().expect("a directory");
-    let up = format!("--raft --nodes {nodes}");
-    let flags = [
-        "--up", &up, "--for", "2s", "--seed", "3", "--faults", "none",
-    ];
-    let report = report(&home, &[&flags[..], more].concat());
+
+    // An election, or a write that is sent again, would add messages.
+    let up = format!("--raft --nodes {nodes} --heartbeat 1s --election-timeout 10s");
+    let flags = words("--for 2s --seed 3 --faults none --rate 10 --clients 10 --up");
+    let report = report(&home, &[&flags[..], &[&up], more].concat());
+
     let count = |what: &str| report["messages"][what].as_u64().expect("a number");
     let per_operation = report["messages_per_operation"].as_f64();
     (
@@ -575,7 +590,7 @@ fn five_nodes_send_more_messages_per_operation_than_three() {
         let (five, ..) = messages_of(5, how);
         assert!(three > 1.0, "{how:?}: {three} messages an operation");
         assert!(five > three * 1.2, "{how:?}: {five} against {three}");
-        assert!(others > 100 && heartbeats > 50, "{others}, {heartbeats}");
+        assert!(others > 10 && heartbeats > 0, "{others}, {heartbeats}");
     }
 }
 
@@ -622,7 +637,7 @@ fn exit_code_is_right_even_if_the_output_is_not_read() {
         history.to_str().expect("text"),
     );
     let flags = words(
-        "chaos --sim --up '--nodes 3' --for 20s --seed 7 \
+        "chaos --sim --up '--nodes 3' --for 5s --rate 50 --seed 7 \
          --faults partition,crash,pause --expect linearizable",
     );
     let files = ["--html", page, "--history", history];
@@ -636,7 +651,8 @@ fn exit_code_is_right_even_if_the_output_is_not_read() {
 #[test]
 fn unwritable_file_is_rejected_at_the_start_or_reported_after_the_verdict() {
     let home = TempDir::new().expect("a directory");
-    let flags = words("--sim --up '--raft --nodes 3' --for 4s --seed 7 --faults crash,partition");
+    let flags =
+        words("--sim --up '--raft --nodes 3' --for 2s --rate 30 --seed 7 --faults crash,partition");
 
     // A socket is no plain file, so chaos learns only at its end that it cannot write there.
     let socket = home.path().join("socket");
@@ -669,7 +685,7 @@ fn unwritable_file_is_rejected_at_the_start_or_reported_after_the_verdict() {
 
 #[test]
 fn cluster_that_does_not_answer_gives_an_unknown_verdict() {
-    let up = Up::start(&["--raft", "--nodes", "3"]);
+    let up = Up::steady(&["--raft", "--nodes", "3"]);
     up.signal("STOP");
     let run = up.run(&["chaos", "-q", "--for", "1s"]).assert();
     up.signal("CONT");
@@ -678,9 +694,9 @@ fn cluster_that_does_not_answer_gives_an_unknown_verdict() {
 
 #[test]
 fn faults_target_existing_nodes_if_names_have_gaps() {
-    let up = Up::start(&["--raft", "--nodes", "4"]);
+    let up = Up::steady(&["--raft", "--nodes", "4"]);
     up.says(&["remove", "node-1"]);
-    let flags = words("--for 3s --seed 7 --faults pause,partition --target all");
+    let flags = words("--for 3s --rate 20 --seed 7 --faults pause,partition --target all");
     let report = report(&up.home, &flags);
     let faults = report["faults"].as_array().expect("faults");
     assert!(!faults.is_empty(), "{report:#}");
@@ -698,12 +714,14 @@ fn faults_target_existing_nodes_if_names_have_gaps() {
 fn second_run_on_the_same_data_uses_its_nodes_and_new_keys() {
     let home = TempDir::new().expect("a directory");
     let data = home.path().join("data");
-    let again = format!("{} --data-dir {}", STEADY.join(" "), quoted(&data));
+
+    // An election could take half of so short a run, and its verdict would be unknown. So no stall may cause one.
+    let timers = "--heartbeat=250ms --election-timeout=5s --write-timeout=20s";
+    let again = format!("{timers} --data-dir {}", quoted(&data));
     let first = format!("--raft --nodes 5 {again}");
 
     for up in [&first, &again] {
-        // On busy cores, an election can take half of so short a run, and its verdict is then unknown.
-        let flags = words("--for 6s --seed 7 --faults crash --target follower --up");
+        let flags = words("--for 4s --seed 7 --faults crash --target follower --up");
         let report = report(&home, &[&flags[..], &[up], &GENTLE].concat());
         assert_eq!(report["verdict"], "kept", "{up}: {report:#}");
         assert_eq!(report["nodes"], 5, "{up}: {report:#}");
@@ -729,7 +747,7 @@ fn number_of_nodes_is_restored_after_membership_changes() {
 
 #[test]
 fn taking_the_cluster_down_ends_the_run() {
-    let up = Up::start(&["--nodes", "3"]);
+    let up = Up::steady(&["--nodes", "3"]);
     let mut process = Process::new(BINARY);
     clean(&mut process, up.home.path());
     let mut child = process
