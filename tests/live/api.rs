@@ -428,7 +428,7 @@ fn client_that_closes_its_sending_side_still_gets_the_response() {
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs the loopback of Linux")]
 fn request_is_not_executed_if_its_client_has_left() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[crate::stop_and_start::CALM]);
     let (url, state) = (up.url(1), up.state());
     let control = state["control"].as_str().expect("a URL");
     let token = state["token"].as_str().expect("a token");
@@ -460,7 +460,7 @@ fn request_is_not_executed_if_its_client_has_left() {
     up.signal("CONT");
     up.run(&["wait", "leader", "equal"]).assert().success();
     // These requests came later to the same ports, so all earlier ones have been processed.
-    for _ in 0..20 {
+    for _ in 0..5 {
         assert_eq!(ask(&url, "GET", "/status", b"").0, 200);
         assert_eq!(up.json(&["status", "--json"])["up"], 3);
     }

@@ -624,7 +624,11 @@ fn logs_and_wait_take_roles() {
 
 #[test]
 fn sim_reports_its_counts_under_their_old_names_too() {
-    let met = Up::steady(&[]).json(&["sim", "--seed", "1", "--json"])["met"].take();
+    let home = Home::new();
+    let mut sim = cluster_in(home.path(), &["sim", "--seed=1", "--for=2s", "--json"]);
+    let report = sim.assert().success().get_output().stdout.clone();
+
+    let met = &serde_json::from_slice::<serde_json::Value>(&report).expect("JSON")["met"];
     assert!(met["a message doubled"].is_u64());
     assert_eq!(met["a message doubled"], met["a duplicated message"]);
 }

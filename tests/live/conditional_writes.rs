@@ -74,10 +74,12 @@ fn version_survives_snapshots_and_a_change_of_leader() {
     let up = Up::steady(&["--raft", "--snapshot-every", "5"]);
     up.says(&["put", "k", "first"]);
     let version = up.says(&["get", "k", "--only-version"]);
+    let leader = crate::faults::leader(&up);
     for n in 0..40 {
-        up.says(&["put", "other", &n.to_string()]);
+        up.put_at(leader, "other", &n.to_string());
     }
-    up.run(&["kill", "leader", "--wait"]).assert().success();
+    up.play("kill leader");
+    up.fast_forward("leader equal");
     assert_eq!(up.says(&["get", "k", "--only-version"]), version);
     up.says(&["put", "k", "second", "--if-version", &version]);
     let stale = up
@@ -116,7 +118,8 @@ fn write_with_idempotency_key_takes_effect_once_despite_a_new_leader() {
     let written = up.says(&["get", "n", "--only-version"]);
     // Repeated writes get the answer of the first one and have no effect, even at another leader.
     up.says(&write);
-    up.run(&["kill", "leader", "--wait"]).assert().success();
+    up.play("kill leader");
+    up.fast_forward("leader equal");
     up.says(&write);
     assert_eq!(up.says(&["get", "n", "--only-version"]), written);
     up.says(&["put", "n", "2"]);

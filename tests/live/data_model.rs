@@ -307,11 +307,11 @@ fn play(seed: u64) {
 
 #[test]
 fn no_command_and_no_hint_loses_a_key() {
-    (0..2).for_each(play);
+    play(0);
 }
 
 #[test]
 #[ignore = "it takes minutes"]
 fn no_command_and_no_hint_loses_a_key_at_length() {
-    (2..40).for_each(play);
+    (1..40).for_each(play);
 }

@@ -121,9 +121,17 @@ fn exercise_2_shows_a_stale_read_only_with_async_replication() {
         "--consistency linearizable",
         "mango",
     ];
-    let printed = run_exercise(&["2"], "", 0);
+    let printed = run_exercise(&["2", "--step"], &"\n".repeat(100), 0);
     in_order(&printed, &lines);
     in_order(&printed, &["apple", "eventual", "kiwi", "(after "]);
+
+    let frame = [
+        "The rule of lowest-id + async: The leader acknowledges a write",
+        "Compared:",
+        "acknowledged write)\n        lowest-id + async: fruit",
+    ];
+    in_order(&printed, &frame);
+
     let printed = run_exercise(&["2", "--lang", "fr"], "", 0);
     in_order(&printed, &lines);
     in_order(&printed, &["apple", "événementielle", "kiwi", "(après "]);
@@ -743,16 +751,4 @@ fn lesson_is_saved_while_another_one_runs() {
 
     assert!(file.exists());
     up.says(&["status", "--cluster", "exercise"]);
-}
-
-#[test]
-fn exercise_2_begins_with_the_rule_for_writes_and_ends_with_whole_labels() {
-    let printed = run_exercise(&["2", "--step"], &"\n".repeat(100), 0);
-    let lines = [
-        "The rule of lowest-id + async: The leader acknowledges a write",
-        "Compared:",
-        "acknowledged write)\n        lowest-id + async: fruit",
-    ];
-
-    in_order(&printed, &lines);
 }

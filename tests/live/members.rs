@@ -49,8 +49,9 @@ fn voters(up: &Up) -> Vec<String> {
 #[test]
 fn added_node_catches_up_votes_and_counts_for_the_majority() {
     let up = Up::steady(&["--raft", "--snapshot-every", "10"]);
+    let leader = crate::faults::leader(&up);
     for n in 0..50 {
-        up.says(&["put", &format!("k{n}"), "v"]);
+        up.put_at(leader, &format!("k{n}"), r#""v""#);
     }
     let added = up.json(&["add", "--json"]);
     assert_eq!(added["id"], "node-4");
@@ -64,9 +65,8 @@ fn added_node_catches_up_votes_and_counts_for_the_majority() {
     assert_eq!(up.says(&["get", "k49", "--from", "node-4"]), "v");
     // Three of five nodes are a majority, so the added nodes count.
     assert_eq!(up.says(&["add"]).split(' ').next(), Some("node-5"));
-    up.says(&["kill", "node-1"]);
-    up.says(&["kill", "node-2"]);
-    up.run(&["wait", "leader", PATIENT]).assert().success();
+    up.play("kill node-1 node-2");
+    up.fast_forward("leader");
     up.says(&["put", "of-five", "three"]);
 }
 
@@ -150,12 +150,10 @@ fn removal_is_refused_if_it_would_leave_no_majority() {
     let up = Up::steady(&["--raft"]);
     up.says(&["transfer", "node-1"]);
     up.says(&["kill", "node-3"]);
-    // Waits until the leader has not heard node-3 for an election timeout, which is six heartbeats. The heartbeats that
-    // node-2 receives measure this time.
-    let before = number_of(&up, 2, "received");
-    await_that("an election timeout", || {
-        number_of(&up, 2, "received") >= before + 10
-    });
+
+    // Then the leader has not heard node-3 for an election timeout.
+    up.play("time stop; time step 2500ms; time run");
+
     let refused = up.run(&["remove", "node-2"]).assert();
     let message = String::from_utf8_lossy(&refused.code(1).get_output().stderr).into_owned();
     assert!(
@@ -163,8 +161,14 @@ fn removal_is_refused_if_it_would_leave_no_majority() {
         "{message}"
     );
     up.says(&["put", "k", "v"]);
-    // Without a leader, the commands fail instead of waiting forever.
-    up.says(&["kill", "node-2"]);
+}
+
+#[test]
+fn change_of_members_without_a_majority_fails_instead_of_waiting_forever() {
+    // A command gives up after ten election timeouts.
+    let up = Up::led_by_node_1(&["--raft", "--heartbeat=20ms", "--election-timeout=100ms"]);
+    up.play("kill node-2 node-3; time run");
+
     up.run(&["remove", "node-3"]).assert().code(1);
     up.run(&["add"]).assert().code(1);
 }
@@ -231,10 +235,8 @@ fn node_stays_up_and_can_be_removed_if_the_outcome_of_its_addition_is_unknown() 
         }
         up.says(&["heal"]);
         up.says(&["revive", first]);
-        // A node that is no member follows no leader, and `wait` does not wait for it.
-        up.run(&["wait", "leader", "equal", PATIENT])
-            .assert()
-            .success();
+        // A node that is no member follows no leader, and the conditions leave it out.
+        up.fast_forward("leader equal");
         let has_role = |row: &str| {
             ["node-4", " up ", role]
                 .iter()
@@ -261,7 +263,8 @@ fn removal_with_unknown_outcome_can_be_repeated() {
         }
         up.says(&["heal"]);
         up.says(&["revive", first]);
-        up.run(&["revive", "all", "--wait"]).assert().success();
+        up.says(&["revive", "all"]);
+        up.fast_forward("leader equal");
         assert_eq!(up.says(&["remove", "node-3"]), "node-3 removed");
         // Node-3 may have been the leader.
         up.run(&["wait", "leader", PATIENT]).assert().success();
@@ -300,6 +303,7 @@ fn deposed_leader_cannot_remove_a_member() {
         status["leader"].as_str().map(str::to_owned)
     };
     await_that("another leads", || {
+        up.play("time stop; time step 2s; time run");
         leader().is_some_and(|id| id != "node-1")
     });
     let message = up.says(&["add"]);
@@ -312,9 +316,7 @@ fn deposed_leader_cannot_remove_a_member() {
         "{message}"
     );
     up.says(&["heal"]);
-    up.run(&["wait", "leader", "equal", PATIENT])
-        .assert()
-        .success();
+    up.fast_forward("leader equal");
     assert_eq!(voters(&up).len(), 6);
     assert_eq!(up.says(&["remove", "node-6"]), "node-6 removed");
     assert_eq!(voters(&up).len(), 5);

@@ -108,7 +108,8 @@ fn run_eight_steps(expected: &Expected) {
     );
     assert!(refusal.starts_with(&shown), "{refusal}");
     // 6. Kill the leader.
-    up.run(&["kill", &first, "--wait"]).assert().success();
+    up.says(&["kill", &first]);
+    up.fast_forward("leader");
     let second = leader(&up);
     match expected.leaders {
         Some((_, next)) => assert_eq!(second, next),
@@ -128,7 +129,8 @@ fn run_eight_steps(expected: &Expected) {
         );
     }
     // 8. Revive the old leader. It catches up, and writes are acknowledged again.
-    up.run(&["revive", &first, "--wait"]).assert().success();
+    up.says(&["revive", &first]);
+    up.fast_forward("leader equal");
     if expected.takes_over_again {
         let condition = format!("{first}=leader");
         up.run(&["wait", &condition]).assert().success();
@@ -214,9 +216,10 @@ fn leader_without_majority_steps_down_and_reports_why() {
     let up = Up::steady(&["--raft"]);
     up.says(&["kill", "follower"]);
     up.says(&["kill", "follower"]);
-    await_that("it steps down", || {
-        up.says(&["logs"]).contains("it hears 1 of 3 voters")
-    });
+
+    let log = up.play("time stop; time step 4s; time run; logs");
+    assert!(log.contains("it hears 1 of 3 voters"), "{log}");
+
     let survivor = up.json(&["status", "--json"])["nodes"]
         .as_array()
         .and_then(|nodes| nodes.iter().position(|node| node["state"] == "up"));
@@ -235,10 +238,12 @@ fn leader_without_majority_steps_down_and_reports_why() {
 #[test]
 fn follower_answers_linearizable_reads() {
     let up = Up::steady(&["--raft"]);
+    let leader = number(&leader(&up));
+    let url = up.url(follower(&up));
+
     for n in 0..20 {
-        let value = n.to_string();
-        up.run(&["put", "k", &value]).assert().success();
-        let url = up.url(follower(&up));
+        up.put_at(leader, "k", &n.to_string());
+
         let (status, answer) = get(&url, "/key/k?consistency=linearizable");
         assert_eq!(
             (status, &answer["value"]),

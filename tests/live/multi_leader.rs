@@ -359,15 +359,17 @@ fn shipped_scenario_goes_as_written_but_not_in_the_simulator() {
 
 #[test]
 fn exercise_shows_both_rules_in_both_languages() {
-    for (lang, lost) in [
-        ("en", "acknowledged writes lost: 2"),
-        ("fr", "écritures confirmées perdues : 2"),
-    ] {
+    let english = ["acknowledged writes lost: 2", "All results are as expected"];
+    let french = ["écritures confirmées perdues : 2"];
+    let commands = ["$ cluster lost price", "--nodes 4 --raft"];
+
+    for (lang, sentences) in [("en", &english[..]), ("fr", &french)] {
         let (code, text) = outcome(Home::new().path(), &["exercise", "4", "--lang", lang]);
-        assert!(
-            code == 0 && text.contains(lost) && text.contains("$ cluster lost price"),
-            "{text}"
-        );
+        assert_eq!(code, 0, "{text}");
+
+        for part in sentences.iter().chain(&commands) {
+            assert!(text.contains(part), "{part}: {text}");
+        }
     }
 }
 

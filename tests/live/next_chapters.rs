@@ -124,11 +124,3 @@ fn menu_tells_the_exercises_of_the_chapter_from_the_additions() {
         }
     }
 }
-
-#[test]
-fn exercise_4_has_its_raft_part_in_the_terminal_and_does_not_cite_the_chapter() {
-    let printed = exercise(&["4"]);
-
-    assert!(printed.contains("--nodes 4 --raft"), "{printed}");
-    assert!(printed.contains("All results are as expected"), "{printed}");
-}

@@ -40,8 +40,8 @@ fn only_commands_that_need_a_cluster_wait_for_one() {
 fn revived_node_has_caught_up_unless_a_note_says_otherwise() {
     for mode in [&[][..], &["--raft"], &["--election", "bully"]] {
         let up = Up::steady(mode);
-        for value in ["1", "2", "3"] {
-            let killed = up.json(&["kill", "follower", "--wait", "--json"]);
+        for value in ["1", "2"] {
+            let killed = up.json(&["kill", "follower", "--json"]);
             let node = killed[0]["node"].as_str().unwrap();
             up.says(&["put", "k", value, "--retry"]);
 

@@ -40,11 +40,7 @@ macro_rules! scenarios {
         }
 
         mod simulated {
-            $(#[test] fn $test() {
-                for seed in ["1", "2", "3"] {
-                    super::goes_as_written($name, &["--sim", "--seed", seed]);
-                }
-            })*
+            $(#[test] fn $test() { super::goes_as_written($name, &["--sim", "--seed", "1"]); })*
         }
     };
 }
@@ -74,6 +70,16 @@ scenarios! {
     slow_disk_does_not_depose_the_leader: "slow-disk",
     split_brain_loses_the_writes_of_one_side: "split-brain",
     stale_bully_wins_the_election: "stale-bully",
+}
+
+#[test]
+#[ignore = "it simulates each scenario with nine more seeds"]
+fn scenarios_go_as_written_at_length() {
+    for name in TESTED {
+        for seed in 2..=10 {
+            goes_as_written(name, &["--sim", "--seed", &seed.to_string()]);
+        }
+    }
 }
 
 #[test]

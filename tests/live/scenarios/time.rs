@@ -69,8 +69,11 @@ fn several_leaders_refuse_the_step() {
     run(&home, &[&file]).assert().code(2);
 }
 
+/// `next_chapters` plays these lessons live.
 #[test]
-fn lessons_in_stopped_time_go_as_written() {
+fn lessons_in_stopped_time_go_as_written_in_the_simulator() {
+    let home = TempDir::new().expect("a directory");
+
     for name in [
         "cap-raft",
         "consistency-follower",
@@ -78,6 +81,9 @@ fn lessons_in_stopped_time_go_as_written() {
         "log-commit",
         "log-repair",
     ] {
-        check(&text(&format!("lessons/{name}")), 0, "AS WRITTEN");
+        let file = written(&home, &text(&format!("lessons/{name}")));
+
+        let played = run(&home, &[&file, "--sim"]).assert().success();
+        played.stdout(predicates::str::contains("AS WRITTEN"));
     }
 }
