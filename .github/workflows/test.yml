@@ -1,4 +1,4 @@
-# Runs the two commands of the README on a new machine.
+# Runs the two commands of the README on a new machine, the linters, and the oldest Rust that the README promises.
 name: test
 
 on:
@@ -35,3 +35,30 @@ jobs:
 
       - name: cargo test
         run: cargo test
+
+  lint:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+
+      - name: Install Rust
+        run: |
+          rustup toolchain install stable --profile minimal --component rustfmt,clippy --no-self-update
+          rustup default stable
+
+      - name: rustfmt
+        run: cargo fmt --check
+
+      # `--all-targets` leaves out the tests that plain `cargo test` does not run.
+      - name: clippy
+        run: cargo clippy --locked --all-targets --test programs --test browser --test release -- -D warnings
+
+  oldest-rust:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+
+      - name: Check all targets
+        run: scripts/check-oldest-rust
