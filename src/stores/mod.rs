@@ -20,6 +20,8 @@ use crate::model::wire::store::ClientCapabilities;
 
 /// The value of a key and its version; `None` if the key does not exist.
 pub(crate) type ReadResult = Result<Option<(Value, Option<String>)>, RequestError>;
+/// The concurrent values of a key, and their version.
+pub(crate) type SiblingsResult = Result<(Vec<Value>, Option<String>), RequestError>;
 pub(crate) type WriteResult = Result<WriteOutcome, RequestError>;
 
 /// A client of all nodes of one cluster. Many tasks use it at once, and may drop its futures at any time.
@@ -49,13 +51,12 @@ pub(crate) trait StoreClient: Send + Sync {
         consistency: Consistency,
     ) -> BoxFuture<'a, ReadResult>;
 
-    /// Returns all concurrent values of the key, and their version.
     fn get_siblings<'a>(
         &'a self,
         node: &'a NodeId,
         key: &'a Key,
         consistency: Consistency,
-    ) -> BoxFuture<'a, Result<(Vec<Value>, Option<String>), RequestError>> {
+    ) -> BoxFuture<'a, SiblingsResult> {
         boxed(async move {
             let found = self.get(node, key, consistency).await?;
             Ok(found

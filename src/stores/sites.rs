@@ -21,7 +21,9 @@ use crate::model::wire::dump::{EntryPage, name_key};
 use crate::model::wire::siblings;
 use crate::model::wire::store::ClientCapabilities;
 use crate::stores::bytes::to_stored;
-use crate::stores::{Page, RawEntry, ReadResult, Scan, StoreClient, StoreClients, WriteResult};
+use crate::stores::{
+    Page, RawEntry, ReadResult, Scan, SiblingsResult, StoreClient, StoreClients, WriteResult,
+};
 
 /// The callers have shorter timeouts of their own.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -168,7 +170,7 @@ impl StoreClient for SitesClient {
         node: &'a NodeId,
         key: &'a Key,
         consistency: Consistency,
-    ) -> BoxFuture<'a, Result<(Vec<Value>, Option<String>), RequestError>> {
+    ) -> BoxFuture<'a, SiblingsResult> {
         boxed(async move {
             self.http
                 .get_siblings(self.url(node)?, key, consistency)
