@@ -50,9 +50,11 @@ jobs:
       - name: rustfmt
         run: cargo fmt --check
 
-      # `--all-targets` leaves out the tests that plain `cargo test` does not run.
+      # `--all-targets` leaves out the tests that plain `cargo test` does not run, even if they are named beside it.
       - name: clippy
-        run: cargo clippy --locked --all-targets --test programs --test browser --test release -- -D warnings
+        run: |
+          cargo clippy --locked --all-targets -- -D warnings
+          cargo clippy --locked --test programs --test browser --test release -- -D warnings
 
   oldest-rust:
     runs-on: ubuntu-latest
