@@ -27,8 +27,13 @@ fn main() {
 /// Without the optimizer, the program has about 300,000 addresses of functions. If it is position-independent, the
 /// loader relocates them at each start, which takes a third of the time of a command such as `put`.
 fn link_at_fixed_address() {
-    // macOS and musl require a position-independent program.
-    if std::env::var("TARGET").is_ok_and(|target| target.ends_with("-linux-gnu")) {
+    let variable = |name| std::env::var(name).unwrap_or_default();
+
+    // macOS requires a position-independent program, and the flag would cancel that of a static link.
+    let has_glibc = variable("TARGET").ends_with("-linux-gnu");
+    let is_static = variable("CARGO_CFG_TARGET_FEATURE").contains("crt-static");
+
+    if has_glibc && !is_static {
         println!("cargo::rustc-link-arg-bins=-no-pie");
     }
 }
