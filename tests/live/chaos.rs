@@ -268,7 +268,7 @@ fn skipped_operations_count_as_unanswered() {
 fn cluster_that_refuses_everything_violates_availability() {
     let home = TempDir::new().expect("a directory");
     let flags = words(
-        "--sim --up '--raft --nodes 3' --for 4s --seed 2 \
+        "--up '--raft --nodes 3' --for 4s --rate 40 --seed 2 \
          --faults crash --target all --min-availability 99.9%",
     );
     let report = report(&home, &flags);

@@ -68,13 +68,15 @@ fn settle(up: &Up) {
     up.play("time step 100ms; time step --until leader equal; time step 200ms");
 }
 
-/// Writes the value `v` to a key for each number. The time of the cluster must be stopped.
+/// Writes each number to a key that ends in it. The time of the cluster must be stopped.
 fn put_keys(up: &Up, prefix: &str, numbers: Range<usize>) {
     let leader = faults::leader(up);
 
     for number in numbers {
         let path = format!("/key/{prefix}{number}");
-        let (status, _, body) = ask_with(&up.url(leader), "PUT", &path, NO_WAIT, br#""v""#);
+        let value = number.to_string();
+
+        let (status, _, body) = ask_with(&up.url(leader), "PUT", &path, NO_WAIT, value.as_bytes());
         assert!((200..300).contains(&status), "{body}");
     }
 
@@ -194,7 +196,7 @@ fn torn_log_is_truncated_and_a_damaged_log_stops_only_its_own_node() {
         fs::write(&log, [&intact[..], &intact[..20]].concat()).expect("to write");
         let up = Up::stopped(&flags);
         settle(&up);
-        assert_eq!(up.says(&["get", "k19", "--from", "node-1"]), "v");
+        assert_eq!(up.says(&["get", "k19", "--from", "node-1"]), "19");
         crash(up);
         // Flips a bit in the middle.
         let log = log_of(&data, "node-1");
@@ -204,7 +206,7 @@ fn torn_log_is_truncated_and_a_damaged_log_stops_only_its_own_node() {
         fs::write(&log, &damaged).expect("to write");
         let up = Up::stopped(&flags);
         settle(&up);
-        assert_eq!(up.says(&["get", "k19"]), "v");
+        assert_eq!(up.says(&["get", "k19"]), "19");
         let status = up.says(&["status"]);
         let moved = format!("move {data}/node-1 away");
         let named = log.to_string_lossy();
@@ -225,14 +227,14 @@ fn torn_log_is_truncated_and_a_damaged_log_stops_only_its_own_node() {
         up.play("revive node-1");
         settle(&up);
         assert!(logs().contains("it is empty now"), "{}", logs());
-        assert_eq!(up.says(&["get", "k19", "--from", "node-1"]), "v");
+        assert_eq!(up.says(&["get", "k19", "--from", "node-1"]), "19");
         crash(up);
         // The same while the cluster is down.
         fs::remove_dir_all(Path::new(&data).join("node-1")).expect("to remove");
         let up = Up::stopped(&flags);
         settle(&up);
         assert!(up.says(&["logs", "node-1"]).contains("has recovered"));
-        assert_eq!(up.says(&["get", "k19", "--from", "node-1"]), "v");
+        assert_eq!(up.says(&["get", "k19", "--from", "node-1"]), "19");
         assert_eq!(up.json(&["status", "--json"])["lost"]["count"], 0);
     }
 }
@@ -299,7 +301,7 @@ fn nodes_with_different_histories_converge_when_the_mode_changes_to_raft() {
         .collect();
     assert!(keys.iter().all(|list| *list == keys[0]), "{keys:?}");
     if keys[0].contains("others11") {
-        assert_eq!(from("node-1"), "v");
+        assert_eq!(from("node-1"), "11");
     } else {
         assert!(keys[0].contains("alone19"), "{keys:?}");
     }
@@ -314,13 +316,15 @@ fn acknowledged_writes_survive_a_power_failure_in_raft() {
         put_keys(&up, "k", 0..19);
 
         // The power fails at the moment of the last acknowledgement.
-        let step = up.play("put last v --no-wait; time step 20ms");
-        assert!(step.contains("acknowledges put last"), "{step}");
+        let step = up.play("put k19 19 --no-wait; time step 20ms");
+        assert!(step.contains("acknowledges put k19"), "{step}");
         up.play("kill all --lose-unsynced; revive all");
         settle(&up);
 
-        let export = up.play("export --from follower");
-        assert_eq!(export.matches(r#""value":"v""#).count(), 20, "{export}");
+        let expected = Value::from_iter((0..20).map(|number| (format!("k{number}"), number)));
+        for node in ["node-1", "node-2", "node-3"] {
+            assert_eq!(data_of(&up, node), expected, "{node}");
+        }
         assert_eq!(up.json(&["status", "--json"])["lost"]["count"], 0);
     }
 }
@@ -761,7 +765,7 @@ fn user_learns_what_is_gone_with_a_majority_of_the_logs_and_can_go_back_to_a_kep
     up.run(&["revive", "node-2", "--bootstrap", "--wait"])
         .assert()
         .success();
-    assert_eq!(up.says(&["get", "k0"]), "v");
+    assert_eq!(up.says(&["get", "k0"]), "0");
     up.run(&["get", "k30"]).assert().code(1);
 }
 

@@ -182,14 +182,17 @@ fn isolated_nodes_do_not_hear_each_other() {
     assert_eq!([row(1), row(2), row(3), row(4)], [2, 2, 3, 3], "{matrix}");
 }
 
+/// The time runs, because `--wait` must outlast the timeout after which the leader steps down.
 #[test]
 fn leader_that_hears_no_majority_steps_down_in_raft() {
-    let up = Up::led_by_node_1(&["--raft"]);
+    let up = Up::steady(&["--raft"]);
+    let old = leader(&up);
 
-    let output = up.play("isolate leader --deaf");
+    let output = up.says(&["isolate", "leader", "--deaf", "--wait", PATIENT]);
     assert!(output.contains("deaf"), "{output}");
+    assert_ne!(status_of(&up, old)["role"], "leader");
 
-    let log = up.play("time step --until 1=follower; logs");
+    let log = up.says(&["logs"]);
     assert!(log.contains("it hears 1 of 3 voters, no majority"), "{log}");
 }
 
