@@ -1,7 +1,7 @@
 """The row `first-run`: how long a newcomer waits, from a clean clone to the first write, and to a green `cargo test`.
 
 It runs the first `cargo run` line of the README at HEAD. The crates are downloaded beforehand. With `--base`, it
-then does the same for that commit, and gives the ratio.
+then does the same for that commit, and gives the ratio of each command.
 """
 
 import argparse
@@ -26,8 +26,10 @@ SAMPLE_SECONDS = 1
 
 @dataclass
 class Result:
-    seconds: float
-    has_passed: bool
+    """The seconds of each command."""
+
+    first_write: float
+    tests: float
 
 
 def first_run(options: argparse.Namespace) -> None:
@@ -39,9 +41,10 @@ def first_run(options: argparse.Namespace) -> None:
         return
 
     base = run_both_commands(options.base)
-    ratio = head.seconds / base.seconds
-    is_met = head.has_passed and ratio <= 1.05
-    report("first-run", f"both commands, beside {options.base}", f"{ratio:.2f}", "at most 1.05", is_met)
+    ratios = {"the first write": head.first_write / base.first_write, "`cargo test`": head.tests / base.tests}
+
+    for what, ratio in ratios.items():
+        report("first-run", f"{what}, beside {options.base}", f"{ratio:.2f}", "at most 1.05", ratio <= 1.05)
 
 
 def run_both_commands(commit: str) -> Result:
@@ -50,16 +53,16 @@ def run_both_commands(commit: str) -> Result:
 
         began = time.perf_counter()
         tests = subprocess.run(["cargo", "test", "-q", "--no-fail-fast"], cwd=clone, check=False, stdout=2)
-        total = first_write + time.perf_counter() - began
+        seconds_of_tests = time.perf_counter() - began
 
     has_passed = tests.returncode == 0
     gigabytes = max(samples) * 1024 / 1e9
     fits = gigabytes <= 4.6
 
     report("first-run", f"{commit}: to the first acknowledged write", f"{first_write:.0f} s", "-", None)
-    kit.report_tests("first-run", f"{commit}: to the end of `cargo test`", total, has_passed)
+    kit.report_tests("first-run", f"{commit}: `cargo test` after it", seconds_of_tests, has_passed)
     report("first-run", f"{commit}: memory of the compilers", f"{gigabytes:.2f} GB", "at most 4.6 GB", fits)
-    return Result(total, has_passed)
+    return Result(first_write, seconds_of_tests)
 
 
 @contextmanager
