@@ -41,11 +41,15 @@ return found.length === 1 ? found[0] : null;
 "#;
 
 /// Runs until the tests close its standard input, however they end. Without a sandbox only for root, who can have none.
+///
+/// The disabled features would start processes for each new window, for an address bar that nobody sees and for a page
+/// that may come next.
 const BROWSER: &str = r#"
 cd "$1"
 [ "$(id -u)" = 0 ] && root=--no-sandbox
 chromium --headless $root --disable-gpu --disable-dev-shm-usage --disable-quic --no-first-run --disable-sync \
     --disable-background-networking --disable-component-update --enable-blink-features=ComputedAccessibilityInfo \
+    --disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,PreloadTopChromeWebUI,SpareRendererForSitePerProcess \
     --window-size=1280,800 --remote-debugging-port=0 --user-data-dir="$1/profile" about:blank \
     >chromium.log 2>&1 & browser=$!
 chromedriver --port=0 >driver.log 2>&1 & driver=$!
