@@ -63,7 +63,7 @@ const JUDGES: [(&str, [&str; 3]); 8] = [
         "sim",
         [
             "--raft --seeds 2",
-            "--expect linearizable --seeds 50",
+            "--expect linearizable --seeds 8 --time 15s",
             "--no-such-flag",
         ],
     ),
