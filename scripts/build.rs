@@ -1,5 +1,6 @@
-//! Tells the program and its tests whether they are built without the optimizer. Cargo says that only to this script.
-//! It also joins the modules of the page.
+//! Tells the program and its tests how they are built, which Cargo says only to this script: `cfg(unoptimized)` without
+//! the optimizer, and `cfg(checked)` in the profile of that name and for the fuzzers. It also joins the modules of the
+//! page.
 //!
 //! With the feature `planted`, it makes the copy of the source that has the deliberate bugs.
 
@@ -11,10 +12,20 @@ mod planted;
 
 fn main() {
     println!("cargo::rerun-if-changed=scripts/build.rs");
-    println!("cargo::rustc-check-cfg=cfg(unoptimized)");
+    println!("cargo::rustc-check-cfg=cfg(unoptimized, checked)");
 
-    if std::env::var("OPT_LEVEL").is_ok_and(|level| level == "0") {
+    // A profile that inherits from `dev` has the name `debug` here, too.
+    let is_release = variable("PROFILE") == "release";
+    let opt_level = variable("OPT_LEVEL");
+    let is_fuzzing = std::env::var_os("CARGO_CFG_FUZZING").is_some();
+
+    if opt_level == "0" {
         println!("cargo::rustc-cfg=unoptimized");
+    }
+    if (opt_level == "1" && !is_release) || is_fuzzing {
+        println!("cargo::rustc-cfg=checked");
+    }
+    if !is_release {
         link_at_fixed_address();
     }
 
@@ -24,11 +35,13 @@ fn main() {
     copy::with_bugs().expect("the build directory takes a copy of the source");
 }
 
+fn variable(name: &str) -> String {
+    std::env::var(name).unwrap_or_default()
+}
+
 /// Without the optimizer, the program has about 300,000 addresses of functions. If it is position-independent, the
 /// loader relocates them at each start, which takes a third of the time of a command such as `put`.
 fn link_at_fixed_address() {
-    let variable = |name| std::env::var(name).unwrap_or_default();
-
     // macOS requires a position-independent program, and the flag would cancel that of a static link.
     let has_glibc = variable("TARGET").ends_with("-linux-gnu");
     let is_static = variable("CARGO_CFG_TARGET_FEATURE").contains("crt-static");

@@ -30,7 +30,9 @@ fn add_predictions(table: &mut BTreeMap<String, String>) {
 
 /// Returns `english` in `lang`.
 pub(crate) fn say(lang: Lang, english: &str) -> String {
-    debug_assert!(FRENCH.contains_key(english), "no French for {english:?}");
+    if cfg!(checked) {
+        assert!(FRENCH.contains_key(english), "no French for {english:?}");
+    }
 
     // Each `up` comes here, and parsing the table would take a third of its start.
     if lang != Lang::Fr {

@@ -19,7 +19,10 @@ pub(super) struct Queue<E> {
 type HeapKey = u128;
 
 fn heap_key(at: Nanos, sequence: u64, slot: u32) -> HeapKey {
-    debug_assert!(sequence < 1 << 40 && slot < 1 << 24);
+    if cfg!(checked) {
+        assert!(sequence < 1 << 40 && slot < 1 << 24);
+    }
+
     (u128::from(at) << 64) | u128::from((sequence << 24) | u64::from(slot))
 }
 

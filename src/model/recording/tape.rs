@@ -122,7 +122,10 @@ impl Tape {
     }
 
     pub(super) fn push(&mut self, at: u64, line: &[u8]) {
-        debug_assert!(at > self.last);
+        if cfg!(checked) {
+            assert!(at > self.last);
+        }
+
         self.last = at;
         let Some(segment) = self.segments.back_mut() else {
             return;

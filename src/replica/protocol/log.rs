@@ -180,7 +180,9 @@ impl Log {
 
     /// Appends the next entry.
     pub fn push(&mut self, entry: Entry) {
-        debug_assert_eq!(entry.id.index, self.last_index() + 1);
+        if cfg!(checked) {
+            assert_eq!(entry.id.index, self.last_index() + 1);
+        }
 
         let starts_epoch = self
             .history
