@@ -453,6 +453,7 @@ impl LossCauses {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::wire::time::TimePace;
 
     fn node(n: usize) -> NodeId {
         NodeId::nth(n)
@@ -471,8 +472,12 @@ mod tests {
         }
     }
 
-    fn acknowledged(indexes: std::ops::RangeInclusive<Index>) -> RecentWrites {
-        let mut recent = RecentWrites::default();
+    fn acknowledged(time: &ClusterTime, indexes: std::ops::RangeInclusive<Index>) -> RecentWrites {
+        let mut recent = RecentWrites {
+            time: time.clone(),
+            ..RecentWrites::default()
+        };
+
         for entry in indexes.filter_map(|index| write(index).entry) {
             let (key, value) = (Key::new("k"), Some("1".into()));
             recent.add(AcknowledgedWrite { entry, key, value }, SystemTime::now());
@@ -516,6 +521,8 @@ mod tests {
     #[test]
     fn fault_is_the_cause_only_if_it_was_active_on_a_link_of_the_leader() {
         let mut causes = LossCauses::default();
+        causes.time.set_pace(TimePace::Stopped, Duration::ZERO);
+
         causes.record_fault(&link_fault(1, 2, r#""cut":true"#));
         causes.end_fault("fault-1", SystemTime::now());
         for effect in [
@@ -524,17 +531,17 @@ mod tests {
             r#""cut":true,"only":["heartbeats"]"#,
         ] {
             causes.record_fault(&link_fault(1, 2, effect));
-            let mut recent = acknowledged(1..=1);
+            let mut recent = acknowledged(&causes.time, 1..=1);
             let found = cause(&mut causes, &mut recent, &[(1, Some(2))]);
             assert_eq!(found, Cause::NotCopied { leader: node(2) }, "{effect}");
         }
         causes.record_fault(&link_fault(2, 1, r#""cut":true"#));
         // The next leader was reachable.
         causes.record_fault(&link_fault(1, 3, r#""cut":true"#));
-        let mut recent = acknowledged(1..=1);
+        let mut recent = acknowledged(&causes.time, 1..=1);
         let found = cause(&mut causes, &mut recent, &[(1, Some(2))]);
         assert_eq!(found, Cause::NotCopied { leader: node(2) });
-        let mut recent = acknowledged(1..=1);
+        let mut recent = acknowledged(&causes.time, 1..=1);
         causes.record_fault(&link_fault(1, 2, r#""cut":true"#));
         let found = cause(&mut causes, &mut recent, &[(1, Some(2))]);
         assert!(matches!(found, Cause::Fault { name, .. } if name == "fault-1"));
@@ -543,7 +550,7 @@ mod tests {
     #[test]
     fn cause_without_a_fault_is_a_stopped_leader_a_wiped_disk_or_a_stale_leader() {
         let mut causes = LossCauses::default();
-        let mut recent = acknowledged(1..=1);
+        let mut recent = acknowledged(&causes.time, 1..=1);
         causes.record_event(Some(&node(1)), &Event::Killed);
         let found = cause(&mut causes, &mut recent, &[(1, Some(2))]);
         assert_eq!(found, Cause::LeaderStopped { node: node(1) });
@@ -573,7 +580,7 @@ mod tests {
 
     #[test]
     fn leader_with_the_most_writes_makes_room_for_new_ones() {
-        let mut recent = acknowledged(1..=5);
+        let mut recent = acknowledged(&ClusterTime::default(), 1..=5);
         let many = MAX_ACKNOWLEDGED as Index;
         for index in 1..=many {
             let entry = EntryId {
