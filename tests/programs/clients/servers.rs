@@ -186,18 +186,32 @@ fn server_that_requires_tls_is_swept_by_turns() {
     assert_has(&text, "turns in TLS");
 }
 
+/// The proxy waits a second for the next connection. On a busy machine, a second process may take longer to start.
+const DIALS_AGAIN: &str = "
+import os, psycopg2
+try:
+    connection = psycopg2.connect(os.environ['DATABASE_URL'], sslmode='require')
+except psycopg2.OperationalError:
+    connection = psycopg2.connect(os.environ['DATABASE_URL'], sslmode='disable')
+connection.autocommit = True
+connection.cursor().execute('select 1')
+";
+
 #[test]
 fn client_that_dials_again_without_tls_is_read_and_one_that_insists_is_not() {
     let server = Server::start();
     server.require_tls();
     server.set_rules("host all app all scram-sha-256");
-    let with = |mode| format!("PGSSLMODE={mode} psql -X \"$DATABASE_URL\" -c 'select 1'");
-    let (insists, plain) = (with("require"), with("disable"));
-    let sweep = "sweep --env DATABASE_URL --point 2:before:reset -- sh -c";
-    let text = server.cluster(sweep, &[&format!("{insists} || {plain}")], 1);
+    let sweep = "sweep --env DATABASE_URL --point 2:before:reset --";
+
+    let text = server.cluster(sweep, &[PYTHON, "-c", DIALS_AGAIN], 1);
     assert_has(&text, "request 2, SELECT");
     assert!(!text.contains("notice"), "{text}");
-    assert_has(&server.cluster(sweep, &[&insists], 1), "turns in TLS");
+
+    let insists = "PGSSLMODE=require psql -X \"$DATABASE_URL\" -c 'select 1'";
+    let text = server.cluster(sweep, &["sh", "-c", insists], 1);
+    assert_has(&text, "turns in TLS");
+
     let twice = format!("{insists} || {insists}");
     let text = server.cluster("up --env DATABASE_URL -- sh -c", &[&twice], 0);
     assert_has(&text, "refused a connection without encryption");
