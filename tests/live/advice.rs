@@ -116,6 +116,7 @@ fn commands_of_other_programs_get_our_line() {
         snapshot save b.db -> export b.db
         rm -f node1 -> kill node-1 --wipe
         rm -f a -> delete a
+        --lang fr delete a -> delete a
         kill -STOP node1 -> pause node-1
         network disconnect net node3 -> isolate node-3
         delay 100 -> link all --delay 100ms

@@ -32,9 +32,9 @@ const NODE_FLAGS: &str =
 const FORMAT_FLAGS: &str = "w write-out o output format";
 /// Flags whose value may be the file that our command takes as its operand.
 const FILE_FLAGS: &str = "o output out f file i input";
-/// Other flags of other programs that take a value.
+/// Other flags that take a value, in other programs or in other commands of ours.
 const VALUE_FLAGS: &str =
-    "s signal filter lease rev limit ttl user password pass cacert cert key pattern until";
+    "s signal filter lease rev limit ttl user password pass cacert cert key pattern until lang";
 /// Words that stand before a node in `get a from node 2`.
 const FILLERS: &str = "from to on at in via node port";
 
