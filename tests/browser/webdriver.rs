@@ -42,8 +42,7 @@ return found.length === 1 ? found[0] : null;
 
 /// Runs until the tests close its standard input, however they end. Without a sandbox only for root, who can have none.
 ///
-/// The disabled features would start processes for each new window, for an address bar that nobody sees and for a page
-/// that may come next.
+/// `--disable-features` saves renderer processes in each new window: those of the address bar, and a spare one.
 const BROWSER: &str = r#"
 cd "$1"
 [ "$(id -u)" = 0 ] && root=--no-sandbox
