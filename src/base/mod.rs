@@ -21,6 +21,7 @@
 //! | `value` | keys and values |
 //! | `encoding` | recognizes JSON that is not plain UTF-8 |
 //! | `memory` | how much memory an allocation takes |
+//! | `order` | sorts slices, and collects maps |
 //! | `rng` | a seeded random generator |
 //! | `sync` | a mutex that ignores poison |
 //! | `mutants` | deliberate bugs for testing the tests |
@@ -33,6 +34,7 @@ pub(crate) mod glob;
 pub(crate) mod memory;
 pub mod mutants;
 pub(crate) mod notes;
+pub(crate) mod order;
 pub(crate) mod own_connections;
 pub mod rng;
 pub(crate) mod secrets;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::base::event::Event;
+use crate::base::order::CollectMap;
 use crate::base::sync::Mutex;
 use crate::base::types::{NodeId, Time};
 use crate::base::value::Key;
@@ -118,7 +119,7 @@ impl RunRecorder {
             recording: Recording::new(LIMIT),
             data_slot: DataSlot::default(),
             words,
-            states: nodes.map(|node| (node, NodeState::Up)).collect(),
+            states: nodes.map(|node| (node, NodeState::Up)).collect_map(),
             faults: Vec::new(),
             counts: BTreeMap::new(),
             lost: 0,

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use crate::base::order::Sort;
 use crate::base::types::Limits;
 use crate::model::faults::target::Target;
 use crate::model::faults::{Direction, DiskDamage, Fault, of_links};
@@ -352,7 +353,7 @@ fn plan_with(plan: &Plan, atoms: &[Atom]) -> Plan {
             Atom::Delivery(delivery) => deliveries.push(*delivery),
         }
     }
-    steps.sort_by_key(|step| step.at);
+    steps.order_by_key(|step| step.at);
     Plan {
         steps,
         deliveries: Some(deliveries),

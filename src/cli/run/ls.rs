@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use clap::Args;
 use serde::Serialize;
 
+use crate::base::order::CollectMap;
 use crate::base::types::NodeId;
 use crate::cli::shared::{CliError, GlobalArgs, kept_data, out};
 use crate::client::control::ControlClient;
@@ -120,7 +121,7 @@ async fn row(state: StateFile) -> Row {
         version: state.version,
         started_at: state.started_at,
         control: state.control,
-        states: rows.map(|row| (row.id.clone(), row.state)).collect(),
+        states: rows.map(|row| (row.id.clone(), row.state)).collect_map(),
         leader: status.and_then(|it| it.leader),
         nodes: state.nodes,
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::base::order::CollectMap;
 use crate::base::types::NodeId;
 
 /// Returns the nodes by their numbers. A number that ends two names means neither of them.
@@ -19,7 +20,7 @@ pub(crate) fn by_number<'a>(ids: impl Iterator<Item = &'a NodeId>) -> BTreeMap<S
     owners
         .into_iter()
         .map(|(number, ids)| (number.to_string(), ids[0].clone()))
-        .collect()
+        .collect_map()
 }
 
 #[cfg(test)]

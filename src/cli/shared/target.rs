@@ -7,6 +7,7 @@ use std::time::Duration;
 use clap::Args;
 
 use crate::base::error_code::ErrorCode;
+use crate::base::order::{CollectMap, Sort};
 use crate::base::shell;
 use crate::base::text::join;
 use crate::base::types::NodeId;
@@ -108,7 +109,7 @@ pub(crate) fn connect(state: StateFile) -> Result<RunningCluster, CliError> {
 fn stopped_error(name: Option<&str>) -> Option<CliError> {
     let mut records = stopped::list();
     records.retain(|record| name.is_none_or(|name| record.name == name));
-    records.sort_by_key(StoppedCluster::is_replaced);
+    records.order_by_key(StoppedCluster::is_replaced);
 
     let first = records.first()?;
     let condition = kept_data::condition(first);
@@ -339,7 +340,7 @@ impl RunningCluster {
             ))
         };
 
-        let mut aliases = BTreeMap::from_iter(ids().filter_map(short));
+        let mut aliases = ids().filter_map(short).collect_map();
         aliases.extend(by_number(ids()));
 
         let beside = store.as_ref().map(StoreInfo::beside).unwrap_or_default();
@@ -510,7 +511,7 @@ pub(crate) async fn status(global: &GlobalArgs, peers: &Peers) -> Result<Cluster
         return find_running(global)?.status().await;
     }
     let mut rows = rows(peers).await?;
-    rows.sort_by(|a, b| a.id.cmp(&b.id));
+    rows.order_by(|a, b| a.id.cmp(&b.id));
     let info = ClusterInfoBrief {
         program: env!("CARGO_PKG_VERSION").to_owned(),
         name: "peers".to_owned(),

@@ -25,6 +25,7 @@ use std::ffi::OsString;
 use clap::Command;
 use clap::error::{ContextKind, ErrorKind};
 
+use crate::base::order::Sort;
 use crate::base::secrets::mask_passwords;
 use crate::cli::shared::CliError;
 use crate::cli::shared::error::clap_message;
@@ -155,7 +156,7 @@ fn examples(command: &Command, line: &str) -> Vec<String> {
         .split(' ')
         .filter(|word| word.starts_with("--"))
         .collect();
-    examples.sort_by_key(|example| !example.split(' ').any(|word| flags.contains(&word)));
+    examples.order_by_key(|example| !example.split(' ').any(|word| flags.contains(&word)));
     examples.truncate(SHOWN_EXAMPLES);
 
     let mut rows = Vec::new();

@@ -30,6 +30,7 @@ use serde::{Deserialize, Serialize};
 
 use super::checksums::{Checksums, DataFiles};
 use super::{RegistryError, StateFile, directories, own_directory, own_files, read};
+use crate::base::order::{CollectMap, Sort};
 use crate::base::types::NodeId;
 
 const EXTENSION: &str = ".stopped";
@@ -103,7 +104,7 @@ impl Ports {
 
         Ports {
             control: port_of(&state.control),
-            nodes: nodes.collect(),
+            nodes: nodes.collect_map(),
         }
     }
 }
@@ -257,7 +258,7 @@ pub(crate) fn list() -> Vec<StoppedCluster> {
 
     let running = super::list().unwrap_or_default();
     stopped.retain(|cluster| running.iter().all(|state| state.name != cluster.name));
-    stopped.sort_by(|one, other| one.name.cmp(&other.name));
+    stopped.order_by(|one, other| one.name.cmp(&other.name));
     stopped
 }
 

@@ -14,6 +14,7 @@ use serde_json::Value;
 use super::keys::is_misspelling;
 use super::volumes::{Removal, Volumes};
 use super::{FILE_NAMES, PROJECT_NAME, Project, file_in, read, refusal, shell_variables, yaml};
+use crate::base::order::CollectMap;
 use crate::base::shell::quote_path;
 use crate::client::registry::ClusterName;
 use crate::external::compose::plan::{File, Service};
@@ -174,7 +175,8 @@ impl Located {
         assigned.map_err(|error| self.volumes.failed(&error))?;
 
         let services = self.active_services().into_iter();
-        let mut file = self.file_with(services.map(|name| (name, Service::default())).collect());
+        let services = services.map(|name| (name, Service::default()));
+        let mut file = self.file_with(services.collect_map());
         file.volumes
             .extend(volumes.into_iter().map(|name| name.full));
         Ok(file)

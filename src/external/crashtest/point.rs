@@ -21,6 +21,7 @@ use serde::Serialize;
 
 use super::Setup;
 use super::trace::{Occurrence, Step, Trace};
+use crate::base::order::{CollectMap, Sort};
 use crate::base::text::{format_count, name_of};
 use crate::external::points::run::RunError;
 
@@ -275,7 +276,7 @@ impl PointList {
         let shard = setup.shard.unwrap_or(Shard { number: 1, of: 1 });
         // Crashes and overlaps alternate, so in their own order a shard could get only one of the two.
         let mut points = Vec::from_iter(targets.keys());
-        points.sort_by_key(|it| it.fault);
+        points.order_by_key(|it| it.fault);
         let mut points =
             Vec::from_iter(points.into_iter().skip(shard.number - 1).step_by(shard.of));
         points.sort();
@@ -288,7 +289,7 @@ impl PointList {
                 **point,
             )
         });
-        let points = BTreeMap::from_iter(ranked).into_values().collect();
+        let points = ranked.collect_map().into_values().collect();
         Ok(PointList {
             points,
             of_all_shards: targets.len(),

@@ -11,6 +11,7 @@ use super::execution::Failure;
 use super::faults::Story;
 use super::point::{CommandFault, Point};
 use super::trace::Trace;
+use crate::base::order::Sort;
 use crate::base::text::{format_count, format_duration};
 use crate::external::sweep::limits::Limits;
 use crate::external::sweep::result::Verdict;
@@ -243,7 +244,7 @@ impl CrashtestResult {
                 known.entry(signature).or_insert(position);
             }
         }
-        groups.sort_by_key(|(_, finding, points)| (!finding.is_about_data(), points[0]));
+        groups.order_by_key(|(_, finding, points)| (!finding.is_about_data(), points[0]));
         groups
     }
 

@@ -1,8 +1,8 @@
 //! Reads check files, and orders them from the simplest up.
 
-use std::collections::BTreeMap;
 use std::mem::discriminant;
 
+use crate::base::order::{CollectMap, Sort};
 use crate::external::grade::{Check, Exclusion};
 use crate::external::processes::EngineSpec;
 use crate::model::wire::data::Consistency;
@@ -83,7 +83,7 @@ pub(crate) fn parse(
             parse_one(file, text, program, level, seed).map_err(|why| format!("{file}: {why}"))?,
         );
     }
-    checks.sort_by(|a, b| (a.table.level, &a.file).cmp(&(b.table.level, &b.file)));
+    checks.order_by(|a, b| (a.table.level, &a.file).cmp(&(b.table.level, &b.file)));
     for check in &checks {
         validate(check, &checks).map_err(|why| format!("{}: {why}", check.file))?;
     }
@@ -178,7 +178,7 @@ pub(crate) fn select(checks: &mut Vec<Check>, only: &[String], level: Level) {
         })
     };
     let lacking = (checks.iter()).filter_map(|it| Some((it.table.id.clone(), reason(it)?)));
-    let lacking = BTreeMap::from_iter(lacking);
+    let lacking = lacking.collect_map();
     checks.retain(|check| match only {
         [_, ..] => only.contains(&check.table.id),
         [] => {

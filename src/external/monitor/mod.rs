@@ -16,6 +16,7 @@ use futures_util::future::join_all;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::base::order::CollectMap;
 use crate::base::sync::Mutex;
 use crate::base::task;
 use crate::base::types::{NodeId, Role, Term};
@@ -77,7 +78,7 @@ impl Monitor {
         let subject = core.host().ok().map(|host| host.subject());
         let counters = core.ids().into_iter().map(|id| (id, Default::default()));
         let shared = Arc::new(Shared {
-            counters: counters.collect(),
+            counters: counters.collect_map(),
             core,
             observer: clients.observer.clone(),
             capabilities: clients.observer.capabilities(),

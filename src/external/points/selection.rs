@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::base::error_code::ErrorCode;
+use crate::base::order::CollectMap;
 use crate::base::rng::Rng;
 use crate::base::text::{cut, format_count, join};
 use crate::external::launch::{Launch, Nodes};
@@ -100,7 +101,7 @@ impl Selection {
             needs: ordered
                 .into_iter()
                 .map(|(point, it)| (point, need(it)))
-                .collect(),
+                .collect_map(),
         })
     }
 

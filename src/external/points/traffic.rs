@@ -5,6 +5,7 @@ use std::fmt;
 
 use serde::Serialize;
 
+use crate::base::order::CollectMap;
 use crate::base::text::format_count;
 use crate::hosts::cluster::requests::LoggedRequest;
 use crate::model::wire::triggers::{Protocol, Turn};
@@ -57,7 +58,7 @@ fn turns(requests: &[LoggedRequest]) -> BTreeMap<Turn, &LoggedRequest> {
         .iter()
         .filter(|logged| logged.request.is_turn())
         .filter_map(|logged| Some((logged.request.turn?, logged)));
-    turns.collect()
+    turns.collect_map()
 }
 
 pub(crate) fn has_turns(requests: &[LoggedRequest]) -> bool {

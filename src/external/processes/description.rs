@@ -1,5 +1,6 @@
 //! Describes a cluster of processes for the control API.
 
+use crate::base::order::CollectMap;
 use crate::base::types::Mode;
 use crate::external::processes::layout::loopback;
 use crate::external::processes::node::Environment;
@@ -53,10 +54,11 @@ pub(super) fn store_info(environment: &Environment, has_client: bool) -> StoreIn
             .show_ports
             .iter()
             .map(|port| (port.clone(), url(environment, position, port)));
-        (environment.spec.id(position), shown.collect())
+        (environment.spec.id(position), shown.collect_map())
     };
+    let positions = 0..environment.layout.nodes.len();
     let mut store = StoreInfo {
-        addresses: (0..environment.layout.nodes.len()).map(addresses).collect(),
+        addresses: positions.map(addresses).collect_map(),
         ..environment.spec.store()
     };
     // The programs have turned out to lack the chapter's status.

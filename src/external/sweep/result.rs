@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use crate::base::order::Sort;
 use crate::base::text::format_count;
 use crate::external::points::errors::StatedError;
 use crate::external::points::point::Point;
@@ -133,7 +134,7 @@ impl SweepResult {
                     (group.is_set_up, group.first) = (is_set_up, faulted);
                 }
                 let first = group.first.point;
-                group.points.sort_by_key(|it| (*it != first, *it));
+                group.points.order_by_key(|it| (*it != first, *it));
             }
             None => self.failures.push(Group {
                 signature,
@@ -143,7 +144,7 @@ impl SweepResult {
             }),
         }
         self.failures
-            .sort_by_key(|it| (it.first.kind(), it.is_set_up, it.first.point));
+            .order_by_key(|it| (it.first.kind(), it.is_set_up, it.first.point));
         let mut runs = self.failures.iter().map(|group| &group.first);
         runs.find(|run| known.is_none() && run.point == point)
     }

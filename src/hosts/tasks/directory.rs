@@ -10,6 +10,7 @@ use std::sync::Weak;
 
 use crate::base::debug_log::OrLog;
 use crate::base::event::Event;
+use crate::base::order::Sort;
 use crate::base::shell::quote_path;
 use crate::base::types::{DiskId, NodeId};
 use crate::hosts::tasks::cluster::Cluster;
@@ -192,7 +193,7 @@ fn remove_unreadable(directory: &Path) -> Result<(), DiskError> {
         .map(|file| file.path())
         .filter(is_disk_file)
         .collect();
-    disk_files.sort_by_key(|path| name(path).is_none_or(|name| name != "meta.json"));
+    disk_files.order_by_key(|path| name(path).is_none_or(|name| name != "meta.json"));
     let io = Io::default();
     disk_files.iter().try_for_each(|path| io.remove(path))
 }

@@ -56,6 +56,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::event::Event;
 use crate::base::event::event_text::Lang;
+use crate::base::order::{CollectMap, Sort};
 use crate::base::sync::Mutex;
 use crate::base::types::{NodeId, Time};
 use crate::model::wire::control::{ClusterInfo, EventRecord, RecordingReach};
@@ -551,7 +552,7 @@ impl Recording {
         });
         let content = NewContent::State {
             cluster: self.fault_kinds.record_of(&self.cluster),
-            nodes: views.collect(),
+            nodes: views.collect_map(),
         };
         let at = self.tape.time(at);
         let waiting = (!self.waiting.is_empty()).then_some(&self.waiting[..]);
@@ -914,7 +915,7 @@ impl Recorder {
 
         operations.reserve_exact(of_load.len());
         operations.extend(of_load);
-        operations.sort_by_key(|operation| operation.ended);
+        operations.order_by_key(|operation| operation.ended);
         (operations, left_out + left_out_of_load)
     }
 

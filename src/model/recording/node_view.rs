@@ -6,6 +6,7 @@ use serde::ser::{SerializeMap, Serializer};
 use serde::{Deserialize, Serialize};
 
 use crate::base::event::fact::ConditionKind;
+use crate::base::order::CollectMap;
 use crate::base::types::{Incarnation, Index, NodeId, Role, Term, Time, index_of};
 use crate::replica::kv::Command;
 use crate::replica::protocol::{Entry, Node};
@@ -72,7 +73,7 @@ impl NodeView {
             applied: node.applied_index(),
             matched: followers
                 .filter_map(|follower| Some((follower.id, follower.match_index?)))
-                .collect(),
+                .collect_map(),
             log: LogTail::of(node),
         }
     }

@@ -9,6 +9,7 @@ use tokio_util::task::TaskTracker;
 
 use super::Process;
 use crate::base::debug_log;
+use crate::base::order::Sort;
 use crate::base::sync::Mutex;
 use crate::base::types::NodeId;
 use crate::model::wire::store::OutputLine;
@@ -121,7 +122,7 @@ impl OutputLog {
                 );
             }
         }
-        found.sort_by_key(|(line, ..)| line.seq);
+        found.order_by_key(|(line, ..)| line.seq);
         found.truncate(limit);
         found
             .iter()

@@ -5,6 +5,7 @@ use std::fmt;
 
 use serde::Serialize;
 
+use crate::base::order::Sort;
 use crate::base::types::NodeId;
 use crate::model::faults::Fault;
 use crate::model::plan::Micros;
@@ -56,7 +57,7 @@ type Leader<'a> = (&'a NodeId, StateSpan);
 pub(crate) fn explain_losses(run: &RecordedRun, losses: &Losses) -> Vec<LossGroup> {
     let leaders = leaders(run);
     let mut lost: Vec<_> = losses.lost.iter().map(|n| &run.operations[*n]).collect();
-    lost.sort_by_key(|write| write.returned_at);
+    lost.order_by_key(|write| write.returned_at);
     let mut groups: Vec<LossGroup> = Vec::new();
     for write in lost {
         let cause = cause(run, &leaders, write);
@@ -85,7 +86,7 @@ fn leaders(run: &RecordedRun) -> Vec<Leader<'_>> {
     };
     let mut leaders: Vec<Leader> = run.nodes.iter().flat_map(of_node).collect();
     leaders.retain(|(_, span)| matches!(span.state, ObservedState::Leading(_)));
-    leaders.sort_by_key(|(_, span)| span.from);
+    leaders.order_by_key(|(_, span)| span.from);
     leaders
 }
 

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use crate::base::event::{EntryRange, Event, LostWrite};
+use crate::base::order::Sort;
 use crate::base::types::{EntryId, LeaderTerm};
 use crate::check::history::Call;
 use crate::check::{History, Property, PropertyVerdict, check_property};
@@ -166,7 +167,7 @@ fn entries_not_in_log(mut entries: Vec<(EntryId, usize)>, end: Option<&EntryId>)
 /// sequence contains at most one of them.
 fn longest_consistent(entries: &[&(EntryId, usize)]) -> Vec<usize> {
     let mut entries = entries.to_vec();
-    entries.sort_by(|(a, _), (b, _)| (a.index, leader_term(b)).cmp(&(b.index, leader_term(a))));
+    entries.order_by(|(a, _), (b, _)| (a.index, leader_term(b)).cmp(&(b.index, leader_term(a))));
     // `ends` has the last entry of the best sequence of each length, `before` the predecessor of
     // each entry.
     let mut ends: Vec<usize> = Vec::new();

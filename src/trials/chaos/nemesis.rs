@@ -8,6 +8,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::debug_log::OrLog;
+use crate::base::order::CollectMap;
 use crate::base::rng::mix;
 use crate::base::sync::Mutex;
 use crate::base::task::join_few;
@@ -64,7 +65,7 @@ impl Nemesis {
             log,
             seed: plan.seed,
             duplicates,
-            ends: plan.steps.iter().filter_map(end).collect(),
+            ends: plan.steps.iter().filter_map(end).collect_map(),
             active: Mutex::new(BTreeMap::new()),
         }
     }

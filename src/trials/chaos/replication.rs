@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::base::debug_log::OrLog;
 use crate::base::event::event_text::{Lang, say};
+use crate::base::order::Sort;
 use crate::base::task::join_few;
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
@@ -160,7 +161,7 @@ impl Probe<'_> {
         }
 
         let mut nodes = Vec::from_iter(observed.up());
-        nodes.sort_by_key(|node| !node.is_leader);
+        nodes.order_by_key(|node| !node.is_leader);
         Some(nodes.iter().map(|node| node.id.clone()).collect())
     }
 

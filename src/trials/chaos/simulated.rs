@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::base::order::CollectMap;
 use crate::base::sync::Mutex;
 use crate::check::History;
 use crate::check::history::Call;
@@ -34,7 +35,7 @@ pub fn play(plan: &Arc<Plan>) -> SimulatedRun {
             ..RecordedRun::default()
         }),
         clients: plan.clients,
-        planned: plan.steps.iter().filter_map(planned_fault).collect(),
+        planned: plan.steps.iter().filter_map(planned_fault).collect_map(),
         ..SimulatedRecorder::default()
     }));
     let sink = recorder.clone();
@@ -152,7 +153,7 @@ impl SimulatedRecorder {
 
     /// Renumbers the keys in the order of the simulator's history.
     fn keys_in_order(&mut self, history: &History) {
-        let names: BTreeMap<usize, &String> = self.keys.iter().map(|(k, n)| (*n, k)).collect();
+        let names = self.keys.iter().map(|(k, n)| (*n, k)).collect_map();
         for operation in &mut self.recorder.run.operations {
             let index = names
                 .get(&operation.key)

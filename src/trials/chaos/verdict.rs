@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use crate::base::event::Event;
 use crate::base::event::event_text::Lang;
+use crate::base::order::Sort;
 use crate::base::types::{LeaderTerm, NodeId, Term};
 use crate::check::history::{Call, Completion};
 use crate::check::{Budget, Explanation, History, explain_sequential};
@@ -337,7 +338,7 @@ impl<'a> Judge<'a> {
         if !self.subject().is_in_process() {
             // Among equally short cases, this prefers the key that the description names.
             let mut writes = Vec::from_iter(missing.iter().map(|n| &run.operations[*n]));
-            writes.sort_by_key(|write| std::cmp::Reverse(write.returned));
+            writes.order_by_key(|write| std::cmp::Reverse(write.returned));
             let keys = writes.iter().map(|write| write.key);
             broken.explanation = explanation::shortest_case(&final_history(run), keys);
         }
@@ -427,9 +428,9 @@ fn check_acknowledging_leaders(run: &RecordedRun) -> Option<BrokenPromise> {
     let mut writes: Vec<(&RecordedOperation, LeaderTerm)> = acknowledged
         .filter_map(|operation| Some((operation, leader_term(operation)?)))
         .collect();
-    writes.sort_by_key(|(operation, _)| operation.returned);
+    writes.order_by_key(|(operation, _)| operation.returned);
     let mut by_invocation: Vec<&(&RecordedOperation, LeaderTerm)> = writes.iter().collect();
-    by_invocation.sort_by_key(|(operation, _)| operation.invoked);
+    by_invocation.order_by_key(|(operation, _)| operation.invoked);
     let mut acknowledged_before = writes.iter().peekable();
     let mut latest: Option<&(&RecordedOperation, LeaderTerm)> = None;
     for later in by_invocation {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
+use crate::base::order::Sort;
 use crate::base::rng::Rng;
 use crate::base::types::{NodeId, Term};
 use crate::model::faults::target::{Resolver, Target, targets};
@@ -55,9 +56,9 @@ impl Selectors {
             .map(|node| node.id.clone());
         let mut free: Vec<NodeId> = running.filter(|id| *id != leader).collect();
         Rng::new(self.seed).shuffle(&mut free);
-        free.sort_by_key(|node| is_schedule && self.named_alone.contains(node));
+        free.order_by_key(|node| is_schedule && self.named_alone.contains(node));
         let mut names: Vec<_> = names.iter().collect();
-        names.sort_by_key(|(_, role)| **role);
+        names.order_by_key(|(_, role)| **role);
         for (name, role) in names {
             let count = match role {
                 BoundRole::Half => observed.nodes.len() / 2,

@@ -9,6 +9,7 @@ use super::Dialect;
 use super::apply::Outcome;
 use super::project::{Project, RunningProject, values_of};
 use crate::base::error_code::ErrorCode;
+use crate::base::order::CollectMap;
 use crate::base::shell::quote_path;
 use crate::base::text::{clean_lines, name_of};
 use crate::cli::docker::Grace;
@@ -237,7 +238,7 @@ impl Project {
             };
             (program.alias.unwrap_or_default(), service)
         });
-        self.located.file_with(services.collect())
+        self.located.file_with(services.collect_map())
     }
 
     pub(super) fn print_notes(&self, notes: &[String]) {

@@ -6,6 +6,7 @@ use std::path::Path;
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 
+use crate::base::order::Sort;
 use crate::base::text::{clean, clean_lines, format_count};
 use crate::base::types::NodeId;
 use crate::check::History;
@@ -506,9 +507,9 @@ impl ChaosReport<'_> {
             if all.is_empty() { "" } else { ":" }
         )];
         let mut longest: Vec<_> = all.iter().collect();
-        longest.sort_by(|a, b| b.lasted_ms.total_cmp(&a.lasted_ms));
+        longest.order_by(|a, b| b.lasted_ms.total_cmp(&a.lasted_ms));
         longest.truncate(MAX_LISTED);
-        longest.sort_by(|a, b| a.from_ms.total_cmp(&b.from_ms));
+        longest.order_by(|a, b| a.from_ms.total_cmp(&b.from_ms));
         for outage in longest {
             let after = outage.after.as_deref();
             lines.push(format!(

@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::base::error_code::ErrorCode;
+use crate::base::order::CollectMap;
 use crate::base::text::{format_count, format_number};
 use crate::cli::judge::sim::inspected_run::InspectedRun;
 use crate::cli::judge::sim::search_config::SearchConfig;
@@ -425,7 +426,7 @@ impl SearchReport<'_> {
                 .map(|met| (*met, met.text()))
                 .chain(OLD_NAMES)
                 .map(|(met, name)| (name, stats.count(met)))
-                .collect(),
+                .collect_map(),
             never_met: missing.into_iter().map(Coverage::text).collect(),
             too_little: self.why_inconclusive(),
             explanation: match tally.violations.is_empty() {

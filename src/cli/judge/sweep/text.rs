@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::base::order::Sort;
 use crate::base::text::{clean, cut, format_count, join};
 use crate::cli::judge::sweep::report::{Failure, Report};
 use crate::cli::shared::report::{MAX_LISTED, also, repeat_line, shortened};
@@ -135,7 +136,7 @@ impl Report<'_> {
             }
         }
         let mut errors = Vec::from_iter(errors.into_values());
-        errors.sort_by_key(|(count, _)| std::cmp::Reverse(*count));
+        errors.order_by_key(|(count, _)| std::cmp::Reverse(*count));
         let mut lines = Vec::from(self.heading(folded.rank));
         let shown = errors.iter().take(FOLDED_ERRORS.0);
         lines.extend(

@@ -16,6 +16,7 @@ use std::{fs, io};
 
 use super::cache::{Cache, Draft};
 use super::{base, settings, stand_ins, variables};
+use crate::base::order::Sort;
 use crate::external::compose::dockerfile::steps::Run;
 use crate::external::compose::paths;
 use crate::external::namespaces::{self, Bind, EntryFailure, Plan, resolve_in};
@@ -176,7 +177,7 @@ impl<'a> Sandbox<'a> {
         let mut mounts = self.own_mounts()?;
         mounts.extend(stand_ins::at_usual_paths(run, image, self.ours.path())?);
         mounts.extend(of_step);
-        mounts.sort_by(|one, other| one.target.cmp(&other.target));
+        mounts.order_by(|one, other| one.target.cmp(&other.target));
         for mount in &mounts {
             namespaces::make_mount_point(self.root, mount)?;
         }

@@ -11,7 +11,7 @@
 //! Each move is one `rename`, and the list is written before a volume leaves its folder. So the next command finishes
 //! what an interrupted one has begun.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -22,6 +22,7 @@ use super::places::{Use, uses};
 use super::records::{LIST, List, State, StoredRecords};
 use super::{KEPT, Volumes, with_part};
 use crate::base::error_code::ErrorCode;
+use crate::base::order::{CollectMap, Sort};
 use crate::base::shell::quote_path;
 use crate::external::compose::building;
 use crate::external::compose::plan::{Action, Plan};
@@ -177,7 +178,7 @@ impl Volumes {
 
         let loaded = state.file.services.iter();
         let loaded = loaded.map(|(name, service)| (name.clone(), service.record()));
-        list.loaded = StoredRecords::new(loaded.collect());
+        list.loaded = StoredRecords::new(loaded.collect_map());
         list.file = file.file_name().map(PathBuf::from);
 
         self.renumber(spec, &mut list)?;
@@ -295,7 +296,7 @@ impl Volumes {
         // An inner volume must leave first, and `DATA_DIR` must follow the volume that contains it.
         let data = self.data();
         let mut lent = Vec::from_iter(&list.lent);
-        lent.sort_by_key(|(place, _)| std::cmp::Reverse(place.components().count()));
+        lent.order_by_key(|(place, _)| std::cmp::Reverse(place.components().count()));
         for (place, folder) in lent {
             if self.is_behind_link(place) {
                 continue;
@@ -411,7 +412,10 @@ impl Volumes {
 
     /// Moves each volume of `list` from its folder to its place, an outer one first.
     fn lend(&self, uses: &[Use], list: &List) -> io::Result<()> {
-        let positions = BTreeMap::from_iter(uses.iter().map(|used| (&used.place, used.position)));
+        let positions = uses
+            .iter()
+            .map(|used| (&used.place, used.position))
+            .collect_map();
 
         for (place, position) in positions {
             let folder = self.folder.join(&list.lent[place]);

@@ -14,6 +14,7 @@ use super::containers::{move_folder, remove_if_present};
 use super::places::Use;
 use super::records::{Images, List, State};
 use super::{Volumes, with_part};
+use crate::base::order::CollectMap;
 use crate::external::compose::plan::{File, Names, Record, Records};
 use crate::external::programs::mounts::is_empty;
 use crate::external::programs::{Origin, Program, Source};
@@ -97,7 +98,7 @@ impl Volumes {
         names
             .into_iter()
             .map(|name| (name, Record::default()))
-            .collect()
+            .collect_map()
     }
 
     pub(super) fn former_images(&self, list: &List) -> Images {
@@ -106,7 +107,7 @@ impl Volumes {
             Ok(text) => text.lines().map(str::to_owned).collect(),
             Err(_) => Vec::new(),
         };
-        names.into_iter().map(|name| (name, None)).collect()
+        names.into_iter().map(|name| (name, None)).collect_map()
     }
 
     pub(super) fn remove_former_images(&self) -> io::Result<()> {

@@ -8,6 +8,7 @@ use std::collections::{HashMap, HashSet};
 use super::group::{Basis, GroupName, Member, Role};
 use super::noise::Level;
 use super::view::View;
+use crate::base::order::Sort;
 use crate::external::stores::contents::Rows;
 
 #[derive(Clone, Copy)]
@@ -91,7 +92,7 @@ impl<'a> Row<'a> {
             }
         }
 
-        cells.sort_by_key(|cell| cell.position);
+        cells.order_by_key(|cell| cell.position);
         // The order of the elements of an array does not count.
         for cell in &mut cells {
             cell.reduced.sort();

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use tokio::process::Command;
 
 use super::Isolated;
+use crate::base::order::{CollectMap, Sort};
 use crate::base::task;
 use crate::external::namespaces::{Bind, Plan, resolve_in};
 use crate::external::processes::node::{Environment, remove_unset};
@@ -94,7 +95,7 @@ impl Environment {
         }));
 
         all.extend(self.tmpfs_inside(&all, service, position)?);
-        all.sort_by(|one, other| one.target.cmp(&other.target));
+        all.order_by(|one, other| one.target.cmp(&other.target));
         Ok(all)
     }
 
@@ -240,7 +241,7 @@ impl Environment {
         let mut command = Command::new("");
         self.set_variables(&mut command, service);
 
-        let mut variables = BTreeMap::from_iter(std::env::vars_os());
+        let mut variables = std::env::vars_os().collect_map();
         for (name, value) in command.as_std().get_envs() {
             match value {
                 Some(value) => variables.insert(name.to_owned(), value.to_owned()),
@@ -251,6 +252,6 @@ impl Environment {
         let texts = variables.into_iter().filter_map(|(name, value)| {
             Some((name.into_string().ok()?, value.into_string().ok()?))
         });
-        texts.collect()
+        texts.collect_map()
     }
 }

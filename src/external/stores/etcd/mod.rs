@@ -24,6 +24,7 @@ use self::key_range::KeyRange;
 use self::member::Member;
 pub(crate) use self::remote::{Remote, remote, url_of};
 pub(crate) use self::tls::Tls;
+use crate::base::order::CollectMap;
 use crate::base::sync::Mutex;
 use crate::base::task::{BoxFuture, boxed};
 use crate::base::types::{NodeId, Role};
@@ -292,7 +293,7 @@ fn names(members: &[json::ListedMember]) -> BTreeMap<u64, NodeId> {
             .filter(|_| is_unique && fits_a_path);
         (member.id, name.unwrap_or_else(|| id_as_name(member.id)))
     });
-    named.collect()
+    named.collect_map()
 }
 
 fn id_as_name(id: u64) -> NodeId {

@@ -15,6 +15,7 @@ use super::key_range::KeyRange;
 use super::member::Member;
 use super::tls::{self, Tls};
 use super::{Etcd, id_as_name, names};
+use crate::base::order::CollectMap;
 use crate::base::sync::Mutex;
 use crate::base::task::join_few;
 use crate::base::text::{join, join_names};
@@ -75,7 +76,7 @@ pub(crate) async fn remote(
     let urls = members
         .iter()
         .map(|(node, member)| (node.clone(), member.connection.url.clone()))
-        .collect();
+        .collect_map();
     let client = Arc::new(Etcd {
         members,
         cluster_id: Some(cluster_id),

@@ -15,6 +15,7 @@ use serde::Deserialize;
 use tokio::sync::OnceCell;
 use tokio::time::sleep;
 
+use crate::base::order::CollectMap;
 use crate::base::task::{LocalBoxFuture, boxed_local};
 use crate::client::data::RequestError;
 use crate::external::stores::contents::{
@@ -405,7 +406,11 @@ async fn read_tables(
 ) -> Answer<Vec<Table>> {
     let listed = rows(pool, include_str!("tables.sql")).await?.concat();
     let parse = |json: &String| serde_json::from_str(json).expect("tables.sql gives this form");
-    let listed = BTreeMap::from_iter(listed.iter().map(parse).map(|it: Listed| (it.id, it)));
+    let listed = listed
+        .iter()
+        .map(parse)
+        .map(|it: Listed| (it.id, it))
+        .collect_map();
     let mut tables = Vec::new();
     for one in listed.values() {
         let mut table = one.describe(database, &listed);

@@ -12,6 +12,7 @@ use futures_util::future::try_join_all;
 
 use self::pool::{Pool, Program};
 use self::protocol::{Request, Response};
+use crate::base::order::CollectMap;
 use crate::base::task::{BoxFuture, boxed};
 use crate::base::types::{NodeId, Role};
 use crate::base::value::{Key, Value};
@@ -47,7 +48,7 @@ pub(crate) async fn start(
             Pool::new(program.clone(), endpoint.clone()),
         )
     };
-    let pools: BTreeMap<_, _> = endpoints.iter().map(pool).collect();
+    let pools = endpoints.iter().map(pool).collect_map();
     try_join_all(pools.values().map(|pool| pool.grow())).await?;
     Ok(Arc::new(ProgramClient {
         capabilities,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::connection::Pool;
 use super::{command, parse};
+use crate::base::order::CollectMap;
 use crate::base::types::Term;
 use crate::client::data::RequestError;
 
@@ -32,10 +33,10 @@ impl ServerView {
     }
 
     fn from_info(info: &str) -> ServerView {
-        let fields: BTreeMap<_, _> = info
+        let fields = info
             .lines()
             .filter_map(|line| line.split_once(':'))
-            .collect();
+            .collect_map();
         let field = |name| fields.get(name).copied().unwrap_or_default();
         let keys = field("db0")
             .split(',')

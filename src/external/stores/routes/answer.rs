@@ -7,6 +7,7 @@ use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 
 use crate::base::event::event_text::{Lang, say};
+use crate::base::order::CollectMap;
 use crate::base::text::{clean, cut};
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
@@ -43,7 +44,7 @@ impl Answer {
             fields
                 .into_iter()
                 .map(|(name, value)| (folded(&name), value))
-                .collect()
+                .collect_map()
         });
         Answer {
             status,

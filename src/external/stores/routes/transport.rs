@@ -12,6 +12,7 @@ use tokio::sync::{Semaphore, watch};
 use super::answer::Answer;
 use super::request::Request;
 use crate::base::event::event_text::{Lang, say};
+use crate::base::order::CollectMap;
 use crate::base::own_connections;
 use crate::base::types::NodeId;
 use crate::base::value::Value;
@@ -62,7 +63,7 @@ impl Transport {
             http: http.map_err(|error| error.to_string())?,
             headers,
             lang: Lang::En,
-            nodes: nodes.collect(),
+            nodes: nodes.collect_map(),
         })
     }
 

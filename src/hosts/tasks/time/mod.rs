@@ -15,6 +15,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use crate::base::event::event_text::Lang;
+use crate::base::order::Sort;
 use crate::base::task;
 use crate::base::types::{Election, NodeId};
 use crate::hosts::cluster::host::StepCondition;
@@ -105,9 +106,9 @@ impl Cluster {
     /// Also returns how many messages it leaves out. Idle ones go first.
     fn list_messages(&self, messages: Vec<QueuedMessage>) -> (Vec<TravellingMessage>, usize) {
         let mut listed = Vec::from_iter(messages.iter().enumerate());
-        listed.sort_by_key(|(_, message)| message.envelope.is_idle());
+        listed.order_by_key(|(_, message)| message.envelope.is_idle());
         listed.truncate(MAX_LISTED);
-        listed.sort_by_key(|(position, _)| *position);
+        listed.order_by_key(|(position, _)| *position);
 
         let described = listed
             .iter()
