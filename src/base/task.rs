@@ -1,5 +1,6 @@
 //! Starts and polls Tokio tasks.
 
+use std::any::Any;
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -8,7 +9,7 @@ use std::task::{Context, Poll, Wake, Waker};
 
 pub(crate) use futures_util::future::{BoxFuture, LocalBoxFuture};
 use futures_util::future::{MaybeDone, maybe_done};
-use tokio::task::JoinHandle;
+use tokio::task::{JoinError, JoinHandle};
 use tokio_util::task::TaskTracker;
 
 /// Boxes the body of an async method, for a trait that is used as `dyn`.
@@ -41,13 +42,16 @@ pub(crate) fn spawn_in<T: Send + 'static>(
     tracker.spawn(boxed(work));
 }
 
-/// Runs `work` on a thread that may block. It is boxed for the same reason as in [`spawn`].
-pub(crate) fn spawn_blocking<T: Send + 'static>(
+/// Runs `work` on a thread that may block. The work and its result are boxed for the same reason as in [`spawn`].
+pub(crate) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
-) -> JoinHandle<T> {
-    let work: Box<dyn FnOnce() -> T + Send> = Box::new(work);
+) -> Result<T, JoinError> {
+    type AnyResult = Box<dyn Any + Send>;
+    let work: Box<dyn FnOnce() -> AnyResult + Send> = Box::new(|| Box::new(work()));
 
-    tokio::task::spawn_blocking(work)
+    let result = tokio::task::spawn_blocking(work).await?;
+
+    Ok(*result.downcast().expect("the work returns this type"))
 }
 
 /// Runs some futures side by side, and returns their results in the same order.

@@ -264,7 +264,7 @@ async fn on_new_cluster<T, F: Future<Output = Result<T, String>>>(
 async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, CliError> {
-    let result = task::spawn_blocking(work).await;
+    let result = task::run_blocking(work).await;
     result.map_err(|error| CliError::new(ErrorCode::SimulationFailed, error.to_string()))
 }
 

@@ -57,7 +57,7 @@ pub(crate) async fn measure_stalls<T>(work: impl Future<Output = T>) -> (T, f64)
 
 /// Returns whether the machine is heavily loaded now, or was during a run with this share of stalls.
 pub(crate) async fn is_heavy(stalled: f64) -> bool {
-    let load = task::spawn_blocking(|| 1.0 / share_of_core()).await;
+    let load = task::run_blocking(|| 1.0 / share_of_core()).await;
     load.is_ok_and(|load| load > max_load()) || (stalled >= HEAVY_STALLS && !accepts_stalls())
 }
 

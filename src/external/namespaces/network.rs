@@ -70,7 +70,7 @@ impl PrivateNetwork {
             kind,
         };
 
-        task::spawn_blocking(move || keeper.open_sockets(&request)).await?
+        task::run_blocking(move || keeper.open_sockets(&request)).await?
     }
 
     pub(crate) async fn socket(&self, kind: Kind) -> io::Result<Socket> {

@@ -79,7 +79,7 @@ impl Fallback {
 
     async fn project(self: Arc<Self>) -> Option<PrivateProject> {
         let load_once = move || self.loaded.get_or_init(|| (self.load)()).clone();
-        task::spawn_blocking(load_once).await.ok()?
+        task::run_blocking(load_once).await.ok()?
     }
 }
 

@@ -195,7 +195,7 @@ async fn connections(ports: Vec<u16>) -> Vec<Connection> {
             .filter_map(connection)
             .collect()
     };
-    task::spawn_blocking(list).await.unwrap_or_default()
+    task::run_blocking(list).await.unwrap_or_default()
 }
 
 impl Route {

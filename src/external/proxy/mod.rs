@@ -211,7 +211,7 @@ impl Proxy {
         look: impl FnOnce(&Groups) -> T + Send + 'static,
     ) -> T {
         let groups = self.groups.borrow().clone();
-        match task::spawn_blocking(move || look(&groups)).await {
+        match task::run_blocking(move || look(&groups)).await {
             Ok(found) => found,
             Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
             // The runtime shuts down, and is about to drop this task.

@@ -53,7 +53,7 @@ pub(super) async fn list<E: Engine>(
 ) -> Response {
     let from = query_number(query.as_deref(), "from");
     // Nodes run on the same threads, and must not wait until all messages are in words.
-    let response = task::spawn_blocking(move || json(StatusCode::OK, &read(&shared, from)));
+    let response = task::run_blocking(move || json(StatusCode::OK, &read(&shared, from)));
     response
         .await
         .unwrap_or_else(|_| panicked("the list of messages"))
@@ -81,7 +81,7 @@ pub(super) async fn http<E: Engine>(State(shared): Shared<E>) -> Response {
         return no_recording();
     };
     let list = move || json(StatusCode::OK, &recorder.http_messages(MAX_LISTED));
-    task::spawn_blocking(list)
+    task::run_blocking(list)
         .await
         .unwrap_or_else(|_| panicked("the list of messages"))
 }

@@ -505,10 +505,12 @@ where
             let error = result.as_ref().err().map(EngineError::to_string);
             engine.report(None, Event::ClientLeft { request, error });
         }
-        result
+
+        result.map(|changed| json(StatusCode::OK, &changed))
     });
+
     match result.await {
-        Ok(Ok(result)) => json(StatusCode::OK, &result),
+        Ok(Ok(response)) => response,
         Ok(Err(error)) => engine_error(shared, &error),
         Err(_) => panicked(&what),
     }

@@ -295,7 +295,7 @@ pub(super) async fn stream<E: Engine>(
         _ => lines,
     };
     // Nodes run on the same threads, and must not wait until all messages are in words.
-    let lines = task::spawn_blocking(|| lines.into_lines()).await;
+    let lines = task::run_blocking(|| lines.into_lines()).await;
     let store = shared.other_store().and_then(|host| host.store());
     let present = [
         recorder.header_with(&shared.engine.info(), store.as_ref()),

@@ -38,7 +38,7 @@ where
         try_join_all(kills).await?;
 
         let write = read_disks.await?;
-        let written = task::spawn_blocking(|| write_new_directory(write)).await;
+        let written = task::run_blocking(|| write_new_directory(write)).await;
         let written = written.unwrap_or_else(|panic| Err(io::Error::other(panic)));
         let directory = written.map_err(|error| {
             let parent = std::env::temp_dir();

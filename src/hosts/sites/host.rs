@@ -298,7 +298,7 @@ impl SitesHost {
         let Some(path) = self.log_path(slot) else {
             return Ok((remains.disk.unwrap_or(new.disk), remains.registers.clone()));
         };
-        let read = task::spawn_blocking(move || disk::read(&path, new)).await;
+        let read = task::run_blocking(move || disk::read(&path, new)).await;
         let read =
             read.map_err(|error| slot.failure("cannot read its disk", io::Error::other(error)))?;
         read.map_err(|error| slot.disk_failure(error))

@@ -327,7 +327,7 @@ impl Node {
             return self.store_in_memory();
         }
         let (node, save, log) = (self.clone(), save.clone(), log.clone());
-        let stored = task::spawn_blocking(move || match log {
+        let stored = task::run_blocking(move || match log {
             Some(log) => log.lock().save(&save.registers, || node.saved()),
             None => node.store_in_memory(),
         });

@@ -38,7 +38,7 @@ impl DiskWriter {
             let result = disk.write(&records);
             (disk, result)
         };
-        let (disk, result) = task::spawn_blocking(work)
+        let (disk, result) = task::run_blocking(work)
             .await
             .map_err(|_| thread_panicked())?;
         self.0 = Some(disk);
@@ -59,7 +59,7 @@ impl DiskWriter {
             });
             (disk, recovered)
         };
-        let (disk, recovered) = task::spawn_blocking(work)
+        let (disk, recovered) = task::run_blocking(work)
             .await
             .map_err(|_| thread_panicked())?;
         self.0 = Some(disk);

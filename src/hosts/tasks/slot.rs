@@ -174,7 +174,7 @@ pub(super) async fn recover_disk(
         let recovered = disk.recover();
         (disk, recovered)
     };
-    match task::spawn_blocking(work).await {
+    match task::run_blocking(work).await {
         Ok(result) => result,
         Err(panic) => std::panic::resume_unwind(panic.into_panic()),
     }

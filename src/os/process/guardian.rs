@@ -170,7 +170,7 @@ impl Guardian {
             supervisor.gone().await;
         }
         let shell = self.shell.clone();
-        task::spawn_blocking(move || shell.finish(&directories))
+        task::run_blocking(move || shell.finish(&directories))
             .await
             .or_log("finish the clean-up");
     }

@@ -41,7 +41,7 @@ impl Process {
                 // The whole group stops. The shells in it come before the program that asks.
                 tree.into_iter().rfind(table::Entry::waits_for_terminal)
             };
-            if let Ok(Some(stopped)) = task::spawn_blocking(find).await {
+            if let Ok(Some(stopped)) = task::run_blocking(find).await {
                 return stopped.name;
             }
         }

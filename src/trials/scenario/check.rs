@@ -123,7 +123,7 @@ pub(crate) async fn play_check(
     let may_repeat = store.duplicates_are_requests() && script.may_repeat_forwarded();
     let scenario = script.scenario.clone();
     // A long search must not hold up the checks that run beside this one.
-    let judging = task::spawn_blocking(move || {
+    let judging = task::run_blocking(move || {
         let (outcome, _) = judge_on_store(&scenario, &plan(&scenario, seed), &played, &store);
         (played, outcome, store)
     });

@@ -185,7 +185,7 @@ pub(super) fn up(setup: &Setup, sites: Option<Topology>) -> CommandLine {
 
 /// Runs a `cluster` command against the cluster of the exercise, as from another terminal, and returns what it prints.
 pub(super) async fn run_command(words: Vec<String>) -> Result<String, CliError> {
-    let running = task::spawn_blocking(move || {
+    let running = task::run_blocking(move || {
         let program = std::env::current_exe()?;
         let mut command = std::process::Command::new(program);
         command

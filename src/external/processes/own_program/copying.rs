@@ -5,7 +5,7 @@
 
 use std::{fs, io};
 
-use crate::base::task::spawn_blocking;
+use crate::base::task::run_blocking;
 use crate::external::processes::node::Environment;
 use crate::external::programs::{Program, Scope};
 use crate::hosts::cluster::warnings::Warning;
@@ -28,7 +28,7 @@ impl Environment {
         let Some(copier) = self.spec.copier.clone() else {
             return match program.files.clone() {
                 Some(files) if scope == Scope::All => {
-                    spawn_blocking(move || files.copy(&root, &data)).await?
+                    run_blocking(move || files.copy(&root, &data)).await?
                 }
                 _ => fs::create_dir_all(data),
             };
@@ -36,7 +36,7 @@ impl Environment {
 
         let service = program.alias.clone().unwrap_or_default();
         let program = program.clone();
-        let saved = spawn_blocking(move || copier.copy(&program, &root, &data, scope)).await??;
+        let saved = run_blocking(move || copier.copy(&program, &root, &data, scope)).await??;
 
         for file in saved {
             let service = service.clone();

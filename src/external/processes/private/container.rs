@@ -152,7 +152,7 @@ impl Environment {
             root: self.root(position),
             shown: self.prepare_files(service, position, needs_copy).await?,
             mounts: self.mounts_of(service, position)?,
-            hidden: task::spawn_blocking(move || files.folders_to_hide()).await?,
+            hidden: task::run_blocking(move || files.folders_to_hide()).await?,
             hostname: service.isolation.hostname.clone(),
             directory: service.program.directory.clone(),
             is_root: !service.isolation.is_installed,
@@ -188,7 +188,7 @@ impl Environment {
             make_missing_origins(&files, &root)?;
             machine::show(&files, &root, &first_word)
         };
-        task::spawn_blocking(prepare).await?
+        task::run_blocking(prepare).await?
     }
 
     fn set_variables(&self, command: &mut Command, service: &Isolated) {

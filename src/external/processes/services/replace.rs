@@ -32,7 +32,7 @@ impl Rereader {
     }
 
     async fn read(self, variables: Variables) -> Result<Vec<Program>, EngineError> {
-        let reading = task::spawn_blocking(move || (self.0)(variables));
+        let reading = task::run_blocking(move || (self.0)(variables));
         let services = reading.await.map_err(|_| EngineError::Stopping)?;
         services.map_err(|error| EngineError::InvalidRequest(error.to_string()))
     }
@@ -130,7 +130,7 @@ impl ProcessHost {
                 .unwrap_or_default()
                 .remove_copy(&name, &root, &data, anonymous)
         };
-        let removed = task::spawn_blocking(removing)
+        let removed = task::run_blocking(removing)
             .await
             .map_err(|_| EngineError::Stopping)?;
         removed.map_err(|error| system(&id, "cannot remove its files", error))?;

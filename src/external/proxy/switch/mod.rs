@@ -90,7 +90,7 @@ impl Switch {
         proxy.set_beside(beside.map(|service| service.id.clone()).collect());
 
         let addresses = Vec::from_iter(services.iter().map(|service| service.addresses.clone()));
-        let creating = task::spawn_blocking(move || PrivateNetwork::create(&addresses));
+        let creating = task::run_blocking(move || PrivateNetwork::create(&addresses));
         let networks = creating
             .await?
             .map_err(|why| io::Error::other(format!("{why:#}")))?;

@@ -200,7 +200,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         let run = self.recorder.lock().run.clone();
         let judge =
             move || Judge::new(&plan, store.as_ref()).observations(&run, &Losses::default());
-        matches!(task::spawn_blocking(judge).await, Ok(Verdict::Broken(_)))
+        matches!(task::run_blocking(judge).await, Ok(Verdict::Broken(_)))
     }
 }
 
