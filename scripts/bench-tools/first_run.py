@@ -1,7 +1,7 @@
 """The row `first-run`: how long a newcomer waits, from a clean clone to the first write, and to a green `cargo test`.
 
 It runs the first `cargo run` line of the README at HEAD. The crates are downloaded beforehand. With `--base`, it
-then does the same for that commit, and gives the ratio of each command.
+does the same for that commit, and gives the ratio of each command. The builds of the two commits take turns.
 """
 
 import argparse
@@ -10,18 +10,17 @@ import re
 import shlex
 import subprocess
 import tempfile
-import threading
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 
 import kit
 from kit import report
+from turns import Build, run_in_turns
 
 FREE_PORTS = ["--port", "0", "--control-port", "0"]
 POLL_SECONDS = 0.2
-SAMPLE_SECONDS = 1
 
 
 @dataclass
@@ -35,52 +34,46 @@ class Result:
 def first_run(options: argparse.Namespace) -> None:
     # A newcomer builds in the clone, and reuses nothing.
     os.environ.pop("CARGO_TARGET_DIR", None)
+    commits = ["HEAD", options.base] if options.base else ["HEAD"]
 
-    head = run_both_commands("HEAD")
+    with ExitStack() as stack:
+        clones = [stack.enter_context(fresh_clone(commit)) for commit in commits]
+
+        programs = [Build(build_command(clone), clone) for clone in clones]
+        run_in_turns(programs)
+
+        tests = [Build(["cargo", "test", "-q", "--no-run"], clone) for clone in clones]
+        run_in_turns(tests)
+
+        results = list(map(run_both_commands, commits, programs, tests))
+
     if not options.base:
         return
 
-    base = run_both_commands(options.base)
+    head, base = results
     ratios = {"the first write": head.first_write / base.first_write, "`cargo test`": head.tests / base.tests}
 
     for what, ratio in ratios.items():
         report("first-run", f"{what}, beside {options.base}", f"{ratio:.2f}", "at most 1.05", ratio <= 1.05)
 
 
-def run_both_commands(commit: str) -> Result:
-    with fresh_clone(commit) as clone, sampled_memory() as samples:
-        first_write = time_of_first_write(clone)
+def run_both_commands(commit: str, program: Build, tests: Build) -> Result:
+    """Runs the commands in a clone that has both builds. Each time includes its build."""
+    clone = program.folder
+    first_write = program.seconds + time_of_first_write(clone)
 
-        began = time.perf_counter()
-        tests = subprocess.run(["cargo", "test", "-q", "--no-fail-fast"], cwd=clone, check=False, stdout=2)
-        seconds_of_tests = time.perf_counter() - began
+    began = time.perf_counter()
+    tested = subprocess.run(["cargo", "test", "-q", "--no-fail-fast"], cwd=clone, check=False, stdout=2)
+    seconds_of_tests = tests.seconds + time.perf_counter() - began
 
-    has_passed = tests.returncode == 0
-    gigabytes = max(samples) * 1024 / 1e9
+    gigabytes = max(program.peak_kib, tests.peak_kib) * 1024 / 1e9
     fits = gigabytes <= 4.6
 
     report("first-run", f"{commit}: to the first acknowledged write", f"{first_write:.0f} s", "-", None)
-    kit.report_tests("first-run", f"{commit}: `cargo test` after it", seconds_of_tests, has_passed)
+    kit.report_tests("first-run", f"{commit}: `cargo test` after it", seconds_of_tests, tested.returncode == 0)
+    report("first-run", f"{commit}: of that, the build", f"{tests.seconds:.0f} s", "-", None)
     report("first-run", f"{commit}: memory of the compilers", f"{gigabytes:.2f} GB", "at most 4.6 GB", fits)
     return Result(first_write, seconds_of_tests)
-
-
-@contextmanager
-def sampled_memory() -> Iterator[list[int]]:
-    """Yields a growing list with the KiB of all Rust compilers on this machine. Cargo runs several at a time."""
-    samples: list[int] = []
-    ended = threading.Event()
-
-    def sample() -> None:
-        while not ended.wait(SAMPLE_SECONDS):
-            sizes = subprocess.run(["ps", "-C", "rustc", "-o", "rss="], check=False, stdout=subprocess.PIPE)
-            samples.append(sum(map(int, sizes.stdout.split())))
-
-    threading.Thread(target=sample).start()
-    try:
-        yield samples
-    finally:
-        ended.set()
 
 
 @contextmanager
@@ -98,6 +91,11 @@ def first_command(clone: str) -> list[str]:
         line = re.search(r"^cargo run .*", readme.read(), re.MULTILINE)
     assert line, "the README has no line with cargo run"
     return shlex.split(line[0], comments=True)
+
+
+def build_command(clone: str) -> list[str]:
+    profile = ["--release"] if "--release" in first_command(clone) else []
+    return ["cargo", "build", "-q", *profile]
 
 
 def time_of_first_write(clone: str) -> float:
