@@ -66,7 +66,7 @@ def redis_py(_options: Namespace) -> None:
     subprocess.run([environment / "bin/pip", "install", "--quiet", "--upgrade", "redis"], check=True)
     python = str(environment / "bin/python")
     version = subprocess.check_output([python, "-c", "import redis; print(redis.__version__)"], text=True).strip()
-    found = sweep(["--up", "--engine redis", "--jobs", "8"], [python, str(CLIENTS / "redis_client.py")])
+    found = sweep(["--up", "--engine redis", "--jobs", "8"], [python, str(CLIENTS / "redis_client.py"), "0.5"])
     failed = sum(point["verdict"] == "failed" for point in found["points"])
     what = f"sweep of redis-py {version} with Sentinel and retries"
     report("redis-py", what, f"{failed} of {len(found['points'])} points failed", "a report", bool(found["points"]))
