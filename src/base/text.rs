@@ -159,6 +159,12 @@ pub(crate) fn is_hidden(c: char) -> bool {
     c.is_control() || reorders(c)
 }
 
+/// Removes one LF or CRLF from the end of `text`.
+pub(crate) fn without_line_ending(text: &str) -> &str {
+    let stripped = text.strip_suffix("\r\n").or(text.strip_suffix('\n'));
+    stripped.unwrap_or(text)
+}
+
 /// Cuts text to at most `most` characters.
 pub fn cut(text: &str, most: usize) -> String {
     match text.chars().count() > most {

@@ -527,16 +527,27 @@ pub(crate) enum Remedy {
 
 impl Remedy {
     pub(crate) fn find(status: &ClusterStatus) -> Option<Remedy> {
+        Remedy::to_reach(status.total / 2 + 1, status)
+    }
+
+    /// Like [`find`](Self::find), but `sync` needs all nodes.
+    pub(crate) fn for_writes(status: &ClusterStatus) -> Option<Remedy> {
+        if mode(&status.info).is_some_and(|mode| mode.replication == Replication::Sync) {
+            return Remedy::to_reach(status.total, status);
+        }
+        Remedy::find(status)
+    }
+
+    fn to_reach(needed_nodes: usize, status: &ClusterStatus) -> Option<Remedy> {
         let count = |state| status.nodes.iter().filter(|row| row.state == state).count();
-        let has_majority = |count: usize| 2 * count > status.total;
         let (up, paused, killed) = (
             status.up,
             count(NodeState::Paused),
             count(NodeState::Killed),
         );
-        if killed > 0 && !has_majority(up + paused) {
+        if killed > 0 && up + paused < needed_nodes {
             Some(Remedy::Revive)
-        } else if paused > 0 && !has_majority(up) {
+        } else if paused > 0 && up < needed_nodes {
             Some(Remedy::Resume)
         } else if !status.faults.is_empty() {
             Some(Remedy::Heal)

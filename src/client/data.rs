@@ -54,6 +54,8 @@ pub(crate) struct FailedRead {
     pub(crate) error: RequestError,
     /// `None` if no whole response arrived.
     pub(crate) status: Option<StatusCode>,
+    /// Present if the node has refused because it does not lead.
+    pub(crate) not_leader: Option<NotLeaderResponse>,
 }
 
 impl From<RequestError> for FailedRead {
@@ -61,6 +63,7 @@ impl From<RequestError> for FailedRead {
         FailedRead {
             error,
             status: None,
+            not_leader: None,
         }
     }
 }
@@ -286,8 +289,11 @@ impl DataClient {
             _ => Err(unavailable(&body)),
         };
 
-        let status = Some(status);
-        found.map_err(|error| FailedRead { error, status })
+        found.map_err(|error| FailedRead {
+            error,
+            status: Some(status),
+            not_leader: serde_json::from_str(&body).ok(),
+        })
     }
 
     /// Writes `key` at the node at `url`.

@@ -1,20 +1,22 @@
 //! `put` and `delete`: write data. A write reports success only if it was acknowledged, and says so if its outcome is
 //! unknown.
 
-use std::io::Read;
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
 use clap::Args;
 use clap_complete::engine::ArgValueCandidates;
+use serde::de::IgnoredAny;
 use tokio::time::{Instant, timeout_at};
 
 use crate::base::error_code::ErrorCode;
 use crate::base::server::{BODY_PIECE, READ_TIMEOUT};
 use crate::base::text::{clean, format_number, safe_json};
 use crate::base::types::NodeId;
-use crate::base::value::{InvalidValue, Key, MAX_KEY, MAX_VALUE, Value};
+use crate::base::value::{Key, MAX_KEY, Value};
 use crate::cli::data::leader_finder::{self, LeaderFinder};
+use crate::cli::data::put_input;
 use crate::cli::shared::args::duration;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::{NODE_TIMEOUT, Peers};
@@ -36,6 +38,9 @@ pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 ///
 /// VALUE is stored as JSON if it is valid JSON, and as a string otherwise. The command finds the leader automatically,
 /// and waits if an election is in progress.
+///
+/// A string from stdin loses one final line ending (LF or CRLF). To store a file exactly, append one, as in the last
+/// example. With --json, the result includes the new `version` of the key.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster put name Alice
@@ -44,12 +49,13 @@ pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
   echo '{\"a\": 1}' | cluster put object -
   cluster put name Bob --to node-2     a follower rejects the write
   cluster put name Bob --if-absent     only if the key does not exist
-  cluster put n 2 --if-version $(cluster get n --only-version)   compare-and-set")]
+  cluster put n 2 --if-version $(cluster get n --only-version)   compare-and-set
+  (cat cert.pem; printf '\\r\\n') | cluster put cert - --string    stores the file exactly")]
 pub(crate) struct Put {
     /// Name of the key
     #[arg(allow_hyphen_values = true)]
     key: String,
-    /// Value to store, or `-` to read it from stdin
+    /// Value to store, or `-` to read it from stdin, without its final line ending
     #[arg(allow_hyphen_values = true)]
     value: String,
     /// Store VALUE as a string, even if it is valid JSON
@@ -154,14 +160,19 @@ impl WriteRequest<'_> {
 
 pub(crate) async fn put(args: &Put, global: &GlobalArgs) -> Result<(), CliError> {
     let key = key(&args.key)?;
-    let value = value(args)?;
+    let value = put_input::read(&args.value, args.string)?;
 
     let request = WriteRequest::Put {
         key: &key,
         value: &value,
         if_absent: args.if_absent,
     };
-    let receipt = write(&args.write, global, request).await?;
+    let mut receipt = write(&args.write, global, request).await?;
+    put_input::warn_of_flags(&args.key, &args.value);
+
+    if global.json && receipt.is_acknowledged {
+        receipt.add_version_to_body();
+    }
 
     let key = shown_key(key.as_str());
     let value = shortened(value.as_str());
@@ -172,10 +183,26 @@ pub(crate) async fn put(args: &Put, global: &GlobalArgs) -> Result<(), CliError>
 struct Receipt {
     node: NodeId,
     body: String,
+    /// From the ETag. The chapter's programs send none.
+    version: Option<String>,
     is_acknowledged: bool,
 }
 
 impl Receipt {
+    /// Appends the field to the text, because a parser would round the numbers in the value. A user's own node may
+    /// send no object, or one that has this field.
+    fn add_version_to_body(&mut self) {
+        let fields = serde_json::from_str::<BTreeMap<String, IgnoredAny>>(&self.body);
+        let Some(fields) = fields.ok().filter(|fields| !fields.contains_key("version")) else {
+            return;
+        };
+
+        let start = self.body.trim_end().strip_suffix('}').expect("an object");
+        let comma = if fields.is_empty() { "" } else { "," };
+        let version = serde_json::Value::from(self.version.as_deref());
+        self.body = format!("{start}{comma}\"version\":{version}}}");
+    }
+
     fn print(&self, result: &str, global: &GlobalArgs) -> Result<(), CliError> {
         let node = &self.node;
 
@@ -235,63 +262,6 @@ pub(crate) fn key(text: &str) -> Result<Key, CliError> {
     Ok(Key::new(text))
 }
 
-/// Returns the value to write: JSON if the text is valid JSON, otherwise a string.
-fn value(args: &Put) -> Result<Value, CliError> {
-    let is_from_stdin = args.value == "-";
-    let bytes = if is_from_stdin {
-        read_stdin()?
-    } else {
-        args.value.clone().into_bytes()
-    };
-
-    if !args.string {
-        match Value::parse(&bytes) {
-            Ok(value) => return Ok(value),
-            // Plain text such as `Alice` is the usual case, and needs no warning.
-            Err(InvalidValue::Syntax(_)) => {}
-            Err(why) => out::warn(&format!(
-                "warning: the value is taken as a string, not as JSON: {why}; --string avoids this warning"
-            )),
-        }
-    }
-
-    let Ok(mut text) = String::from_utf8(bytes) else {
-        return Err(CliError::new(
-            ErrorCode::InvalidValue,
-            "the value is not UTF-8",
-        ));
-    };
-
-    // Programs such as `echo` end their output with a newline that is not a part of the value.
-    if is_from_stdin && text.ends_with('\n') {
-        text.pop();
-    }
-    Ok(Value::string(&text))
-}
-
-/// Stops reading as soon as no cluster could take the value, because the input may be endless.
-fn read_stdin() -> Result<Vec<u8>, CliError> {
-    const MAX_INPUT: usize = MAX_VALUE + "\r\n".len();
-    let mut text = Vec::new();
-    std::io::stdin()
-        .take(MAX_INPUT as u64 + 1)
-        .read_to_end(&mut text)
-        .map_err(|error| CliError::system("cannot read stdin", &error))?;
-
-    // In JSON, such a byte becomes an escape such as `\u0000`.
-    let has_long_escape = |byte: &&u8| matches!(byte, 0..=7 | 11 | 14..=31);
-    let json_bytes = text.len() + 5 * text.iter().filter(has_long_escape).count();
-    if json_bytes <= MAX_INPUT {
-        return Ok(text);
-    }
-
-    let limit = format_number(MAX_VALUE as u64);
-    let message =
-        format!("not written: the value has more than {limit} bytes, which no cluster takes");
-    Err(CliError::new(ErrorCode::Rejected, message)
-        .hint("write a smaller value, or split it among several keys"))
-}
-
 async fn require_stopped_time(global: &GlobalArgs) -> Result<(), CliError> {
     let running = target::find_running(global)?;
     let state = running.ask(running.control.time()).await?;
@@ -329,7 +299,7 @@ async fn write(
 
     // An error describes only the last attempt. If an earlier one may have taken effect, the user must hear that.
     match result {
-        Err(_) if writer.outcome == Outcome::Unknown => Err(writer.outcome_unknown()),
+        Err(_) if writer.outcome == Outcome::Unknown => Err(writer.outcome_unknown().await),
         result => result,
     }
 }
@@ -352,7 +322,7 @@ struct Writer<'a> {
 struct FailedAttempt {
     code: ErrorCode,
     why: String,
-    /// The leader that the node named.
+    /// The leader that the node named. `why` leaves it out, because it may be dead.
     leader: Option<String>,
 }
 
@@ -389,7 +359,7 @@ impl Writer<'_> {
             None => None,
         };
         let mut finder = LeaderFinder::new(self.nodes, named_node.as_ref());
-        let mut last_refusal = "no node answers".to_owned();
+        let mut last_refusal = None;
         let mut is_first_failure = true;
 
         while let Some(node) = finder
@@ -405,13 +375,15 @@ impl Writer<'_> {
             // twice, so only --retry allows one: it adds an idempotency key.
             let may_repeat = self.outcome != Outcome::Unknown || args.retry;
             if named_node.is_some() || !may_repeat {
-                return Err(self.not_written(CliError::new(failed.code, failed.why)));
+                let why = self.describe(&failed).await;
+                return Err(self.not_written(CliError::new(failed.code, why)));
             }
+            finder.rejected(failed.leader.as_deref());
 
             // The answer of a running node explains more than a dead node does.
             let is_dead = failed.code == ErrorCode::Refused;
             if !is_dead {
-                last_refusal = failed.why;
+                last_refusal = Some(failed);
             }
 
             // Clients keep real time. So while a node leads, a retry needs no step.
@@ -427,7 +399,7 @@ impl Writer<'_> {
 
             let deadline = began + self.timeout();
             if !can_retry && Instant::now() >= deadline {
-                return Err(self.no_leader(&last_refusal).await);
+                return Err(self.no_leader(last_refusal.as_ref()).await);
             }
 
             if is_first_failure {
@@ -437,7 +409,6 @@ impl Writer<'_> {
 
             // Go on with the leader that the node named, or with the next node. An election takes time, so the finder
             // sleeps once it has tried them all.
-            finder.rejected(failed.leader.as_deref());
             finder.pause().await;
         }
 
@@ -488,16 +459,17 @@ impl Writer<'_> {
             .time
             .explain_within(self.attempt_timeout(), sending)
             .await;
-        let taken = |body, is_acknowledged| {
+        let taken = |body, version, is_acknowledged| {
             let node = id.clone();
             Ok(ControlFlow::Break(Receipt {
                 node,
                 body,
+                version,
                 is_acknowledged,
             }))
         };
         let result = match result {
-            Some(Ok(Submitted::Pending { body })) => return taken(body, false),
+            Some(Ok(Submitted::Pending { body })) => return taken(body, None, false),
             Some(Ok(Submitted::Answered(outcome))) => Ok(outcome),
             Some(Err(error)) => Err(error),
             None => Err(RequestError::OutcomeUnknown(NO_ANSWER.to_owned())),
@@ -507,7 +479,7 @@ impl Writer<'_> {
         let failed =
             |code, why, leader| Ok(ControlFlow::Continue(FailedAttempt { code, why, leader }));
         match result {
-            Ok(WriteOutcome::Applied { body, .. }) => taken(body, true),
+            Ok(WriteOutcome::Applied { body, version }) => taken(body, version, true),
 
             // The node refused the write itself, and another attempt would get the same answer.
             Ok(WriteOutcome::PreconditionFailed(version)) => {
@@ -519,7 +491,7 @@ impl Writer<'_> {
             // This attempt had no effect, and another node may accept the write.
             Ok(WriteOutcome::NotLeader { role, leader }) => {
                 let why = match &leader {
-                    Some(leader) => format!("{id} is a {role}; {leader} leads"),
+                    Some(_) => format!("{id} is a {role}"),
                     None => format!("{id} is a {role} and knows no leader"),
                 };
                 failed(ErrorCode::NotLeader, why, leader)
@@ -547,9 +519,33 @@ impl Writer<'_> {
         })
     }
 
-    async fn no_leader(&self, last_refusal: &str) -> CliError {
+    async fn describe(&self, failed: &FailedAttempt) -> String {
+        let Some(leader) = &failed.leader else {
+            return failed.why.clone();
+        };
+
+        let state = leader_finder::describe_named(leader, self.global, &self.args.peers).await;
+        format!("{}; {state}", failed.why)
+    }
+
+    async fn has_leader(&self) -> bool {
+        let status = target::status(self.global, &self.args.peers).await;
+        status.is_ok_and(|status| status.leader.is_some())
+    }
+
+    async fn no_leader(&self, last_refusal: Option<&FailedAttempt>) -> CliError {
+        let why = match last_refusal {
+            Some(failed) => self.describe(failed).await,
+            None => "no node answers".to_owned(),
+        };
+        let lack = if self.has_leader().await {
+            "no leader takes the write"
+        } else {
+            "no leader"
+        };
+
         let waited = humantime::format_duration(self.timeout());
-        let message = format!("no leader within {waited} ({last_refusal})");
+        let message = format!("{lack} within {waited} ({why})");
         let remedy = target::remedy(self.global, &self.args.peers).await;
         self.not_written(CliError::new(ErrorCode::NoLeader, message).hint(remedy))
     }
@@ -572,18 +568,21 @@ impl Writer<'_> {
         error.hint(format!("to remove the node: {remove}"))
     }
 
-    fn outcome_unknown(&self) -> CliError {
+    async fn outcome_unknown(&self) -> CliError {
         let (key, why) = (self.request.key().as_str(), &self.why_unknown);
         let mut message = format!(
             "outcome unknown: {why}; the write of {key:?} may have taken effect, or may still do so"
         );
-        let when = if self.time.is_delayed() {
-            "after you advance time"
+        let first_step = if self.time.is_delayed() {
+            "after you advance time,".to_owned()
+        } else if self.has_leader().await {
+            let remedy = target::remedy(self.global, &self.args.peers).await;
+            format!("{remedy}; then")
         } else {
-            "once there is a leader"
+            "once there is a leader,".to_owned()
         };
         let mut hint = format!(
-            "{when}, read the key (with raft, add --consistency linearizable): {}",
+            "{first_step} read the key (with raft, add --consistency linearizable): {}",
             self.get_command(key)
         );
         if let Some(idempotency_key) = &self.options.idempotency_key {

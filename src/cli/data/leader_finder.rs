@@ -12,12 +12,12 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::base::error_code::ErrorCode;
 use crate::base::text::clean;
 use crate::base::types::{Index, Role, Term};
-use crate::cli::shared::target::{NODE_TIMEOUT, ROLES_HINT, unknown_node};
+use crate::cli::shared::target::{NODE_TIMEOUT, Peers, ROLES_HINT, unknown_node};
 use crate::cli::shared::time_watch::TimeWatch;
-use crate::cli::shared::{CliError, out, target};
+use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::client::data::RequestError;
 use crate::model::faults::target::Target;
-use crate::model::wire::control::NodeAddress;
+use crate::model::wire::control::{NodeAddress, NodeState};
 use crate::model::wire::data::{NodeDetail, NodeStatus};
 use crate::model::wire::time::TimePace;
 
@@ -140,6 +140,24 @@ pub(crate) fn no_node_with_role(role: &str) -> CliError {
     };
 
     CliError::new(ErrorCode::NoSuchNode, message).see_status()
+}
+
+/// Says what has become of the `leader` that a follower has named. A follower notices its death only after a timeout.
+pub(super) async fn describe_named(leader: &str, global: &GlobalArgs, peers: &Peers) -> String {
+    let status = target::status(global, peers).await;
+    let mut rows = status.iter().flat_map(|status| &status.nodes);
+    let Some(row) = rows.find(|row| row.id.as_str() == leader) else {
+        return format!("{leader} leads");
+    };
+
+    let has_other_role = |answer: &NodeStatus| answer.role != Role::Leader;
+    let fate = match row.state {
+        NodeState::Killed | NodeState::Down => "is dead",
+        NodeState::Paused => "is paused",
+        NodeState::Up if row.answer.as_ref().is_some_and(has_other_role) => "no longer leads",
+        NodeState::Up | NodeState::Silent => return format!("{leader} leads"),
+    };
+    format!("its last leader, {leader}, {fate}")
 }
 
 /// Waits until a new leader has applied what earlier leaders left in its log. Warns if that takes long, because a read may

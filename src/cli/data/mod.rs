@@ -5,4 +5,5 @@ mod election_wait;
 pub(super) mod kv;
 mod leader_finder;
 pub(super) mod load;
+mod put_input;
 pub(super) mod reads;

@@ -121,6 +121,17 @@ impl Get {
         }
     }
 
+    async fn explain(&self, node: &NodeId, failed: &FailedRead, global: &GlobalArgs) -> CliError {
+        let refusal = failed.not_leader.as_ref();
+        let Some(refusal) = refusal.filter(|refusal| refusal.leader_id != "Unknown") else {
+            return request_failed(node, &failed.error, self.consistency);
+        };
+
+        let state = leader_finder::describe_named(&refusal.leader_id, global, &self.peers).await;
+        let why = format!("it is a {}; {state}", refusal.current_role);
+        request_failed(node, &RequestError::Unavailable(why), self.consistency)
+    }
+
     async fn read_once(
         &self,
         key: &Key,
@@ -170,14 +181,15 @@ struct GetOutput<'a> {
 pub(crate) async fn get(args: &Get, global: &GlobalArgs) -> Result<(), CliError> {
     let key = key(&args.key)?;
     let nodes = target::nodes(global, &args.peers).await?;
-    let consistency = args.consistency;
     if args.from.as_deref() == Some("all") {
         return get_from_all(args, &key, &nodes, global).await;
     }
 
     let ReadAttempt { node, found } = args.read(&key, &nodes, global).await?;
-    let (values, version) =
-        found.map_err(|failed| request_failed(&node.id, &failed.error, consistency))?;
+    let (values, version) = match found {
+        Ok(found) => found,
+        Err(failed) => return Err(args.explain(&node.id, &failed, global).await),
+    };
     let Some(value) = values.last() else {
         let error = no_such_key(&key, &node.id);
         if looks_like_flag(key.as_str()) {
@@ -275,7 +287,7 @@ async fn get_from_all(
     let client = args.client(Duration::from_secs(1), &time).await?;
     let reads = nodes
         .iter()
-        .map(|node| client.get_siblings(&node.url, key, args.consistency));
+        .map(|node| client.read(&node.url, key, args.consistency));
     let answers = args
         .await_read(futures_util::future::join_all(reads), &time)
         .await;
@@ -284,8 +296,8 @@ async fn get_from_all(
     for (NodeAddress { id: node, .. }, answer) in nodes.iter().zip(&answers) {
         rows.push(match answer {
             Ok((values, version)) => NodeRow::found(key, node, values, version.as_deref()),
-            Err(error) => {
-                let error = Some(request_failed(node, error, args.consistency).into_message());
+            Err(failed) => {
+                let error = Some(args.explain(node, failed, global).await.into_message());
                 NodeRow::NotFound { error, key, node }
             }
         });

@@ -185,6 +185,14 @@ impl RunningCluster {
     pub(crate) fn to_error(&self, error: ControlError) -> CliError {
         let StateFile { name, pid, .. } = &self.state;
         match error {
+            // This program sends only requests that its own version knows.
+            ControlError::Rejected(detail) if detail.has(ErrorCode::UnknownRoute) => {
+                let cause = format!(
+                    "an older version ({}) runs this cluster, and cannot do that",
+                    self.state.version
+                );
+                self.advise_upgrade(CliError::new(ErrorCode::Refused, detail.message).hint(cause))
+            }
             ControlError::Rejected(detail) => {
                 let kept = [
                     ErrorCode::UnknownNode,
@@ -198,11 +206,18 @@ impl RunningCluster {
                     .find(|code| detail.has(*code))
                     .unwrap_or(ErrorCode::Refused);
 
+                let may_be_too_new =
+                    detail.has(ErrorCode::Usage) && self.state.version != env!("CARGO_PKG_VERSION");
+
                 let error = CliError::new(code, detail.message);
                 let hint = match code {
                     // The server's hint is for programs that send requests themselves.
                     ErrorCode::Unauthorized => Some(format!(
                         "the state file of cluster {name} holds another token: to get a new one, restart the cluster"
+                    )),
+                    _ if may_be_too_new => Some(format!(
+                        "another version ({}) runs this cluster, and may lack what the command needs",
+                        self.state.version
                     )),
                     _ => detail.hint,
                 };
@@ -238,6 +253,20 @@ impl RunningCluster {
                 )
             }
         }
+    }
+
+    /// Says how this version can take over the cluster. Without its options, `stop` would keep no data.
+    fn advise_upgrade(&self, error: CliError) -> CliError {
+        let command =
+            |name| CommandLine::new(name).in_cluster(shell::unless_default(&self.state.name));
+
+        if registry::start_options(&self.state).is_none() {
+            let export = command("export").arg("FILE");
+            return error.suggest("start a new cluster; to save the keys of this one", export);
+        }
+        error
+            .suggest("first type", command("stop"))
+            .suggest("and then", command("start"))
     }
 
     /// Explains a connection that was refused or broke. This alone does not show that the cluster has stopped.
@@ -415,7 +444,7 @@ pub(crate) async fn no_answer_error(global: &GlobalArgs, peers: &Peers) -> CliEr
     }
 }
 
-/// Returns a hint for a cluster without a leader or without any answer.
+/// Returns a hint for a cluster that takes no write.
 pub(crate) async fn remedy(global: &GlobalArgs, peers: &Peers) -> String {
     let status = status(global, peers).await.ok();
     if let Some(leader) = status.as_ref().and_then(cluster_status::unlisted_leader) {
@@ -426,7 +455,7 @@ pub(crate) async fn remedy(global: &GlobalArgs, peers: &Peers) -> String {
         let status = CommandLine::new("status").option("peers", peers.peers.join(","));
         return format!("see: {status}");
     }
-    let (purpose, command) = match status.as_ref().and_then(Remedy::find) {
+    let (purpose, command) = match status.as_ref().and_then(Remedy::for_writes) {
         Some(remedy) => remedy.advice(),
         None => ("see", CommandLine::new("status")),
     };

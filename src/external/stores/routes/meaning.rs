@@ -9,6 +9,7 @@ use super::answer::Answer;
 use super::description::{Lined, Routes};
 use super::pattern::Pattern;
 use super::request::Values;
+use crate::base::text::without_line_ending;
 use crate::base::value::{Key, Value};
 use crate::client::data::{RequestError, WriteOutcome};
 
@@ -168,11 +169,7 @@ impl Routes {
             }));
         }
         let text = match &self.value {
-            None => answer
-                .text
-                .strip_suffix('\n')
-                .unwrap_or(&answer.text)
-                .to_owned(),
+            None => without_line_ending(&answer.text).to_owned(),
             Some(pointer) => {
                 let found = answer.at(&pointer.it, key.as_str());
                 let found = found.filter(|it| it.as_str() != "null");
