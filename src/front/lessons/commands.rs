@@ -205,8 +205,12 @@ pub(super) fn output(operation: &ExpectedOperation, reply: &Reply, took: Micros)
         (OperationResult::Unreachable, _) => {
             format!("{node} is dead, its port refuses connections")
         }
-        (OperationResult::Refused(why), Call::Read(_)) => format!("{node}: {why}"),
-        (OperationResult::Refused(why), _) => format!("not written: {why}"),
+        (OperationResult::Refused(why) | OperationResult::Rejected(why), Call::Read(_)) => {
+            format!("{node}: {why}")
+        }
+        (OperationResult::Refused(why) | OperationResult::Rejected(why), _) => {
+            format!("not written: {why}")
+        }
         (OperationResult::Unknown(why), _) => format!("outcome unknown: {node}: {why}"),
     };
     clean_lines(&text)

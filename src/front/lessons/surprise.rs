@@ -87,7 +87,7 @@ fn as_expected(result: &OperationResult) -> ExpectedReply {
         OperationResult::Value(None) | OperationResult::NotFound => ExpectedReply::NotFound,
         OperationResult::PreconditionFailed => ExpectedReply::PreconditionFailed,
         OperationResult::NotLeader(_) => ExpectedReply::NotLeader,
-        OperationResult::Refused(_) => ExpectedReply::Refused,
+        OperationResult::Refused(_) | OperationResult::Rejected(_) => ExpectedReply::Refused,
         OperationResult::Unreachable => ExpectedReply::Unreachable,
         OperationResult::Unknown(_) => ExpectedReply::Unknown,
         OperationResult::Value(Some((value, _))) => {

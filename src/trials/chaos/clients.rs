@@ -186,13 +186,17 @@ impl Client {
             match &result {
                 OperationResult::NotLeader(_)
                 | OperationResult::Refused(_)
+                | OperationResult::Rejected(_)
                 | OperationResult::Unreachable => self.find_leader(&result).await,
                 OperationResult::Unknown(_) => self.hint += 1,
                 _ => break result,
             }
             // The history then has each attempt, so the judge can tell whether a verdict rests on `not-done`.
             let is_trusted = reading.is_none()
-                && matches!(result, OperationResult::Refused(_))
+                && matches!(
+                    result,
+                    OperationResult::Refused(_) | OperationResult::Rejected(_)
+                )
                 && self
                     .driver
                     .store()

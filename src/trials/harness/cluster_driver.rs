@@ -40,6 +40,8 @@ pub(crate) enum OperationResult {
     /// The write was not applied. Contains the leader that the node named, if it named one.
     NotLeader(Option<NodeId>),
     Refused(String),
+    /// Like `Refused`, but each retry would get the same answer, as for a value that is too large.
+    Rejected(String),
     Unreachable,
     Unknown(String),
 }
@@ -54,6 +56,7 @@ impl OperationResult {
             | OperationResult::PreconditionFailed
             | OperationResult::NotLeader(_)
             | OperationResult::Refused(_)
+            | OperationResult::Rejected(_)
             | OperationResult::Unreachable => Outcome::NotDone,
         }
     }
@@ -73,6 +76,7 @@ impl OperationResult {
             OperationResult::Unknown(_)
             | OperationResult::NotLeader(_)
             | OperationResult::Refused(_)
+            | OperationResult::Rejected(_)
             | OperationResult::Unreachable => None,
         }
     }

@@ -12,7 +12,7 @@ use crate::base::task;
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::client::control::{ControlClient, ControlError};
-use crate::client::data::{DataClient, RequestError, WriteOptions, WriteOutcome};
+use crate::client::data::{DataClient, FailedRead, RequestError, WriteOptions, WriteOutcome};
 use crate::model::faults::{DiskDamage, Fault, LinkExtras};
 use crate::model::plan::{AdminOperation, Micros};
 use crate::model::wire::data::Consistency;
@@ -149,7 +149,15 @@ impl LiveDriver {
         let Some(url) = self.url(node) else {
             return OperationResult::Unreachable;
         };
-        send(&self.client, &url, key, operation, idempotency_key).await
+        let result = send(&self.client, &url, key, operation, idempotency_key).await;
+
+        match result {
+            // A user's node may send any status while its new leader is not ready.
+            OperationResult::Rejected(why) if self.subject().is_users_program() => {
+                OperationResult::Refused(why)
+            }
+            result => result,
+        }
     }
 }
 
@@ -164,7 +172,7 @@ pub(crate) async fn send(
     let result = match operation {
         OperationKind::Read(consistency) => {
             let found = read(client, url, key, *consistency).await;
-            return found.map_or_else(failed, OperationResult::Value);
+            return found.map_or_else(failed_read, OperationResult::Value);
         }
         OperationKind::Put(value, condition) => {
             let options = WriteOptions {
@@ -192,11 +200,19 @@ fn written(result: Result<WriteOutcome, RequestError>) -> OperationResult {
         Ok(WriteOutcome::NotLeader { leader, .. }) => {
             OperationResult::NotLeader(leader.and_then(|leader| NodeId::new(&leader).ok()))
         }
+        Ok(WriteOutcome::Rejected(status, why)) if is_permanent(status) => {
+            OperationResult::Rejected(format!("{status}: {why}"))
+        }
         Ok(WriteOutcome::Rejected(status, why)) => {
             OperationResult::Refused(format!("{status}: {why}"))
         }
         Err(error) => failed(error),
     }
+}
+
+/// Whether a status means that the request is invalid, exceeds a limit, or asks for what the store lacks.
+fn is_permanent(status: u16) -> bool {
+    matches!(status, 400 | 413 | 414 | 422 | 431 | 501)
 }
 
 /// Returns siblings as one value, so that histories and conditions see all of them.
@@ -205,9 +221,18 @@ async fn read(
     url: &str,
     key: &Key,
     consistency: Consistency,
-) -> Result<Option<(Value, Option<String>)>, RequestError> {
-    let (values, version) = client.get_siblings(url, key, consistency).await?;
+) -> Result<Option<(Value, Option<String>)>, FailedRead> {
+    let (values, version) = client.read(url, key, consistency).await?;
     Ok(siblings::as_one_value(&values).map(|value| (value, version)))
+}
+
+fn failed_read(FailedRead { error, status, .. }: FailedRead) -> OperationResult {
+    let is_permanent = status.is_some_and(|status| is_permanent(status.as_u16()));
+
+    match failed(error) {
+        OperationResult::Refused(why) if is_permanent => OperationResult::Rejected(why),
+        result => result,
+    }
 }
 
 fn failed(error: RequestError) -> OperationResult {

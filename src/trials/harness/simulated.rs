@@ -373,7 +373,7 @@ fn to_operation_result(response: ManualResponse, is_read: bool) -> OperationResu
             | Reply::ReadReady
             | Reply::Completed => OperationResult::Refused("unexpected reply".to_owned()),
             Reply::Unsupported => {
-                OperationResult::Refused("the mode does not support it".to_owned())
+                OperationResult::Rejected("the mode does not support it".to_owned())
             }
         },
     }

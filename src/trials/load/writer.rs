@@ -79,7 +79,9 @@ fn count_failure(
             let seconds = RESPONSE_TIMEOUT.as_secs();
             format!("{NO_ANSWER} (the timeout of `load` is {seconds} s)")
         }
-        OperationResult::Refused(why) | OperationResult::Unknown(why) => why.clone(),
+        OperationResult::Refused(why)
+        | OperationResult::Rejected(why)
+        | OperationResult::Unknown(why) => why.clone(),
         OperationResult::NotLeader(Some(leader)) => {
             format!("it does not lead, and says that {leader} leads")
         }

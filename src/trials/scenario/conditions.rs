@@ -175,7 +175,9 @@ async fn find_unmet_key<D: ClusterDriver>(
                 let is_follower = observed.leader().is_some_and(|leader| leader.id != node);
                 match driver.execute(&node, &key, &read).await {
                     OperationResult::Value(found) => Ok(found.map(|(value, _)| value)),
-                    OperationResult::Refused(_) if is_follower => continue,
+                    OperationResult::Refused(_) | OperationResult::Rejected(_) if is_follower => {
+                        continue;
+                    }
                     _ => Err(()),
                 }
             }

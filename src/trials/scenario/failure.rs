@@ -327,7 +327,9 @@ pub(super) fn describe_result(result: &OperationResult) -> Narration {
             "la clé a une autre valeur",
         ),
         OperationResult::NotLeader(_) => both("not the leader", "pas le leader"),
-        OperationResult::Refused(why) => words!("refused, {why}", "refusé, {why}"),
+        OperationResult::Refused(why) | OperationResult::Rejected(why) => {
+            words!("refused, {why}", "refusé, {why}")
+        }
         OperationResult::Unreachable => both("unreachable", "injoignable"),
         OperationResult::Unknown(why) => {
             words!("outcome unknown, {why}", "résultat inconnu, {why}")

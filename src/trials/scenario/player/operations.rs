@@ -6,7 +6,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::rng::{Rng, mix};
 use crate::base::task;
-use crate::base::text::format_count;
+use crate::base::text::{MAX_ERROR_LINE, abridge_lines, format_count};
 use crate::base::types::NodeId;
 use crate::base::value::Key;
 use crate::model::faults::target::Target;
@@ -75,11 +75,11 @@ impl<D: ClusterDriver> Player<'_, D> {
                     continue;
                 }
             };
-            let description = format!(
-                "{} at {node}: {}",
-                describe_call(&operation.key, &operation.call),
-                describe_result(&result).english
-            );
+            let mut call = describe_call(&operation.key, &operation.call);
+            if matches!(result, OperationResult::Rejected(_)) {
+                call = abridge_lines(&call, MAX_ERROR_LINE);
+            }
+            let description = format!("{call} at {node}: {}", describe_result(&result).english);
             let is_expected = operation.expect.is_empty()
                 || operation
                     .expect
@@ -92,7 +92,6 @@ impl<D: ClusterDriver> Player<'_, D> {
             if is_expected {
                 return Ok(description);
             }
-            let call = describe_call(&operation.key, &operation.call);
             let expected = describe_expected(&operation.expect);
             let bad = self.take_bad_answer(&node, operation.key.as_str());
             let badness = bad.as_ref().map(|it| it.badness);
@@ -396,7 +395,7 @@ pub(super) fn matches_expected(expected: &ExpectedReply, result: &OperationResul
         | (ExpectedReply::NotFound, OperationResult::NotFound | OperationResult::Value(None))
         | (ExpectedReply::PreconditionFailed, OperationResult::PreconditionFailed)
         | (ExpectedReply::NotLeader, OperationResult::NotLeader(_))
-        | (ExpectedReply::Refused, OperationResult::Refused(_))
+        | (ExpectedReply::Refused, OperationResult::Refused(_) | OperationResult::Rejected(_))
         | (ExpectedReply::Unreachable, OperationResult::Unreachable)
         | (ExpectedReply::Unknown, OperationResult::Unknown(_)) => true,
         (ExpectedReply::Value(expected_value), OperationResult::Value(Some((value, _)))) => {
