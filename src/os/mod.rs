@@ -5,6 +5,8 @@
 //! | `sockets` | the table of TCP sockets, and the processes that hold them |
 //! | `process` | child processes that never outlive this one, and their output |
 //! | `signals` | recognizes `nohup`, and the signals of a terminal's keys |
+//! | `signal_names` | Docker's names and numbers of signals |
+//! | `inherited` | closes the descriptors that a caller has left open |
 //! | `platform` | chooses between the mechanisms of Linux and the portable ones |
 //! | `desktop_files` | recognizes files such as `.DS_Store` |
 //! | `text_file` | reads a small file of settings |
@@ -12,8 +14,10 @@
 
 pub(crate) mod checksum;
 pub(crate) mod desktop_files;
+pub(crate) mod inherited;
 mod platform;
 pub(crate) mod process;
+pub(crate) mod signal_names;
 pub(crate) mod signals;
 pub(crate) mod sockets;
 pub(crate) mod text_file;

@@ -323,8 +323,12 @@ async fn stop(child: &mut Child) {
 
 /// Prepares a start of this program in the background, with its output in `log`.
 pub(super) fn background_command(log: &NewLog) -> std::io::Result<Command> {
-    let mut command = Command::new(std::env::current_exe()?);
+    // On macOS, this may be the link `docker`, and under that name the program would read other arguments.
+    let program = std::env::current_exe()?.canonicalize()?;
+
+    let mut command = Command::new(&program);
     command
+        .arg0(program.with_file_name("cluster"))
         .env(DETACHED, log.name())
         .stdout(log.writer()?)
         .stderr(log.writer()?)
@@ -335,7 +339,7 @@ pub(super) fn background_command(log: &NewLog) -> std::io::Result<Command> {
 
 pub(crate) fn failed_project(why: &str) -> CliError {
     CliError::new(ErrorCode::BootFailed, why)
-        .hint("correct that, and then type: cluster compose up --build")
+        .hint("correct that, and repeat your `compose up` with --build")
 }
 
 /// Whether all nodes follow one leader.

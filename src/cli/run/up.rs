@@ -34,6 +34,7 @@ use crate::hosts::cluster::boot::{self};
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::wire::control::NodeAddress;
 use crate::model::wire::store::StoreInfo;
+use crate::os::inherited;
 
 pub(crate) const CLIENTS_REACH: &str = "clients of the proxy reach this server";
 
@@ -46,7 +47,10 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     up.warn(global);
     let mut launch = up.recorded_launch(global)?;
     announce_servers(&launch, CLIENTS_REACH);
-    if !super::detach::is_in_background() {
+    if super::detach::is_in_background() {
+        // The caller may wait for a lock or a pipe. Until now, an option could name a file such as `/dev/fd/3`.
+        inherited::close_descriptors();
+    } else {
         up.announce_stopped_time(&launch, global)?;
     }
     let address = SocketAddr::new(up.control_host(), up.control_port);

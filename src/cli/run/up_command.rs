@@ -19,6 +19,10 @@ use crate::hosts::cluster::host::NodeHost;
 use crate::model::wire::log::LogPosition;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 
+const ENDED_BY_COMMAND: &str =
+    "warning: `cluster down` or `cluster stop` has ended the cluster, so the command got SIGTERM
+  `up` removes the cluster after the command; a test can restart the nodes with: cluster restart";
+
 pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     let not_started =
         |error: CliError| error.with_exit(ClientCommand::exit_code_of_shell(&up.command));
@@ -55,6 +59,9 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     let command = command.direct(Some(&launch), &cluster.state, store.as_ref());
     notes::release();
     let status = signals.run(command, Some(&down)).await;
+    if down.is_cancelled() {
+        out::warn(ENDED_BY_COMMAND);
+    }
     if status.as_ref().is_ok_and(|status| !status.success()) {
         explain_failure(up, cluster.host(), global);
     }

@@ -36,6 +36,7 @@ use rustix::fs::{Access, access};
 
 use crate::base::event::event_text::{Lang, say};
 use crate::os::platform::is_portable;
+use crate::os::signal_names;
 
 pub(crate) use guardian::Guardian;
 pub(crate) use output::OutputLog;
@@ -73,6 +74,14 @@ fn has_subreapers() -> bool {
 pub(crate) fn exit_code(status: ExitStatus) -> i32 {
     let of_signal = status.signal().map(|signal| 128 + signal);
     status.code().or(of_signal).unwrap_or(1)
+}
+
+/// Like [`exit_code`], but with Linux's number of the signal, as for a container.
+pub(crate) fn exit_code_on_linux(status: ExitStatus) -> i32 {
+    let of_signal = status
+        .signal()
+        .map(|signal| 128 + signal_names::to_linux(signal));
+    of_signal.unwrap_or(exit_code(status))
 }
 
 /// Returns words such as "exited with code 3".

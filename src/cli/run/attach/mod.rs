@@ -30,6 +30,7 @@ use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::recording::Recorder;
 use crate::model::wire::control::NodeAddress;
+use crate::os::inherited;
 use crate::trials::harness::temporary_cluster::BOOT_TIMEOUT;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -69,6 +70,8 @@ pub(crate) struct Attach {
 
 pub(crate) async fn run(args: &Attach, global: &GlobalArgs) -> Result<(), CliError> {
     if args.background {
+        inherited::close_descriptors();
+
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, args.control_port));
         let lines = EventFormatter::new(Lang::En, false);
         return up::serve(
