@@ -44,7 +44,9 @@ impl Launch {
         if let Some(name) = kept.iter().find(|it| named.contains(it)) {
             return Err(StartError::invalid(
                 format!("--env changes {name}, and --keep-env keeps it"),
-                "leave out one of them",
+                format!(
+                    "to send the command to the server under test, leave out --keep-env {name}"
+                ),
             ));
         }
 

@@ -477,7 +477,10 @@ pub(crate) struct Skew {
 /// Parses the speed of a clock. The result is in millionths of the right speed.
 fn clock_rate(text: &str) -> Result<u32, String> {
     match text.parse::<f64>() {
-        Ok(1.0) => Err("1 is the right speed; to restore it: cluster heal".to_owned()),
+        Ok(1.0) => Err(
+            "1 is the right speed; to restore it, heal that fault by its name; see: cluster faults"
+                .to_owned(),
+        ),
         Ok(rate) if (0.001..=1000.0).contains(&rate) => Ok((rate * 1e6).round() as u32),
         Ok(_) => Err("it must be between 0.001 and 1000".to_owned()),
         Err(_) => Err("write it as 1.2 or 0.5".to_owned()),

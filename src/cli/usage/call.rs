@@ -3,10 +3,13 @@
 //!
 //! A flag that the command has stays. Another flag is renamed, or names a node, or is left out. The rules ask clap what
 //! the command takes, so they also hold for a new command.
+//!
+//! A word that is left out may be the one that limits a change, as in `down --dry-run`. So a command that changes
+//! something then gets no line at all.
 
 use clap::{Arg, Command};
 
-use super::{nodes, spelling};
+use super::{habits, nodes, spelling};
 use crate::base::shell::CommandLine;
 
 /// Stands in a template for all operands of the user.
@@ -37,6 +40,13 @@ const VALUE_FLAGS: &str =
     "s signal filter lease rev limit ttl user password pass cacert cert key pattern until lang";
 /// Words that stand before a node in `get a from node 2`.
 const FILLERS: &str = "from to on at in via node port";
+
+/// These commands change nothing, so their line may lack any word.
+const READ_ONLY: &str =
+    "status wait get keys faults lost watch logs ls engines manual completions check sim open";
+/// Without one of these flags of other programs, no command changes more.
+const HARMLESS_FLAGS: &str =
+    "f force y yes 9 kill sigkill a attach i t it d detach rm lang endpoints";
 
 fn has(list: &str, word: &str) -> bool {
     list.split(' ').any(|listed| listed == word)
@@ -94,21 +104,38 @@ pub(super) fn format(words: &[String]) -> String {
 pub(super) struct Call<'a> {
     root: &'a Command,
     command: &'a Command,
+    /// That of the habit, whose advice accounts for its flags.
+    pattern: &'a str,
     operands: Vec<String>,
     /// The flags that the command accepts, with their values.
     options: Vec<String>,
     /// The node that the user has named in a wrong place.
     node: Option<String>,
+    /// The word that has named it.
+    word_of_node: String,
+    /// The first word that may limit a change, and has no place in our line.
+    dropped: Option<String>,
 }
 
+/// The line would lack this word of the user, and so might change more.
+pub(super) struct Dropped(pub(super) String);
+
 impl<'a> Call<'a> {
-    pub(super) fn read(root: &'a Command, command: &'a Command, words: &[String]) -> Call<'a> {
+    pub(super) fn read(
+        root: &'a Command,
+        command: &'a Command,
+        pattern: &'a str,
+        words: &[String],
+    ) -> Call<'a> {
         let mut call = Call {
             root,
             command,
+            pattern,
             operands: Vec::new(),
             options: Vec::new(),
             node: None,
+            word_of_node: String::new(),
+            dropped: None,
         };
 
         let mut words = words.iter().map(String::as_str).peekable();
@@ -123,7 +150,7 @@ impl<'a> Call<'a> {
                 Some((name, value)) => (name, Some(value)),
                 None => (flag, words.next_if(|next| call.is_value_of(flag, next))),
             };
-            call.add_flag(name, value);
+            call.add_flag(word, name, value);
         }
         call
     }
@@ -186,13 +213,17 @@ impl<'a> Call<'a> {
         !self.is_flag(next) && (is_listed || self.operands.len() >= self.capacity())
     }
 
-    fn add_flag(&mut self, name: &str, value: Option<&str>) {
+    /// `word` is the flag as the user has typed it.
+    fn add_flag(&mut self, word: &str, name: &str, value: Option<&str>) {
         if let Some(flag) = self.meant_flag(name) {
             self.options
                 .extend(flag.get_long().map(|long| format!("--{long}")));
             if flag.get_action().takes_values() {
                 self.options
                     .extend(value.map(|value| plain_value(flag, value).to_owned()));
+            } else if value.is_some_and(|value| value != "true") {
+                // `--wipe=false` must not become `--wipe`.
+                self.dropped.get_or_insert(word.to_owned());
             }
             return;
         }
@@ -211,28 +242,69 @@ impl<'a> Call<'a> {
             // `--node2` or `--leader`, but not the signal in `kill -9`.
             None => nodes::named(name),
         };
-        self.node = node.or(self.node.take());
+        if habits::has_word(self.pattern, word) {
+            return;
+        }
+        if node.is_some() {
+            self.node = node;
+            self.word_of_node = word.to_owned();
+            return;
+        }
+
+        // In `kill -s KILL`, the signal decides.
+        let meaning = value.filter(|_| has("s signal", name)).unwrap_or(name);
+        if !has(HARMLESS_FLAGS, &meaning.to_lowercase()) {
+            self.dropped.get_or_insert(word.to_owned());
+        }
     }
 
     /// Returns the words of each line that does what the user wants. `template` has the words after the command.
-    pub(super) fn fill(mut self, template: &str) -> Vec<Vec<String>> {
+    pub(super) fn fill(mut self, template: &str) -> Result<Vec<Vec<String>>, Dropped> {
         let template: Vec<&str> = template.split_whitespace().collect();
-        if !template.contains(&ALL_OPERANDS) {
-            let words = template.iter().map(|word| self.fill_word(word)).collect();
-            // Among the operands that are left, a number may be anything, such as the seconds in `expire a 10`.
-            let named = self
-                .operands
-                .iter()
-                .find_map(|operand| nodes::named(operand));
-            self.node = self.node.take().or(named);
-            return vec![self.line(words)];
+        let groups = if template.contains(&ALL_OPERANDS) {
+            let own_words = template.iter().filter(|word| **word != ALL_OPERANDS);
+            self.options
+                .extend(own_words.map(|word| (*word).to_owned()));
+            self.fit_operands()
+        } else {
+            vec![self.fill_words(&template)]
+        };
+
+        if self.node.is_some() && self.node_flag().is_none() {
+            self.dropped.get_or_insert(self.word_of_node.clone());
         }
 
-        let own_words = template.iter().filter(|word| **word != ALL_OPERANDS);
-        self.options
-            .extend(own_words.map(|word| (*word).to_owned()));
-        let groups = self.fit_operands();
-        groups.into_iter().map(|group| self.line(group)).collect()
+        match self.dropped.take() {
+            Some(word) if !has(READ_ONLY, self.command.get_name()) => Err(Dropped(word)),
+            _ => Ok(groups.into_iter().map(|group| self.line(group)).collect()),
+        }
+    }
+
+    fn fill_words(&mut self, template: &[&str]) -> Vec<String> {
+        let given = self.operands.len();
+        let words = template.iter().map(|word| self.fill_word(word)).collect();
+
+        // An operand of `up` limits nothing, because its cluster is new.
+        if self.command.get_name() == "up" {
+            return words;
+        }
+
+        // `reset user/` must not become `down`.
+        let is_number = |word: &&str| ["DELAY", "LOSS"].contains(word);
+        if self.operands.len() == given && !template.iter().any(is_number) {
+            self.dropped = self.dropped.take().or(self.operands.first().cloned());
+        }
+
+        // Among the operands that are left, a number may be anything, such as the seconds in `expire a 10`.
+        let named = self
+            .operands
+            .iter()
+            .find(|operand| nodes::named(operand).is_some());
+        if let Some(word) = named.filter(|_| self.node.is_none()) {
+            self.node = nodes::named(word);
+            self.word_of_node = word.clone();
+        }
+        words
     }
 
     /// Replaces a placeholder by an operand of the user, or else by an example.
@@ -315,7 +387,10 @@ impl<'a> Call<'a> {
             [_, _, ..] if self.takes_operand("KEY") => {
                 operands.into_iter().map(|key| vec![key]).collect()
             }
-            _ => vec![operands.into_iter().take(capacity).collect()],
+            _ => {
+                self.dropped = self.dropped.take().or(operands.get(capacity).cloned());
+                vec![operands.into_iter().take(capacity).collect()]
+            }
         }
     }
 
@@ -374,10 +449,11 @@ impl<'a> Call<'a> {
         if self.meant_flag("nodes").is_some()
             && let Some(number) = self.take_number()
         {
+            self.operands.retain(|operand| *operand != number);
             self.options.extend(["--nodes".to_owned(), number]);
         }
 
-        for operand in self.operands.split_off(capacity) {
+        for operand in self.operands.split_off(capacity.min(self.operands.len())) {
             match long_flag(self.command, &operand) {
                 Some(flag) if !flag.get_action().takes_values() => {
                     self.options.push(format!("--{operand}"));

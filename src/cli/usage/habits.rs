@@ -7,6 +7,8 @@
 use super::nodes;
 
 pub(super) struct Habit {
+    /// What people type.
+    pub(super) pattern: &'static str,
     /// Our line, without `cluster`.
     pub(super) line: &'static str,
     /// Stands before the line in the hint.
@@ -87,6 +89,8 @@ const HABITS: &[(&str, &str, &str)] = &[
     ("volume|volumes", "up --data-dir data", "to keep the data on disk"),
     ("build|pull|images", "compose up --build", "the built-in store needs no image; for your own project"),
     ("docker-compose", "compose …", "type"),
+    ("shutdown|quit|exit|halt|terminate NODE", "stop …", "type"),
+    ("destroy|wipe|reset NODE", "kill … --wipe", "to destroy a node and its data"),
     ("shutdown|quit|exit|halt|terminate", "stop", "to end the cluster and keep its data"),
     ("destroy|teardown|prune|clean|cleanup", "down", "to end the cluster and remove its data"),
     ("system prune", "down", "to end the cluster and remove its data"),
@@ -105,10 +109,12 @@ const HABITS: &[(&str, &str, &str)] = &[
 
     // Faults
     ("network disconnect", "isolate NODE", "type"),
+    ("network connect NODE", "faults", "`cluster heal NAME` ends one fault; to list them"),
     ("network connect", "heal", "type"),
     ("network ls|list|inspect", "status --links", "type"),
     ("network", "isolate NODE", "`cluster heal` connects all nodes; to isolate one"),
     ("disconnect|unplug|block", "isolate NODE", "type"),
+    ("connect|reconnect|unblock|unpartition|repair|fix|undo NODE", "faults", "`cluster heal NAME` ends one fault; to list them"),
     ("connect|reconnect|unblock|unpartition|repair|fix|undo", "heal", "to heal all faults"),
     ("split|netsplit", "partition minority", "type"),
     ("delay|latency|lag|slow|netem|tc NODE", "link to NODE --delay DELAY", "type"),
@@ -193,7 +199,11 @@ pub(super) fn take(command: &str, words: &mut Vec<String>) -> Option<Habit> {
     for &(pattern, line, purpose) in HABITS {
         if let Some(rest) = rest_after(pattern, command, words) {
             *words = rest;
-            return Some(Habit { line, purpose });
+            return Some(Habit {
+                pattern,
+                line,
+                purpose,
+            });
         }
     }
     None
@@ -225,6 +235,10 @@ fn rest_after(pattern: &str, command: &str, words: &[String]) -> Option<Vec<Stri
         }
     }
     Some(rest)
+}
+
+pub(super) fn has_word(pattern: &str, word: &str) -> bool {
+    pattern.split(' ').any(|part| is_among(word, part))
 }
 
 /// `--lease=5` is among `--lease|--ttl`.

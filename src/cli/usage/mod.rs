@@ -30,7 +30,7 @@ use crate::base::secrets::mask_passwords;
 use crate::cli::shared::CliError;
 use crate::cli::shared::error::clap_message;
 use crate::cli::up_flags;
-use call::Call;
+use call::{Call, Dropped};
 use habits::Habit;
 use typed::Typed;
 
@@ -70,9 +70,10 @@ fn for_habit(root: &Command, habit: &Habit, typed: &Typed) -> Vec<String> {
         return vec![format!("{}: cluster {}", habit.purpose, habit.line)];
     };
 
-    match corrected(root, command, template, typed) {
-        Some(line) => vec![format!("{}: {line}", habit.purpose)],
-        None => examples(command, ""),
+    match corrected(root, command, habit.pattern, template, typed) {
+        Ok(Some(line)) => vec![format!("{}: {line}", habit.purpose)],
+        Ok(None) => examples(command, ""),
+        Err(dropped) => without_line(command, &dropped),
     }
 }
 
@@ -82,7 +83,10 @@ fn for_command(
     typed: &Typed,
     error: &clap::Error,
 ) -> Vec<String> {
-    let line = corrected(root, command, call::ALL_OPERANDS, typed);
+    let line = match corrected(root, command, "", call::ALL_OPERANDS, typed) {
+        Ok(line) => line,
+        Err(dropped) => return without_line(command, &dropped),
+    };
     let advice = match &line {
         Some(line) => Some(format!("type: {line}")),
         None => close_flag(command, error).map(|flag| format!("did you mean --{flag}?")),
@@ -93,22 +97,42 @@ fn for_command(
     hint
 }
 
+/// Shows no example either, because the plainest one changes the most.
+fn without_line(command: &Command, Dropped(word): &Dropped) -> Vec<String> {
+    let name = command.get_name();
+    // The value of a flag may be a secret.
+    let word = mask_passwords(word.split('=').next().unwrap_or_default());
+
+    vec![
+        format!(
+            "nothing was changed; `{name}` has no place for {word}, and might change more without it"
+        ),
+        format!("for all options: cluster {name} --help"),
+    ]
+}
+
 /// Returns what the user can type instead, if the parser accepts it and it shows no secret.
-fn corrected(root: &Command, command: &Command, template: &str, typed: &Typed) -> Option<String> {
+fn corrected(
+    root: &Command,
+    command: &Command,
+    pattern: &str,
+    template: &str,
+    typed: &Typed,
+) -> Result<Option<String>, Dropped> {
     // A flag that the template has must not appear twice.
     let mut words = typed.words.clone();
     words.retain(|word| !(word.starts_with("--") && template.split(' ').any(|own| own == word)));
-    let calls = Call::read(root, command, &words).fill(template);
+    let calls = Call::read(root, command, pattern, &words).fill(template)?;
 
     let mut lines = Vec::new();
     for mut words in calls {
         words.extend_from_slice(&typed.tail);
         if may_show_secret(command, &words) || !is_accepted(root, &words) {
-            return None;
+            return Ok(None);
         }
         lines.push(call::format(&words));
     }
-    Some(lines.join("; "))
+    Ok(Some(lines.join("; ")))
 }
 
 fn is_accepted(root: &Command, words: &[String]) -> bool {

@@ -29,7 +29,7 @@ pub(super) fn doubts(setup: &Setup, baseline: &Baseline, result: &CrashtestResul
     let no_point = match setup.faults {
         _ if baseline.plan.of_all_shards > 0 => "this shard has no point; use fewer shards",
         [CommandFault::Cancel] => {
-            "no statement of PostgreSQL with CONCURRENTLY has changed the data, so there is nothing to cancel; leave out --faults"
+            "no statement of PostgreSQL with CONCURRENTLY has changed the data, so there is nothing to cancel; name another fault in --faults"
         }
         _ => {
             "no request whose answer we can delay has changed the data, so there is no place for a fault; try --all"

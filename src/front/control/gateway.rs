@@ -319,12 +319,12 @@ impl Call {
                 return Err(NO_COMPARE_AND_SET);
             }
             return Err(
-                "the client of this store has no compare-and-set: leave out --if-version and --if-absent",
+                "the client of this store has no compare-and-set: --if-version and --if-absent need another store",
             );
         }
         if options.idempotency_key.is_some() && !offered.idempotency {
             return Err(
-                "this store has no idempotency keys, so a repeated write could take effect twice: leave out --retry and --idempotency-key",
+                "this store has no idempotency keys, so a repeated write could take effect twice: --retry and --idempotency-key need another store",
             );
         }
         Ok(options)

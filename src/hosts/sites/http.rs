@@ -38,8 +38,7 @@ use crate::replica::multi_leader::{
     Conflicts, Context, Envelope, MAX_CONTEXT, Refusal, Replica, Version,
 };
 
-const NO_IDEMPOTENCY: &str =
-    "another leader would not know that a write has been applied: leave out Idempotency-Key";
+const NO_IDEMPOTENCY: &str = "another leader would not know that a write has been applied: Idempotency-Key needs a single leader";
 const INVALID_CONTEXT: &str = "this is not an ETag of this key in this cluster: read the key again";
 
 /// The response of a request that ends early.

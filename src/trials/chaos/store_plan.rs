@@ -167,7 +167,9 @@ impl StoreOptions<'_> {
                 name_of(*kind)
             ),
             hint: match possible.as_slice() {
-                [] => "leave out --faults".to_owned(),
+                [] => {
+                    "this store takes no fault; for other stores, see: cluster engines".to_owned()
+                }
                 possible => format!("choose among --faults {}", possible.join(",")),
             },
         })
@@ -486,7 +488,7 @@ mod tests {
         };
         assert_eq!(
             for_store(&options, 1, named).unwrap_err().hint,
-            "leave out --faults"
+            "this store takes no fault; for other stores, see: cluster engines"
         );
     }
 

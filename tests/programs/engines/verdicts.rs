@@ -129,7 +129,9 @@ fn engine_is_not_simulated() {
     let refused = cluster_in(home.path(), &["chaos", "--sim", "--up", "--engine etcd"])
         .assert()
         .code(2);
-    assert!(String::from_utf8_lossy(&refused.get_output().stderr).contains("leave out --sim"));
+    assert!(
+        String::from_utf8_lossy(&refused.get_output().stderr).contains("the built-in store: --sim")
+    );
 }
 
 #[test]

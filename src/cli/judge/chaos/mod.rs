@@ -275,7 +275,7 @@ async fn run_chaos(args: &Chaos, global: &GlobalArgs, ending: &Ending<'_>) -> Re
     ending.name_network(store.as_ref(), Lang::En);
     let subject = Subject::of(store.as_ref());
     if let Some(why) = why_not_simulated(subject).filter(|_| args.sim) {
-        let hint = "leave out --sim, or simulate the built-in store: --sim --up '--raft'";
+        let hint = "simulate the built-in store: --sim --up '--raft'";
         return Err(CliError::usage(why).hint(hint));
     }
     let mut args = args.for_subject(subject, &store.unwrap_or_default().engine)?;
