@@ -40,7 +40,7 @@ const NO_MINORITY_LEADER: &str = "no node leads without a majority";
 
 /// Kill nodes, closing their ports and resetting their connections
 ///
-/// A killed node keeps its disk. Use `revive` to restart it.
+/// A killed node keeps its disk, which is simulated in an in-memory cluster. Use `revive` to restart it.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster kill node-1
@@ -136,7 +136,27 @@ pub(crate) async fn kill(args: &Kill, global: &GlobalArgs) -> Result<(), CliErro
         Some(grace) => NodeChange::Stop(Some(grace)),
         None => NodeChange::Kill(damage),
     };
-    run(&args.nodes, global, change).await
+    run(&args.nodes, global, change).await?;
+
+    if !args.wipe {
+        explain_simulated_disk(global).await;
+    }
+    Ok(())
+}
+
+/// The course chapter says that a failed node loses what it has in memory, and `status` says "in memory".
+async fn explain_simulated_disk(global: &GlobalArgs) {
+    if global.quiet || global.json {
+        return;
+    }
+
+    if let Ok(running) = target::find_running(global)
+        && running.control.take_wipe_tip().await
+    {
+        out::warn(
+            "note: each node's disk is simulated in memory, so its data survives a kill; to lose it, add --wipe",
+        );
+    }
 }
 
 pub(crate) async fn revive(args: &Revive, global: &GlobalArgs) -> Result<(), CliError> {
@@ -235,7 +255,7 @@ async fn warnings_of_start(running: &RunningCluster, change: NodeChange) -> Vec<
     }
 
     match running.store().await {
-        Ok(Some(store)) => store.program_warnings().to_vec(),
+        Ok(Some(store)) => store.programs.unwrap_or_default().start_warnings,
         _ => Vec::new(),
     }
 }

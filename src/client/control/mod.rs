@@ -24,7 +24,7 @@ use crate::model::faults::DiskDamage;
 use crate::model::recording::{Header, Record};
 use crate::model::wire::control::{
     ClusterInfo, ClusterStatus, ErrorBody, ErrorDetail, EventRecord, KeptData,
-    LeadershipTransferred, NodeAddress, NodeChanged, NodeRemoved, Ticket, VERSION_HEADER,
+    LeadershipTransferred, NodeAddress, NodeChanged, NodeRemoved, Ticket, Tip, VERSION_HEADER,
     damage_query,
 };
 use crate::model::wire::faults::{
@@ -280,6 +280,12 @@ impl ControlClient {
     pub async fn ticket(&self) -> Result<String, ControlError> {
         let ticket: Ticket = self.call(Method::POST, "/api/tickets").await?;
         Ok(ticket.ticket)
+    }
+
+    /// Returns `true` once, if the disks are in memory. An older server has no tips.
+    pub(crate) async fn take_wipe_tip(&self) -> bool {
+        let tip = self.call::<Tip>(Method::POST, "/api/tips/wipe").await;
+        tip.is_ok_and(|tip| tip.is_due)
     }
 
     /// Lets the data outlive the next [`down`](Self::down).

@@ -1,12 +1,14 @@
 //! The requests for the services of a Compose project.
 
+use std::time::Duration;
+
 use reqwest::Method;
 
 use crate::base::error_code::ErrorCode;
 use crate::base::types::NodeId;
-use crate::client::control::{ControlClient, ControlError};
+use crate::client::control::{ControlClient, ControlError, REQUEST_TIMEOUT};
 use crate::model::wire::services::{
-    Entrance, Replaced, Replacement, ServiceList, ServiceRow, SignalRequest,
+    Entrance, ExitList, Replaced, Replacement, ServiceExit, ServiceList, ServiceRow, SignalRequest,
 };
 
 impl ControlClient {
@@ -20,6 +22,22 @@ impl ControlClient {
             }
             Err(error) => Err(error),
         }
+    }
+
+    /// Returns the exits after number `seq`. If there is none, the server waits up to `patience` for one.
+    pub(crate) async fn exits(
+        &self,
+        seq: u64,
+        patience: Duration,
+    ) -> Result<Vec<ServiceExit>, ControlError> {
+        let path = format!(
+            "/api/services/exits?from={seq}&timeoutMs={}",
+            patience.as_millis()
+        );
+        let client = self.with_timeout(patience + REQUEST_TIMEOUT);
+
+        let ExitList { exits } = client.call(Method::GET, &path).await?;
+        Ok(exits)
     }
 
     pub(crate) async fn replace_services(

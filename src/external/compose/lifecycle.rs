@@ -32,6 +32,7 @@ pub(super) fn read(name: &str, entry: &Value, project: &mut Project) -> Result<S
         networks: networks(&entry["networks"], prefix, project),
         dependencies,
         restart: restart(text(entry, "restart")?.as_deref())?,
+        stop_signal: text(entry, "stop_signal").unwrap_or_default(),
         stop_grace: stop_grace(text(entry, "stop_grace_period")?.as_deref())?,
         keeps_input,
         ..ServiceSettings::default()
@@ -110,8 +111,8 @@ fn restart(policy: Option<&str>) -> Result<Restart> {
 
     match policy {
         "" | "no" | "false" => Ok(Restart::No),
-        // These two differ only when Docker itself starts again.
-        "always" | "unless-stopped" => Ok(Restart::Always),
+        "always" => Ok(Restart::Always),
+        "unless-stopped" => Ok(Restart::UnlessStopped),
         "on-failure" => Ok(Restart::OnFailure { most: None }),
         _ => bail!(
             "`restart` is {policy:.60?}; write no, always, unless-stopped, on-failure or on-failure:3"

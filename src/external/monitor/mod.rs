@@ -16,6 +16,7 @@ use futures_util::future::join_all;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::base::event::Event;
 use crate::base::order::CollectMap;
 use crate::base::sync::Mutex;
 use crate::base::task;
@@ -70,6 +71,8 @@ struct State {
     findings: Findings,
     /// Why the latest probe of a running node failed.
     failing: BTreeMap<NodeId, ProbeFailure>,
+    /// The number of the event at which each node last opened its port.
+    opened_at: BTreeMap<NodeId, u64>,
 }
 
 impl Monitor {
@@ -270,6 +273,7 @@ impl Shared {
 
     /// Probes a running node, and remembers why that fails.
     async fn ask(&self, id: &NodeId) -> Option<NodeStatus> {
+        let began_at = self.state().last_event;
         let why = match timeout(PROBE_TIMEOUT, self.observer.probe(id)).await {
             Ok(Ok(status)) => {
                 self.state().failing.remove(id);
@@ -278,7 +282,16 @@ impl Shared {
             Err(_) => ProbeFailure::Silent(PROBE_TIMEOUT),
             Ok(Err(error)) => error.into(),
         };
-        self.state().failing.insert(id.clone(), why);
+
+        // A probe says nothing about a node that has opened its port since.
+        let mut state = self.state();
+        if state
+            .opened_at
+            .get(id)
+            .is_none_or(|opened_at| *opened_at <= began_at)
+        {
+            state.failing.insert(id.clone(), why);
+        }
         None
     }
 
@@ -307,6 +320,10 @@ impl Shared {
         let mut state = self.state.lock();
         for record in self.core.events.after(state.last_event, usize::MAX) {
             state.last_event = record.seq;
+            if let (Some(node), Event::Listening { .. }) = (&record.node, &record.event) {
+                state.failing.remove(node);
+                state.opened_at.insert(node.clone(), record.seq);
+            }
             if let (Some(node), Ok(at)) = (&record.node, humantime::parse_rfc3339(&record.time)) {
                 state.roles.apply_event(node, &record.event, at);
             }

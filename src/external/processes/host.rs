@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use futures_util::future::select_all;
-use signal_hook::consts::{SIGCONT, SIGKILL, SIGTERM};
+use signal_hook::consts::SIGCONT;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::DropGuard;
 
@@ -35,7 +35,7 @@ use crate::model::faults::{DiskDamage, Fault, of_links};
 use crate::model::wire::control::{ClusterInfo, KeptData, LostTotals};
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
 use crate::model::wire::programs::ProjectStart;
-use crate::model::wire::services::{Entrance, Replaced, Replacement, ServiceRow};
+use crate::model::wire::services::{Entrance, Replaced, Replacement, ServiceExit, ServiceRow};
 use crate::model::wire::store::{NO_CLIENT, OutputLine, StoreInfo};
 use crate::model::wire::triggers::Protocol;
 use crate::os::process::STOP_GRACE;
@@ -533,6 +533,9 @@ impl NodeHost for ProcessHost {
         if let Some(programs) = &mut store.programs {
             let warnings = self.warnings().into_iter();
             programs.warnings = warnings.map(|it| it.describe(Lang::En)).collect();
+
+            let of_starts = self.environment.warnings_of_starts().into_iter();
+            programs.start_warnings = of_starts.map(|it| it.describe(Lang::En)).collect();
         }
         Some(store)
     }
@@ -653,6 +656,10 @@ impl ServiceControl for ProcessHost {
         self.service_rows()
     }
 
+    fn exits_after(&self, seq: u64) -> BoxFuture<'_, Vec<ServiceExit>> {
+        boxed(self.environment.services.exits.after(seq))
+    }
+
     fn replace_services<'a>(
         &'a self,
         caller: &'a Caller,
@@ -670,27 +677,32 @@ impl ServiceControl for ProcessHost {
         caller: &'a Caller,
         id: &'a NodeId,
         signal: i32,
-    ) -> BoxFuture<'a, Result<(), EngineError>> {
+    ) -> BoxFuture<'a, Result<bool, EngineError>> {
         boxed(async move {
             let slot = self.slot(id)?;
             let processes = slot.take_turn(caller).await?;
-            let Some(process) = processes.running.first() else {
+            let services = &self.environment.services;
+            let service = services.get(slot.position);
+            let Some(service) = service.filter(|service| service.state.takes_signals()) else {
                 return Err(self.core.node_is_dead(id));
             };
 
-            // Only `unpause` ends a pause, because that is a registered fault.
-            if processes.is_paused && signal == SIGCONT {
-                return Ok(());
+            let cancels_restart = service.description.settings.cancels_restart(signal);
+            if cancels_restart {
+                services.announce(slot.position, Wish::Stop);
             }
 
-            // `restart` does not undo a signal that asks for the end.
-            if matches!(signal, SIGKILL | SIGTERM) {
-                self.environment
-                    .services
-                    .announce(slot.position, Wish::Stop);
+            match processes.running.first() {
+                // A pause is a registered fault, so only the caller may end it.
+                Some(_) if processes.is_paused && signal == SIGCONT => {}
+                Some(process) => process.signal(signal),
+                None if cancels_restart => {
+                    slot.set_desired(false, None);
+                    self.report_stop(slot, &processes);
+                }
+                None => {}
             }
-            process.signal(signal);
-            Ok(())
+            Ok(cancels_restart)
         })
     }
 

@@ -30,7 +30,9 @@ use crate::external::stores::postgres::protocol::Postgres;
 use crate::hosts::cluster::sockets::{self, ReservedPort};
 use crate::hosts::cluster::warnings::Warning;
 use crate::model::wire::services::DEFAULT_STOP_GRACE;
-use crate::os::process::{Guardian, OutputLog, Process, User, exit_code, reaches_descendants};
+use crate::os::process::{
+    Guardian, OutputLog, Process, User, exit_code_on_linux, reaches_descendants,
+};
 
 /// How much of the output of a process an error quotes: lines, and characters of each.
 const QUOTED: (usize, usize) = (5, 300);
@@ -575,7 +577,7 @@ impl NodeProcesses {
     fn forget_processes(&mut self) {
         self.note_escapes();
         let status = self.running.first().and_then(Process::exit_status);
-        self.exit_code = status.map(exit_code).or(self.exit_code);
+        self.exit_code = status.map(exit_code_on_linux).or(self.exit_code);
         self.running.clear();
         self.register();
         (self.is_paused, self.progress) = (false, Progress::default());

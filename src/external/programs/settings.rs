@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use signal_hook::consts::SIGKILL;
+
 use crate::model::wire::services::PublishedPort;
+use crate::os::signal_names;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ServiceSettings {
@@ -20,11 +23,25 @@ pub(crate) struct ServiceSettings {
     /// By the names of the services. Some of them may be left out.
     pub(crate) dependencies: BTreeMap<String, Dependency>,
     pub(crate) restart: Restart,
+    /// Its `stop_signal` or `STOPSIGNAL`, as written.
+    pub(crate) stop_signal: Option<String>,
     pub(crate) stop_grace: Option<Duration>,
     /// Otherwise the program reads the end of its standard input at once.
     pub(crate) keeps_input: bool,
     /// Otherwise its code shows that it lacks the chapter's status, and the request for that could harm it.
     pub(crate) may_have_status: bool,
+}
+
+impl ServiceSettings {
+    /// Whether `restart` no longer applies after `kill -s`. This is the rule of `killWithSignal` in Docker's engine.
+    pub(crate) fn cancels_restart(&self, signal: i32) -> bool {
+        let Some(stop_signal) = &self.stop_signal else {
+            return true;
+        };
+
+        let is_stop = signal == SIGKILL || signal_names::parse(stop_signal) == Some(signal);
+        is_stop || self.restart == Restart::UnlessStopped
+    }
 }
 
 /// One entry of `depends_on`.
@@ -49,6 +66,7 @@ pub(crate) enum Restart {
     #[default]
     No,
     Always,
+    UnlessStopped,
     OnFailure {
         most: Option<u32>,
     },
@@ -59,7 +77,7 @@ impl Restart {
     pub(crate) fn applies(self, exit_code: i32, restarts: u32) -> bool {
         match self {
             Restart::No => false,
-            Restart::Always => true,
+            Restart::Always | Restart::UnlessStopped => true,
             Restart::OnFailure { most } => {
                 exit_code != 0 && most.is_none_or(|most| restarts < most)
             }

@@ -12,7 +12,7 @@ use crate::base::types::NodeId;
 use crate::front::control::{
     ControlState, Shared, change_node, error_response, json, roles, run_change,
 };
-use crate::model::engine::{Engine, EngineError};
+use crate::model::engine::{Caller, Engine, EngineError};
 use crate::model::faults::target::Target;
 use crate::model::faults::{Fault, LinkExtras};
 use crate::model::wire::control::{NodeChanged, NodeState};
@@ -150,16 +150,7 @@ pub(super) async fn resume<E: Engine>(
         if !is_node && services.iter().all(|service| service.id != id) {
             return Err(EngineError::UnknownNode(id.to_string()));
         }
-        let Some(fault) = pause_of(&*engine, &id) else {
-            return Ok((false, None));
-        };
-        let names = Some(vec![fault]);
-        let request = HealRequest {
-            names,
-            ..HealRequest::default()
-        };
-        engine.heal(&caller, request).await?;
-        Ok((true, None))
+        Ok((end_pause(&*engine, &caller, &id).await?, None))
     };
     let node = roles::paused(&*shared.engine, &name);
     let state = match &node {
@@ -168,6 +159,24 @@ pub(super) async fn resume<E: Engine>(
     };
 
     change_node(&shared, "resume", node, state, resume).await
+}
+
+/// Returns whether `id` was paused.
+pub(super) async fn end_pause<E: Engine>(
+    engine: &E,
+    caller: &Caller,
+    id: &NodeId,
+) -> Result<bool, EngineError> {
+    let Some(fault) = pause_of(engine, id) else {
+        return Ok(false);
+    };
+
+    let request = HealRequest {
+        names: Some(vec![fault]),
+        ..HealRequest::default()
+    };
+    engine.heal(caller, request).await?;
+    Ok(true)
 }
 
 /// Returns the state of `id` once no fault pauses it. A node that does not run stays as it is.

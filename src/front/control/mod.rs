@@ -31,7 +31,7 @@ mod wait;
 use std::future::Future;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use axum::body::Body;
@@ -67,7 +67,7 @@ use crate::model::engine::{Caller, Engine, EngineError};
 use crate::model::faults::DiskDamage;
 use crate::model::recording::Recorder;
 use crate::model::wire::control::{
-    ClusterInfoBrief, ClusterStatus, ErrorBody, ErrorDetail, KeptData, NodeChanged, NodeState,
+    ClusterInfoBrief, ClusterStatus, ErrorBody, ErrorDetail, KeptData, NodeChanged, NodeState, Tip,
     VERSION_HEADER, parse_damage_query,
 };
 use crate::model::wire::pace::WithTime;
@@ -103,6 +103,7 @@ pub(crate) struct ControlState<E> {
     listing: messages::Listing,
     followers: output::Followers,
     is_load_wanted: watch::Sender<bool>,
+    is_wipe_tip_taken: AtomicBool,
     down: CancellationToken,
     stop: CancellationToken,
 }
@@ -187,6 +188,7 @@ async fn serve_with<E: Engine>(
         listing: messages::Listing::default(),
         followers: output::Followers::default(),
         is_load_wanted: watch::Sender::new(false),
+        is_wipe_tip_taken: AtomicBool::new(false),
         down,
         stop: closing.clone(),
     });
@@ -297,12 +299,14 @@ fn router<E: Engine>(shared: Arc<ControlState<E>>) -> Router {
             get(lesson::state::<E>).post(lesson::request::<E>),
         )
         .route("/api/services", get(services::list::<E>))
+        .route("/api/services/exits", get(services::exits::<E>))
         .route("/api/services/replace", post(services::replace::<E>))
         .route("/api/services/{id}/entrance", post(services::entrance::<E>))
         .route("/api/services/{id}/signal", post(services::signal::<E>))
         .route("/api/load", get(load::state::<E>).post(load::switch::<E>))
         .route("/api/time", get(time::state::<E>).post(time::change::<E>))
         .route("/api/entries", get(time::entries::<E>))
+        .route("/api/tips/wipe", post(take_wipe_tip::<E>))
         .route("/api/keep", post(keep::<E>))
         .route("/api/down", post(down::<E>))
         .fallback(unknown_route)
@@ -553,6 +557,14 @@ fn panicked(what: &str) -> Response {
     )
 }
 
+/// Only the cluster lives long enough to know whether a user has seen the tip.
+async fn take_wipe_tip<E: Engine>(State(shared): Shared<E>) -> Response {
+    let is_in_memory = shared.subject().is_in_process() && shared.engine.info().storage == "memory";
+    let is_due = is_in_memory && !shared.is_wipe_tip_taken.swap(true, Ordering::Relaxed);
+
+    json(StatusCode::OK, &Tip { is_due })
+}
+
 async fn keep<E: Engine>(State(shared): Shared<E>) -> Response {
     let request = "keep the data".to_owned();
 
@@ -689,6 +701,7 @@ mod tests {
             listing: messages::Listing::default(),
             followers: output::Followers::default(),
             is_load_wanted: watch::Sender::new(false),
+            is_wipe_tip_taken: AtomicBool::new(false),
             down: CancellationToken::new(),
             stop: CancellationToken::new(),
         });

@@ -13,7 +13,7 @@ use crate::hosts::tasks::http::listing::Listed;
 use crate::hosts::tasks::http::response::{Error, KeyError, LimitError, VersionError};
 use crate::model::wire::control::{
     ClusterInfo, ClusterStatus, ErrorBody, EventRecord, KeptData, LeadershipTransferred,
-    NodeAddress, NodeChanged, NodeRemoved, Session, Ticket,
+    NodeAddress, NodeChanged, NodeRemoved, Session, Ticket, Tip,
 };
 use crate::model::wire::data::{
     FailedResponse, NodeStatus, ReadResponse, Redirection, WriteResponse,
@@ -26,7 +26,9 @@ use crate::model::wire::faults::{
 use crate::model::wire::load::{LoadRequest, LoadState};
 use crate::model::wire::log::LogPage;
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
-use crate::model::wire::services::{Entrance, Replaced, Replacement, ServiceList, SignalRequest};
+use crate::model::wire::services::{
+    Entrance, ExitList, Replaced, Replacement, ServiceList, SignalRequest,
+};
 use crate::model::wire::store::{HttpMessage, OutputLine, StoreInfo};
 use crate::model::wire::time::{TimeReport, TimeRequest, TimeState};
 use crate::model::wire::triggers::{Trigger, TriggerList, TriggerState};
@@ -540,6 +542,13 @@ fn control_document() -> String {
     )
     .rules("Only the built-in store with one leader has this route. Any other answers 501.")
     .ok::<LogTails>();
+    api.control(
+        "wipeTip",
+        "POST /api/tips/wipe",
+        "Whether `cluster kill` should explain the simulated disk",
+    )
+    .rules("The request uses the tip up.")
+    .ok::<Tip>();
     api.control("keep", "POST /api/keep", "Let the data outlive the cluster")
         .rules(
             "Send this before `/api/down`. Nodes with data in memory are killed, and their data goes into a new \
@@ -564,6 +573,15 @@ fn service_routes(api: &mut Document) {
     api.control("services", "GET /api/services", "List the services of a Compose project")
         .rules("Faults, and the routes that kill, stop, revive, pause and resume a node, take the `id` of any service.")
         .ok::<ServiceList>();
+    api.control(
+        "exits",
+        "GET /api/services/exits",
+        "List the latest exits of the services",
+    )
+    .rules("The cluster keeps 1,000 exits, also those that `restart` has undone, but none of a replaced container.")
+    .number("from", "Leave out the exits up to this number")
+    .number("timeoutMs", "Wait so long for an exit, if there is none")
+    .ok::<ExitList>();
     api.control("replaceServices", "POST /api/services/replace", "Stop services, and remove their files")
         .rules("This needs a project that `cluster compose up` has started. It builds nothing, and starts nothing.")
         .body::<Replacement>()
@@ -572,7 +590,7 @@ fn service_routes(api: &mut Document) {
         .rules("Only `cluster compose exec` can use the answer. The service must run in a private network.")
         .ok::<Entrance>();
     api.control("signal", "POST /api/services/{id}/signal", "Send a signal to the main process of a service")
-        .rules("The answer has the states before the signal. If the service ends, its `restart` does not apply.")
+        .rules("The answer has the states before the signal. It cancels `restart` and a pause, unless the service has another stop signal.")
         .body::<SignalRequest>()
         .ok::<ServiceList>();
 }

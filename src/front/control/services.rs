@@ -1,20 +1,38 @@
 //! Routes for the services of a Compose project.
 
+use std::time::Duration;
+
 use axum::body::Bytes;
-use axum::extract::{Path, State};
+use axum::extract::{Path, RawQuery, State};
 use axum::response::Response;
 use http::StatusCode;
 use rustix::process::Signal;
+use tokio::time::timeout;
 
 use crate::base::types::NodeId;
-use crate::front::control::faults::invalid_json;
-use crate::front::control::{Shared, json, run_change};
+use crate::front::control::faults::{end_pause, invalid_json};
+use crate::front::control::{Shared, json, query_number, run_change};
 use crate::model::engine::{Engine, EngineError};
-use crate::model::wire::services::{Replacement, ServiceList, SignalRequest};
+use crate::model::wire::services::{ExitList, Replacement, ServiceList, SignalRequest};
 
 pub(super) async fn list<E: Engine>(State(shared): Shared<E>) -> Response {
     let services = shared.services();
     json(StatusCode::OK, &ServiceList { services })
+}
+
+pub(super) async fn exits<E: Engine>(
+    State(shared): Shared<E>,
+    RawQuery(query): RawQuery,
+) -> Response {
+    let seq = query_number(query.as_deref(), "from").unwrap_or(0);
+    let wait = query_number(query.as_deref(), "timeoutMs").unwrap_or(0);
+
+    let mut exits = Vec::new();
+    if let Some(control) = shared.service_control() {
+        let awaited = timeout(Duration::from_millis(wait), control.exits_after(seq));
+        exits = awaited.await.unwrap_or_default();
+    }
+    json(StatusCode::OK, &ExitList { exits })
 }
 
 pub(super) async fn replace<E: Engine>(State(shared): Shared<E>, body: Bytes) -> Response {
@@ -71,7 +89,12 @@ pub(super) async fn signal<E: Engine>(
         }
 
         let control = shared.service_control().ok_or_else(no_services)?;
-        control.signal(&caller, &id, signal).await?;
+        let is_stop = control.signal(&caller, &id, signal).await?;
+
+        // As in Docker, a paused service wakes up to handle such a signal.
+        if is_stop {
+            end_pause(&*shared.engine, &caller, &id).await?;
+        }
         Ok(ServiceList { services })
     })
     .await

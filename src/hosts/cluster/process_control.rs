@@ -6,7 +6,7 @@ use crate::base::task::BoxFuture;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::warnings::Warning;
 use crate::model::engine::{Caller, EngineError};
-use crate::model::wire::services::{Entrance, Replaced, Replacement, ServiceRow};
+use crate::model::wire::services::{Entrance, Replaced, Replacement, ServiceExit, ServiceRow};
 use crate::model::wire::store::OutputLine;
 
 /// Watches and ends the processes of the nodes.
@@ -40,6 +40,9 @@ pub(crate) trait ServiceControl: Sync {
     /// Returns an empty list if the processes do not come from a Compose file.
     fn services(&self) -> Vec<ServiceRow>;
 
+    /// Waits until there is an exit with a number above `seq`, and returns all such.
+    fn exits_after(&self, seq: u64) -> BoxFuture<'_, Vec<ServiceExit>>;
+
     fn replace_services<'a>(
         &'a self,
         caller: &'a Caller,
@@ -48,13 +51,13 @@ pub(crate) trait ServiceControl: Sync {
 
     fn entrance(&self, service: &NodeId) -> Result<Entrance, EngineError>;
 
-    /// Sends a signal to the main process of a service.
+    /// Sends a signal to the main process of a service. Returns whether it counts as a stop, which cancels `restart`.
     fn signal<'a>(
         &'a self,
         caller: &'a Caller,
         service: &'a NodeId,
         signal: i32,
-    ) -> BoxFuture<'a, Result<(), EngineError>>;
+    ) -> BoxFuture<'a, Result<bool, EngineError>>;
 
     /// Opens or closes the published ports of a service. Only `cluster compose` ever closes them.
     fn set_published<'a>(

@@ -345,6 +345,15 @@ pub struct NodeChanged {
     pub note: Option<String>,
 }
 
+/// The answer to `POST /api/tips/wipe`.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Tip {
+    /// True only for the first request, and only if the nodes keep their data in memory.
+    pub(crate) is_due: bool,
+}
+
 /// The answer to `POST /api/members/{id}/remove`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

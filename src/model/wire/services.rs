@@ -73,6 +73,11 @@ impl ServiceState {
         matches!(self, Starting | Running | Paused)
     }
 
+    /// A signal can also cancel a restart that is about to happen.
+    pub(crate) fn takes_signals(self) -> bool {
+        self.has_process() || self == ServiceState::Restarting
+    }
+
     /// Whether it runs, or will run without a further command.
     pub(crate) fn is_active(self) -> bool {
         use ServiceState::*;
@@ -95,6 +100,26 @@ pub(crate) struct PublishedPort {
 pub(crate) struct ServiceList {
     /// First the nodes, and then the other services.
     pub(crate) services: Vec<ServiceRow>,
+}
+
+/// The end of one run of a service, even if its `restart` has started it again.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ServiceExit {
+    /// Counts the exits of all services, from 1.
+    pub(crate) seq: u64,
+    /// Its key in the Compose file.
+    pub(crate) service: String,
+    /// Null if its start was given up before it ran.
+    pub(crate) exit_code: Option<i32>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct ExitList {
+    /// Oldest first.
+    pub(crate) exits: Vec<ServiceExit>,
 }
 
 /// `POST /api/services/replace`: stops services, and removes their files. Their next start follows the present files of

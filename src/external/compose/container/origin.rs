@@ -97,7 +97,7 @@ fn configuration(service: &DeclaredService, project: &Project) -> Value {
 
     let restart = match settings.restart {
         Restart::No => json!(false),
-        Restart::Always => json!(true),
+        Restart::Always | Restart::UnlessStopped => json!(true),
         Restart::OnFailure { most } => json!(most),
     };
 

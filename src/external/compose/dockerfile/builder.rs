@@ -70,7 +70,11 @@ impl<'a> Builder<'a> {
                 self.image.home = home_of(&user);
                 self.image.ignored.insert(keyword.to_owned());
             }
-            "HEALTHCHECK" | "LABEL" | "MAINTAINER" | "ONBUILD" | "STOPSIGNAL" => {
+            "STOPSIGNAL" => {
+                self.image.stop_signal = self.value(text).ok();
+                self.image.ignored.insert(keyword.to_owned());
+            }
+            "HEALTHCHECK" | "LABEL" | "MAINTAINER" | "ONBUILD" => {
                 self.image.ignored.insert(keyword.to_owned());
             }
             _ => bail!("unknown instruction {keyword:.40}"),

@@ -78,6 +78,7 @@ pub(super) struct Image {
     /// Whether a build line changes this stage itself.
     pub(super) has_own_runs: bool,
     pub(super) ignored: BTreeSet<String>,
+    pub(super) stop_signal: Option<String>,
     /// The home directory of its `USER`, unless that is root. Only one user exists, but programs look for this folder.
     pub(super) home: Option<String>,
     /// The image that the first `FROM` of this stage names.

@@ -15,6 +15,7 @@ pub(in crate::external::compose) struct Server {
     /// What the image has in its configuration or its build, and the installed program lacks.
     options: &'static [&'static str],
     port: u16,
+    stop_signal: Option<&'static str>,
     /// The first one is the working directory.
     directories: &'static [&'static str],
     /// Its `VOLUME` lines.
@@ -36,6 +37,7 @@ const REDIS: Server = Server {
     command: &["redis-server"],
     options: &["--protected-mode", "no"],
     port: 6379,
+    stop_signal: None,
     directories: &["/data"],
     volumes: &["/data"],
     hidden: &[],
@@ -56,6 +58,7 @@ const SERVERS: [Server; 4] = [
         command: &["etcd"],
         options: &[],
         port: 2379,
+        stop_signal: None,
         directories: &["/"],
         volumes: &[],
         hidden: &[],
@@ -69,6 +72,7 @@ const SERVERS: [Server; 4] = [
         command: &["nginx", "-g", "daemon off;"],
         options: &[],
         port: 80,
+        stop_signal: Some("SIGQUIT"),
         directories: &["/", "/var/cache/nginx", "/var/lib/nginx", "/var/log/nginx"],
         volumes: &[],
         hidden: &["/etc/nginx/sites-enabled"],
@@ -114,6 +118,9 @@ impl Server {
         }
         if image.workdir.parent().is_none() {
             image.workdir = self.directories[0].into();
+        }
+        if image.stop_signal.is_none() {
+            image.stop_signal = self.stop_signal.map(str::to_owned);
         }
         image.exposed.push(self.port);
         image.volumes.extend(self.volumes.iter().map(Into::into));

@@ -43,9 +43,13 @@ impl Environment {
         if self.private.is_none() {
             self.warn_of_unknown_hosts();
         }
-        let (mut warnings, has_routes) = (self.warnings.borrow().clone(), self.spec.has_routes());
-        warnings.extend(self.warnings_of_services());
+        let mut warnings = self.warnings_of_starts();
+        let has_routes = self.spec.has_routes();
         for (node, failure) in monitor.iter().flat_map(|monitor| monitor.failing_probes()) {
+            if self.services.is_starting(&node) {
+                continue;
+            }
+
             let output = self.quote(&node);
             warnings.push(Warning::NoStatus {
                 node,
@@ -65,6 +69,13 @@ impl Environment {
         {
             warnings.push(Warning::NoLeader);
         }
+        warnings
+    }
+
+    /// Leaves out what comes from probes, which may be older than the start, or about another node.
+    pub(in crate::external::processes) fn warnings_of_starts(&self) -> Vec<Warning> {
+        let mut warnings = self.warnings.borrow().clone();
+        warnings.extend(self.warnings_of_services());
         warnings
     }
 

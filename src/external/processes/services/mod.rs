@@ -10,11 +10,12 @@
 //! nodes have a runner, because a node must serve its clients before a judge begins.
 //!
 //! This file has the table of all states. `dependencies` and `boot` wait for changes in it, and `rows` shows it. `api`
-//! finds out whether the nodes have roles, and `replace` gives a service new files.
+//! finds out whether the nodes have roles, `replace` gives a service new files, and `exits` keeps each end.
 
 mod api;
 mod boot;
 mod dependencies;
+mod exits;
 mod replace;
 mod rows;
 mod runner;
@@ -25,10 +26,12 @@ use std::time::{Duration, SystemTime};
 use tokio::sync::watch;
 use tracing::debug;
 
+use crate::base::types::NodeId;
 use crate::external::processes::node::Environment;
 use crate::external::programs::{Condition, Program};
 use crate::model::wire::services::ServiceState;
 
+use exits::Exits;
 pub(crate) use replace::Rereader;
 pub(super) use runner::Runner;
 
@@ -40,7 +43,10 @@ const JUDGED_START: Duration = Duration::from_secs(10);
 const AWAITED_RESTARTS: u32 = 5;
 
 /// First the nodes, and then the services beside them. The table is empty without a Compose file.
-pub(super) struct Services(watch::Sender<Vec<TrackedService>>);
+pub(super) struct Services {
+    table: watch::Sender<Vec<TrackedService>>,
+    pub(super) exits: Exits,
+}
 
 /// A service with its present state.
 #[derive(Clone)]
@@ -145,24 +151,27 @@ impl TrackedService {
 impl Services {
     pub(super) fn new(descriptions: Vec<Program>) -> Services {
         let services = descriptions.into_iter().map(TrackedService::new);
-        Services(watch::Sender::new(services.collect()))
+        Services {
+            table: watch::Sender::new(services.collect()),
+            exits: Exits::default(),
+        }
     }
 
     pub(super) fn all(&self) -> Vec<TrackedService> {
-        self.0.borrow().clone()
+        self.table.borrow().clone()
     }
 
     pub(super) fn get(&self, position: usize) -> Option<TrackedService> {
-        self.0.borrow().get(position).cloned()
+        self.table.borrow().get(position).cloned()
     }
 
     /// The cluster must come from a Compose file.
     pub(super) fn description(&self, position: usize) -> Arc<Program> {
-        self.0.borrow()[position].description.clone()
+        self.table.borrow()[position].description.clone()
     }
 
     fn change(&self, position: usize, change: impl FnOnce(&mut TrackedService)) {
-        self.0.send_modify(|all| {
+        self.table.send_modify(|all| {
             let Some(service) = all.get_mut(position) else {
                 return;
             };
@@ -172,12 +181,19 @@ impl Services {
             if service.state != before {
                 debug!(service = service.name(), ?before, now = ?service.state, "a service changes its state");
             }
+
+            let has_ended = service.state == ServiceState::Restarting || !service.state.is_active();
+            if before.has_process() && has_ended {
+                self.exits.add(service.name(), service.exit_code);
+            } else if before == ServiceState::Waiting && has_ended {
+                self.exits.add(service.name(), None);
+            }
         });
     }
 
     /// Returns the table as soon as it meets `condition`.
     async fn until(&self, condition: impl Fn(&[TrackedService]) -> bool) -> Vec<TrackedService> {
-        let mut changes = self.0.subscribe();
+        let mut changes = self.table.subscribe();
         let table = changes.wait_for(|all| condition(all)).await;
         table.expect("this value holds the sender").clone()
     }
@@ -196,8 +212,16 @@ impl Services {
         });
     }
 
+    /// Whether a service has yet to open its port.
+    pub(super) fn is_starting(&self, id: &NodeId) -> bool {
+        let is_starting = |service: &TrackedService| {
+            service.description.id == *id && service.state == ServiceState::Starting
+        };
+        self.table.borrow().iter().any(is_starting)
+    }
+
     pub(super) fn is_stop_wanted(&self, position: usize) -> bool {
-        self.0.borrow()[position].wish.is_some()
+        self.table.borrow()[position].wish.is_some()
     }
 
     pub(super) async fn until_kill_is_wanted(&self, position: usize) {

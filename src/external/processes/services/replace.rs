@@ -107,6 +107,9 @@ impl ProcessHost {
             )));
         }
 
+        let replaced = environment.services.all().swap_remove(slot.position);
+        environment.services.exits.forget(replaced.name());
+
         let anonymous = match kind {
             ReplacementKind::Remove => AnonymousVolumes::Remove,
             ReplacementKind::IfChanged | ReplacementKind::Always => AnonymousVolumes::Keep,
