@@ -30,6 +30,8 @@ const UNREAD_NAMES: [&str; 8] = [
 
 /// One of the user's own text files.
 pub(super) struct OwnFile {
+    /// Its path in the container.
+    inside: PathBuf,
     /// Its path on this machine.
     origin: PathBuf,
     /// Its text, without the lines of comments.
@@ -47,7 +49,7 @@ pub(super) fn check(
     let files = own_files(own);
 
     for other in all.iter().filter(|other| other.name != own.name) {
-        check_addresses_of(other, &files, has_links, project)?;
+        check_addresses_of(other, own, &files, has_links, project)?;
     }
 
     let volumes = own.volumes.iter().map(PathBuf::as_path);
@@ -60,6 +62,7 @@ pub(super) fn check(
 
 fn check_addresses_of(
     other: &Container,
+    own: &Container,
     files: &[OwnFile],
     has_links: bool,
     project: &mut Project,
@@ -72,16 +75,15 @@ fn check_addresses_of(
 
     for host in &other.hosts {
         let address = format!("{host}:{port}");
-        let Some(file) = first_with_word(files, &address) else {
+        let Some(file) = name_first_with_word(own, files, &address) else {
             continue;
         };
 
         if !has_links {
-            bail!("{} names {address}; {advice}", file.display());
+            bail!("{file} names {address}; {advice}");
         }
         project.note(format!(
-            "warning: {} names a service with its port; {advice}",
-            file.display()
+            "warning: {file} names a service with its port; {advice}"
         ));
     }
     Ok(())
@@ -107,17 +109,14 @@ fn check_directory(
     } else {
         format!("{name}/")
     };
-    let Some(file) = first_with_word(files, &literal) else {
+    let Some(file) = name_first_with_word(own, files, &literal) else {
         return Ok(());
     };
     if has_setting_for(directory, own, node, files) {
         return Ok(());
     }
 
-    let finding = format!(
-        "{} names {name}, which all nodes would share",
-        file.display()
-    );
+    let finding = format!("{file} names {name}, which all nodes would share");
     let problem = format!(
         "{finding} on this machine; take the directory from DATA_DIR, or use a relative path"
     );
@@ -173,7 +172,7 @@ pub(super) fn own_files(own: &Container) -> Vec<OwnFile> {
     let candidates = origins.filter(|(inside, _)| is_own_file(inside, &own.workdir));
 
     let mut files = Vec::new();
-    for (_, origin) in candidates.take(MAX_FILES) {
+    for (inside, origin) in candidates.take(MAX_FILES) {
         let Ok(text) = read(origin) else {
             continue;
         };
@@ -181,8 +180,11 @@ pub(super) fn own_files(own: &Container) -> Vec<OwnFile> {
         let code = without_comments(&text);
         // In a file of routes, `/data/value` is a place in an answer, and no path.
         if !is_file_of_routes(&code) {
-            let origin = origin.to_owned();
-            files.push(OwnFile { origin, code });
+            files.push(OwnFile {
+                inside: inside.to_owned(),
+                origin: origin.to_owned(),
+                code,
+            });
         }
     }
     files
@@ -219,9 +221,9 @@ fn is_file_of_routes(code: &str) -> bool {
     has_table("[put]") && has_table("[get]")
 }
 
-fn first_with_word<'a>(files: &'a [OwnFile], word: &str) -> Option<&'a Path> {
+fn name_first_with_word(own: &Container, files: &[OwnFile], word: &str) -> Option<String> {
     let file = files.iter().find(|file| has_word(&file.code, word))?;
-    Some(file.origin.as_path())
+    Some(own.name_file(&file.inside, &file.origin))
 }
 
 /// Whether `word` is in `text`, and not as a part of a longer name or path.

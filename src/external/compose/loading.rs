@@ -245,8 +245,8 @@ pub(crate) fn build(located: &Located, order: &BuildOrder) -> Result<Built, Star
             building::apply(Building::Now, build, &mount_points, &mut project)?;
         }
     }
-    let notes = std::mem::take(&mut project.notes);
 
+    // This also finds the missing sources of a Dockerfile that needs no build.
     let mut images = BTreeMap::new();
     for service in services.iter().filter(|_| order.hashes_images) {
         // The next `up` reports why a service cannot run.
@@ -256,7 +256,7 @@ pub(crate) fn build(located: &Located, order: &BuildOrder) -> Result<Built, Star
     }
     let uses = ImageUses::of(&services);
     Ok(Built {
-        notes,
+        notes: project.notes,
         images,
         uses,
     })

@@ -17,6 +17,14 @@ pub(super) const DATA_WORDS: [&str; 11] = [
     "wal",
 ];
 
+/// Returns the place in the folder `to` of a `path` in the folder `from`. Any other path stays as it is.
+pub(super) fn moved(path: &Path, from: &Path, to: &Path) -> PathBuf {
+    match path.strip_prefix(from) {
+        Ok(rest) if from != to => join(to, rest),
+        _ => path.to_owned(),
+    }
+}
+
 /// Joins two paths, and resolves `.` and `..` without the file system.
 pub(super) fn join(base: impl AsRef<Path>, path: impl AsRef<Path>) -> PathBuf {
     let mut joined = PathBuf::new();

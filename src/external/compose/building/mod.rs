@@ -5,8 +5,8 @@
 //! `settings`, and `stand_ins` for some programs. `base` adds the places for `pip` and `npm`. `mount_points` knows
 //! which changes of the context are ours, and `leftovers` cleans up after an older version.
 //!
-//! A system without namespaces gets the `unisolated` build, with its `lent_modes`. An image without a `RUN` needs no
-//! build at all.
+//! A system without namespaces gets the `unisolated` build, with its `lent_modes` and `tool_output`. An image without
+//! a `RUN` needs no build at all.
 
 mod base;
 mod cache;
@@ -18,6 +18,7 @@ mod running;
 mod settings;
 mod stages;
 mod stand_ins;
+mod tool_output;
 mod toolchains;
 mod unisolated;
 mod variables;

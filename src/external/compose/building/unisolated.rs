@@ -9,7 +9,6 @@
 //! Each build begins with a new copy, because lines such as `git clone` work only once. The scripts in that copy name
 //! its path, so the last good build waits beside it, in `1f0c93aa.last`.
 
-use std::os::fd::AsFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
@@ -17,6 +16,7 @@ use std::{fs, io};
 
 use tokio::process::Command;
 
+use super::tool_output;
 use super::{
     Building, build_key, cache, checksum, failed_build, invalid_context, lent_modes, make_folder,
     settings, show,
@@ -194,7 +194,7 @@ fn rebuild(build: &Build, context: &Files, folder: &Path, sources: &str) -> io::
     // The lines depend on which files exist, and name those of the copy.
     let lines = dockerfile::image(build).map(|image| image.build_lines());
     let lent = lent_modes::lend(build)?;
-    let status = run(&lines.unwrap_or_default(), folder)?;
+    let status = run(&lines.unwrap_or_default(), build, folder)?;
     lent_modes::take_back(lent)?;
 
     if status.success() {
@@ -232,7 +232,7 @@ fn copy(files: &Files, folder: &Path) -> io::Result<()> {
 }
 
 /// Runs all lines in one shell, because a line may set a variable for the next ones.
-fn run(lines: &[String], folder: &Path) -> io::Result<ExitStatus> {
+fn run(lines: &[String], build: &Build, folder: &Path) -> io::Result<ExitStatus> {
     let tools = folder.join("tools");
     let mut all_lines = Vec::from_iter(python_environment_line(lines, &tools));
     all_lines.extend_from_slice(lines);
@@ -243,13 +243,10 @@ fn run(lines: &[String], folder: &Path) -> io::Result<ExitStatus> {
     settings::replace(&mut command, &copies.path)?;
     install_into(&mut command, &tools);
 
-    // Standard output is for results, such as JSON.
-    let errors = io::stderr().as_fd().try_clone_to_owned()?;
     command
         .current_dir(folder.join("context"))
-        .stdin(Stdio::null())
-        .stdout(errors);
-    command.into_std().status()
+        .stdin(Stdio::null());
+    tool_output::run(command.into_std(), build)
 }
 
 fn words_of(line: &str) -> impl Iterator<Item = &str> {

@@ -2,12 +2,14 @@
 //!
 //! A [`Container`] still has the addresses and paths that it would have in Docker. [`Container::new`] makes it in steps:
 //! the settings of the service replace those of the image, `port` chooses the port for clients, `files` gathers what the
-//! image holds, and `mounts` lays the volumes over that and finds the one with the node's data.
+//! image holds, and `mounts` lays the volumes over that and finds the one with the node's data. `sources` leads from a
+//! file of the image back to the user's file.
 
 mod files;
 mod mounts;
 mod origin;
 mod port;
+mod sources;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -15,7 +17,7 @@ use std::sync::Arc;
 
 use anyhow::{Result, anyhow, bail};
 
-use super::dockerfile::{self, BIN_DIRECTORIES, Image};
+use super::dockerfile::{self, BIN_DIRECTORIES, Copied, Image};
 use super::private::images::Server;
 use super::service::DeclaredService;
 use super::{Env, Project, paths, status_route};
@@ -66,6 +68,8 @@ pub(super) struct Container {
     pub(super) files: Files,
     /// What `COPY` and the build lines fill. No program of this machine stands in for these, even if they are missing.
     pub(super) copy_targets: Vec<PathBuf>,
+    /// Each `COPY`, with its source in the user's folder.
+    sources: Vec<Copied>,
     pub(super) build_lines: BuildLines,
     /// The directories that Docker would keep data in.
     pub(super) volumes: Vec<PathBuf>,
@@ -126,6 +130,9 @@ impl Container {
             None => image.workdir.as_path(),
         };
 
+        let mut settings = service.settings.clone();
+        settings.stop_signal = settings.stop_signal.or(image.stop_signal.clone());
+
         Ok(Container {
             name: service.name.clone(),
             id: id_of(service, &env, project)?,
@@ -135,6 +142,7 @@ impl Container {
             workdir: paths::join("/", workdir),
             files: Files::default(),
             copy_targets: image.copy_targets(),
+            sources: sources::of(service, image),
             build_lines: BuildLines::default(),
             volumes: image.volumes.clone(),
             data: None,
@@ -142,7 +150,7 @@ impl Container {
             env,
             port: None,
             published_port: None,
-            settings: service.settings.clone(),
+            settings,
             declared_ports: Vec::new(),
             further_ports: BTreeMap::new(),
         })

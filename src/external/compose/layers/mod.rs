@@ -67,6 +67,7 @@ pub(super) struct Layers {
     /// The list describes a real mount, so the size of a file does not matter.
     copies_nothing: bool,
     context: PathBuf,
+    original_context: PathBuf,
     ignore: Ignore,
     /// Whether the context may hold results of a build.
     has_runs: bool,
@@ -102,6 +103,17 @@ impl Layers {
             let origins = patterns::expand(&copy.origin);
             if origins.is_empty() {
                 self.note_missing(copy, build, project);
+            } else if copy.is_from_context
+                && !self.has_runs
+                && origins == [copy.origin.clone()]
+                && self.is_ignored(&copy.origin)
+            {
+                warn_of_source(
+                    copy,
+                    "which .dockerignore would hide from Docker",
+                    build,
+                    project,
+                );
             }
             for origin in origins {
                 self.add_copied(copy, &origin, image, project)?;
@@ -113,7 +125,14 @@ impl Layers {
     fn use_context(&mut self, build: &Build) -> Result<()> {
         self.ignore = Ignore::load(&build.context, &build.file_name)?;
         self.context.clone_from(&build.context);
+        self.original_context.clone_from(&build.original_context);
         Ok(())
+    }
+
+    /// Names a path for the user, who must not edit our copy of it.
+    fn shown(&self, path: &Path) -> String {
+        let original = paths::moved(path, &self.context, &self.original_context);
+        original.display().to_string()
     }
 
     /// Its scripts name files that a command such as `npm start` does not show.
@@ -144,17 +163,7 @@ impl Layers {
         }
 
         self.missing.push(copy.place(&copy.origin, false));
-
-        // The context may be our copy of the user's folder.
-        let source = copy
-            .origin
-            .strip_prefix(&build.context)
-            .unwrap_or(&copy.origin);
-        project.note(format!(
-            "warning: {} copies {}, which does not exist",
-            build.file_name,
-            source.display()
-        ));
+        warn_of_source(copy, "which does not exist", build, project);
     }
 
     /// `origin` is one of the paths that match the source of `copy`.
@@ -357,7 +366,7 @@ impl Layers {
         if let Some(path) = self.unreadable.first() {
             project.note(format!(
                 "warning: the nodes start without what you may not read, such as {}",
-                path.display()
+                self.shown(path)
             ));
         }
 
@@ -366,10 +375,24 @@ impl Layers {
             for path in &self.linked {
                 project.note(format!(
                     "warning: {} is too large to copy, so the nodes share it, and what they change there changes your project",
-                    path.display()
+                    self.shown(path)
                 ));
             }
         }
         self.files
     }
+}
+
+/// Warns of a source at which Docker's build would fail.
+fn warn_of_source(copy: &Copied, why: &str, build: &Build, project: &mut Project) {
+    // The context may be our copy of the user's folder.
+    let source = copy
+        .origin
+        .strip_prefix(&build.context)
+        .unwrap_or(&copy.origin);
+    project.note(format!(
+        "warning: {} copies {}, {why}",
+        build.file_name,
+        source.display()
+    ));
 }

@@ -30,7 +30,7 @@ impl Layers {
             if self.linked.contains(&origin) {
                 project.note(format!(
                     "warning: {} is too large to copy, so --chmod does not apply to it",
-                    origin.display()
+                    self.shown(&origin)
                 ));
                 continue;
             }

@@ -24,25 +24,23 @@ pub(super) struct Size {
     entries: usize,
 }
 
-impl Size {
+impl Layers {
     /// Counts one more file or directory, and fails if that is too much.
     fn count(&mut self, origin: &Path, bytes: u64) -> Result<()> {
-        self.bytes += bytes;
-        self.entries += 1;
+        self.size.bytes += bytes;
+        self.size.entries += 1;
 
-        if self.bytes > MAX_BYTES || self.entries > MAX_ENTRIES {
+        if self.size.bytes > MAX_BYTES || self.size.entries > MAX_ENTRIES {
             bail!(
                 "each node gets a copy of its files, and at {} they exceed {} MiB or {MAX_ENTRIES} files; \
                 list what the program does not need in .dockerignore, or mount less",
-                origin.display(),
+                self.shown(origin),
                 MAX_BYTES >> 20
             );
         }
         Ok(())
     }
-}
 
-impl Layers {
     /// Puts `origin` of this machine at `inside`. `depth` says how far `origin` is below the source of its layer. With
     /// `is_filtered`, `.dockerignore` applies.
     pub(in crate::external::compose) fn add(
@@ -96,7 +94,7 @@ impl Layers {
         let replaced = self.files.insert(inside, entry.clone());
         // Several layers often have the same file, and it counts only once.
         if replaced != Some(entry) {
-            self.size.count(origin, bytes)?;
+            self.count(origin, bytes)?;
         }
         Ok(())
     }
@@ -127,7 +125,7 @@ impl Layers {
     ) -> Result<()> {
         let replaced = self.files.insert(inside, Entry::Directory);
         if replaced.is_none() {
-            self.size.count(origin, 0)?;
+            self.count(origin, 0)?;
         }
 
         let Ok(entries) = fs::read_dir(origin) else {

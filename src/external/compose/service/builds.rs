@@ -82,6 +82,7 @@ pub(super) fn read(
     };
 
     Ok(Some(Build {
+        original_context: context.clone(),
         context,
         file_name,
         shown_file,

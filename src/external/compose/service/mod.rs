@@ -57,6 +57,8 @@ pub(super) struct DeclaredService {
 #[derive(Clone)]
 pub(super) struct Build {
     pub(super) context: PathBuf,
+    /// The user's folder, even if `context` has become a copy of it.
+    pub(super) original_context: PathBuf,
     pub(super) file_name: String,
     /// The Dockerfile as the user finds it from the project's folder.
     pub(super) shown_file: String,
