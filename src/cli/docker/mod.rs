@@ -106,7 +106,7 @@ struct Grace {
 
 #[derive(Args)]
 struct KillSignal {
-    /// Signal to send to the main process, by name or number
+    /// Signal to send to the main process, by name or by its number on Linux
     #[arg(short, long, default_value = "KILL", value_parser = signal::parse)]
     signal: i32,
 }

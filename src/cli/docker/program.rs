@@ -200,7 +200,8 @@ impl Change {
             Change::Start if is_paused => Some("is paused; unpause it instead"),
             Change::Pause if is_paused => Some("is already paused"),
             Change::Unpause if !is_paused => Some("is not paused"),
-            Change::Pause | Change::Signal(_) if !state.has_process() => Some("is not running"),
+            Change::Pause if !state.has_process() => Some("is not running"),
+            Change::Signal(_) if !state.takes_signals() => Some("is not running"),
             Change::Kill if !state.is_active() => Some("is not running"),
             _ => None,
         }

@@ -5,9 +5,11 @@ use std::time::{Duration, SystemTime};
 use clap::Args;
 use serde::Serialize;
 
+use super::compose::without_container;
 use super::containers::{self, id_of, short};
 use super::listing::{Listing, Record};
 use crate::base::error_code::ErrorCode;
+use crate::base::shell::CommandLine;
 use crate::base::text::{format_count, join};
 use crate::cli::run::status;
 use crate::cli::shared::target::RunningCluster;
@@ -82,7 +84,8 @@ impl Ps {
 pub(super) async fn print_all(args: &Ps) -> Result<(), CliError> {
     let mut records = Vec::new();
     for container in containers::all().await? {
-        if args.shows(&container.row) {
+        let row = std::slice::from_ref(&container.row);
+        if args.shows(&container.row) && without_container(&container.cluster, row).is_empty() {
             records.push(record(&container.cluster, &container.row));
         }
     }
@@ -90,9 +93,11 @@ pub(super) async fn print_all(args: &Ps) -> Result<(), CliError> {
     args.listing.print(records, &COLUMNS, "CONTAINER ID")
 }
 
+/// `compose` begins a command for the project.
 pub(super) async fn print_project(
     args: &OfProject,
     cluster: &RunningCluster,
+    compose: CommandLine,
     global: &GlobalArgs,
 ) -> Result<(), CliError> {
     let services = cluster.services().await?;
@@ -116,7 +121,10 @@ pub(super) async fn print_project(
         ));
     }
 
-    let rows = args.choose(&services)?;
+    let absent = without_container(cluster, &services);
+    let mut rows = args.choose(&services)?;
+    rows.retain(|row| !absent.contains(&row.service));
+
     let mut records = Vec::from_iter(rows.iter().map(|row| record(cluster, row)));
     if args.only_names {
         let records = args.ps.listing.filtered(records)?;
@@ -141,12 +149,12 @@ pub(super) async fn print_project(
     {
         let up = rows.len();
         let total = services.len();
-        out::note(
-            global,
-            &format!(
-                "{up} of {total} up; to also see those that have ended or were killed: cluster compose ps -a"
-            ),
-        );
+        let rest = if up + absent.len() == total {
+            "the others have no container".to_owned()
+        } else {
+            format!("to also see those that have ended or were killed: {compose} ps -a")
+        };
+        out::note(global, &format!("{up} of {total} up; {rest}"));
     }
     Ok(())
 }

@@ -1,30 +1,33 @@
 //! Answers a command or a flag of Docker that we lack, with one line that names the nearest thing.
+//!
+//! The advice never changes more than the refused line would have.
 
 use std::ffi::OsString;
 
 use clap::error::{ContextKind, ErrorKind};
 
 use super::build_advice;
+use crate::base::shell::CommandLine;
 use crate::cli::shared::CliError;
 use crate::cli::shared::error::clap_message;
 
 /// Words, separated by spaces, and what to do instead.
 type Nearest = [(&'static str, &'static str)];
 
-/// The words of Compose, and what to do instead.
+/// The words of Compose, and what to do instead. `{compose}` keeps the user's `-f` and `-p`.
 const NEAREST: &Nearest = &[
-    ("create watch", "type: cluster compose up -d --build"),
+    ("create watch", "type: {compose} up -d --build"),
     ("ls", "type: cluster ls"),
-    ("top stats port images", "type: cluster compose ps"),
-    ("attach events", "type: cluster compose logs -f"),
+    ("top stats port images", "type: {compose} ps"),
+    ("attach events", "type: {compose} logs -f"),
     ("wait", "type: cluster wait leader"),
     (
         "run",
-        "start the service: cluster compose up -d SERVICE; for another command in it: cluster compose exec SERVICE COMMAND",
+        "start the service: {compose} up -d SERVICE; for another command in it: {compose} exec SERVICE COMMAND",
     ),
     (
         "cp",
-        "to read a file, type: cluster compose exec SERVICE cat FILE",
+        "to read a file, type: {compose} exec SERVICE cat FILE",
     ),
     (
         "config convert",
@@ -32,15 +35,23 @@ const NEAREST: &Nearest = &[
     ),
     (
         "volumes",
-        "they are in .cluster-build; to remove them: cluster compose down -v",
+        "they are in .cluster-build; to remove them: {compose} down -v",
     ),
     (
         "pull push publish commit export --pull --no-cache",
-        "nothing is downloaded or published; to build the project: cluster compose build",
+        "nothing is downloaded or published; to build the project: {compose} build",
     ),
     (
         "scale --scale",
         "write one service for each node in the Compose file",
+    ),
+    (
+        "--build-arg",
+        "put the value into `args`, below `build` in the Compose file",
+    ),
+    (
+        "--abort-on-container-failure",
+        "the nearest option is --abort-on-container-exit",
     ),
     ("--profile", "set the variable COMPOSE_PROFILES instead"),
     (
@@ -53,9 +64,25 @@ const NEAREST: &Nearest = &[
     ),
     (
         "--renew-anon-volumes -V",
-        "type: cluster compose down; then: cluster compose up",
+        "type: {compose} down; then: {compose} up",
     ),
 ];
+
+/// This advice comes first if the line may name a service, because that of [`NEAREST`] would change all services.
+const NEAREST_FOR_SERVICE: &Nearest = &[
+    ("create watch", "type: {compose} up -d --build SERVICE"),
+    (
+        "--renew-anon-volumes -V",
+        "type: {compose} rm -s SERVICE; then: {compose} up SERVICE",
+    ),
+];
+
+/// Without one of these options of Compose, no command changes more.
+const HARMLESS: &str = "--all-resources --ansi --compatibility --no-ansi --no-attach --no-log-prefix --no-trunc --parallel --progress --remove-orphans --verbose";
+/// The beginnings of the options with which Compose changes less, such as `--dry-run` and `--no-recreate`.
+const RESTRAINING: [&str; 6] = ["check", "dry", "index", "no", "print", "user"];
+/// These commands end processes or remove data, so any word that we do not know may be meant to limit them.
+const DESTRUCTIVE: [&str; 6] = ["down", "kill", "pause", "restart", "rm", "stop"];
 
 /// The same for the words that somebody types after `cluster`, out of the habit of `docker`. Programs get
 /// these hints with `--json`; people get a whole line from `usage`.
@@ -90,7 +117,7 @@ const NEAREST_OF_DOCKER: &Nearest = &[
         "it has no images, and runs only Compose projects; use Docker or Podman for that",
     ),
     ("inspect stats top port", "type: docker ps"),
-    ("rm", "type: docker compose rm"),
+    ("rm", "type: docker compose rm SERVICE"),
     ("info system", "type: docker version"),
     (
         "volume",
@@ -138,21 +165,45 @@ fn with_help(error: &clap::Error, program: &str) -> CliError {
     CliError::usage(format!("{}; see: {program} {help}", clap_message(error)))
 }
 
-/// Explains a mistake in the words after `compose`.
-pub(super) fn explain(error: &clap::Error) -> CliError {
+/// Explains a mistake in the `words` after `compose`. `compose` begins a command for the same project.
+pub(super) fn explain(error: &clap::Error, words: &[OsString], compose: CommandLine) -> CliError {
     let Some(Unknown { kind, word }) = Unknown::of(error) else {
         return with_help(error, "cluster compose");
     };
+    let words = Vec::from_iter(words.iter().filter_map(|word| word.to_str()));
 
-    let advice = match (nearest(NEAREST, &word), word.as_str()) {
-        (Some(advice), _) => advice,
-        (None, "-f" | "--file" | "-p" | "--project-name") => {
-            "write it before the command: cluster compose -f FILE -p NAME up"
+    let operands = words.iter().filter(|word| !word.starts_with('-'));
+    let for_service = nearest(NEAREST_FOR_SERVICE, &word).filter(|_| operands.count() > 1);
+    let is_service_of_down = kind == "option" && !word.starts_with('-') && words.contains(&"down");
+
+    let advice = match (for_service.or(nearest(NEAREST, &word)), word.as_str()) {
+        _ if is_service_of_down => {
+            let rm = compose.args("rm -s").operand(&word);
+            format!(
+                "`down` is for the whole project; to remove one service and keep its volumes: {rm}"
+            )
         }
-        (None, _) if kind == "option" => "leave it out, or see: cluster compose --help",
-        (None, _) => "see: cluster compose --help",
+        (Some(advice), _) => advice.replace("{compose}", &compose.to_string()),
+        (None, "-f" | "--file" | "-p" | "--project-name") => {
+            "write it before the command: cluster compose -f FILE -p NAME up".to_owned()
+        }
+        (None, _) if kind == "command" => "see: cluster compose --help".to_owned(),
+        (None, _) if may_limit_change(&word, &words) => {
+            "nothing was changed; see: cluster compose --help".to_owned()
+        }
+        (None, _) => "leave it out, or see: cluster compose --help".to_owned(),
     };
     CliError::usage(format!("compose has no {kind} {word} here; {advice}"))
+}
+
+fn may_limit_change(option: &str, words: &[&str]) -> bool {
+    if HARMLESS.split(' ').any(|harmless| harmless == option) {
+        return false;
+    }
+
+    let name = option.trim_start_matches('-');
+    let is_restraining = RESTRAINING.iter().any(|start| name.starts_with(start));
+    is_restraining || DESTRUCTIVE.iter().any(|command| words.contains(command))
 }
 
 /// Explains a command for which one word does not show the nearest thing.
@@ -188,7 +239,12 @@ pub(super) fn explain_docker(error: &clap::Error, words: &[OsString]) -> CliErro
         return with_help(error, "docker");
     };
 
-    let advice = nearest(NEAREST_OF_DOCKER, &word).unwrap_or("see: docker --help");
+    let advice = match words.as_slice() {
+        ["volume", "rm" | "remove" | "prune", ..] => {
+            "to empty the volumes of one service, type: cluster kill SERVICE --wipe"
+        }
+        _ => nearest(NEAREST_OF_DOCKER, &word).unwrap_or("see: docker --help"),
+    };
     CliError::usage(format!(
         "this `docker` is cluster, which has no {kind} {word} here; {advice}"
     ))

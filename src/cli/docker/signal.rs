@@ -1,6 +1,5 @@
 //! `kill -s`: reads the name of a signal, and asks the cluster to send it to the main process of a service.
 
-use rustix::process::Signal;
 use signal_hook::low_level::signal_name;
 
 use super::Nodes;
@@ -11,19 +10,10 @@ use crate::cli::run::wait::Deadline;
 use crate::cli::shared::target::{self, RunningCluster};
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::client::control::ControlError;
+use crate::os::signal_names;
 
-const LAST_STANDARD_SIGNAL: i32 = 31;
-
-/// Takes `15`, `TERM` or `SIGTERM`, in any case.
 pub(super) fn parse(text: &str) -> Result<i32, &'static str> {
-    let text = text.to_ascii_uppercase();
-    let name = format!("SIG{}", text.strip_prefix("SIG").unwrap_or(&text));
-    let named = (1..=LAST_STANDARD_SIGNAL).find(|number| signal_name(*number) == Some(&name));
-
-    let number = named.or(text.parse().ok());
-    number
-        .filter(|number| Signal::from_named_raw(*number).is_some())
-        .ok_or("expected a signal such as TERM, SIGUSR1 or 15")
+    signal_names::parse(text).ok_or("expected a signal such as TERM, SIGUSR1 or 15")
 }
 
 pub(super) async fn send(
@@ -56,7 +46,7 @@ pub(super) async fn send_to_all(
         return Err(CliError::new(ErrorCode::UnknownNode, message));
     }
 
-    rows.retain(|row| row.state.has_process() && nodes.names.contains(&row.id.to_string()));
+    rows.retain(|row| row.state.takes_signals() && nodes.names.contains(&row.id.to_string()));
     if rows.is_empty() {
         out::note(global, "no service needs this change");
     }

@@ -70,10 +70,11 @@ impl Started {
         out::print(&lines.join("\n"))
     }
 
-    /// Prints the result of `compose up`.
+    /// Prints the result of `compose up`. `compose` begins a command for the project.
     pub(crate) async fn print_project(
         &self,
         place: Place,
+        compose: CommandLine,
         global: &GlobalArgs,
     ) -> Result<(), CliError> {
         self.print_warnings(global);
@@ -87,11 +88,13 @@ impl Started {
         let (headline, next_steps) = match place {
             Place::Foreground => (
                 format!("cluster {} runs", self.running.state.name),
-                "to stop it, press Ctrl-C",
+                "to stop it, press Ctrl-C".to_owned(),
             ),
             Place::Background => (
                 self.headline(Subject::of(self.store.as_ref())),
-                "to see its output: cluster compose logs -f; to stop and remove it: cluster compose down",
+                format!(
+                    "to see its output: {compose} logs -f; to stop and remove it: {compose} down"
+                ),
             ),
         };
 
@@ -113,7 +116,7 @@ impl Started {
 
         let network = self.store.as_ref().and_then(StoreInfo::network);
         lines.extend(network.map(|network| format!("network: {}", network.name())));
-        lines.push(next_steps.to_owned());
+        lines.push(next_steps);
         out::print(&lines.join("\n"))
     }
 

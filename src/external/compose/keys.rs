@@ -41,6 +41,7 @@ const OF_FILE: &[(&str, Treatment)] = &[
 ];
 
 const OF_SERVICE: &[(&str, Treatment)] = &[
+    ("attach", Read),
     ("build", Read),
     ("command", Read),
     ("configs", Refused(NO_MOUNTS)),

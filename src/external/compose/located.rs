@@ -18,6 +18,7 @@ use crate::base::order::CollectMap;
 use crate::base::shell::quote_path;
 use crate::client::registry::ClusterName;
 use crate::external::compose::plan::{File, Service};
+use crate::external::compose::scalars;
 use crate::hosts::cluster::StartError;
 
 const OVERRIDES: [&str; 4] = [
@@ -87,6 +88,19 @@ impl Located {
     pub(crate) fn service_names(&self) -> Vec<String> {
         let settings = open(&self.file).map(|(_, settings)| settings);
         keys_of(&settings.unwrap_or_default()["services"])
+    }
+
+    /// Returns the services with `attach: false`.
+    pub(crate) fn unattached_services(&self) -> Vec<String> {
+        let (mut project, settings) = open(&self.file).unwrap_or_default();
+        let is_unattached = |name: &String| {
+            let mut attach = settings["services"][name]["attach"].clone();
+            project.interpolate(&mut attach).is_ok() && scalars::boolean(&attach) == Some(false)
+        };
+
+        let mut names = keys_of(&settings["services"]);
+        names.retain(is_unattached);
+        names
     }
 
     /// Returns what a plain `down` may remove.
@@ -222,7 +236,7 @@ impl Located {
         let file = quote_path(&self.file);
         Err(StartError::invalid(
             unmerged(merged),
-            format!("{ONE_FILE}; or run without that file: cluster compose -f {file} up"),
+            format!("{ONE_FILE}; or run without that file, with -f {file} before the command"),
         ))
     }
 }

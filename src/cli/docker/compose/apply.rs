@@ -19,6 +19,7 @@ use crate::external::compose::{self, State, is_same_file};
 use crate::external::processes::layout::check_published_ports;
 use crate::model::wire::services::{Replaced, Replacement, ReplacementKind};
 
+pub(super) const OF_EARLIER_VERSION: &str = "an earlier version has started them";
 const OTHER_SHAPE: &str = "the project has other services, ports or mounts now";
 
 /// What has come of a plan.
@@ -135,7 +136,7 @@ impl Project {
             return Some("their mounts become real");
         }
         if state.is_of_earlier_version && !only_starts {
-            return Some("an earlier version has started them");
+            return Some(OF_EARLIER_VERSION);
         }
         if (state.is_of_earlier_version || !only_starts) && !self.has_started(running) {
             return Some("another file has started them");
@@ -189,7 +190,7 @@ impl Project {
             .volumes
             .note_done(state, plan, Some(&reading.spec))?;
 
-        if !new.is_empty() {
+        if !plan.started().is_empty() {
             self.print_notes(&reading.notes);
         }
         if !restarted.is_empty() {
@@ -216,7 +217,7 @@ impl Project {
         }
 
         self.warn_of_other_settings(&plan.services(&[Action::Start]), state);
-        self.describe_orphans(state, plan, "up -d");
+        self.describe_orphans(state, plan);
     }
 
     /// Starts the services that must run after `plan`, and do not.

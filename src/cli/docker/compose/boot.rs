@@ -241,9 +241,12 @@ impl Project {
         self.located.file_with(services.collect_map())
     }
 
+    /// The build and the reading of the project may find the same thing, so each note is printed once.
     pub(super) fn print_notes(&self, notes: &[String]) {
         for note in notes {
-            self.note(&clean_lines(note));
+            if self.printed_notes.borrow_mut().insert(note.clone()) {
+                self.note(&clean_lines(note));
+            }
         }
     }
 

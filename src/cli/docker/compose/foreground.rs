@@ -1,6 +1,7 @@
 //! `compose up` without `-d`: shows the output of the services, and stops them at Ctrl-C.
 //!
-//! `up SERVICE` shows and stops only the named services, unless it has started the project itself.
+//! `up SERVICE` shows and stops only the named services, unless it has started the project itself. Without names, the
+//! command neither shows nor watches a service with `attach: false`.
 
 use tokio::time::sleep;
 use tracing::debug;
@@ -30,20 +31,35 @@ impl Project {
         abort: Option<Abort<'_>>,
     ) -> Result<u8, CliError> {
         let mut shutdown = ShutdownSignal::new()?;
-        let mut rows = cluster.services().await?;
-        rows.retain(|row| args.services.contains(&row.service));
-        let named = Vec::from_iter(rows.into_iter().map(|row| row.id));
+        let rows = cluster.services().await?;
+        let ids_of = |services: &[String]| {
+            let chosen = rows.iter().filter(|row| services.contains(&row.service));
+            Vec::from_iter(chosen.map(|row| row.id.clone()))
+        };
+        let named = ids_of(&args.services);
 
-        let logs = watch::Logs::following().of_nodes(named.iter().map(NodeId::to_string).collect());
+        let mut watched = args.services.clone();
+        let mut shown = self.attached_among(&rows);
+        if watched.is_empty() {
+            watched.clone_from(&shown);
+        } else {
+            shown.retain(|service| watched.contains(service));
+        }
+        if shown.is_empty() {
+            shown.clone_from(&watched);
+        }
+
+        let logs = watch::Logs::following()
+            .of_nodes(ids_of(&shown).iter().map(NodeId::to_string).collect());
         let watch_services = async {
             if let Some(abort) = &abort {
-                return self.run_until_exit(abort, is_new).await;
+                return self.run_until_exit(abort, &watched, is_new).await;
             }
 
             if is_new {
                 self.report_start(cluster).await?;
             }
-            all_have_ended(cluster, &named).await;
+            all_have_ended(cluster, &ids_of(&watched)).await;
             out::print("the services have ended")?;
             Ok(0)
         };
@@ -82,7 +98,12 @@ impl Project {
         Ok(early_code)
     }
 
-    async fn run_until_exit(&self, abort: &Abort<'_>, is_new: bool) -> Result<u8, CliError> {
+    async fn run_until_exit(
+        &self,
+        abort: &Abort<'_>,
+        watched: &[String],
+        is_new: bool,
+    ) -> Result<u8, CliError> {
         let report = async {
             // A failed start is an exit too, and `abort` reports it.
             if is_new && let Err(error) = self.report_start(abort.cluster).await {
@@ -91,14 +112,18 @@ impl Project {
             std::future::pending().await
         };
         let first = tokio::select! {
-            first = abort.first_exit() => first,
+            first = abort.first_exit(watched) => first,
             never = report => never,
         };
 
-        self.note(&format!(
-            "{} has ended, so the services stop",
-            first.service
-        ));
+        let first = match first {
+            Ok(first) => first,
+            // The reader of the log reports a cluster that is gone.
+            Err(_) if !self.is_running() => std::future::pending().await,
+            Err(error) => return Err(error),
+        };
+
+        self.note(&format!("{first} has ended, so the services stop"));
         abort.finish(&first).await
     }
 
@@ -116,7 +141,9 @@ impl Project {
 
         let report = async {
             let started = Started::observe(target::find_running(&self.global)?).await?;
-            started.print_project(Place::Foreground, &self.global).await
+            started
+                .print_project(Place::Foreground, self.command_line(), &self.global)
+                .await
         };
         report.await.or(Ok(()))
     }

@@ -19,10 +19,11 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::error::ErrorKind;
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, CommandFactory, Parser, Subcommand};
 
 use super::exec::Exec;
 use super::{Grace, KillSignal, Nodes, Stop, logs, ps, refusals, shell};
+use crate::base::shell::CommandLine;
 use crate::cli::run::watch;
 use crate::cli::shared::runtime::block_on;
 use crate::cli::shared::{CliError, GlobalArgs, out};
@@ -30,7 +31,7 @@ use crate::client::registry::ClusterName;
 use crate::external::compose::Located;
 use crate::model::wire::programs::Networking;
 use project::Project;
-pub(super) use start::{build_deferred, prepare_stopped};
+pub(super) use start::{build_deferred, prepare_stopped, without_container};
 use up::Up;
 
 /// Run the project in this directory with Docker Compose commands
@@ -222,7 +223,7 @@ pub(super) fn run_line(
     let line = match Line::try_parse_from(words) {
         Ok(line) => line,
         Err(error) if is_help(&error) => return out::print(error.render().to_string().trim_end()),
-        Err(error) => return Err(refusals::explain(&error)),
+        Err(error) => return Err(refusals::explain(&error, words, start_of_refused(words))),
     };
     let command = match line.command {
         Command::Env => return shell::print_line(line.network),
@@ -244,10 +245,42 @@ pub(super) fn run_line(
         network: line.network,
         dialect,
         global,
+        printed_notes: Default::default(),
     };
 
     let result = block_on(Box::pin(project.run(&command)));
     result.map_err(|error| error.for_target(&project.global, &[]))
+}
+
+/// Begins a command for the project that a refused line names before its mistake.
+fn start_of_refused(words: &[OsString]) -> CommandLine {
+    let parsed = Line::command()
+        .ignore_errors(true)
+        .try_get_matches_from(words);
+    let matches = parsed.unwrap_or_default();
+
+    let files = matches.try_get_many::<PathBuf>("file").ok().flatten();
+    let name = matches
+        .try_get_one::<ClusterName>("project_name")
+        .ok()
+        .flatten();
+    command_line(files.into_iter().flatten(), name)
+}
+
+/// Repeats `-f` and `-p`, because another project may have other volumes.
+fn command_line<'a>(
+    files: impl Iterator<Item = &'a PathBuf>,
+    name: Option<&ClusterName>,
+) -> CommandLine {
+    let mut line = CommandLine::new("compose");
+    for file in files {
+        line = line.arg("-f").path(file);
+    }
+
+    if let Some(name) = name {
+        line = line.arg("-p").arg(name.as_str());
+    }
+    line
 }
 
 pub(super) fn is_help(error: &clap::Error) -> bool {

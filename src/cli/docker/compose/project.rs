@@ -3,12 +3,14 @@
 //! The cluster has the name of the project. A cluster with that name may come from another folder, and no command
 //! touches it then.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::{Dialect, ProjectCommand};
 use crate::base::error_code::ErrorCode;
 use crate::base::shell::{CommandLine, quote_path};
-use crate::base::text::{clean_lines, join};
+use crate::base::text::join;
 use crate::base::types::NodeId;
 use crate::cli::docker::{Change, Nodes, ps};
 use crate::cli::faults::kill;
@@ -32,6 +34,7 @@ pub(super) struct Project {
     pub(super) dialect: Dialect,
     /// Names the cluster of the project.
     pub(super) global: GlobalArgs,
+    pub(super) printed_notes: RefCell<BTreeSet<String>>,
 }
 
 /// The cluster of a project, with its services. A cluster of version 0.3 lists none.
@@ -89,17 +92,10 @@ impl Project {
         out::note(&self.global, text);
     }
 
-    /// Begins a command for this project. It repeats `-f` and `-p`, because another project may have other volumes.
+    /// Begins a command for this project.
     pub(super) fn command_line(&self) -> CommandLine {
-        let mut line = CommandLine::new("compose");
-        for file in &self.given_files {
-            line = line.arg("-f").path(file);
-        }
-
-        if self.is_name_given {
-            line = line.arg("-p").arg(self.name());
-        }
-        line
+        let name = self.is_name_given.then_some(&self.located.name);
+        super::command_line(self.given_files.iter(), name)
     }
 
     pub(super) fn owns(&self, options: &StartOptions) -> bool {
@@ -208,7 +204,7 @@ impl Project {
             _ => false,
         };
 
-        let hint = "to start it: cluster compose up";
+        let hint = format!("to start it: {} up", self.command_line());
         if has_nothing_to_do {
             self.note(&format!("{}; {hint}", self.not_running()));
             return Ok(());
@@ -230,15 +226,10 @@ impl Project {
 
         let global = &self.global;
         match command {
-            Ps(args) => ps::print_project(args, &running.cluster, global).await,
-            Logs(logs) if self.dialect == Dialect::Docker && !running.services.is_empty() => {
-                let rows = running.find_all(logs.lines.nodes())?;
-                logs.selection().print(&running.cluster, &rows).await
+            Ps(args) => {
+                ps::print_project(args, &running.cluster, self.command_line(), global).await
             }
-            Logs(logs) => {
-                let ids = running.ids(logs.lines.nodes()).await;
-                watch::logs(&logs.lines.of_nodes(ids), global).await
-            }
+            Logs(logs) => self.logs(logs, running).await,
             Exec(exec) => {
                 let row = running.find(&exec.target)?;
                 exec.run_with_input(&running.cluster, row).await
@@ -261,6 +252,32 @@ impl Project {
                 unreachable!("these need no running project")
             }
         }
+    }
+
+    async fn logs(&self, logs: &super::Logs, running: &RunningProject) -> Result<(), CliError> {
+        let mut names = logs.lines.nodes().to_vec();
+        if names.is_empty() {
+            names = self.attached_among(&running.services);
+        }
+
+        if self.dialect == Dialect::Docker && !running.services.is_empty() {
+            let rows = running.find_all(&names)?;
+            return logs.selection().print(&running.cluster, &rows).await;
+        }
+
+        let ids = running.ids(&names).await;
+        watch::logs(&logs.lines.of_nodes(ids), &self.global).await
+    }
+
+    /// Returns the services without `attach: false`. As in Compose, no names stand for all.
+    pub(super) fn attached_among(&self, rows: &[ServiceRow]) -> Vec<String> {
+        let unattached = self.located.unattached_services();
+        if unattached.is_empty() {
+            return Vec::new();
+        }
+
+        let names = rows.iter().map(|row| row.service.clone());
+        names.filter(|name| !unattached.contains(name)).collect()
     }
 
     pub(super) async fn change(
@@ -309,7 +326,7 @@ impl Project {
 
         match change {
             Change::Stop(_) | Change::Kill => state.is_active(),
-            Change::Signal(_) => state.has_process(),
+            Change::Signal(_) => state.takes_signals(),
             Change::Start => has_container && !state.is_active(),
             Change::Restart(_) => has_container,
             Change::Pause => state.has_process() && state != ServiceState::Paused,
@@ -331,9 +348,7 @@ impl Project {
 
     pub(super) fn build(&self, order: &BuildOrder) -> Result<Built, CliError> {
         let built = compose::build(&self.located, order)?;
-        for note in &built.notes {
-            self.note(&clean_lines(note));
-        }
+        self.print_notes(&built.notes);
         Ok(built)
     }
 
@@ -349,8 +364,9 @@ impl Project {
         self.located.volumes.note_built(self.build(&order)?)?;
 
         self.note(&format!(
-            "{} is built; to start it: cluster compose up",
-            self.name()
+            "{} is built; to start it: {} up",
+            self.name(),
+            self.command_line()
         ));
         Ok(())
     }

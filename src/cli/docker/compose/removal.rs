@@ -88,7 +88,7 @@ impl Project {
 
         let remains = self.remove_files(&state, &plan)?;
         self.describe(&remains, args.volumes);
-        self.describe_orphans(&state, &plan, "down");
+        self.describe_orphans(&state, &plan);
 
         let inactive = &plan.services(&[Action::Stop]) & &state.file.inactive;
         if !inactive.is_empty() {
@@ -184,16 +184,15 @@ impl Project {
         }
     }
 
-    /// `words` begin the command that would remove them.
-    pub(super) fn describe_orphans(&self, state: &State, plan: &Plan, words: &str) {
+    pub(super) fn describe_orphans(&self, state: &State, plan: &Plan) {
         let removed = plan.services(&[Action::Remove]);
         let stays = |name: &&String| state.file.is_orphan(name) && !removed.contains(*name);
-        let orphans = join(state.records.keys().filter(stays), ", ");
+        let orphans = Vec::from_iter(state.records.keys().filter(stays));
 
         if !orphans.is_empty() {
-            let line = self.command_line().args(words).arg("--remove-orphans");
+            let line = self.command_line().args("rm -s").operands(&orphans);
             self.note(&format!(
-                "the files of {orphans} stay, because this file does not start them; to remove them: {line}"
+                "the files of {} stay, because this file does not start them; to remove them: {line}", join(&orphans, ", ")
             ));
         }
     }
@@ -216,5 +215,5 @@ fn confirm(args: &Rm, names: &str) -> Result<(), CliError> {
         return Ok(());
     }
     Err(CliError::new(ErrorCode::Refused, "nothing was removed")
-        .hint("to remove without a question: cluster compose rm -f"))
+        .hint("to remove without a question, add -f after `rm`"))
 }

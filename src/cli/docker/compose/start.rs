@@ -13,12 +13,13 @@ use crate::cli::docker::{Change, Nodes};
 use crate::cli::run::detach::Awaited;
 use crate::cli::run::started::Place;
 use crate::cli::run::turn;
+use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, GlobalArgs};
 use crate::client::registry::stopped::StartOptions;
 use crate::client::registry::{self, Turn};
 use crate::external::compose::plan::{Command, File, Names, Service};
 use crate::external::compose::{Located, State};
-use crate::model::wire::services::ServiceState;
+use crate::model::wire::services::{ServiceRow, ServiceState};
 
 /// Prepares the start of a cluster that `cluster stop` has ended. Returns further flags for its process, if it is a
 /// project of `cluster compose`.
@@ -56,6 +57,32 @@ pub(in crate::cli::docker) async fn build_deferred(
     }
 }
 
+/// Returns those of `rows` for which no command has made a container, as after `up SERVICE`.
+pub(in crate::cli::docker) fn without_container(
+    cluster: &RunningCluster,
+    rows: &[ServiceRow],
+) -> Names {
+    let created = rows.iter().filter(|row| row.state == ServiceState::Created);
+    let mut names = Names::from_iter(created.map(|row| row.service.clone()));
+    if names.is_empty() {
+        return names;
+    }
+
+    let read_state = || {
+        let options = registry::start_options(&cluster.state)?;
+        let project = Project::started_with(&options, &GlobalArgs::default()).ok()??;
+        project.state(File::default(), None).ok()
+    };
+    let state = read_state();
+
+    names.retain(|name| {
+        state
+            .as_ref()
+            .is_some_and(|state| !state.records.contains_key(name))
+    });
+    names
+}
+
 impl Project {
     /// Returns `None` unless `cluster compose` has started the cluster.
     fn started_with(
@@ -75,6 +102,7 @@ impl Project {
             network: None,
             dialect: Dialect::Cluster,
             global: global.clone(),
+            printed_notes: Default::default(),
         }))
     }
 
@@ -252,7 +280,7 @@ impl Project {
         let reading = self.read(&self.start_command(names)?, &setup, running)?;
         if let Outcome::NewProcess(started) = self.apply(&reading, &setup, running).await? {
             started
-                .print_project(Place::Background, &self.global)
+                .print_project(Place::Background, self.command_line(), &self.global)
                 .await?;
         }
         Ok(())

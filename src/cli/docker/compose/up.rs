@@ -9,8 +9,8 @@ use std::time::Duration;
 use clap::Args;
 use tokio::time::sleep;
 
-use super::abort::Abort;
-use super::apply::Outcome;
+use super::abort::{self, Abort};
+use super::apply::{OF_EARLIER_VERSION, Outcome};
 use super::boot::Setup;
 use super::project::{Project, RunningProject};
 use crate::base::debug_log::OrLog;
@@ -167,7 +167,16 @@ impl Project {
 
         // A build that fails leaves the running project alone.
         let building = self.build_for(args, running.is_some())?;
-        let setup = self.setup(args, building, running);
+        let mut setup = self.setup(args, building, running);
+
+        let mut last_exit = 0;
+        if let Some(running) = running.filter(|_| args.aborts()) {
+            match abort::last_exit(running).await? {
+                Some(seq) => last_exit = seq,
+                None => setup.cause_for_new_process = Some(OF_EARLIER_VERSION),
+            }
+        }
+
         let mut reading = self.read(&args.command(), &setup, running)?;
 
         let volumes = &self.located.volumes;
@@ -179,6 +188,9 @@ impl Project {
         args.check_exit_code_from(&wanted)?;
 
         let outcome = self.apply(&reading, &setup, running).await?;
+        if args.build {
+            self.print_notes(&reading.notes);
+        }
         self.print_outcome(&outcome, args).await?;
 
         let cluster = target::find_running(&self.global)?;
@@ -187,12 +199,13 @@ impl Project {
 
             // Ctrl-C must not end the services of an earlier command.
             let owns_all = running.is_none() || args.services.is_empty();
-            let is_new = owns_all && matches!(outcome, Outcome::NewProcess(_));
+            let is_new_process = matches!(outcome, Outcome::NewProcess(_));
+            let is_new = owns_all && is_new_process;
             let abort = args.aborts().then_some(Abort {
                 cluster: &cluster,
                 args,
                 services: &wanted,
-                before: running,
+                last_exit: if is_new_process { 0 } else { last_exit },
             });
             return self.follow(&cluster, args, is_new, abort).await;
         }
@@ -306,7 +319,7 @@ impl Project {
         match outcome {
             Outcome::NewProcess(started) if args.awaited() != Awaited::ControlServer => {
                 started
-                    .print_project(Place::Background, &self.global)
+                    .print_project(Place::Background, self.command_line(), &self.global)
                     .await?;
             }
             Outcome::Unchanged if args.build => {
