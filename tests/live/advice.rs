@@ -129,6 +129,60 @@ fn commands_of_other_programs_get_our_line() {
 }
 
 #[test]
+fn no_line_drops_a_word_that_may_limit_a_change() {
+    let home = Home::new();
+    for (line, word) in [
+        ("down --dry-run", "--dry-run"),
+        ("down --port 5000", "--port"),
+        ("heal --node 2", "--node"),
+        ("put a 1 --if-not-exists", "--if-not-exists"),
+        ("kill node1 --wipe=false", "--wipe"),
+        ("kill -s USR1 node1", "-s"),
+        ("reset user/", "user/"),
+        ("member remove 8e9e05c5", "8e9e05c5"),
+    ] {
+        let error = refusal(&home, line);
+        assert!(
+            error.contains(&format!("has no place for {word},")),
+            "{error}"
+        );
+        assert_eq!(error.lines().count(), 3, "{error}");
+    }
+
+    assert_lines(
+        "
+        shutdown node1 -> stop node-1
+        wipe node2 -> kill node-2 --wipe
+        network connect net node3 -> faults
+        start --port 5000 -> start
+        status --dry-run -> status
+        ",
+    );
+}
+
+#[test]
+fn compose_advises_nothing_wider_than_the_refused_line() {
+    let home = Home::new();
+    for (line, advice) in [
+        ("down -v n1", ": cluster compose rm -s n1"),
+        (
+            "-f b.yml -p b down n1",
+            ": cluster compose -f b.yml -p b rm -s n1",
+        ),
+        ("-p b volumes", ": cluster compose -p b down -v"),
+        ("up -V n1", ": cluster compose rm -s SERVICE;"),
+        ("--dry-run up", "here; nothing was changed;"),
+        ("up --no-recreate", "here; nothing was changed;"),
+        ("down --service=n1", "here; nothing was changed;"),
+        ("up --no-log-prefix", "here; leave it out"),
+        ("--ansi never down", "here; leave it out"),
+    ] {
+        let error = refusal(&home, &format!("compose {line}"));
+        assert!(error.contains(advice), "{line}: {error}");
+    }
+}
+
+#[test]
 fn suggestion_by_spelling_is_close() {
     assert_lines(
         "

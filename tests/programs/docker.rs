@@ -30,13 +30,23 @@ impl Shell {
 
     /// Returns all output.
     fn exits(&self, exit: i32, line: &str) -> String {
+        self.streams(exit, line).concat()
+    }
+
+    /// Returns standard output and standard error.
+    fn streams(&self, exit: i32, line: &str) -> [String; 2] {
         let words = shlex::split(line).unwrap();
         let words = Vec::from_iter(words.iter().map(String::as_str));
         let mut command = cluster_in(self.0.path(), &words);
         let output = command.current_dir(self.path("")).output().unwrap();
-        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        assert_eq!(output.status.code(), Some(exit), "{line}: {text}");
-        text
+        let streams = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+        assert_eq!(
+            output.status.code(),
+            Some(exit),
+            "{line}: {}",
+            streams.concat()
+        );
+        streams
     }
 
     fn says(&self, line: &str, part: &str) {
@@ -99,11 +109,17 @@ fn play_chapter(shell: &Shell, docker: &str) {
     assert_has(&put(1, "name", r#""Alice""#), r#""success":true"#);
     shows(2, "/key/name", r#""value":"Alice""#);
     assert_has(&put(2, "test", r#""should fail""#), "Not the leader");
-    shell.says(&format!("{docker} stop node1"), "node-1 stopped");
+    let stop = shell.streams(0, &format!("{docker} stop node1"));
+    assert_eq!(stop, ["node-1 stopped\n", ""]);
     shell.says(&format!("{docker} ps"), "killed");
     shows(2, "/status", r#""role":"leader""#);
     assert_has(&put(2, "newleader", r#""node-2""#), r#""success":true"#);
-    shell.says(&format!("{docker} start node1"), "node-1 revived");
+    let [result, notes] = shell.streams(0, &format!("{docker} start node1"));
+    assert_eq!(result, "node-1 revived\n");
+
+    // On a busy machine, the built-in store may say that the node is still catching up.
+    let is_expected = |note: &str| docker.is_empty() && note.contains("--wait");
+    assert!(notes.lines().all(is_expected), "{notes}");
     shows(
         1,
         "/key/newleader",

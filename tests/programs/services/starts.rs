@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
 use super::{Lab, SHARED_UP, TWO_NODES, assert_has};
-use crate::support::{BINARY, clean};
+use crate::support::{BINARY, clean, quoted};
 
 const SERVER: &str = "\n  a: {build: ., ports: ['@0:8000']}";
 
@@ -140,5 +140,43 @@ fn start_says_that_it_waits_for_a_port() {
     fs::remove_file(gate).unwrap();
     assert!(child.wait().unwrap().success());
     assert!(has_note);
+    lab.run("compose down");
+}
+
+#[test]
+fn start_does_not_warn_of_a_port_that_was_only_slow_to_open() {
+    let lab = Lab::new("\n  a: {build: ., ports: ['@0:8000'], command: sh slow.sh}");
+    // Several probes fail during this time.
+    lab.write("slow.sh", "sleep 0.3; exec cluster node");
+    lab.run(&format!("{SHARED_UP} --contract chapter"));
+
+    for _ in 0..3 {
+        assert_eq!(lab.run("compose restart a"), "a stopped\na revived\n");
+    }
+    lab.run("compose down");
+}
+
+#[test]
+fn ps_lists_no_service_without_a_container() {
+    let lab = Lab::new(TWO_NODES);
+    lab.run(&format!("{SHARED_UP} n1"));
+
+    let names = "docker compose ps -a --services; docker ps -a --format '{{.Names}}'";
+    lab.shell(names).success().stdout("n1\nlab-n1-1\n");
+    lab.run("compose down");
+}
+
+#[test]
+fn program_whose_own_path_ends_in_docker_starts_a_project() {
+    let lab = Lab::new(SERVER);
+
+    // Linux resolves a symbolic link, and macOS does not.
+    let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let docker = folder.path().join("docker");
+    fs::hard_link(BINARY, &docker).unwrap();
+
+    lab.shell(&format!("{} {SHARED_UP}", quoted(&docker)))
+        .success();
+    assert_eq!(lab.get(0, "/count"), "first 1");
     lab.run("compose down");
 }

@@ -297,6 +297,57 @@ COPY --from=busybox --chmod=755 /bin/sh outside";
 
     #[test]
     #[ignore = "needs user namespaces"]
+    fn build_warns_of_each_source_at_which_docker_would_fail() {
+        for last_step in ["", "RUN true"] {
+            let project = Project::new(&format!("COPY absent hidden ./\n{last_step}"), "");
+            project.write("shop/hidden", "");
+            project.write("shop/.dockerignore", "hidden");
+
+            let text = project.run("compose build");
+            assert_has(&text, "copies absent, which does not exist");
+            assert_has(&text, "copies hidden, which .dockerignore would hide");
+        }
+    }
+
+    #[test]
+    #[ignore = "needs user namespaces"]
+    fn up_after_stop_warns_of_the_old_build() {
+        let project = Project::new("COPY version .\nRUN true", "");
+        project.write("shop/version", "old");
+        project.run("compose up -d");
+        project.run("compose stop");
+
+        project.write("shop/version", "new");
+        assert_has(
+            &project.run("compose up -d"),
+            "your files have changed since",
+        );
+        project.run("compose down");
+    }
+
+    #[test]
+    #[ignore = "needs user namespaces"]
+    fn messages_name_the_file_of_the_user_and_not_its_copy() {
+        for launch in [Project::with_namespaces, Project::without_namespaces] {
+            let project = Project::new("COPY src/ pkg/\nRUN touch built", "");
+            project.write("shop/src/store.py", "open('/data/log')");
+            project.set_service("volumes: [/data]");
+
+            let text = output_of(
+                launch(&project, "compose --network shared up -d --build"),
+                2,
+            );
+            assert_has(&text, "/shop/src/store.py names /data");
+        }
+
+        let project = Project::new("COPY setup.py .\nRUN python3 setup.py", "");
+        project.write("shop/setup.py", "raise RuntimeError('no luck')");
+        let text = output_of(project.without_namespaces("compose build"), 1);
+        assert_has(&text, "/shop/setup.py\", line 1");
+    }
+
+    #[test]
+    #[ignore = "needs user namespaces"]
     fn mode_holds_in_a_volume() {
         let project = Project::new(
             "COPY --chmod=710 tree /data",
