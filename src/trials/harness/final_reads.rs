@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use crate::base::task::join_few;
 use crate::base::types::{Mode, NodeId};
-use crate::base::value::Key;
+use crate::base::value::{Key, MAX_KEY};
 use crate::check::history::Call;
 use crate::model::plan::{NodeIndex, ReadConsistency};
 use crate::model::wire::data::Consistency;
@@ -40,6 +40,21 @@ pub(super) fn reading_of(consistency: Consistency, node: NodeIndex) -> ReadConsi
         Consistency::Leader => ReadConsistency::Leader,
         Consistency::Linearizable => ReadConsistency::Linearizable(0),
     }
+}
+
+/// A real node refuses each request for a longer key, and that says nothing about its data.
+fn is_readable(driver: &impl ClusterDriver, key: &str) -> bool {
+    driver.live().is_none() || key.len() <= MAX_KEY
+}
+
+pub(crate) fn readable_keys(
+    driver: &impl ClusterDriver,
+    recorder: &OperationRecorder,
+) -> Vec<String> {
+    let keys = recorder.run.keys.iter();
+    keys.filter(|key| is_readable(driver, key))
+        .cloned()
+        .collect()
 }
 
 /// Reads every key with the strongest consistency of the store. Stops at the first read that fails.
@@ -103,8 +118,12 @@ impl<D: ClusterDriver> Reads<'_, D> {
         node: Option<(NodeIndex, &NodeId)>,
     ) -> Result<(), SettleError> {
         let reading = reading_of(consistency, node.map_or(0, |(index, _)| index));
+        let keys = Vec::from_iter(
+            keys.filter(|key| is_readable(self.driver, &self.recorder.run.keys[*key])),
+        );
+
         let invoke = |(key, process)| self.invoke(process, key, reading);
-        let mut open: Vec<OpenRead> = keys.zip(first_process..).map(invoke).collect();
+        let mut open: Vec<OpenRead> = keys.into_iter().zip(first_process..).map(invoke).collect();
         let driver = self.driver;
         let end = driver.now() + settle_timeout(driver);
         loop {

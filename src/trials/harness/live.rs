@@ -230,7 +230,9 @@ fn failed_read(FailedRead { error, status, .. }: FailedRead) -> OperationResult 
     let is_permanent = status.is_some_and(|status| is_permanent(status.as_u16()));
 
     match failed(error) {
-        OperationResult::Refused(why) if is_permanent => OperationResult::Rejected(why),
+        OperationResult::Refused(why) | OperationResult::Unknown(why) if is_permanent => {
+            OperationResult::Rejected(why)
+        }
         result => result,
     }
 }

@@ -14,7 +14,9 @@ use crate::model::wire::store::StoreInfo;
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::{ClusterObservation, Liveness, NodeObservation};
 use crate::trials::harness::differing_reads::read_each_node;
-use crate::trials::harness::final_reads::{CONCURRENT_READS, read_all, strongest_read};
+use crate::trials::harness::final_reads::{
+    CONCURRENT_READS, read_all, readable_keys, strongest_read,
+};
 use crate::trials::harness::recorder::OperationRecorder;
 
 /// A healthy cluster settles, and answers a read, much faster.
@@ -242,10 +244,10 @@ async fn settle_and_read<D: ClusterDriver>(
     };
     // An engine shows no logs, so its nodes must return equal values instead.
     let compared = match offers(Consistency::Local) {
-        Some(true) => &recorder.run.keys[..],
-        _ => &[],
+        Some(true) => readable_keys(driver, recorder),
+        _ => Vec::new(),
     };
-    let (observed, unsettled) = match settle_with(driver, compared).await {
+    let (observed, unsettled) = match settle_with(driver, &compared).await {
         Ok(observed) => {
             let missing = observed.why_incomplete();
             (observed, missing)

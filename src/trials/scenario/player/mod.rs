@@ -26,6 +26,7 @@ use crate::model::wire::visible::Visible;
 use crate::stores::{Badness, StoreClients};
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::{ClusterObservation, Liveness, NodeObservation};
+use crate::trials::harness::final_reads::readable_keys;
 use crate::trials::harness::live::LiveDriver;
 use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::harness::recorder::{OperationRecorder, SharedRecorder};
@@ -645,7 +646,7 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             return Some(Mismatch::roles(expected, observed).unobserved());
         }
         let keys = if condition.equal {
-            self.recorder.lock().run.keys.clone()
+            readable_keys(&self.driver, &self.recorder.lock())
         } else {
             Default::default()
         };
