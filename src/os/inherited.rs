@@ -1,6 +1,6 @@
 //! Closes the file descriptors that this process has inherited, apart from its three standard streams.
 //!
-//! Rust opens every descriptor with `FD_CLOEXEC`, and an inherited one cannot have that flag. So the flag tells them apart.
+//! Rust opens every descriptor with `FD_CLOEXEC`, and an inherited one cannot have that flag.
 
 use std::fs;
 use std::os::fd::RawFd;

@@ -138,6 +138,8 @@ fn no_line_drops_a_word_that_may_limit_a_change() {
         ("put a 1 --if-not-exists", "--if-not-exists"),
         ("kill node1 --wipe=false", "--wipe"),
         ("kill -s USR1 node1", "-s"),
+        ("put a 1 —if-absent", "—if-absent"),
+        ("--endpoints db:2379 del a", "--endpoints"),
         ("reset user/", "user/"),
         ("member remove 8e9e05c5", "8e9e05c5"),
     ] {
@@ -154,6 +156,7 @@ fn no_line_drops_a_word_that_may_limit_a_change() {
         shutdown node1 -> stop node-1
         wipe node2 -> kill node-2 --wipe
         network connect net node3 -> faults
+        set a 1 EX 10 XX -> get a --only-version
         start --port 5000 -> start
         status --dry-run -> status
         ",

@@ -154,6 +154,27 @@ fn scenario_sends_an_oversized_value_once_and_does_not_print_it() {
 }
 
 #[test]
+fn oversized_key_breaks_no_promise() {
+    let home = Home::new();
+    let file = home.path().join("long.toml");
+    let put = format!(
+        "put = {{ key = '{}', value = 1, expect = 'refused' }}",
+        "k".repeat(5000)
+    );
+    let steps =
+        format!("[[step]]\nafter = 'leader'\n{put}\n[[step]]\nput = {{ key = 'a', value = 1 }}");
+    fs::write(
+        &file,
+        format!("name = 'long'\n[cluster]\nnodes = 1\n{steps}"),
+    )
+    .unwrap();
+
+    cluster_in(home.path(), &["run", file.to_str().unwrap()])
+        .assert()
+        .success();
+}
+
+#[test]
 fn command_that_the_cluster_does_not_know_names_its_older_version() {
     let up = Up::stopped(&["--nodes=1"]);
 

@@ -528,17 +528,12 @@ impl Writer<'_> {
         format!("{}; {state}", failed.why)
     }
 
-    async fn has_leader(&self) -> bool {
-        let status = target::status(self.global, &self.args.peers).await;
-        status.is_ok_and(|status| status.leader.is_some())
-    }
-
     async fn no_leader(&self, last_refusal: Option<&FailedAttempt>) -> CliError {
         let why = match last_refusal {
             Some(failed) => self.describe(failed).await,
             None => "no node answers".to_owned(),
         };
-        let lack = if self.has_leader().await {
+        let lack = if target::has_leader(self.global, &self.args.peers).await {
             "no leader takes the write"
         } else {
             "no leader"
@@ -573,14 +568,7 @@ impl Writer<'_> {
         let mut message = format!(
             "outcome unknown: {why}; the write of {key:?} may have taken effect, or may still do so"
         );
-        let first_step = if self.time.is_delayed() {
-            "after you advance time,".to_owned()
-        } else if self.has_leader().await {
-            let remedy = target::remedy(self.global, &self.args.peers).await;
-            format!("{remedy}; then")
-        } else {
-            "once there is a leader,".to_owned()
-        };
+        let first_step = self.step_before_read().await;
         let mut hint = format!(
             "{first_step} read the key (with raft, add --consistency linearizable): {}",
             self.get_command(key)
@@ -596,6 +584,19 @@ impl Writer<'_> {
             };
         }
         CliError::new(ErrorCode::OutcomeUnknown, message).hint(hint)
+    }
+
+    /// Says what must happen before a read can show the outcome of the write.
+    async fn step_before_read(&self) -> String {
+        if self.time.is_delayed() {
+            return "after you advance time,".to_owned();
+        }
+
+        let remedy = target::remedy(self.global, &self.args.peers).await;
+        if target::has_leader(self.global, &self.args.peers).await {
+            return format!("{remedy}; then");
+        }
+        format!("{remedy}; once there is a leader,")
     }
 
     /// Returns the command that reads `key` from the same nodes.

@@ -69,7 +69,7 @@ fn read_stdin() -> Result<Vec<u8>, CliError> {
 /// Warns if the user may have meant `key` or `value` as a flag. A word after `--` is meant as it is.
 pub(super) fn warn_of_flags(key: &str, value: &str) {
     let escaped = Vec::from_iter(std::env::args_os().skip_while(|word| word != "--"));
-    let is_doubtful = |word: &str| has_form_of_flag(word) && escaped.iter().all(|it| it != word);
+    let is_doubtful = |word: &str| has_form_of_flag(word) && !escaped.contains(&word.into());
 
     // The rest of `--password=…` may be a secret.
     let name = |word: &str| word.split('=').next().unwrap_or_default().to_owned();

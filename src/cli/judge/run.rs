@@ -319,7 +319,7 @@ fn load_engine(
         let message = format!(
             "--sim is not possible with {name}: only the built-in store runs in virtual time"
         );
-        return Err(CliError::usage(message).hint("leave --sim out"));
+        return Err(CliError::usage(message).hint("simulate a scenario of the built-in store"));
     }
     let settings = [source.settings(), &args.store.settings].concat();
     EngineSpec::load(&name, &settings)

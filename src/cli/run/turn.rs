@@ -27,7 +27,7 @@ pub(crate) async fn wait_for(name: &str, global: &GlobalArgs) -> Result<Turn, Cl
 /// From now on, the first Ctrl-C lets `command` finish. The second one ends it.
 pub(super) fn finish_despite_signal(command: &str, name: &str) -> Result<(), CliError> {
     let mut shutdown = ShutdownSignal::new()?;
-    let first = format!("`{command}` finishes first; to leave it, press Ctrl-C again");
+    let first = format!("`{command}` finishes first; a second signal, such as Ctrl-C, ends it");
     let second = format!(
         "interrupted: cluster {name} may still run; to finish: {}",
         CommandLine::new(command).operand(name)

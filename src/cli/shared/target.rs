@@ -216,8 +216,12 @@ impl RunningCluster {
                         "the state file of cluster {name} holds another token: to get a new one, restart the cluster"
                     )),
                     _ if may_be_too_new => Some(format!(
-                        "another version ({}) runs this cluster, and may lack what the command needs",
-                        self.state.version
+                        "another version ({}) runs this cluster, and may lack what the command needs{}",
+                        self.state.version,
+                        detail
+                            .hint
+                            .map(|hint| format!("; {hint}"))
+                            .unwrap_or_default()
                     )),
                     _ => detail.hint,
                 };
@@ -442,6 +446,12 @@ pub(crate) async fn no_answer_error(global: &GlobalArgs, peers: &Peers) -> CliEr
         }
         _ => CliError::new(ErrorCode::NoNode, "no node answers").hint(remedy(global, peers).await),
     }
+}
+
+/// Asks as an observer, so a fault between the client and the leader does not hide it.
+pub(crate) async fn has_leader(global: &GlobalArgs, peers: &Peers) -> bool {
+    let status = status(global, peers).await;
+    status.is_ok_and(|status| status.leader.is_some())
 }
 
 /// Returns a hint for a cluster that takes no write.

@@ -46,7 +46,7 @@ const READ_ONLY: &str =
     "status wait get keys faults lost watch logs ls engines manual completions check sim open";
 /// Without one of these flags of other programs, no command changes more.
 const HARMLESS_FLAGS: &str =
-    "f force y yes 9 kill sigkill a attach i t it d detach rm lang endpoints";
+    "f force y yes 9 kill sigkill a attach i t it d detach rm lang localhost:2379 127.0.0.1:2379";
 
 fn has(list: &str, word: &str) -> bool {
     list.split(' ').any(|listed| listed == word)
@@ -251,8 +251,11 @@ impl<'a> Call<'a> {
             return;
         }
 
-        // In `kill -s KILL`, the signal decides.
-        let meaning = value.filter(|_| has("s signal", name)).unwrap_or(name);
+        // In `kill -s KILL` and `--endpoints localhost:2379`, the value decides.
+        let meaning = value
+            .filter(|_| has("s signal endpoints", name))
+            .unwrap_or(name);
+        let meaning = meaning.trim_start_matches("http://");
         if !has(HARMLESS_FLAGS, &meaning.to_lowercase()) {
             self.dropped.get_or_insert(word.to_owned());
         }
@@ -376,6 +379,11 @@ impl<'a> Call<'a> {
             }
             [key, value @ ..] if self.takes_operand("VALUE") => {
                 let value = value.strip_prefix(&["=".to_owned()]).unwrap_or(value);
+
+                // A word processor turns `--if-absent` into `—if-absent`.
+                let is_flag =
+                    |word: &&String| word.trim_start_matches(['—', '–']).starts_with("if-");
+                self.dropped = self.dropped.take().or(value.iter().find(is_flag).cloned());
                 vec![vec![key.clone(), value.join(" ")]]
             }
             [pattern, ..] if self.takes_operand("PREFIX") => {

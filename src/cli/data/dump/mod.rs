@@ -89,7 +89,13 @@ impl<'a> Cluster<'a> {
             self.time.check("there is no leader").await?;
             sleep(POLL_INTERVAL).await;
         }
-        let message = format!("no leader within {}", humantime::format_duration(patience));
+
+        let lack = if target::has_leader(self.global, self.peers).await {
+            "no leader answers"
+        } else {
+            "no leader"
+        };
+        let message = format!("{lack} within {}", humantime::format_duration(patience));
         Err(CliError::new(ErrorCode::NoLeader, message)
             .hint(target::remedy(self.global, self.peers).await))
     }
