@@ -16,7 +16,11 @@ type Nearest = [(&'static str, &'static str)];
 
 /// The words of Compose, and what to do instead. `{compose}` keeps the user's `-f` and `-p`.
 const NEAREST: &Nearest = &[
-    ("create watch", "type: {compose} up -d --build"),
+    ("watch", "type: {compose} up -d --build"),
+    (
+        "create",
+        "only `up` creates a container, and it also starts it, or replaces a changed one",
+    ),
     ("ls", "type: cluster ls"),
     ("top stats port images", "type: {compose} ps"),
     ("attach events", "type: {compose} logs -f"),
@@ -31,7 +35,7 @@ const NEAREST: &Nearest = &[
     ),
     (
         "config convert",
-        "`cluster compose up` checks the file, and says what it ignores",
+        "`{compose} up` checks the file, and says what it ignores",
     ),
     (
         "volumes",
@@ -44,10 +48,6 @@ const NEAREST: &Nearest = &[
     (
         "scale --scale",
         "write one service for each node in the Compose file",
-    ),
-    (
-        "--build-arg",
-        "put the value into `args`, below `build` in the Compose file",
     ),
     (
         "--abort-on-container-failure",
@@ -70,7 +70,7 @@ const NEAREST: &Nearest = &[
 
 /// This advice comes first if the line may name a service, because that of [`NEAREST`] would change all services.
 const NEAREST_FOR_SERVICE: &Nearest = &[
-    ("create watch", "type: {compose} up -d --build SERVICE"),
+    ("watch", "type: {compose} up -d --build SERVICE"),
     (
         "--renew-anon-volumes -V",
         "type: {compose} rm -s SERVICE; then: {compose} up SERVICE",
@@ -185,7 +185,8 @@ pub(super) fn explain(error: &clap::Error, words: &[OsString], compose: CommandL
         }
         (Some(advice), _) => advice.replace("{compose}", &compose.to_string()),
         (None, "-f" | "--file" | "-p" | "--project-name") => {
-            "write it before the command: cluster compose -f FILE -p NAME up".to_owned()
+            let command = if words.contains(&"up") { "up" } else { "…" };
+            format!("write it before the command: cluster compose -f FILE -p NAME {command}")
         }
         (None, _) if kind == "command" => "see: cluster compose --help".to_owned(),
         (None, _) if may_limit_change(&word, &words) => {
@@ -240,7 +241,8 @@ pub(super) fn explain_docker(error: &clap::Error, words: &[OsString]) -> CliErro
     };
 
     let advice = match words.as_slice() {
-        ["volume", "rm" | "remove" | "prune", ..] => {
+        ["volume", "ls" | "list" | "inspect" | "prune", ..] => "the volumes are in .cluster-build",
+        ["volume", "rm" | "remove", ..] => {
             "to empty the volumes of one service, type: cluster kill SERVICE --wipe"
         }
         _ => nearest(NEAREST_OF_DOCKER, &word).unwrap_or("see: docker --help"),

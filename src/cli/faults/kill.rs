@@ -150,11 +150,16 @@ async fn explain_simulated_disk(global: &GlobalArgs) {
         return;
     }
 
-    if let Ok(running) = target::find_running(global)
+    // The kill has already printed the notes of this search.
+    let quiet = GlobalArgs {
+        quiet: true,
+        ..global.clone()
+    };
+    if let Ok(running) = target::find_running(&quiet)
         && running.control.take_wipe_tip().await
     {
         out::warn(
-            "note: each node's disk is simulated in memory, so its data survives a kill; to lose it, add --wipe",
+            "note: each node's disk is simulated in memory, so its data survives a kill; to lose it, use `cluster kill` with --wipe",
         );
     }
 }
@@ -254,10 +259,9 @@ async fn warnings_of_start(running: &RunningCluster, change: NodeChange) -> Vec<
         return Vec::new();
     }
 
-    match running.store().await {
-        Ok(Some(store)) => store.programs.unwrap_or_default().start_warnings,
-        _ => Vec::new(),
-    }
+    let store = running.store().await.unwrap_or_default();
+    let programs = store.and_then(|store| store.programs).unwrap_or_default();
+    programs.start_warnings.unwrap_or(programs.warnings)
 }
 
 /// Returns `chosen` in the groups that change one after the other.

@@ -54,7 +54,7 @@ use crate::external::programs::env_file::{self, Env};
 use crate::external::programs::{Copier, Program, variables};
 use crate::hosts::cluster::StartError;
 use crate::os::text_file;
-pub(crate) use building::{Building, forget_images};
+pub(crate) use building::{Building, OUTDATED, forget_images};
 pub(crate) use loading::{BuildOrder, BuildScope, Built, build};
 pub(crate) use located::{Located, is_same_file};
 pub(crate) use network::{Mounts, PlainRun, Request};

@@ -535,7 +535,8 @@ impl NodeHost for ProcessHost {
             programs.warnings = warnings.map(|it| it.describe(Lang::En)).collect();
 
             let of_starts = self.environment.warnings_of_starts().into_iter();
-            programs.start_warnings = of_starts.map(|it| it.describe(Lang::En)).collect();
+            let of_starts = of_starts.map(|warning| warning.describe(Lang::En));
+            programs.start_warnings = Some(of_starts.collect());
         }
         Some(store)
     }

@@ -35,7 +35,7 @@ pub(crate) struct ServiceSettings {
 impl ServiceSettings {
     /// Whether `restart` no longer applies after `kill -s`. This is the rule of `killWithSignal` in Docker's engine.
     pub(crate) fn cancels_restart(&self, signal: i32) -> bool {
-        let Some(stop_signal) = &self.stop_signal else {
+        let Some(stop_signal) = self.stop_signal.as_ref().filter(|name| !name.is_empty()) else {
             return true;
         };
 

@@ -57,6 +57,28 @@ fn unattached_service_is_neither_shown_nor_watched() {
 }
 
 #[test]
+fn running_project_gives_the_same_result_as_a_new_one() {
+    for (condition, code) in [
+        ("service_started", 0),
+        ("service_completed_successfully", 1),
+    ] {
+        let lab = Lab::new(&format!(
+            "
+  side: {{build: ., command: sh -c 'exit 3', attach: false}}
+  tester: {{build: ., command: 'true', depends_on: {{side: {{condition: {condition}}}}}}}"
+        ));
+
+        for _ in 0..2 {
+            lab.exits(
+                code,
+                "compose --network shared up --abort-on-container-exit",
+            );
+        }
+        lab.run("compose down");
+    }
+}
+
+#[test]
 fn signal_cancels_restart_unless_the_service_has_another_stop_signal() {
     let service = "build: ., command: sh leave.sh";
     let lab = Lab::new(&format!(

@@ -180,3 +180,14 @@ fn program_whose_own_path_ends_in_docker_starts_a_project() {
     assert_eq!(lab.get(0, "/count"), "first 1");
     lab.run("compose down");
 }
+
+#[test]
+fn flag_of_the_cluster_chooses_its_project() {
+    let lab = Lab::new("\n  a: {build: ., command: 'true'}");
+    lab.run("compose --network shared -p staging up -d");
+
+    assert_has(
+        &lab.run("--cluster staging compose down"),
+        "cluster staging is down",
+    );
+}

@@ -312,17 +312,21 @@ COPY --from=busybox --chmod=755 /bin/sh outside";
     #[test]
     #[ignore = "needs user namespaces"]
     fn up_after_stop_warns_of_the_old_build() {
-        let project = Project::new("COPY version .\nRUN true", "");
-        project.write("shop/version", "old");
-        project.run("compose up -d");
-        project.run("compose stop");
+        for last_step in ["", "RUN true"] {
+            let project = Project::new(&format!("COPY version .\n{last_step}"), "");
 
-        project.write("shop/version", "new");
-        assert_has(
-            &project.run("compose up -d"),
-            "your files have changed since",
-        );
-        project.run("compose down");
+            for (version, warnings) in [("old", 0), ("old", 0), ("new", 1)] {
+                project.write("shop/version", version);
+                let text = project.run("compose up -d");
+                assert_eq!(
+                    text.matches("have changed since").count(),
+                    warnings,
+                    "{text}"
+                );
+                project.run("compose stop");
+            }
+            project.run("compose down");
+        }
     }
 
     #[test]

@@ -10,11 +10,12 @@ use tokio::time::sleep;
 use super::project::RunningProject;
 use super::up::{POLL_INTERVAL, Up};
 use crate::base::error_code::ErrorCode;
+use crate::base::order::Sort;
 use crate::cli::run::down;
 use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, out};
 use crate::client::control::ControlError;
-use crate::model::wire::services::{ServiceExit, ServiceRow};
+use crate::model::wire::services::{ServiceExit, ServiceRow, ServiceState};
 
 /// How long one request waits for an exit.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -24,16 +25,26 @@ pub(super) struct Abort<'a> {
     pub(super) args: &'a Up,
     /// Those that the command runs, with their dependencies.
     pub(super) services: &'a [String],
-    /// The number of the last exit before the command.
-    pub(super) last_exit: u64,
+    pub(super) before: Before<'a>,
 }
 
-/// Returns `None` for the cluster of an earlier version, which lists no exits.
-pub(super) async fn last_exit(running: &RunningProject) -> Result<Option<u64>, CliError> {
-    match running.cluster.control.exits(0, Duration::ZERO).await {
-        Ok(exits) => Ok(Some(exits.last().map_or(0, |exit| exit.seq))),
-        Err(ControlError::Rejected(detail)) if detail.has(ErrorCode::UnknownRoute) => Ok(None),
-        Err(error) => Err(running.cluster.to_error(error)),
+/// Tells the exits of this command from earlier ones.
+pub(super) enum Before<'a> {
+    /// The number of the last exit.
+    Exit(u64),
+    /// The cluster of an earlier version lists no exits, so only its changed rows show them.
+    Rows(&'a [ServiceRow]),
+}
+
+impl Before<'_> {
+    pub(super) async fn observe(running: &RunningProject) -> Result<Before<'_>, CliError> {
+        match running.cluster.control.exits(0, Duration::ZERO).await {
+            Ok(exits) => Ok(Before::Exit(exits.last().map_or(0, |exit| exit.seq))),
+            Err(ControlError::Rejected(detail)) if detail.has(ErrorCode::UnknownRoute) => {
+                Ok(Before::Rows(&running.services))
+            }
+            Err(error) => Err(running.cluster.to_error(error)),
+        }
     }
 }
 
@@ -41,30 +52,38 @@ impl Abort<'_> {
     /// Returns the first of the `watched` services that exits; none stand for all. Any service that cannot start counts
     /// too, because nothing else might end the wait.
     pub(super) async fn first_exit(&self, watched: &[String]) -> Result<String, CliError> {
-        let is_watched = |exit: &ServiceExit| {
-            let is_chosen = self.args.exit_code_from.as_ref() == Some(&exit.service);
-            is_chosen || watched.is_empty() || watched.contains(&exit.service)
-        };
+        if matches!(self.before, Before::Rows(_)) {
+            out::warn(
+                "warning: an older version runs this project, so the exit of a service that restarts can be missed",
+            );
+        }
+
+        let watches_all = !watched.iter().any(|name| self.services.contains(name));
         let counts = |exit: &&ServiceExit| {
-            self.services.contains(&exit.service) && (is_watched(exit) || exit.exit_code.is_none())
+            let is_chosen = self.args.exit_code_from.as_ref() == Some(&exit.service);
+            let is_watched = watches_all || is_chosen || watched.contains(&exit.service);
+            self.services.contains(&exit.service) && (is_watched || exit.exit_code.is_none())
         };
 
         // In this order, a service that has ended by now is among the exits.
-        let rows = self.rows().await?;
-        let mut exits = self.exits(self.last_exit, Duration::ZERO).await?;
-        let has_run = |row: &ServiceRow| {
-            row.state.is_active() || exits.iter().any(|exit| exit.service == row.service)
-        };
-        let not_started = rows
-            .into_iter()
-            .find(|row| !has_run(row))
-            .map(|row| row.service);
+        let mut rows = self.rows().await?;
+        let mut exits = self.exits(0, Duration::ZERO).await?;
+        rows.retain(|row| {
+            !row.state.is_active() && exits.iter().all(|exit| exit.service != row.service)
+        });
 
-        let mut seq = self.last_exit;
+        // The success of another service must not hide a failed start.
+        let first_code = exits.iter().find(counts).and_then(|exit| exit.exit_code);
+        if let Some(not_started) = rows.first()
+            && first_code.unwrap_or(0) == 0
+        {
+            return Ok(not_started.service.clone());
+        }
+
+        let mut seq = 0;
         loop {
-            let exited = exits.iter().find(counts).map(|exit| exit.service.clone());
-            if let Some(first) = exited.or(not_started.clone()) {
-                return Ok(first);
+            if let Some(first) = exits.iter().find(counts) {
+                return Ok(first.service.clone());
             }
 
             seq = exits.last().map_or(seq, |exit| exit.seq);
@@ -78,7 +97,7 @@ impl Abort<'_> {
         let rows = self.rows().await?;
         let ids = Vec::from_iter(rows.iter().map(|row| row.id.clone()));
         down::stop_services(self.cluster, &ids, self.args.grace.duration()).await?;
-        let exits = self.exits(self.last_exit, Duration::ZERO).await?;
+        let exits = self.exits(0, Duration::ZERO).await?;
 
         // The reader of the log needs a moment for the last lines.
         sleep(2 * POLL_INTERVAL).await;
@@ -86,13 +105,19 @@ impl Abort<'_> {
             out::warn(problem);
         }
 
-        let chosen = self.args.exit_code_from.as_deref().unwrap_or(first);
-        let exit = exits.iter().find(|exit| exit.service == chosen);
-        let Some(code) = exit.and_then(|exit| u8::try_from(exit.exit_code?).ok()) else {
-            out::warn(&format!("{chosen} has not run"));
-            return Ok(1);
+        let code_of = |service: &str| {
+            let exit = exits.iter().find(|exit| exit.service == service)?;
+            u8::try_from(exit.exit_code?).ok()
         };
-        Ok(code)
+        let chosen = self.args.exit_code_from.as_deref().unwrap_or(first);
+        let absent = match (code_of(chosen), code_of(first)) {
+            (None, _) => chosen,
+            (Some(0), None) => first,
+            (Some(code), _) => return Ok(code),
+        };
+
+        out::warn(&format!("{absent} has not run"));
+        Ok(1)
     }
 
     async fn rows(&self) -> Result<Vec<ServiceRow>, CliError> {
@@ -101,9 +126,35 @@ impl Abort<'_> {
         Ok(rows)
     }
 
+    /// Returns the exits of this command after number `seq`, and waits up to `patience` for one.
     async fn exits(&self, seq: u64, patience: Duration) -> Result<Vec<ServiceExit>, CliError> {
-        self.cluster
-            .ask(self.cluster.control.exits(seq, patience))
-            .await
+        let earlier_rows = match self.before {
+            Before::Exit(last) => {
+                let exits = self.cluster.control.exits(seq.max(last), patience);
+                return self.cluster.ask(exits).await;
+            }
+            Before::Rows(rows) => rows,
+        };
+
+        sleep(patience.min(POLL_INTERVAL)).await;
+        let has_ended = |row: &ServiceRow| {
+            let is_old = earlier_rows
+                .iter()
+                .any(|old| old.id == row.id && old.since == row.since);
+            let is_new_exit =
+                matches!(row.state, ServiceState::Exited | ServiceState::Restarting) && !is_old;
+            is_new_exit || row.state == ServiceState::Created
+        };
+
+        let mut rows = self.rows().await?;
+        rows.retain(has_ended);
+        rows.order_by_key(|row| (row.exit_code.is_none(), row.since.clone()));
+
+        let exit_of = |row: ServiceRow| ServiceExit {
+            seq,
+            service: row.service,
+            exit_code: row.exit_code,
+        };
+        Ok(rows.into_iter().map(exit_of).collect())
     }
 }

@@ -17,9 +17,11 @@ use crate::client::registry;
 use crate::external::compose::plan::{Action, Command, Names, Plan, Refusal};
 use crate::external::compose::{self, State, is_same_file};
 use crate::external::processes::layout::check_published_ports;
-use crate::model::wire::services::{Replaced, Replacement, ReplacementKind};
+use crate::external::programs::{Condition, Program};
+use crate::model::wire::services::{
+    Replaced, Replacement, ReplacementKind, ServiceRow, ServiceState, start_order,
+};
 
-pub(super) const OF_EARLIER_VERSION: &str = "an earlier version has started them";
 const OTHER_SHAPE: &str = "the project has other services, ports or mounts now";
 
 /// What has come of a plan.
@@ -88,6 +90,7 @@ impl Project {
             return match starting.await {
                 Err(error) if setup.expects_exit => {
                     debug!(?error, "a service has ended during its start");
+                    self.start_remaining(reading, running).await?;
                     Ok(Outcome::Changed)
                 }
                 outcome => outcome,
@@ -113,6 +116,46 @@ impl Project {
         self.boot(reading, &plan, setup).await
     }
 
+    /// Goes on after a failed start, as a new process would. `before` is the project before the first start.
+    async fn start_remaining(
+        &self,
+        reading: &Reading,
+        before: &RunningProject,
+    ) -> Result<(), CliError> {
+        let rows = before.cluster.services().await?;
+        let is_untouched = |row: &&ServiceRow| {
+            let has_same_time = before
+                .row(&row.service)
+                .is_some_and(|old| old.since == row.since);
+            row.state == ServiceState::Removed || (has_same_time && !row.state.is_active())
+        };
+        let untouched = rows
+            .iter()
+            .filter(is_untouched)
+            .map(|row| row.service.clone());
+        let mut remaining = &reading.plan.started() & &untouched.collect();
+
+        // Only the first start of a cluster checks the health of a dependency.
+        let needs_health = |service: &Program| {
+            let mut dependencies = service.settings.dependencies.values();
+            let is_remaining = service
+                .alias
+                .as_ref()
+                .is_some_and(|name| remaining.contains(name));
+            is_remaining
+                && dependencies.any(|dependency| dependency.condition == Condition::Healthy)
+        };
+        if reading.spec.services().iter().any(needs_health) {
+            remaining.clear();
+        }
+
+        for id in start_order(&before.ids_of(&remaining), &rows).concat() {
+            let started = before.cluster.control.revive(&id, false).await;
+            debug!(%id, has_started = started.is_ok(), "the start goes on after a failure");
+        }
+        Ok(())
+    }
+
     fn check_ports(&self, reading: &Reading, own_ports: &[u16]) -> Result<(), CliError> {
         let checked = check_published_ports(&reading.spec, own_ports);
         checked.map_err(|error| CliError::from(error).context(&self.file_name()))
@@ -136,7 +179,7 @@ impl Project {
             return Some("their mounts become real");
         }
         if state.is_of_earlier_version && !only_starts {
-            return Some(OF_EARLIER_VERSION);
+            return Some("an earlier version has started them");
         }
         if (state.is_of_earlier_version || !only_starts) && !self.has_started(running) {
             return Some("another file has started them");

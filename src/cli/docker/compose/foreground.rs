@@ -60,7 +60,13 @@ impl Project {
                 self.report_start(cluster).await?;
             }
             all_have_ended(cluster, &ids_of(&watched)).await;
-            out::print("the services have ended")?;
+
+            let rows = cluster.services().await.unwrap_or_default();
+            if args.services.is_empty() && rows.iter().any(|row| row.state.is_active()) {
+                out::print("the attached services have ended, and the others run on")?;
+            } else {
+                out::print("the services have ended")?;
+            }
             Ok(0)
         };
 

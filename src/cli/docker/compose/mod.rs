@@ -232,8 +232,11 @@ pub(super) fn run_line(
         Command::OfProject(command) => command,
     };
 
-    let is_name_given = line.project_name.is_some();
-    let located = Located::find(&line.file, line.project_name, &project::running_files())?;
+    let name = line
+        .project_name
+        .or_else(|| project_of_flag(&line.file, global));
+    let is_name_given = name.is_some();
+    let located = Located::find(&line.file, name, &project::running_files())?;
     let global = GlobalArgs {
         cluster: Some(located.name.clone()),
         ..global.clone()
@@ -250,6 +253,30 @@ pub(super) fn run_line(
 
     let result = block_on(Box::pin(project.run(&command)));
     result.map_err(|error| error.for_target(&project.global, &[]))
+}
+
+/// Returns the project that `cluster --cluster NAME compose` names, if it exists. So `down` does not reach another one.
+fn project_of_flag(files: &[PathBuf], global: &GlobalArgs) -> Option<ClusterName> {
+    // A name in the environment belongs to another cluster, such as that of an outer command.
+    let inherited = std::env::var("CLUSTER_NAME").ok();
+    let name = global
+        .cluster
+        .clone()
+        .filter(|name| Some(name.as_str()) != inherited.as_deref())?;
+
+    let located = Located::find(files, Some(name.clone()), &[]).ok()?;
+    if located.volumes.has_data() {
+        return Some(name);
+    }
+
+    out::note(
+        global,
+        &format!(
+            "warning: --cluster has no effect, because there is no project {}; -p names a new one",
+            name.as_str()
+        ),
+    );
+    None
 }
 
 /// Begins a command for the project that a refused line names before its mistake.

@@ -276,8 +276,11 @@ impl Project {
             return Vec::new();
         }
 
-        let names = rows.iter().map(|row| row.service.clone());
-        names.filter(|name| !unattached.contains(name)).collect()
+        let mut names = self.located.service_names();
+        names.retain(|name| {
+            !unattached.contains(name) && rows.iter().any(|row| row.service == *name)
+        });
+        names
     }
 
     pub(super) async fn change(

@@ -9,9 +9,9 @@ use std::time::Duration;
 use clap::Args;
 use tokio::time::sleep;
 
-use super::abort::{self, Abort};
-use super::apply::{OF_EARLIER_VERSION, Outcome};
-use super::boot::Setup;
+use super::abort::{Abort, Before};
+use super::apply::Outcome;
+use super::boot::{Reading, Setup};
 use super::project::{Project, RunningProject};
 use crate::base::debug_log::OrLog;
 use crate::base::error_code::ErrorCode;
@@ -24,7 +24,7 @@ use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, target};
 use crate::client::registry::{self, Turn};
 use crate::external::compose::plan::{self, Action, Command, Plan};
-use crate::external::compose::{BuildOrder, Building};
+use crate::external::compose::{BuildOrder, Building, OUTDATED};
 use crate::model::wire::programs::{Networking, ProjectStart};
 use crate::model::wire::services::{ServiceRow, ServiceState};
 use crate::model::wire::store::StoreInfo;
@@ -167,15 +167,12 @@ impl Project {
 
         // A build that fails leaves the running project alone.
         let building = self.build_for(args, running.is_some())?;
-        let mut setup = self.setup(args, building, running);
+        let setup = self.setup(args, building, running);
 
-        let mut last_exit = 0;
-        if let Some(running) = running.filter(|_| args.aborts()) {
-            match abort::last_exit(running).await? {
-                Some(seq) => last_exit = seq,
-                None => setup.cause_for_new_process = Some(OF_EARLIER_VERSION),
-            }
-        }
+        let before = match running {
+            Some(running) if args.aborts() => Before::observe(running).await?,
+            _ => Before::Exit(0),
+        };
 
         let mut reading = self.read(&args.command(), &setup, running)?;
 
@@ -190,6 +187,8 @@ impl Project {
         let outcome = self.apply(&reading, &setup, running).await?;
         if args.build {
             self.print_notes(&reading.notes);
+        } else if matches!(outcome, Outcome::Changed) {
+            self.warn_of_old_files(&reading);
         }
         self.print_outcome(&outcome, args).await?;
 
@@ -205,7 +204,11 @@ impl Project {
                 cluster: &cluster,
                 args,
                 services: &wanted,
-                last_exit: if is_new_process { 0 } else { last_exit },
+                before: if is_new_process {
+                    Before::Exit(0)
+                } else {
+                    before
+                },
             });
             return self.follow(&cluster, args, is_new, abort).await;
         }
@@ -313,6 +316,18 @@ impl Project {
             setup.nodes = self.nodes_of(options.as_ref());
         }
         setup
+    }
+
+    /// Without a `RUN` there is no last build, so only the running cluster knows which files a stopped service has.
+    fn warn_of_old_files(&self, Reading { state, plan, .. }: &Reading) {
+        let is_outdated = |name: &String| {
+            let loaded = state.loaded.get(name);
+            loaded.is_some_and(|loaded| loaded.image != state.file.services[name].image)
+        };
+
+        if plan.services(&[Action::Start]).iter().any(is_outdated) {
+            self.note(OUTDATED);
+        }
     }
 
     async fn print_outcome(&self, outcome: &Outcome, args: &Up) -> Result<(), CliError> {

@@ -45,6 +45,7 @@ pub(super) use copying::copy_tree;
 pub(super) use leftovers::remove_left_settings;
 pub(super) use mount_points::MountPoints;
 use stages::{Failure, Stages};
+pub(crate) use unisolated::OUTDATED;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Building {
@@ -213,7 +214,7 @@ impl Job<'_> {
                 project.note(warning);
             }
         } else {
-            project.note(unisolated::OUTDATED.to_owned());
+            project.note(OUTDATED.to_owned());
         }
 
         let opened = self.open(tag, build, project);

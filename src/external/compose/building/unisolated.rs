@@ -32,7 +32,7 @@ use crate::external::programs::files::remove_all;
 use crate::external::programs::home::{confine, use_tools};
 use crate::hosts::cluster::StartError;
 
-pub(super) const OUTDATED: &str =
+pub(crate) const OUTDATED: &str =
     "warning: the nodes run the last build, and your files have changed since; add --build";
 
 fn folder_of(build: &Build, project: &Project) -> PathBuf {

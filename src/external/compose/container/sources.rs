@@ -1,6 +1,6 @@
 //! Follows a file of a container back through `COPY` to the user's own file.
 //!
-//! A built image has its files in `.cluster-build`. A message must not name those, because the next build replaces them.
+//! A built image has its files in `.cluster-build`. No message names those, because the next build replaces them.
 
 use std::path::{Path, PathBuf};
 
