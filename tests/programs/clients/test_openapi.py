@@ -137,6 +137,8 @@ def test_control():
     api.call("POST /api/transfer")
     api.call("POST /api/equal")
     assert api.call("GET /api/services") == {"services": []}
+    assert api.call("GET /api/services/exits?from=0&timeoutMs=1") == {"exits": []}
+    assert [api.call("POST /api/tips/wipe")["isDue"] for _ in range(2)] == [True, False]
     api.call("POST /api/services/replace", 409, {"services": [], "kind": "always", "variables": {}})
     api.call("POST /api/services/node-1/entrance", 409)
     api.call("POST /api/services/node-1/signal", 409, {"signal": 15})
