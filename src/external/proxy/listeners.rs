@@ -37,6 +37,10 @@ impl Proxy {
 
 fn is_foreign(groups: &Groups, node: &NodeId, address: SocketAddr) -> io::Result<bool> {
     let mut unexplained = receivers(address)?;
+    if unexplained.is_empty() {
+        return Ok(false);
+    }
+
     let mut explains_all = |pid| {
         for inode in processes::sockets(pid) {
             unexplained.remove(&inode);
@@ -81,4 +85,18 @@ fn find(groups: &Groups, node: &NodeId) -> io::Result<Vec<SocketAddr>> {
     let mut sockets = sockets::listening()?;
     sockets.retain(|socket| held.contains(&socket.inode));
     Ok(sockets.iter().map(|socket| socket.local).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs the table of sockets")]
+    fn port_without_a_listener_is_not_foreign_after_the_node_has_exited() {
+        // Nothing can listen on port 0.
+        let address = SocketAddr::from(([127, 0, 0, 1], 0));
+
+        assert!(!is_foreign(&Groups::default(), &NodeId::nth(1), address).unwrap());
+    }
 }
