@@ -1,6 +1,6 @@
 //! Answers a command or a flag of Docker that we lack, with one line that names the nearest thing.
 //!
-//! The advice never changes more than the refused line would have.
+//! A suggested command keeps the user's project, and no advice drops a word that limits a change.
 
 use std::ffi::OsString;
 

@@ -104,7 +104,7 @@ pub(super) fn format(words: &[String]) -> String {
 pub(super) struct Call<'a> {
     root: &'a Command,
     command: &'a Command,
-    /// That of the habit, whose advice accounts for its flags.
+    /// The pattern of the matching habit. Its advice accounts for the flags in it, so our line may lack them.
     pattern: &'a str,
     operands: Vec<String>,
     /// The flags that the command accepts, with their values.
@@ -252,9 +252,10 @@ impl<'a> Call<'a> {
         }
 
         // In `kill -s KILL` and `--endpoints localhost:2379`, the value decides.
-        let meaning = value
-            .filter(|_| has("s signal endpoints", name))
-            .unwrap_or(name);
+        let meaning = match value {
+            Some(value) if has("s signal endpoints", name) => value,
+            _ => name,
+        };
         let meaning = meaning.trim_start_matches("http://");
         if !has(HARMLESS_FLAGS, &meaning.to_lowercase()) {
             self.dropped.get_or_insert(word.to_owned());
@@ -303,7 +304,9 @@ impl<'a> Call<'a> {
             .operands
             .iter()
             .find(|operand| nodes::named(operand).is_some());
-        if let Some(word) = named.filter(|_| self.node.is_none()) {
+        if let Some(word) = named
+            && self.node.is_none()
+        {
             self.node = nodes::named(word);
             self.word_of_node = word.clone();
         }

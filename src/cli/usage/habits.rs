@@ -7,7 +7,6 @@
 use super::nodes;
 
 pub(super) struct Habit {
-    /// What people type.
     pub(super) pattern: &'static str,
     /// Our line, without `cluster`.
     pub(super) line: &'static str,
