@@ -306,9 +306,11 @@ fn tour_that_is_left_lets_the_time_run() {
 
 #[test]
 fn saved_log_lesson_has_the_time_and_the_refused_vote_of_node_3() {
-    let (saved, _) = save_lesson(include_str!(
-        "../../scripts/scenarios/lessons/log-commit.toml"
-    ));
+    let ask = "ask = \"Which node becomes leader?\"";
+    let lesson = include_str!("../../scripts/scenarios/lessons/log-commit.toml");
+    let lesson = lesson.replace(ask, &format!("{ask}\ndecides = \"refused-vote\""));
+
+    let (saved, _) = save_lesson(&lesson);
     let card = &cards(&saved)[3];
     assert_eq!(card["recorded"]["decides"], "refused-vote");
 

@@ -25,6 +25,16 @@ async function cardsOf(test, name) {
   return cards.map((card) => ({ ...card, steps: cardSteps(recordings[card.part], card) }));
 }
 
+/** Returns the step at which the replay stops, and the card shows its answer. */
+function answerStep({ steps }) {
+  return steps.find((step) => step.decides);
+}
+
+/** Returns the role and the term of each node. */
+function roles({ state }) {
+  return state.cluster.nodes.map(({ id }) => `${state.condition(id)} ${state.term(id)}`);
+}
+
 describe("a lesson", () => {
   for (const name of ["log", "consistency"]) {
     it(`commits a no-op in the card of its election: ${name}`, async (test) => {
@@ -36,14 +46,50 @@ describe("a lesson", () => {
     });
   }
 
-  it("stops a split vote at its refusals, and folds no winning round", async (test) => {
+  it("shows the refusals of a split vote and its repeats, and folds no winning round", async (test) => {
     const cards = await cardsOf(test, "3");
-    assert.match(cards[0].steps.find((step) => step.decides).text, /refuses.*refuses/);
+    assert.match(wholeText(cards[0].steps), /refuses.*refuses/);
+    assert.ok(cards[0].steps.at(-1).decides);
 
     for (const { steps } of [cards[1], cards.findLast((card) => card.part === 4)]) {
       const winning = steps.filter((step) => step.wins && !step.parts);
       inOrder(winning, "election timeout", "asks the others for their votes", "a majority");
     }
+  });
+
+  it("answers a question about the log only when the picture shows the result", async (test) => {
+    const cards = await cardsOf(test, "log");
+    for (const card of cards) assert.deepEqual(roles(answerStep(card)), roles(card.steps.at(-1)), card.title);
+
+    const election = cards.find(({ title }) => title === "The leader fails");
+    inOrder(election.steps, "node-2 refuses", "node-3 votes for node-2", "leads term");
+    assert.deepEqual(answerStep(election).state.leaders(), ["node-2"]);
+
+    const write = cards.find(({ title }) => title === "A write to the new leader");
+    assert.deepEqual(shownValues(answerStep(write), "fruit"), ["apple", "mango", "mango"]);
+  });
+
+  it("shows only one stale replica when it says that one lacks the write", async (test) => {
+    const cards = await cardsOf(test, "stale-read");
+    const writes = cards.filter(({ title }) => title === "One follower falls behind");
+
+    const shown = writes.map((card) => shownValues(answerStep(card), "demo-fruit").sort().join());
+    assert.deepEqual(shown, ["apple,kiwi,kiwi", "apple,kiwi,kiwi"]);
+  });
+
+  it("shows one value on each side of a split brain", async (test) => {
+    const [, read] = await cardsOf(test, "split-brain");
+
+    assert.deepEqual(shownValues(answerStep(read), "demo-seat"), ["Ann", "Bob", "Bob"]);
+  });
+
+  it("says that every node returns a synchronous write, as its picture shows", async (test) => {
+    const cards = await cardsOf(test, "2");
+    const card = cards.find(({ title }) => title === "Write while one replica lags");
+
+    assert.match(answerStep(card).text, /acknowledges/);
+    assert.deepEqual(shownValues(answerStep(card), "fruit"), ["mango", "mango", "mango"]);
+    assert.match(card.conclusion.join(" "), /every node returns it/);
   });
 
   it("counts its cards through all parts", async (test) => {
