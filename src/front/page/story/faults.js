@@ -7,12 +7,12 @@ import { AFTERMATH, VIEW_DELAY } from "../recording/times.js";
 import { isSameId, isWrite } from "../recording/traffic.js";
 import { asInLog, hasWrite, heldAt } from "../recording/values.js";
 import { faultBeginningText, faultEndText } from "./fault_texts.js";
-import { timeOfFault } from "./fault_times.js";
+import { hasLink, healedPart, timeOfFault } from "./fault_times.js";
 import { holds } from "./history.js";
-import { writeText } from "./texts.js";
+import { sentences, writeText } from "./texts.js";
 
 /** @import { LostWrite } from "../recording/lost.js" */
-/** @import { Cluster, State, View } from "../recording/recording.js" */
+/** @import { Cluster, Fault, State, View } from "../recording/recording.js" */
 /** @import { Picture } from "./picture.js" */
 /** @import { Story } from "./story.js" */
 
@@ -23,14 +23,17 @@ const NODE_STATES = { killed: "killed", crashed: "down", revived: "up" };
 
 /** @param {Story} story */
 export function planFaults(story) {
-  const candidates = [...unshownEvents(story), ...eventsOf(story, VIEW_DELAY)];
+  const candidates = [...unshownEvents(story), ...eventsOf(story, AFTERMATH)];
   const dated = candidates.map((event) => ({ ...event, happened: timeOfFault(story, event) }));
   const events = dated.filter(({ happened }) => happened <= story.until);
 
   for (const event of events) {
     // A kill has an event of its own besides that of its fault.
     const isFault = FAULT_EVENTS.includes(event.event) && event.faultKind !== "kill";
-    if (isFault) story.planBarrier(event.happened, () => tellFault(story, event));
+    const healed = healedPart(story.recording, event);
+
+    if (healed) story.planBarrier(event.happened, () => tellHealedPart(story, event.happened, healed));
+    else if (isFault) story.planBarrier(event.happened, () => tellFault(story, event));
   }
 
   // A new or removed member changes what a majority is.
@@ -91,7 +94,7 @@ function tellFault(story, { t, happened = t, event, node, name, what }) {
   // One command may heal several faults, and the step of the first one then shows the end of all.
   if (event === "fault-undone" && !ended) return;
 
-  const hadLinkFaults = hasLinkFaults(picture.state.cluster);
+  const before = picture.state.cluster;
   if (event === "fault-undone") noteRepair(story, name, cluster);
   picture.state.setCluster({ ...cluster, lost: picture.state.cluster.lost });
 
@@ -106,9 +109,33 @@ function tellFault(story, { t, happened = t, event, node, name, what }) {
     wiped: say("The disk of {node} is wiped.", { node }),
     revived: say("{node} restarts with the data on its disk.", { node }),
     "fault-set": faultBeginningText(cluster.faults.find((fault) => fault.name === name), cluster.nodes.map(({ id }) => id), what),
-    "fault-undone": hadLinkFaults && !hasLinkFaults(cluster) ? say("The network is healed.") : faultEndText(ended, cluster.nodes.map(({ id }) => id), what),
+    "fault-undone": healText(before, cluster, name),
   };
   story.add(happened, texts[event]);
+}
+
+/** @param {Story} story @param {number} t @param {Fault} healed With only the healed links. */
+function tellHealedPart(story, t, healed) {
+  const { state } = story.picture;
+  const rest = (/** @type {Fault} */ fault) => ({ ...fault, links: fault.links?.filter((link) => !hasLink(healed, link)) });
+  const faults = state.cluster.faults.map((fault) => (fault.name === healed.name ? rest(fault) : fault));
+
+  state.setCluster({ ...state.cluster, faults });
+  story.forgetDropped(({ from, to }) => linkFault(faults, from, to) === "");
+  story.add(t, faultEndText(healed, [...state.entries.keys()], healed.what));
+}
+
+/** Tells the end of the fault `name`, and of those that end with it. @param {Cluster} before @param {Cluster} after @param {string} name */
+function healText(before, after, name) {
+  const gone = before.faults.filter((fault) => fault.kind !== "kill" && showsEvent(after, "fault-undone", fault.name));
+  const ended = before.faults.filter((fault) => fault.name === name || gone.includes(fault));
+
+  const ids = after.nodes.map(({ id }) => id);
+  const endText = (/** @type {Fault} */ fault) => faultEndText(fault, ids, fault.what);
+  if (!hasLinkFaults(before) || hasLinkFaults(after)) return sentences(...ended.map(endText));
+
+  const ofNodes = ended.filter(({ links = [] }) => links.length === 0);
+  return sentences(say("The network is healed."), ...ofNodes.map(endText));
 }
 
 /** Marks the nodes that a fault of links has kept from their leader, if they hear it again. @param {Story} story @param {string} name @param {Cluster} next */

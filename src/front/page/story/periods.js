@@ -10,6 +10,7 @@ import { AFTERMATH, SLACK, VIEW_DELAY } from "../recording/times.js";
 import { appendOf, isSameId, requestOf } from "../recording/traffic.js";
 import { asInLog, hasWrite, heldAt } from "../recording/values.js";
 import { refusedEffect, resultOf } from "./answers.js";
+import { messagesOfPeriod } from "./fault_times.js";
 import { holds, NodeHistory } from "./history.js";
 
 /** @import { Entry, Recording, View } from "../recording/recording.js" */
@@ -175,7 +176,7 @@ function endOfSiteWrite(recording, write) {
  * @param {(message: Message) => boolean} isCopy
  */
 function endOfCopies(recording, from, answered, isCopy) {
-  const copies = recording.sentBetween(from, endOfAftermath(recording, answered)).filter(isCopy);
+  const copies = messagesOfPeriod(recording, from, endOfAftermath(recording, answered)).filter(isCopy);
   const firsts = firstOfEach(copies, (copy) => copy.to);
 
   const ends = firsts.map(({ sent, arrives, fate }) =>

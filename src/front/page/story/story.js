@@ -12,6 +12,7 @@ import { say } from "../base/words.js";
 import { linkFault } from "../recording/links.js";
 import { VIEW_DELAY } from "../recording/times.js";
 import { isHeartbeat } from "../recording/traffic.js";
+import { messagesOfPeriod } from "./fault_times.js";
 import { NodeHistory } from "./history.js";
 import { Picture } from "./picture.js";
 import { names, sentences } from "./texts.js";
@@ -115,7 +116,7 @@ export class Story {
     this.history = new NodeHistory(recording, from, until);
     this.picture = new Picture(recording.at(from), this.history, focus.keys);
     /** The messages of the period, in the order in which they left. */
-    this.messages = recording.sentBetween(from, until, waiting);
+    this.messages = messagesOfPeriod(recording, from, until, waiting);
 
     // A recording begins a moment before the cluster lists its nodes.
     const [listed] = this.history.clusters;
@@ -130,7 +131,7 @@ export class Story {
 
   /** Returns the copies that left before the period, for each link. */
   earlierCopies() {
-    const earlier = this.recording.sentBetween(this.time.after(this.from, -LOOKBACK), this.from - 1, this.waiting);
+    const earlier = messagesOfPeriod(this.recording, this.time.after(this.from, -LOOKBACK), this.from - 1, this.waiting);
     const copies = earlier.filter((one) => one.type === "append" || one.writes);
 
     return groupBy(copies, (one) => `${one.from} ${one.to}`).values();
