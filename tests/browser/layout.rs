@@ -54,6 +54,17 @@ const touching = all('#ring :is(.node, .link)').filter((one) => box(one).left <=
 return [left.sort(), touching.length];
 ";
 
+/// Returns the texts that the frame of a node crosses, or would cross if the node were selected.
+const CROSSED_TEXTS: &str = "
+const grown = ({ x, y, width, height }, by) => new DOMRect(x - by, y - by, width + 2 * by, height + 2 * by);
+const texts = all('#ring .node :is(text, .held > *, .slot > *)').filter((one) => one.textContent);
+return all('#ring .halo').flatMap((halo) => {
+  const reach = (parseFloat(getComputedStyle(halo).strokeWidth) / 2) * ring.frame.zoom;
+  const [outer, inner] = [grown(box(halo), reach), grown(box(halo), -reach)];
+  return texts.filter((one) => overlap(box(one), outer) && !isInside(box(one), inner)).map(name);
+});
+";
+
 #[track_caller]
 pub fn measure(page: &Page, what: &str, script: &str) -> serde_json::Value {
     page.until(what, &format!("{HELPERS}{script}"), &[])
@@ -164,6 +175,30 @@ fn page_fits_a_small_laptop_and_the_actions_of_a_node_fit_a_phone() {
         let width = page.script("return document.documentElement.scrollWidth - innerWidth");
         assert!(width.as_i64().expect("a width") <= 0, "{options:?}");
         accessibility::check(&page);
+        page.close();
+    }
+}
+
+#[test]
+fn frame_of_a_selected_node_crosses_no_text() {
+    for nodes in ["3", "9"] {
+        let up = Up::seeded(&["--raft", "--nodes", nodes], 7);
+        up.says(&["time", "step", "--until", "leader"]);
+        up.says(&["isolate", "node-1"]);
+        up.says(&["time", "step", "1s"]);
+
+        let page = Page::open(&up.says(&["open", "--print"]));
+        page.reduce_motion();
+        let has_note = "return byId('drawing').textContent.includes('pre-votes, needs')";
+        page.until("the count of votes", has_note, &[]);
+
+        for (width, height) in [(1280, 720), (1920, 1080)] {
+            page.resize(width, height);
+            measure(&page, "its ring", PROBLEMS);
+
+            let crossed = measure(&page, "the frames", CROSSED_TEXTS);
+            assert_eq!(crossed, json!([]), "{nodes} nodes at {width}");
+        }
         page.close();
     }
 }

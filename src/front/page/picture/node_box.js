@@ -45,6 +45,16 @@ export function timeoutArc(percent) {
   });
 }
 
+/**
+ * The frame of a selected node lies on its border, because notes and neighbours take the room around it. Only a mark has
+ * its frame outside, because its name fills it.
+ * @param {Plate} plate
+ */
+function haloBox({ kind, width, height }) {
+  const extra = kind === "dot" ? 2 : 0;
+  return boxAround([0, 0], { width: width + extra, height: height + extra });
+}
+
 /** A long text gets a smaller font. @param {Element} element @param {string} text @param {number} size @param {number} room */
 function setFittedText(element, text, size, room) {
   if (element.textContent === text) return;
@@ -107,15 +117,15 @@ export class NodeBox {
 
     this.term = svg("text", { class: "term", x: x + width - 8, y: y + 23 });
     this.caption = svg("text", { class: "caption", x: x + 50, y: y + 42 });
-    this.detail = svg("text", { class: "detail", y: y + height + 15 });
+    this.detail = svg("text", { class: "detail", y: y + height + 16 });
     this.placeName(shortName, box);
 
     this.group = svg(
       "g",
       { role: "button" },
       this.title,
-      svg("rect", { class: "halo", ...boxAround([0, 0], { width: width + 10, height: height + 10 }), rx: rx + 4 }),
       svg("rect", { class: "plate", ...box, rx }),
+      svg("rect", { class: "halo", ...haloBox(plate), rx }),
       nodeBadge(this.arc, isFull ? `translate(${x + 26} ${y + 25})` : `translate(${x + 16} 0) scale(.62)`),
       this.name,
       this.term,
