@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use crate::own_request::send;
 use crate::saved;
 use crate::support::Up;
 use crate::webdriver::Page;
@@ -39,4 +40,26 @@ fn labels_numbers_and_the_cause_of_a_loss_are_french() {
 
     assert_eq!(page.script(UNTRANSLATED), json!([]));
     page.close();
+}
+
+#[test]
+fn reason_of_a_node_or_the_control_server_is_french_or_a_quotation() {
+    let up = Up::steady(&["--replication=sync", "--write-timeout=100ms", "--lang=fr"]);
+    let page = Page::open(&up.says(&["open", "--print"]));
+    page.await_one("heading", "node-1 est leader du terme 1");
+    up.says(&["kill", "node-3"]);
+
+    send(&page, "Put", "node-1");
+    page.await_text("il manque node-3");
+    send(&page, "Put", "node-2");
+    page.await_text("il n'est pas le leader");
+
+    page.script("controls.perform('', () => post('/api/nodes/node-3/pause'))");
+    page.await_text("node-3 est en panne");
+
+    page.script("controls.perform('', () => post('/api/nothing'))");
+    page.await_text("message en anglais");
+    let quotation = page.script("return document.querySelector('#result [lang=en]').textContent");
+    assert_eq!(quotation, "unknown route");
+    page.close_despite("Failed to load resource");
 }

@@ -21,6 +21,39 @@ export function labelled(label, text) {
 
 export const LANGUAGE = globalThis.document?.documentElement.lang ?? "en";
 
+/** Begins the keys of the reasons in `WORDS`. `front/words.rs` has the same. */
+const REASON_PREFIX = "reason: ";
+
+/** What a placeholder in a reason stands for: a command, or a word, a list or a mode. `front/words.rs` has the same. */
+const REASON_VALUE = String.raw`cluster [^;]+|\S+(?:(?:,| \+) \S+)*`;
+
+/** Matches a quotation of `sayReason`. It stands between two invisible signs, which only isolate its direction. */
+export const ENGLISH_QUOTATION = /\u2066([^\u2069]*)\u2069/;
+
+/**
+ * Returns a text of a node or of the control server in the language of the page. These always answer in English. A text
+ * that the table lacks becomes a quotation.
+ * @param {string} english
+ */
+export function sayReason(english) {
+  if (LANGUAGE === "en" || !english) return english;
+  if (WORDS.has(english)) return say(english);
+
+  for (const key of WORDS.keys()) {
+    const found = key.startsWith(REASON_PREFIX) && english.match(reasonPattern(key.slice(REASON_PREFIX.length)));
+    if (found) return say(key, found.groups);
+  }
+  return say("message in English: “{text}”", { text: `\u2066${english}\u2069` });
+}
+
+/** @param {string} template */
+function reasonPattern(template) {
+  const escaped = template.replace(/[\\^$.*+?()[\]|]/g, "\\$&");
+  const withValues = escaped.replace(/\{(\w+)\}/g, `(?<$1>${REASON_VALUE})`);
+
+  return new RegExp(`^${withValues}$`);
+}
+
 /** Returns the word for a result of `State.condition`. @param {string} condition */
 export function conditionText(condition) {
   const words = {

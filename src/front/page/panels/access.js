@@ -1,7 +1,7 @@
 // Requests to the control server and the nodes, and the right to change something.
 
 import { byId } from "../base/dom.js";
-import { say } from "../base/words.js";
+import { say, sayReason } from "../base/words.js";
 import { store } from "../recording/store.js";
 
 export const TOKEN = "cluster-token";
@@ -14,6 +14,11 @@ export class Refusal extends Error {
     super(message);
     this.hint = hint;
   }
+}
+
+/** Returns the error for an answer of the control server. @param {{error: {message: string, hint?: string}}} answer */
+function serverRefusal({ error }) {
+  return new Refusal(sayReason(error.message), sayReason(error.hint ?? ""));
 }
 
 /**
@@ -51,7 +56,7 @@ export async function adoptToken() {
   if (!ticket) return;
   const response = await fetch("/api/session", { method: "POST", body: ticket });
   const answer = await response.json();
-  if (!response.ok) throw new Refusal(answer.error.message, answer.error.hint);
+  if (!response.ok) throw serverRefusal(answer);
   sessionStorage.setItem(TOKEN, answer.token);
 }
 
@@ -96,7 +101,7 @@ export async function post(path, body) {
     sessionStorage.removeItem(TOKEN);
     throw earlierRun();
   }
-  throw new Refusal(answer.error.message, answer.error.hint);
+  throw serverRefusal(answer);
 }
 
 /** Sends a request of a client to a node, on the node's own port or through the gateway. Fails if the outcome of a write is unknown. */
@@ -120,7 +125,8 @@ export async function ask(node, method, key, query, content, timeRuns) {
   });
   if (answer.status === 401) throw earlierRun();
   if (isWrite && outcomeOf(answer.status) === "unknown") {
-    throw outcomeUnknown(say("{id} responded: {reason}", { id: node.id, reason: fieldsOf(answer.text).reason ?? answer.text }));
+    const reason = sayReason(fieldsOf(answer.text).reason ?? answer.text);
+    throw outcomeUnknown(say("{id} responded: {reason}", { id: node.id, reason }));
   }
   return answer;
 }
@@ -173,10 +179,7 @@ export function fieldsOf(text) {
  */
 export async function readRecording(query, signal, add, updated) {
   const response = await fetch(`/api/recording?${query}`, { signal });
-  if (!response.ok || !response.body) {
-    const { error } = await response.json();
-    throw new Refusal(error.message, error.hint);
-  }
+  if (!response.ok || !response.body) throw serverRefusal(await response.json());
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
   for (;;) {

@@ -2,7 +2,7 @@
 // The form of the client in the picture. It reads and writes on a chosen node, and shows the command that does the same.
 
 import { byId, onClick, set, setText } from "../base/dom.js";
-import { conditionText, labelled, say } from "../base/words.js";
+import { conditionText, labelled, say, sayReason } from "../base/words.js";
 import { roleWord } from "../picture/node_box.js";
 import { store } from "../recording/store.js";
 import { bareValue } from "../story/texts.js";
@@ -81,7 +81,8 @@ function describeResponse({ call, key, value = "" }, node, { status, text }, sta
     return { short: say("no value"), sentence: say("{node}: the key {key} does not exist", { node, key }) };
 
   if (outcomeOf(status) !== "done") {
-    const reason = [fields.error ?? text, fields.reason].filter(Boolean).join(": ");
+    const error = sayReason(fields.error ?? text);
+    const reason = fields.reason ? labelled(error, sayReason(fields.reason)) : error;
     const hint = state.entries.has(fields.leaderId) ? say("; it follows {leader}", { leader: fields.leaderId }) : "";
     return { short: say("refused"), sentence: say("{node} refused: {reason}", { node, reason }) + hint };
   }

@@ -1,7 +1,7 @@
 // What a user can do to the selected nodes. Each control shows the command that does the same.
 
 import { byId, commandText, html, onClick, set, setText } from "../base/dom.js";
-import { say } from "../base/words.js";
+import { ENGLISH_QUOTATION, say, sayReason } from "../base/words.js";
 import { distinctEnd } from "../picture/labels.js";
 import { timeLeft } from "../recording/cluster_time.js";
 import { store } from "../recording/store.js";
@@ -164,13 +164,24 @@ function choices(recording, selected, election, delayMs, showsAll) {
 /** Shows a result where everybody sees it, and reads it out. */
 export function report(text, isError = false) {
   const line = byId("result");
-  setText(line, text);
+  const parts = text.split(ENGLISH_QUOTATION);
+
+  line.replaceChildren(...parts.map((part, at) => (at % 2 === 1 ? html("span", { lang: "en" }, part) : part)));
   line.classList.toggle("bad", isError);
 }
 
 /** @param {any} error */
 export function reportFailure({ message, hint }) {
   report([message, hint].filter(Boolean).join(" — "), true);
+}
+
+/** @param {string} label Of the control. @param {{ownNote?: string, note?: string, set?: {expect?: string}[]}} answer */
+function resultText(label, { ownNote, note, set: faults }) {
+  if (ownNote) return ownNote;
+  if (note) return sayReason(note);
+
+  const expected = faults?.[0]?.expect;
+  return expected ? sayReason(expected) : say("{label}: done", { label });
 }
 
 export async function copy(text) {
@@ -213,8 +224,7 @@ export class Controls {
 
     try {
       const answer = await request();
-      const expected = answer?.set?.[0]?.expect;
-      report(answer?.note ?? (expected ? say(expected) : say("{label}: done", { label })));
+      report(resultText(label, answer ?? {}));
     } catch (error) {
       reportFailure(error);
     }

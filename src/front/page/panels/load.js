@@ -41,7 +41,7 @@ export class LoadButton {
     const load = await post("/api/load", { running: !this.isRunning });
     this.changes += 1;
     this.draw(load);
-    return { note: load.running ? say("the load sends 10 writes and 10 reads each second") : say("the load has stopped") };
+    return { ownNote: load.running ? say("the load sends 10 writes and 10 reads each second") : say("the load has stopped") };
   }
 
   /** @param {{running: boolean, refusal: string | null} | null} load Null if the cluster does not say. */

@@ -4,7 +4,7 @@
 
 import { html, set, setText, svg } from "../base/dom.js";
 import { plural, shortened } from "../base/format.js";
-import { conditionText, say } from "../base/words.js";
+import { conditionText, say, sayReason } from "../base/words.js";
 import { timeLeft } from "../recording/cluster_time.js";
 import { lastIndex } from "../recording/recording.js";
 import { store } from "../recording/store.js";
@@ -174,10 +174,8 @@ export class NodeBox {
     // Screen readers read the title, and it is the tooltip.
     const texts = [this.term, this.caption, this.detail].map((part) => part.textContent);
     const follows = condition === "follower" && view?.leader ? say("follows {leader}", { leader: view.leader }) : "";
-    setText(
-      this.title,
-      [id, ...texts, follows, state.entries.get(id)?.why, ...plateTexts(content)].filter(Boolean).join(", "),
-    );
+    const why = sayReason(state.entries.get(id)?.why ?? "");
+    setText(this.title, [id, ...texts, follows, why, ...plateTexts(content)].filter(Boolean).join(", "));
 
     const rest = state.time ? (timeLeft(state.time, id) ?? 0) : (view?.deadline ?? t) - t;
     const left = Math.max(0, Math.min(1, rest / timeout));
