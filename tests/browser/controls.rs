@@ -65,6 +65,19 @@ fn one_way_cut_names_its_direction_and_needs_no_prediction() {
 }
 
 #[test]
+fn prediction_is_labelled_and_each_result_is_soon_marked_as_earlier() {
+    let (_up, page) = still(&["--nodes", "3"]);
+    page.click("button", "Kill the leader");
+    page.await_text("prediction: writes will stop");
+    page.await_one("status", "earlier — prediction: writes will stop");
+
+    // A new result takes the place of the label, too.
+    let result = page.script("report('no leader'); return byId('result').textContent");
+    assert_eq!(result, "no leader");
+    page.close();
+}
+
+#[test]
 fn labels_stay_at_their_own_lines() {
     let (up, page) = still(&["--nodes", "3"]);
     page.resize(1280, 720);

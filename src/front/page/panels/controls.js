@@ -1,7 +1,7 @@
 // What a user can do to the selected nodes. Each control shows the command that does the same.
 
 import { byId, commandText, html, onClick, set, setText } from "../base/dom.js";
-import { ENGLISH_QUOTATION, say, sayReason } from "../base/words.js";
+import { ENGLISH_QUOTATION, labelled, say, sayReason } from "../base/words.js";
 import { distinctEnd } from "../picture/labels.js";
 import { timeLeft } from "../recording/cluster_time.js";
 import { store } from "../recording/store.js";
@@ -161,6 +161,12 @@ function choices(recording, selected, election, delayMs, showsAll) {
   return all;
 }
 
+/** How long a result counts as the present, in milliseconds. Any fault, election or write may outdate it. */
+const RESULT_LIFETIME = 3000;
+
+/** @type {ReturnType<typeof setTimeout> | undefined} */
+let resultTimer;
+
 /** Shows a result where everybody sees it, and reads it out. */
 export function report(text, isError = false) {
   const line = byId("result");
@@ -168,6 +174,15 @@ export function report(text, isError = false) {
 
   line.replaceChildren(...parts.map((part, at) => (at % 2 === 1 ? html("span", { lang: "en" }, part) : part)));
   line.classList.toggle("bad", isError);
+
+  // A text that ends in dots tells of a request that waits, and its answer replaces it.
+  clearTimeout(resultTimer);
+  if (text && !text.endsWith(" …")) resultTimer = setTimeout(markResultAsEarlier, RESULT_LIFETIME);
+}
+
+/** A screen reader has read the result already, and must not repeat it for this label. */
+function markResultAsEarlier() {
+  byId("result").prepend(html("i", { "aria-hidden": "true" }, `${say("earlier")} — `));
 }
 
 /** @param {any} error */
@@ -181,7 +196,7 @@ function resultText(label, { ownNote, note, set: faults }) {
   if (note) return sayReason(note);
 
   const expected = faults?.[0]?.expect;
-  return expected ? sayReason(expected) : say("{label}: done", { label });
+  return expected ? labelled(say("prediction"), sayReason(expected)) : say("{label}: done", { label });
 }
 
 export async function copy(text) {
