@@ -1,5 +1,8 @@
 //! Events in words. Each sentence continues the name of the node that reports the event.
 
+use std::borrow::Cow;
+use std::time::Duration;
+
 use crate::base::event::{Event, Loss, LostWrite};
 use crate::base::text::format_count;
 use crate::base::types::{Election, Mode, NodeId, RaftOptions};
@@ -13,6 +16,17 @@ pub enum Lang {
     /// French, the language of the course chapter.
     Fr,
 }
+
+/// Formats the English or the French text.
+macro_rules! say {
+    ($lang:expr, $english:literal, $french:literal) => {
+        match $lang {
+            $crate::base::event::event_text::Lang::En => format!($english),
+            $crate::base::event::event_text::Lang::Fr => format!($french),
+        }
+    };
+}
+pub(crate) use say;
 
 impl Lang {
     /// Returns the event in words, without its node and time. Texts from clients and servers are not escaped.
@@ -31,8 +45,11 @@ impl Lang {
     /// Returns the function that puts the events of a recording into words.
     pub(crate) fn recorded_words(self, mode: Mode, raft: RaftOptions) -> fn(&Event) -> String {
         let has_pre_vote = mode.election == Election::Raft && raft.pre_vote;
+        let is_bully = mode.election == Election::Bully;
 
         match (self, has_pre_vote) {
+            (Lang::En, _) if is_bully => |event| Lang::En.recorded_bully_sentence(event),
+            (Lang::Fr, _) if is_bully => |event| Lang::Fr.recorded_bully_sentence(event),
             (Lang::En, false) => |event| Lang::En.recorded_sentence(event),
             (Lang::Fr, false) => |event| Lang::Fr.recorded_sentence(event),
             (Lang::En, true) => |event| Lang::En.sentence_with_pre_vote(event),
@@ -48,7 +65,57 @@ impl Lang {
         }
     }
 
-    /// The same for a node that uses pre-vote. After its timeout, it only asks whether it could win an election. The
+    fn recorded_bully_sentence(self, event: &Event) -> String {
+        self.bully_sentence(event)
+            .unwrap_or_else(|| self.recorded_sentence(event))
+    }
+
+    /// Returns the sentence of an event if it differs with `bully`. There, a higher id starts an election although it
+    /// hears a leader, which steps down before that id has won.
+    pub(crate) fn bully_sentence(self, event: &Event) -> Option<String> {
+        match event {
+            Event::ElectionStarted { term } => Some(say!(
+                self,
+                "hears no leader with a higher id in term {term}, and starts an election",
+                "n'entend aucun leader d'id plus grand au terme {term}, et démarre une élection"
+            )),
+            Event::SteppedDown {
+                term,
+                leader: Some(leader),
+            } => Some(say!(
+                self,
+                "steps down for {leader} in term {term}",
+                "se retire pour {leader} au terme {term}"
+            )),
+            _ => None,
+        }
+    }
+
+    /// Returns an event to put into words. A fault that lasts `for_us` of virtual time ends at no known time of day.
+    pub(crate) fn with_virtual_duration(
+        self,
+        event: &Event,
+        for_us: Option<u64>,
+    ) -> Cow<'_, Event> {
+        let (Event::FaultInjected { name, what, by, .. }, Some(for_us)) = (event, for_us) else {
+            return Cow::Borrowed(event);
+        };
+
+        let duration = humantime::format_duration(Duration::from_micros(for_us));
+        Cow::Owned(Event::FaultInjected {
+            name: name.clone(),
+            what: say!(
+                self,
+                "{what}, for {duration} of virtual time",
+                "{what}, pendant {duration} de temps virtuel"
+            ),
+            until: None,
+            by: by.clone(),
+        })
+    }
+
+    /// Like [`Lang::recorded_sentence`], for a node that uses pre-vote.
+    /// After its timeout, it only asks whether it could win an election. The
     /// event does not say so, because it is the same in every mode.
     fn sentence_with_pre_vote(self, event: &Event) -> String {
         let Event::ElectionStarted { term } = event else {
@@ -63,17 +130,6 @@ impl Lang {
         }
     }
 }
-
-/// Formats the English or the French text.
-macro_rules! say {
-    ($lang:expr, $english:literal, $french:literal) => {
-        match $lang {
-            $crate::base::event::event_text::Lang::En => format!($english),
-            $crate::base::event::event_text::Lang::Fr => format!($french),
-        }
-    };
-}
-pub(crate) use say;
 
 fn english(event: &Event) -> String {
     match event {

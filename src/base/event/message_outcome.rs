@@ -19,6 +19,13 @@ pub(crate) enum MessageOutcome {
     Held,
 }
 
+impl MessageOutcome {
+    /// Whether it happens when the message is sent, so that another outcome follows.
+    pub(crate) fn is_at_sender(self) -> bool {
+        matches!(self, MessageOutcome::Resent | MessageOutcome::Held)
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(
     tag = "code",
@@ -64,6 +71,7 @@ pub(crate) enum Reason {
     Unacknowledged,
 
     LinkFault,
+    DroppedByUser,
     ReceiverDown,
     SenderDown,
     ReceiverPaused,
@@ -98,9 +106,8 @@ impl Reason {
             | EarlierIncarnation
             | NotAwaited => MessageOutcome::Ignored,
             Unacknowledged => MessageOutcome::Resent,
-            LinkFault | ReceiverDown | SenderDown | ReceiverPaused | QueueFull | RealTimeout => {
-                MessageOutcome::Lost
-            }
+            LinkFault | DroppedByUser | ReceiverDown | SenderDown | ReceiverPaused | QueueFull
+            | RealTimeout => MessageOutcome::Lost,
             Hold { .. } => MessageOutcome::Held,
         }
     }
@@ -112,6 +119,7 @@ impl Reason {
             Reason::StaleLeader { .. }
                 | Reason::StaleResponse { .. }
                 | Reason::EarlierIncarnation
+                | Reason::DroppedByUser
                 | Reason::RealTimeout
         )
     }

@@ -7,6 +7,8 @@ use clap_complete::engine::ArgValueCandidates;
 use serde::Serialize;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use futures_util::stream::{self, StreamExt};
+
 use crate::base::error_code::ErrorCode;
 use crate::base::order::Sort;
 use crate::base::text::{clean, clean_lines, join};
@@ -24,6 +26,7 @@ use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
 use crate::client::data::{DataClient, FailedRead, RequestError, split_token};
 use crate::model::wire::control::NodeAddress;
 use crate::model::wire::data::Consistency;
+use crate::model::wire::time::TimePace;
 
 /// How long a linearizable read waits for a new leader.
 const ELECTION_WAIT: Duration = WRITE_TIMEOUT;
@@ -288,9 +291,13 @@ async fn get_from_all(
     let reads = nodes
         .iter()
         .map(|node| client.read(&node.url, key, args.consistency));
-    let answers = args
-        .await_read(futures_util::future::join_all(reads), &time)
-        .await;
+
+    // With stopped time, no race may decide the order of the reads. Linearizable ones must all wait for the same step.
+    let takes_turns = args.consistency != Consistency::Linearizable
+        && time.state().await.pace == TimePace::Stopped;
+    let at_once = if takes_turns { 1 } else { nodes.len().max(1) };
+    let reads = stream::iter(reads).buffered(at_once).collect::<Vec<_>>();
+    let answers = args.await_read(reads, &time).await;
 
     let mut rows = Vec::new();
     for (NodeAddress { id: node, .. }, answer) in nodes.iter().zip(&answers) {

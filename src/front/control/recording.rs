@@ -10,8 +10,9 @@ use axum::extract::{RawQuery, State};
 use axum::response::Response;
 use futures_util::stream::{self, StreamExt};
 use http::{StatusCode, header};
-use tokio::sync::{Notify, broadcast};
-use tokio::time::{Instant, timeout_at};
+use tokio::sync::{Notify, broadcast, watch};
+use tokio::time::{Instant, timeout, timeout_at};
+use tracing::debug;
 
 use crate::base::error_code::ErrorCode;
 use crate::base::event::event_text::Lang;
@@ -46,12 +47,17 @@ const MAX_EXPLAINED: usize = 3;
 /// How many updates may wait for a slow page. It then has to connect again.
 const MAX_WAITING: usize = 100;
 
+/// How long a reader waits for the records of what has just happened.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// Sends new records to all open pages. They share each update.
 pub(super) struct Feed {
     /// The time of the last record that was sent.
     sent: Mutex<u64>,
     updates: broadcast::Sender<Bytes>,
     page_opened: Notify,
+    /// The number of the last event that the recording has.
+    last_event: watch::Sender<u64>,
 }
 
 impl Default for Feed {
@@ -60,6 +66,7 @@ impl Default for Feed {
             sent: Mutex::default(),
             updates: broadcast::Sender::new(MAX_WAITING),
             page_opened: Notify::new(),
+            last_event: watch::Sender::new(0),
         }
     }
 }
@@ -110,7 +117,7 @@ impl Feed {
 pub(super) async fn run<E: Engine>(shared: &ControlState<E>) {
     if let Some(recorder) = shared.engine.recorder() {
         tokio::join!(
-            record(&*shared.engine, recorder, french(shared, recorder)),
+            record(shared, recorder),
             collect(recorder),
             shared.feed.run(recorder)
         );
@@ -139,7 +146,10 @@ async fn collect(recorder: &Recorder) {
 }
 
 /// Records the events and the state of a cluster until it stops.
-async fn record(engine: &impl Engine, recorder: &Recorder, french: Option<French>) {
+async fn record<E: Engine>(shared: &ControlState<E>, recorder: &Recorder) {
+    let engine = &*shared.engine;
+    let french = french(shared, recorder);
+    let timing_of = |seq| shared.host.as_ref()?.core().events.timing_of(seq);
     let set_cluster = |cluster: &ClusterView| {
         let mut cluster = cluster.clone();
         if let Some(french) = french {
@@ -185,9 +195,11 @@ async fn record(engine: &impl Engine, recorder: &Recorder, french: Option<French
                 }
                 // Views show replicated entries, and there are many such events.
                 if !matches!(record.event, Event::Replicated { .. }) {
-                    recorder.add_explained_event(&record, &explained);
+                    let timing = timing_of(seq).unwrap_or_default();
+                    recorder.add_explained_event(&record, timing, &explained);
                     has_changed = true;
                 }
+                shared.feed.last_event.send_replace(seq);
                 if record.event == Event::Stopping {
                     return;
                 }
@@ -269,6 +281,23 @@ pub(super) async fn page<E: Engine>(State(shared): Shared<E>) -> Response {
         .expect("the URLs in the policy are ASCII, and the other headers are constant")
 }
 
+/// Lets a reader see all that has happened before its request, although other tasks record it.
+async fn catch_up<E: Engine>(shared: &ControlState<E>, recorder: &Recorder) {
+    let last_event = shared.engine.last_event();
+    let mut recorded = shared.feed.last_event.subscribe();
+
+    let caught_up = async {
+        if let Some(host) = &shared.host {
+            host.core().await_responses().await;
+        }
+        recorded.wait_for(|seq| *seq >= last_event).await.is_ok()
+    };
+    if timeout(CATCH_UP_TIMEOUT, caught_up).await.is_err() {
+        debug!("the recording is behind, and a reader gets what it has");
+    }
+    recorder.collect();
+}
+
 /// Sends the recording as lines of JSON, and then what follows.
 pub(super) async fn stream<E: Engine>(
     State(shared): Shared<E>,
@@ -277,7 +306,7 @@ pub(super) async fn stream<E: Engine>(
     let Some(recorder) = shared.engine.recorder() else {
         return no_recording();
     };
-    recorder.collect();
+    catch_up(&shared, recorder).await;
     let query = query.as_deref();
     let number = |name| query_number(query, name);
     let (lines, updates) = shared.feed.open(recorder, |recording| {

@@ -177,7 +177,7 @@ impl Kind {
 
         if is_heartbeat || is_new_deadline || has("state") || has("operation") {
             Kind::Routine
-        } else if has("message") || lists_messages {
+        } else if has("message") || has("step") || lists_messages {
             Kind::Message
         } else if has("cluster") {
             Kind::Fault

@@ -13,7 +13,7 @@ use crate::base::types::{Election, NodeId};
 use crate::front::views::lines::{event_line, label, time_of_day};
 use crate::hosts::cluster::clock::rfc3339;
 use crate::model::wire::control::{ClusterInfo, EventRecord};
-use crate::model::wire::log::{FEW_NODES, FactRecord, LogItem, SAME_TIME};
+use crate::model::wire::log::{FEW_NODES, FactRecord, LogItem, LoggedEvent, SAME_TIME};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -203,7 +203,7 @@ impl LogStyle {
 
     fn line(self, item: &LogItem) -> Option<Line> {
         let line = match item {
-            LogItem::Event(record) => Line::of_event(record, &self.event_sentence(&record.event)),
+            LogItem::Event(logged) => Line::of_event(&logged.record, &self.event_sentence(logged)),
             LogItem::Fact(record) if self.hides(&record.fact) => return None,
             LogItem::Fact(record) => Line::of_fact(record, self.lang),
         };
@@ -212,24 +212,13 @@ impl LogStyle {
         Some(Line { general, ..line })
     }
 
-    /// With `bully`, a higher id starts an election although it hears a leader, which steps down before that id has won.
-    fn event_sentence(self, event: &Event) -> String {
-        match event {
-            Event::ElectionStarted { term } if self.is_bully => say!(
-                self.lang,
-                "hears no leader with a higher id in term {term}, and starts an election",
-                "n'entend aucun leader d'id plus grand au terme {term}, et démarre une élection"
-            ),
-            Event::SteppedDown {
-                term,
-                leader: Some(leader),
-            } if self.is_bully => say!(
-                self.lang,
-                "steps down for {leader} in term {term}",
-                "se retire pour {leader} au terme {term}"
-            ),
-            _ => event_line(self.lang, event),
-        }
+    fn event_sentence(self, logged: &LoggedEvent) -> String {
+        let event = self
+            .lang
+            .with_virtual_duration(&logged.record.event, logged.for_us);
+        let of_bully = self.lang.bully_sentence(&event).filter(|_| self.is_bully);
+
+        of_bully.unwrap_or_else(|| event_line(self.lang, &event))
     }
 
     fn hides(self, fact: &Fact) -> bool {
@@ -277,7 +266,7 @@ impl LogStyle {
 
 fn general_sentence(lang: Lang, item: &LogItem) -> Option<String> {
     match item {
-        LogItem::Event(record) => match &record.event {
+        LogItem::Event(logged) => match &logged.record.event {
             Event::WaitingForLeader { .. } => Some(say!(
                 lang,
                 "waits for another node to lead",

@@ -5,8 +5,9 @@ use crate::base::event::Event;
 use crate::base::event::event_text::{Lang, say};
 use crate::base::types::NodeId;
 use crate::front::views::log_lines::LogStyle;
-use crate::front::views::step_events::{arrival_text, event_text};
+use crate::front::views::step_events::event_text;
 use crate::front::views::time::span_text;
+use crate::model::recording::outcome_text::{arrival_text, timer_text};
 use crate::model::wire::log::LogItem;
 use crate::model::wire::time::{
     EventSubject, StepDetail, StepEvent, TimeReport, TimeState, TimedChange, TimedSentence,
@@ -121,11 +122,7 @@ impl StepText {
             }
         }
         for node in change.timed_out.iter().filter(|node| is_untold(node)) {
-            sentences.push(say!(
-                lang,
-                "a timer of {node} expires",
-                "un délai de {node} expire"
-            ));
+            sentences.push(timer_text(node, lang));
         }
         sentences
     }
@@ -133,7 +130,7 @@ impl StepText {
 
 fn event_of(item: &LogItem) -> Option<&Event> {
     match item {
-        LogItem::Event(record) => Some(&record.event),
+        LogItem::Event(logged) => Some(&logged.record.event),
         _ => None,
     }
 }

@@ -1,214 +1,24 @@
 //! One sentence for what has become of a message, or of a write whose client does not wait.
 
 use crate::base::event::event_text::{Lang, say};
-use crate::base::event::message_outcome::{MessageOutcome, Reason};
 use crate::base::text::clean;
-use crate::front::views::time::content_text;
+use crate::front::words::say_reason;
+use crate::model::recording::outcome_text::outcome_text;
 use crate::model::recording::shorten;
-use crate::model::wire::time::{EventSubject, TravellingMessage, WriteAnswer, WriteResult};
+use crate::model::wire::time::{EventSubject, WriteAnswer, WriteResult};
 
 pub(super) fn event_text(subject: &EventSubject, is_verbose: bool, lang: Lang) -> String {
-    let (message, reason) = match subject {
-        EventSubject::Answer(answer) => return answer_text(answer, lang),
+    match subject {
+        EventSubject::Answer(answer) => answer_text(answer, lang),
         EventSubject::Message {
             message, reason, ..
-        } => (message, reason),
-    };
-    let TravellingMessage {
-        number, from, to, ..
-    } = message;
-    let text = content_text(message, is_verbose);
-
-    let outcome = match reason.outcome() {
-        MessageOutcome::Delivered => arrival_text(message, is_verbose, lang),
-        MessageOutcome::Rejected => say!(
-            lang,
-            "{to} rejects {text} from {from}",
-            "{to} rejette {text} de {from}"
-        ),
-        MessageOutcome::Ignored => say!(
-            lang,
-            "{to} ignores {text} from {from}",
-            "{to} ignore {text} de {from}"
-        ),
-        MessageOutcome::Resent => say!(
-            lang,
-            "{from} resends {text} to {to}",
-            "{from} renvoie {text} à {to}"
-        ),
-        MessageOutcome::Lost => say!(
-            lang,
-            "{text} from {from} to {to} is lost",
-            "{text} de {from} à {to} se perd"
-        ),
-        MessageOutcome::Held => say!(
-            lang,
-            "{text} from {from} to {to} is held",
-            "{text} de {from} à {to} attend"
-        ),
-    };
-
-    match reason_text(reason, message, lang) {
-        Some(why) => say!(
-            lang,
-            "{outcome} (message {number}): {why}",
-            "{outcome} (message {number}) : {why}"
-        ),
-        None => format!("{outcome} (message {number})"),
+        } => outcome_text(message, reason, is_verbose, lang),
     }
 }
 
-pub(super) fn arrival_text(message: &TravellingMessage, is_verbose: bool, lang: Lang) -> String {
-    let TravellingMessage { from, to, .. } = message;
-    let text = content_text(message, is_verbose);
-
-    say!(
-        lang,
-        "{to} gets {text} from {from}",
-        "{to} reçoit de {from} {text}"
-    )
-}
-
-fn reason_text(reason: &Reason, message: &TravellingMessage, lang: Lang) -> Option<String> {
-    let TravellingMessage { from, to, .. } = message;
-
-    Some(match reason {
-        Reason::Arrived => return None,
-        Reason::SentBeforeCut => say!(
-            lang,
-            "it was sent before the link was cut",
-            "envoyé avant la coupure du lien"
-        ),
-        Reason::SentBeforeKill => say!(
-            lang,
-            "it was sent before {from} died",
-            "envoyé avant la mort de {from}"
-        ),
-
-        Reason::StaleLeader { term, current_term }
-        | Reason::StaleResponse { term, current_term } => say!(
-            lang,
-            "term {term} is stale, {to} is in term {current_term}",
-            "le terme {term} est périmé, {to} est au terme {current_term}"
-        ),
-        Reason::NotAcceptedAsLeader => say!(
-            lang,
-            "it does not accept {from} as its leader",
-            "il n'accepte pas {from} comme leader"
-        ),
-        Reason::LogMismatch {
-            prev_index,
-            last_index,
-            ..
-        } if last_index < prev_index => say!(
-            lang,
-            "it lacks entry {prev_index}, its log ends at {last_index}",
-            "il lui manque l'entrée {prev_index}, son journal finit à {last_index}"
-        ),
-        Reason::LogMismatch {
-            prev_index,
-            prev_term,
-            ..
-        } => say!(
-            lang,
-            "its entry {prev_index} does not match the leader's, of term {prev_term}",
-            "son entrée {prev_index} diffère de celle du leader, du terme {prev_term}"
-        ),
-        Reason::ConflictsWithApplied { index } => say!(
-            lang,
-            "it has applied another entry {index}",
-            "il a appliqué une autre entrée {index}"
-        ),
-        Reason::MissingChunk => say!(
-            lang,
-            "it lacks an earlier chunk",
-            "il lui manque un morceau précédent"
-        ),
-        Reason::DiskFailed => say!(lang, "its disk has failed", "son disque est en panne"),
-
-        Reason::AlreadyStored => say!(
-            lang,
-            "it already has these entries",
-            "il a déjà ces entrées"
-        ),
-        Reason::AlreadyMatched { match_index } => say!(
-            lang,
-            "matchIndex is already {match_index}",
-            "matchIndex vaut déjà {match_index}"
-        ),
-        Reason::NotLeader => say!(lang, "it is not the leader", "il n'est pas le leader"),
-        Reason::NotFromFollower => say!(lang, "{from} does not follow it", "{from} ne le suit pas"),
-        Reason::NotCandidate => say!(
-            lang,
-            "it is no longer a candidate",
-            "il n'est plus candidat"
-        ),
-        Reason::RepeatedVote => say!(
-            lang,
-            "it has already counted this vote",
-            "il a déjà compté ce vote"
-        ),
-        Reason::EarlierIncarnation => say!(
-            lang,
-            "the request is older than a restart of {from}",
-            "la demande précède un redémarrage de {from}"
-        ),
-        Reason::NotAwaited => say!(
-            lang,
-            "it no longer waits for this response",
-            "il n'attend plus cette réponse"
-        ),
-
-        Reason::Unacknowledged => say!(
-            lang,
-            "it has no valid acknowledgement",
-            "il n'a pas d'accusé de réception valable"
-        ),
-
-        Reason::LinkFault => say!(
-            lang,
-            "a fault of this link drops it",
-            "une panne de ce lien le supprime"
-        ),
-        Reason::ReceiverDown => say!(lang, "{to} went down", "{to} est tombé"),
-        Reason::SenderDown => say!(
-            lang,
-            "{from} went down before it had the bandwidth",
-            "{from} est tombé avant d'avoir la bande passante"
-        ),
-        Reason::ReceiverPaused => say!(
-            lang,
-            "{to} was paused for an election timeout",
-            "{to} est resté en pause tout un délai d'élection"
-        ),
-        Reason::QueueFull => say!(
-            lang,
-            "too many messages are queued",
-            "trop de messages attendent"
-        ),
-        Reason::RealTimeout => say!(
-            lang,
-            "a real timeout or I/O error has ended the request, so another run may differ",
-            "un délai réel ou une erreur d'E/S a arrêté la requête, donc une autre exécution peut différer"
-        ),
-
-        Reason::Hold { is_duplicate } => {
-            let hold = message.hold.as_ref()?;
-            if *is_duplicate {
-                say!(
-                    lang,
-                    "{hold} keeps this duplicate, and the original passes",
-                    "{hold} retient ce doublon, et l'original passe"
-                )
-            } else {
-                say!(lang, "{hold} keeps it", "{hold} le retient")
-            }
-        }
-    })
-}
-
 fn answer_text(answer: &WriteAnswer, lang: Lang) -> String {
-    let WriteAnswer { node, why, .. } = answer;
+    let node = &answer.node;
+    let why = say_reason(lang, &answer.why);
     let key = shorten(answer.key.as_str());
     let write = clean(&match &answer.value {
         Some(value) => format!("put {key} = {value}"),

@@ -55,13 +55,8 @@ fn message_row(message: &TravellingMessage, is_verbose: bool) -> String {
 }
 
 pub(crate) fn message_text(message: &TravellingMessage, is_verbose: bool) -> String {
-    let content = content_text(message, is_verbose);
+    let content = message.content(is_verbose);
     format!("{} → {}: {content}", message.from, message.to)
-}
-
-pub(super) fn content_text(message: &TravellingMessage, is_verbose: bool) -> &str {
-    let rpc = message.rpc.as_ref().filter(|_| is_verbose);
-    rpc.unwrap_or(&message.text)
 }
 
 fn timer_text(timer: &NodeTimer) -> String {

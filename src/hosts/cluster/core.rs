@@ -1,6 +1,9 @@
 //! What every cluster has, whatever runs its nodes: faults, events, links and the recorder.
 
 use std::sync::{Arc, MutexGuard, Weak};
+use std::time::Duration;
+
+use tokio::time::sleep;
 
 use crate::base::event::Event;
 use crate::base::rng::Rng;
@@ -12,7 +15,7 @@ use crate::hosts::cluster::faults::FaultRegistry;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::net::Network;
 use crate::model::engine::EngineError;
-use crate::model::recording::Recorder;
+use crate::model::recording::{Recorder, Timestamp};
 
 pub(crate) struct ClusterCore {
     name: String,
@@ -43,10 +46,12 @@ impl ClusterCore {
         recorder: Option<Recorder>,
         seeds: Rng,
     ) -> Arc<ClusterCore> {
+        net.time().record_into(recorder.clone());
+
         Arc::new(ClusterCore {
             name: name.to_owned(),
             host,
-            events: Arc::default(),
+            events: Arc::new(EventLog::new(recorder.clone())),
             net,
             recorder,
             fault_registry: FaultRegistry::default(),
@@ -69,6 +74,26 @@ impl ClusterCore {
 
     pub(crate) fn report(&self, node: Option<NodeId>, event: Event) {
         self.events.add(node, event);
+    }
+
+    pub(crate) fn timestamp(&self) -> Option<Timestamp> {
+        self.recorder.as_ref().map(Recorder::timestamp)
+    }
+
+    /// Waits until the ports have recorded the operations that have ended by now. The port of a paused node cannot.
+    pub(crate) async fn await_responses(&self) {
+        let Some(recorder) = &self.recorder else {
+            return;
+        };
+
+        let now = recorder.timestamp();
+        while recorder
+            .ports_behind(now)
+            .iter()
+            .any(|node| !self.is_paused(node))
+        {
+            sleep(Duration::from_millis(1)).await;
+        }
     }
 
     /// Begins a command that reaches this cluster.

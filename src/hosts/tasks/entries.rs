@@ -4,15 +4,13 @@
 
 use std::collections::VecDeque;
 
-use crate::base::event::event_text::{Lang, say};
-use crate::base::text::clean;
+use crate::base::event::event_text::Lang;
 use crate::base::types::{Index, NodeId, index_of};
 use crate::hosts::tasks::Cluster;
 use crate::hosts::tasks::slot::SlotState;
 use crate::hosts::tasks::view::ReadView;
-use crate::model::recording::shorten;
+use crate::model::recording::message_text::command_text;
 use crate::model::wire::entries::{FollowerIndexes, LogEntry, LogTail, LogTails};
-use crate::replica::kv::Command;
 use crate::replica::protocol::log::Log;
 use crate::replica::protocol::{DurableState, Entry};
 
@@ -117,17 +115,4 @@ fn tail_in_view(view: &ReadView) -> LogTail {
         entries: view.recent_entries.describe(status.commit),
         followers: followers.collect(),
     }
-}
-
-pub(super) fn command_text(command: &Command, lang: Lang) -> String {
-    let text = match command {
-        Command::Put { key, value, .. } => {
-            format!("{} = {}", shorten(key.as_str()), shorten(value.as_str()))
-        }
-        Command::Delete { key, .. } => format!("delete {}", shorten(key.as_str())),
-        Command::Noop => "no-op".to_owned(),
-        Command::Members(_) => say!(lang, "members", "membres"),
-    };
-
-    clean(&text)
 }

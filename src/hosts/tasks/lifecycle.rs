@@ -12,6 +12,7 @@ use crate::hosts::tasks::node_task::RunningNode;
 use crate::hosts::tasks::slot::{Slot, SlotState, recover_disk};
 use crate::model::engine::{Caller, Engine, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault};
+use crate::model::recording::EventTiming;
 use crate::replica::disk::DiskError;
 use crate::replica::protocol::Node;
 
@@ -135,10 +136,19 @@ impl Cluster {
         // Record the kill before the port refuses, so that an observer does not take it for a crash.
         slot.set_desired(false);
 
+        // In the recording, the kill comes before the requests and messages that end with the node.
+        let timing = EventTiming {
+            timestamp: self.core.timestamp(),
+            ..EventTiming::default()
+        };
+        if let Some(recorder) = &self.core.recorder {
+            recorder.end_operations_of(id);
+        }
+
         // End the node, and reserve its port at once, so that no other process takes it.
         let disk = node.kill().await;
         if let Some(event) = occasion {
-            self.report(Some(id.clone()), event);
+            self.core.events.add_timed(Some(id.clone()), event, timing);
         }
         let reserved = ReservedPort::for_dead_node(slot.address).await;
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -17,9 +17,7 @@ use crate::base::event::message_outcome::Reason;
 use crate::base::event::{EntryRange, Event, Loss};
 use crate::base::rng::Rng;
 use crate::base::task;
-use crate::base::types::{
-    ClusterId, DiskId, Election, EntryId, Index, Members, NodeId, Role, Time, sooner,
-};
+use crate::base::types::{ClusterId, DiskId, Election, Index, Members, NodeId, Role, Time, sooner};
 use crate::base::value::Key;
 use crate::hosts::cluster::acknowledged::LogChange;
 use crate::hosts::cluster::clock::Clock;
@@ -36,7 +34,7 @@ use crate::hosts::tasks::time::{NodeOutlook, Timers, await_idle};
 use crate::hosts::tasks::transport::Transport;
 use crate::hosts::tasks::view::{ReadView, SharedView};
 use crate::model::engine::{Caller, EngineError};
-use crate::model::recording::{NodeRecorder, WriteCounters};
+use crate::model::recording::{NodeRecorder, OpenOperation, WriteCounters};
 use crate::model::wire::time::WriteAnswer;
 use crate::model::wire::triggers::Moment;
 use crate::replica::disk::{Disk, DiskError};
@@ -238,7 +236,10 @@ impl RunningNode {
 
     /// Confirms that this node leads: a majority has to answer it first (§6.4 of the Raft dissertation).
     pub fn confirm_leadership(&self) -> impl Future<Output = Reply> + use<> {
-        ask(self.inbox(), |reply_to| TaskInput::Read { reply_to })
+        ask(self.inbox(), |reply_to| TaskInput::Read {
+            operation: None,
+            reply_to,
+        })
     }
 
     /// Asks the leader to transfer its leadership.
@@ -295,6 +296,7 @@ pub(super) enum TaskInput {
     Write(ClientWrite),
     /// A client's linearizable read.
     Read {
+        operation: Option<Arc<OpenOperation>>,
         reply_to: oneshot::Sender<Reply>,
     },
     ChangeMembership {
@@ -366,14 +368,11 @@ pub(super) struct ClientWrite {
     pub(super) preconditions: Option<Arc<Preconditions>>,
     /// Present if a trigger may inject a fault during this request.
     pub(super) watched: Option<Arc<WatchedRequest>>,
-    pub(super) entry: Option<EntrySlot>,
+    pub(super) operation: Option<Arc<OpenOperation>>,
     /// The client does not wait, so a step reports the answer.
     pub(super) is_detached: bool,
     pub(super) reply_to: oneshot::Sender<Reply>,
 }
-
-/// Tells the recording which entry a write has made. Most replies do not name it.
-pub(super) type EntrySlot = Arc<OnceLock<EntryId>>;
 
 /// The response to a peer's message.
 pub(super) enum PeerReply {
@@ -394,7 +393,7 @@ fn reject(input: TaskInput) {
             role: Role::Follower,
             leader: None,
         })),
-        TaskInput::Read { reply_to }
+        TaskInput::Read { reply_to, .. }
         | TaskInput::ChangeMembership { reply_to, .. }
         | TaskInput::Transfer { reply_to, .. } => {
             let reason = "the disk of this node failed".to_owned();
@@ -423,6 +422,8 @@ struct PendingRequests {
     clients: BTreeMap<RequestId, (oneshot::Sender<Reply>, Option<WritePreview>)>,
     /// The writes whose answers a step reports.
     detached: BTreeMap<RequestId, WritePreview>,
+    /// The requests whose replies get their place in the recording here.
+    operations: BTreeMap<RequestId, Arc<OpenOperation>>,
     next_request: u64,
 }
 
@@ -436,6 +437,12 @@ impl PendingRequests {
         let request = RequestId(self.next_request);
         self.clients.insert(request, (reply_to, write));
         request
+    }
+
+    fn record(&mut self, request: RequestId, operation: Option<Arc<OpenOperation>>) {
+        if let Some(operation) = operation {
+            self.operations.insert(request, operation);
+        }
     }
 
     /// Registers a request that the cluster sent for `caller`. Returns `None` if the request must not be executed,
@@ -728,14 +735,13 @@ impl NodeTask {
         }
 
         // Send the messages, reply to the clients, and respond to the peers. A peer enqueues its response itself, so
-        // only this order numbers the messages of a step without a race.
+        // only this order numbers and records the messages of a step without a race.
         self.spare_output = effects.release(self);
+        self.report_batch(log_change);
         for (peer, response) in batch.responses {
             // Sending fails only if the peer has closed its connection.
             let _ = peer.send(response);
         }
-
-        self.report_batch(log_change);
     }
 
     /// Steps the node with each input and with its timers. Nothing leaves the node yet.
@@ -839,8 +845,12 @@ impl NodeTask {
         match input {
             // Requests of clients.
             TaskInput::Write(write) => self.handle_write(now, write, batch),
-            TaskInput::Read { reply_to } => {
+            TaskInput::Read {
+                operation,
+                reply_to,
+            } => {
                 let request = self.pending.register(reply_to, None);
+                self.pending.record(request, operation);
                 self.step(now, Input::Read { request }, None, batch);
             }
 
@@ -922,6 +932,7 @@ impl NodeTask {
         let preview = (write.key.clone(), value);
         let detached = write.is_detached.then(|| preview.clone());
         let request = self.pending.register(write.reply_to, Some(preview));
+        self.pending.record(request, write.operation.clone());
         if let Some(preview) = detached {
             self.pending.detached.insert(request, preview);
         }
@@ -941,10 +952,10 @@ impl NodeTask {
         }
 
         batch.logged.extend(write.watched);
-        if let Some(slot) = write.entry
+        if let Some(operation) = write.operation
             && let Some(entry) = self.node.log().last()
         {
-            slot.get_or_init(|| entry);
+            operation.entry.get_or_init(|| entry);
         }
     }
 
@@ -1094,6 +1105,14 @@ impl NodeTask {
         }
     }
 
+    fn end_operation(&mut self, request: RequestId) {
+        if let Some(operation) = self.pending.operations.remove(&request)
+            && let Some(recorder) = &self.context.recorder
+        {
+            operation.end(recorder);
+        }
+    }
+
     fn emit(&self, event: Event) {
         (self.context.events)(&self.node.config().id, event);
     }
@@ -1106,20 +1125,23 @@ impl NodeTask {
         responses: Vec<(oneshot::Sender<PeerReply>, PeerReply)>,
     ) {
         let why = error.to_string();
+        self.view.set_disk_error(why.clone());
         let reason = format!("the disk of this node failed: {why}");
+        let cannot_start = false;
+        self.emit(Event::DiskFailed { why, cannot_start });
+
         self.abandon_detached_writes(&reason);
         let unknown = Reply::Unknown { reason };
         for (peer, _) in responses {
             let _ = peer.send(PeerReply::DiskFailed);
         }
-        for (client, _) in std::mem::take(&mut self.pending.clients).into_values() {
+        for (request, (client, _)) in std::mem::take(&mut self.pending.clients) {
+            self.end_operation(request);
             // Sending fails only if the client has closed its connection.
             let _ = client.send(unknown.clone());
         }
+
         self.lost.clear();
-        self.view.set_disk_error(why.clone());
-        let cannot_start = false;
-        self.emit(Event::DiskFailed { why, cannot_start });
         self.transport.abort();
         self.has_failed = true;
         self.retry.record_failure(self.context.clock.now());
@@ -1190,6 +1212,7 @@ impl Host for NodeTask {
             return;
         };
 
+        self.end_operation(request);
         if let Some(write) = self.pending.detached.remove(&request) {
             self.report_answer(write, &reply);
         }

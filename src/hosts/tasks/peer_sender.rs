@@ -15,7 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::StatusCode;
 use tokio::sync::{Notify, mpsc};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::base::event::message_outcome::Reason;
@@ -144,7 +144,6 @@ impl SenderContext {
                 return false;
             }
 
-            let arrives = Instant::now().into_std();
             let sent = stop.run_until_cancelled(inbox.send(response)).await;
             let is_heard = matches!(sent, Some(Ok(())));
 
@@ -154,9 +153,7 @@ impl SenderContext {
                 arrival.fail(Reason::ReceiverDown);
                 DeliveryStatus::Unreachable
             };
-            if let Some(record) = record {
-                record.end(arrives, status);
-            }
+            end_record(record, status);
             is_heard
         }
     }
@@ -201,10 +198,10 @@ impl EncodedMessage {
     }
 }
 
-/// Tells the recording, if there is one, that a message ends now with `status`.
+/// Tells the recording, if there is one, that a message ends with `status`.
 fn end_record(record: Option<MessageInFlight>, status: DeliveryStatus) {
     if let Some(record) = record {
-        record.end(Instant::now().into_std(), status);
+        record.finish(status);
     }
 }
 
@@ -463,7 +460,9 @@ impl PeerSender {
         };
 
         let EncodedMessage { kind, body, record } = message;
-        let arrives = Instant::now().into_std();
+        if let Some(record) = &record {
+            record.arrive();
+        }
         let posted = self.connection.post(kind, body).await;
 
         if let Some(record) = record {
@@ -472,7 +471,7 @@ impl PeerSender {
                 Err(NoResponse::Refused) => DeliveryStatus::Unreachable,
                 Err(NoResponse::Broken | NoResponse::Other) => DeliveryStatus::Unanswered,
             };
-            record.end(arrives, status);
+            record.finish(status);
         }
 
         if let Some(arrival) = arrival {

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use crate::base::sync::Mutex as SyncMutex;
 use crate::base::task;
-use crate::base::types::{Index, NodeId, index_of};
+use crate::base::types::{Index, NodeId, Time, index_of};
 use crate::hosts::cluster::clock::{Clock, timestamp};
 use crate::hosts::cluster::sockets::ReservedPort;
 use crate::hosts::tasks::node_task::RunningNode;
@@ -32,8 +32,8 @@ pub(super) struct Slot {
     pub(super) clock: Clock,
     /// How often the node has started.
     pub(super) starts: AtomicU64,
-    /// Whether the node should run, and since when.
-    desired: SyncMutex<(bool, String)>,
+    /// Whether the node should run, and since when: as a timestamp, and in the time of the cluster.
+    desired: SyncMutex<(bool, String, Time)>,
     /// Why the node crashed, until it is started again or killed.
     crash: SyncMutex<Option<String>>,
     /// Whether the node should run but could not be started. Healing one of its faults then starts it.
@@ -82,9 +82,9 @@ impl Slot {
             url: format!("http://{address}"),
             address,
             state: Mutex::new(SlotState::Killed(disk, Some(reserved))),
+            desired: SyncMutex::new((true, timestamp(), clock.accurate_copy().now())),
             clock,
             starts: AtomicU64::new(0),
-            desired: SyncMutex::new((true, timestamp())),
             crash: SyncMutex::default(),
             is_restart_pending: AtomicBool::new(false),
         }
@@ -101,7 +101,11 @@ impl Slot {
     /// Records whether the node should run from now on.
     pub(super) fn set_desired(&self, alive: bool) {
         *self.crash() = None;
-        *self.desired.lock() = (alive, timestamp());
+        *self.desired.lock() = (alive, timestamp(), self.clock.accurate_copy().now());
+    }
+
+    pub(super) fn desired_since(&self) -> Time {
+        self.desired.lock().2
     }
 
     pub(super) fn crash(&self) -> MutexGuard<'_, Option<String>> {
@@ -110,7 +114,7 @@ impl Slot {
 
     pub(super) fn desired_state(&self, id: &NodeId) -> DesiredState {
         let desired = self.desired.lock();
-        let (alive, since) = desired.clone();
+        let (alive, since, _) = desired.clone();
         DesiredState {
             id: id.clone(),
             url: self.url.clone(),

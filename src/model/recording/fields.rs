@@ -3,12 +3,13 @@
 //! The released views cannot get new fields. [`Typed`] writes a view and these fields as one JSON object. Keys and values
 //! are cut as in the view of a node, so a reader can compare them.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::base::event::fact::{ConditionKind, Fact};
 use crate::base::memory::{block, list_block};
 use crate::base::types::{EntryId, Index, NodeId, Term, index_of};
 use crate::base::value::Value;
+use crate::model::recording::Timestamp;
 use crate::model::recording::node_view::RecordedEntry;
 use crate::model::recording::traffic::MAX_ENTRIES;
 use crate::model::wire::data::Consistency;
@@ -25,10 +26,50 @@ pub(crate) struct Typed<V, F> {
 
 #[derive(Serialize)]
 pub(crate) struct TimedFact {
-    /// In microseconds since the start of the recording.
-    pub(super) at: u64,
+    #[serde(flatten)]
+    pub(super) timestamp: Timestamp,
     #[serde(flatten)]
     pub(super) fact: Fact,
+    /// Present while time does not run, because the page then lists the fact.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) text: Option<String>,
+}
+
+/// What the diagrams show of a message.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct MessageArrow {
+    pub(crate) caption: String,
+    /// The same in the words of the Raft paper.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) rpc: Option<String>,
+    /// The number in `cluster time`. Only a message that has waited in the queue has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) number: Option<u64>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_idle: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_response: bool,
+    /// The virtual times, unless time ran.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) sent_us: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) arrives_us: Option<u64>,
+}
+
+/// What the diagrams show of an operation.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct OperationArrows {
+    pub(super) request: String,
+    /// `None` while the operation is open.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) response: Option<String>,
+    /// The virtual times, unless time ran.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) invoked_us: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) ended_us: Option<u64>,
 }
 
 /// What a port knows of an operation besides the released `EndedOperation`.
@@ -45,7 +86,7 @@ pub(crate) struct PortFacts<'a> {
     pub(crate) siblings: &'a [Value],
 }
 
-#[derive(Debug, Clone, Copy, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum CallKind {
     Get,

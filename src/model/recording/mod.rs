@@ -11,8 +11,12 @@
 //!   [`append`] adds what the clients saw and the verdict (`run.rs`).
 //! - The senders of messages and the ports of nodes hand over each message and operation (`traffic.rs`). A
 //!   message is recorded when it ends. Until then, `waiting.rs` lists it if a fault delays it.
+//! - Each of these, and each event and fact, has a timestamp, which gives the causal order and the virtual time
+//!   (`timestamps.rs`). A request that waits is recorded before its end (`open_operations.rs`). While time is stopped, the
+//!   recording also has what a step says about messages and timers (`step_lines.rs`).
 //! - Beside its sentence, each message and operation has typed fields (`fields.rs`). A view carries the facts of its node.
-//! - `front/page` shows a recording in a browser. In Rust, [`Record`] reads a line and [`State`] adds the lines up.
+//! - `front/page` shows a recording in a browser, and `front/sequence` as a sequence diagram.
+//!   In Rust, [`Record`] reads a line and [`State`] adds the lines up.
 //!
 //! # Space
 //!
@@ -30,17 +34,23 @@ pub(crate) mod fields;
 mod french;
 pub(crate) mod http_messages;
 mod inputs;
+mod message_in_flight;
 pub(crate) mod message_list;
+pub(crate) mod message_text;
 mod node_data;
 mod node_details;
 mod node_recorder;
 mod node_view;
+mod open_operations;
+pub(crate) mod outcome_text;
 mod probed_view;
 mod reader;
 mod run;
 mod site_messages;
+mod step_lines;
 mod tape;
 mod time;
+mod timestamps;
 mod traffic;
 mod used_keys;
 mod waiting;
@@ -61,21 +71,22 @@ use crate::base::sync::Mutex;
 use crate::base::types::{NodeId, Time};
 use crate::model::wire::control::{ClusterInfo, EventRecord, RecordingReach};
 use crate::model::wire::lost::ExplainedLoss;
-use crate::model::wire::messages::DeliveryStatus;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::time::TimeState;
 use crate::model::wire::visible::WithStore;
 use crate::replica::kv::Store;
 use crate::replica::multi_leader::Replica;
-use crate::replica::protocol::{Message, Node};
+use crate::replica::protocol::Node;
 
 pub use cluster_view::{ClusterView, NodeEntry};
 pub(crate) use french::French;
 pub use inputs::{Batch, Replay, Segment, Step};
+pub use message_in_flight::MessageInFlight;
 pub(crate) use node_details::NodeSample;
 pub use node_recorder::NodeRecorder;
 pub(crate) use node_view::shorten;
 pub use node_view::{EntryView, LogTail, NodeView, Operation};
+pub(crate) use open_operations::{OpenOperation, RecordedResponse};
 pub(crate) use probed_view::ProbedView;
 pub use reader::{Content, Record, State, ViewChanges};
 pub use run::{
@@ -84,21 +95,25 @@ pub use run::{
 };
 pub(crate) use run::{TypedRecord, append_lines, is_of_built_in_store};
 pub(crate) use site_messages::{Passage, SiteFlight};
+pub(crate) use step_lines::{MessageLine, StepLine};
+pub(crate) use timestamps::{EventTiming, Timestamp};
 pub(crate) use traffic::ClientWrite;
 pub use traffic::{COLLECTION_INTERVAL, EndedOperation, RecordedMessage, SentMessage};
-pub(crate) use waiting::WaitingMessage;
+pub(crate) use waiting::{Cutoff, WaitingMessage};
 pub use writes::{WriteCounters, WriteCounts};
 
 use fault_kinds::{ClusterRecord, FaultKinds};
-use fields::{PortFacts, TimedFact};
+use fields::{PortFacts, TimedFact, Typed};
 use inputs::Inputs;
 use node_data::NodeData;
 use node_details::NodeDetails;
 use node_view::{Changes, micros};
+use open_operations::OpenOperations;
 use tape::{Excerpt, Tape};
-use traffic::{AnyMessage, Batches, Inbox, Layer, PortOperation, TrafficRecord};
+use timestamps::Clocks;
+use traffic::{AnyMessage, Batches, Inbox, Layer, OperationRecord, PortOperation, TrafficRecord};
 use used_keys::{KeyGate, UsedKeys};
-use waiting::{AnySent, Ticket, WaitingList};
+use waiting::WaitingList;
 
 /// The version of the format. Fields may be added under the same version.
 const FORMAT: u32 = 1;
@@ -178,6 +193,8 @@ enum NewContent<'a> {
     Event {
         #[serde(flatten)]
         record: &'a EventRecord,
+        #[serde(flatten)]
+        timing: EventTiming,
         #[serde(skip_serializing_if = "<[_]>::is_empty")]
         explained: &'a [ExplainedLoss],
         #[serde(rename = "faultKind", skip_serializing_if = "Option::is_none")]
@@ -191,7 +208,19 @@ enum NewContent<'a> {
     Traffic(&'a TrafficRecord),
 }
 
-/// A record that also has the messages that wait, or the time. Released readers would refuse a new kind of record.
+/// Released readers would refuse a new kind of record. So each of these comes with a `leftOut` record that counts nothing.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+enum Extra<'a> {
+    Waiting(&'a [WaitingMessage]),
+    Time(&'a TimeState),
+    Step(&'a StepLine),
+    Requests(&'a [OperationRecord]),
+    /// The beginning of the operation.
+    LostResponse(u64),
+}
+
+/// A full state with the messages that wait, and the time.
 #[derive(Serialize)]
 struct WithWaiting<'a> {
     #[serde(flatten)]
@@ -360,30 +389,33 @@ impl Recording {
     }
 
     fn set_waiting(&mut self, at: Time, waiting: Vec<WaitingMessage>) {
+        self.waiting = waiting.clone();
+        self.add_extra(at, Extra::Waiting(&waiting));
+    }
+
+    fn add_extra(&mut self, at: Time, extra: Extra) {
         let at = self.tape.time(micros(at));
-        let content = NewContent::LeftOut {
-            messages: 0,
-            operations: 0,
-        };
-        let record = WithWaiting {
-            content,
-            waiting: Some(&waiting),
-            time: None,
+        let record = Typed {
+            view: NewContent::LeftOut {
+                messages: 0,
+                operations: 0,
+            },
+            fields: extra,
         };
 
         self.tape.push(at, &line(at, &record));
-        self.waiting = waiting;
         self.add_state_if_due(at);
     }
 
     pub fn add_event(&mut self, at: Time, record: &EventRecord, text: String) {
-        self.add_explained_event(at, record, text, &[]);
+        self.add_explained_event(at, record, EventTiming::default(), text, &[]);
     }
 
     fn add_explained_event(
         &mut self,
         at: Time,
         record: &EventRecord,
+        timing: EventTiming,
         text: String,
         explained: &[ExplainedLoss],
     ) {
@@ -397,6 +429,7 @@ impl Recording {
             at,
             &NewContent::Event {
                 record,
+                timing,
                 explained,
                 fault_kind: self.fault_kinds.of_event(&record.event),
                 text,
@@ -574,6 +607,14 @@ impl Recording {
         self.with_traffic(self.tape.from(at), at)
     }
 
+    /// Like [`Recording::from`], and also returns the earlier operations.
+    pub(crate) fn with_all_operations(&self, at: u64) -> Records {
+        Records {
+            operations: self.operations.all(),
+            ..self.from(at)
+        }
+    }
+
     /// Returns the records after the one at `at`. If some of them were dropped, the first one is a full state.
     pub fn after(&self, at: u64) -> Records {
         self.with_traffic(self.tape.after(at), at)
@@ -680,6 +721,8 @@ struct Shared {
     /// Our own load has another inbox, so that it leaves room for the operations of people.
     load_operations: Inbox<PortOperation>,
     key_gate: KeyGate,
+    clocks: Clocks,
+    open_operations: Mutex<OpenOperations>,
     /// Whoever needs both locks takes this one first.
     waiting: Mutex<WaitingList>,
     recording: Mutex<Recording>,
@@ -746,6 +789,8 @@ impl Recorder {
             operations: Inbox::default(),
             load_operations: Inbox::default(),
             key_gate: KeyGate::default(),
+            clocks: Clocks::default(),
+            open_operations: Mutex::default(),
             waiting: Mutex::default(),
             recording: Mutex::new(Recording::new(limit)),
         }))
@@ -834,27 +879,6 @@ impl Recorder {
         self.0.recording.lock().add_writes(self.now(), node, counts);
     }
 
-    /// Takes a message that a node sends now, unless there are too many. `is_lost`: it will not arrive.
-    pub fn begin_message(
-        &self,
-        from: &NodeId,
-        to: &NodeId,
-        message: &Message,
-        is_lost: bool,
-    ) -> Option<MessageInFlight> {
-        let is_routine = matches!(
-            Topic::of(message.kind()),
-            Topic::Heartbeats | Topic::Entries
-        );
-        let has_room = self.0.messages.has_room(is_routine && !is_lost);
-        has_room.then(|| MessageInFlight {
-            recorder: self.clone(),
-            sent: Arc::new(SentMessage::new([from, to], message, self.now())),
-            is_copy: false,
-            ticket: None,
-        })
-    }
-
     /// Records an operation that ends now, unless there are too many.
     pub fn add_operation(&self, began: Instant, ended: &EndedOperation) {
         self.add_operation_with(PortFacts::default(), began, ended);
@@ -866,13 +890,24 @@ impl Recorder {
         began: Instant,
         ended: &EndedOperation,
     ) {
+        let began = self.timestamp_of(began, None);
+        self.add_timed_operation(facts, began, || self.timestamp(), ended);
+    }
+
+    /// Calls `end` only if the operation is recorded.
+    pub(crate) fn add_timed_operation(
+        &self,
+        facts: PortFacts,
+        began: Timestamp,
+        end: impl FnOnce() -> Timestamp,
+        ended: &EndedOperation,
+    ) {
         let status = ended.answer.map(|(status, _)| status);
         let is_routine = status == Some(StatusCode::OK);
 
         let inbox = self.operation_inbox(facts.is_load);
         if inbox.has_room(is_routine) {
-            let times = [self.time(began), self.now()].map(micros);
-            inbox.push(PortOperation::new(facts, ended, times));
+            inbox.push(PortOperation::new(facts, ended, [began, end()]));
         }
     }
 
@@ -895,7 +930,8 @@ impl Recorder {
     }
 
     fn collect_with(&self, list: &mut WaitingList) {
-        let waiting = list.take_change(self.now());
+        let waiting = list.take_change(self);
+        let requests = self.take_open_requests();
 
         // The lock comes first. Otherwise this call could return while another one still carries earlier messages.
         let mut recording = self.0.recording.lock();
@@ -906,6 +942,9 @@ impl Recorder {
         if let Some(waiting) = waiting {
             recording.set_waiting(self.now(), waiting);
         }
+        if !requests.is_empty() {
+            recording.add_extra(self.now(), Extra::Requests(&requests));
+        }
     }
 
     /// Empties both inboxes of operations. Also returns how many were left out.
@@ -915,7 +954,7 @@ impl Recorder {
 
         operations.reserve_exact(of_load.len());
         operations.extend(of_load);
-        operations.order_by_key(|operation| operation.ended);
+        operations.order_by_key(|operation| operation.ended.at);
         (operations, left_out + left_out_of_load)
     }
 
@@ -924,16 +963,24 @@ impl Recorder {
     }
 
     pub fn add_event(&self, record: &EventRecord) {
-        self.add_explained_event(record, &[]);
+        self.add_explained_event(record, EventTiming::default(), &[]);
     }
 
     /// Adds an event with the stories of the lost writes that it names.
-    pub(crate) fn add_explained_event(&self, record: &EventRecord, explained: &[ExplainedLoss]) {
-        let text = (self.0.words)(&record.event);
+    pub(crate) fn add_explained_event(
+        &self,
+        record: &EventRecord,
+        timing: EventTiming,
+        explained: &[ExplainedLoss],
+    ) {
+        let shown = self
+            .lang()
+            .with_virtual_duration(&record.event, timing.for_us);
+        let text = (self.0.words)(&shown);
         self.0
             .recording
             .lock()
-            .add_explained_event(self.now(), record, text, explained);
+            .add_explained_event(self.now(), record, timing, text, explained);
     }
 
     /// Returns how far back the recording reaches.
@@ -961,53 +1008,6 @@ impl Recorder {
     pub(crate) fn header_with(&self, cluster: &ClusterInfo, store: Option<&StoreInfo>) -> Vec<u8> {
         let now = self.now();
         self.read(|recording| recording.header(cluster, store, self.0.started_at, now))
-    }
-}
-
-/// A message that was sent and will be recorded once it is known what became of it.
-#[derive(Debug, Clone)]
-pub struct MessageInFlight {
-    recorder: Recorder,
-    sent: Arc<SentMessage>,
-    is_copy: bool,
-    /// Present if a fault delays or holds the message.
-    ticket: Option<Arc<Ticket>>,
-}
-
-impl MessageInFlight {
-    /// Returns a duplicate that the network makes.
-    pub fn duplicate(&self) -> MessageInFlight {
-        MessageInFlight {
-            is_copy: true,
-            ticket: None,
-            ..self.clone()
-        }
-    }
-
-    /// Lists the message as waiting, until this value and its clones are dropped.
-    pub(crate) fn waiting(mut self) -> MessageInFlight {
-        let is_heartbeat = Topic::of(self.sent.message.kind()) == Topic::Heartbeats;
-        if is_heartbeat || self.ticket.is_some() {
-            return self;
-        }
-
-        let message = AnySent::BuiltIn {
-            sent: self.sent.clone(),
-            is_copy: self.is_copy,
-        };
-        self.ticket = Some(Arc::new(self.recorder.add_waiting(message)));
-        self
-    }
-
-    /// Records what became of the message, and when it arrived or would have.
-    pub fn end(&self, arrives: Instant, status: DeliveryStatus) {
-        let message = RecordedMessage {
-            sent: self.sent.clone(),
-            is_copy: self.is_copy,
-            arrives: self.recorder.time(arrives),
-            status,
-        };
-        self.recorder.0.messages.push(AnyMessage::BuiltIn(message));
     }
 }
 

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::base::event::fact::Fact;
+use crate::base::text::clean;
 use crate::base::types::{EntryId, NodeId, Role, Term, Time};
 use crate::model::recording::fields::TimedFact;
-use crate::model::recording::node_view::micros;
 use crate::model::recording::{NodeSample, NodeView, Recorder, Step, WriteCounters};
 use crate::replica::protocol::{Input, Node};
 
@@ -101,8 +101,16 @@ impl NodeRecorder {
     /// Keeps what the node has just done for its next view.
     pub(crate) fn add_facts(&mut self, facts: Vec<Fact>) {
         for fact in facts {
-            let at = micros(self.recorder.now());
-            self.facts.push(TimedFact { at, fact });
+            let timestamp = self.recorder.timestamp();
+            let text = timestamp
+                .now_us
+                .map(|_| clean(&fact.sentence(self.recorder.lang())));
+
+            self.facts.push(TimedFact {
+                timestamp,
+                fact,
+                text,
+            });
         }
     }
 

@@ -8,10 +8,11 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
+use crate::base::event::event_text::{Lang, say};
 use crate::base::memory::{arc_block, block, list_block};
-use crate::base::text::{cut, join};
+use crate::base::text::{clean, cut, join};
 use crate::base::types::{NodeId, Time};
-use crate::model::recording::fields::MessageFields;
+use crate::model::recording::fields::{MessageArrow, MessageFields};
 use crate::model::recording::node_data::StampView;
 use crate::model::recording::node_view::micros;
 use crate::model::recording::traffic::{AnyMessage, MAX_ENTRIES, message_text};
@@ -52,6 +53,9 @@ pub(super) struct SentView {
     #[serde(flatten)]
     #[cfg_attr(test, schemars(skip))]
     pub(super) fields: Option<MessageFields>,
+    #[serde(flatten)]
+    #[cfg_attr(test, schemars(skip))]
+    pub(super) arrow: MessageArrow,
 }
 
 #[derive(Debug, Clone, Copy, Serialize)]
@@ -79,6 +83,13 @@ impl CopiedWrite {
     fn size(&self) -> usize {
         let value = self.value.as_ref().map_or(0, String::capacity);
         block(self.key.capacity()) + block(value)
+    }
+
+    fn caption(&self) -> String {
+        match &self.value {
+            Some(value) => format!("{} = {value}", self.key),
+            None => format!("delete {}", self.key),
+        }
     }
 
     fn label(&self) -> String {
@@ -176,7 +187,27 @@ impl SiteMessage {
         }
     }
 
-    pub(super) fn view(&self) -> SentView {
+    fn arrow(&self, lang: Lang) -> MessageArrow {
+        let caption = match &self.content {
+            Content::Heartbeat => "heartbeat".to_owned(),
+            Content::Stored => say!(lang, "acknowledge", "confirmer"),
+            Content::Writes { first, omitted } => {
+                let ellipsis = (*omitted > 0).then(|| "…".to_owned());
+                let writes = first.iter().map(CopiedWrite::caption).chain(ellipsis);
+                let writes = clean(&join(writes, ", "));
+                say!(lang, "replicate {writes}", "répliquer {writes}")
+            }
+        };
+
+        MessageArrow {
+            caption,
+            is_idle: matches!(self.content, Content::Heartbeat),
+            is_response: matches!(self.content, Content::Stored),
+            ..MessageArrow::default()
+        }
+    }
+
+    pub(super) fn view(&self, lang: Lang) -> SentView {
         let kind = match self.content {
             Content::Heartbeat => Kind::Topic(Topic::Heartbeats),
             Content::Writes { .. } => Kind::Topic(Topic::Entries),
@@ -193,6 +224,7 @@ impl SiteMessage {
             writes: self.writes().cloned(),
             site_type: Some(self.kind()),
             fields: None,
+            arrow: self.arrow(lang),
         }
     }
 }
@@ -221,9 +253,9 @@ impl SiteRecord {
         arc_block(size_of::<SiteMessage>()) + writes
     }
 
-    pub(super) fn view(&self) -> SiteView {
+    pub(super) fn view(&self, lang: Lang) -> SiteView {
         SiteView {
-            message: self.message.view(),
+            message: self.message.view(lang),
             arrives: micros(self.arrives),
             fate: self.fate,
         }

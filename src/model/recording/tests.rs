@@ -8,6 +8,7 @@ use super::*;
 use crate::base::rng::Rng;
 use crate::base::types::{Config, EntryId, Role};
 use crate::base::value::{Key, Value};
+use crate::model::wire::messages::DeliveryStatus;
 use crate::replica::kv::Command;
 use crate::replica::protocol::{
     Body, DurableState, Entry, Header, Input, Message, Node, Output, RequestId, WriteOp,

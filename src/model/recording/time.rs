@@ -1,8 +1,7 @@
-//! Notes each stop and each step of the cluster's time. The records themselves keep real time.
+//! Notes each stop and each step of the cluster's time. The field `t` of a record keeps real time.
 
 use crate::base::types::Time;
-use crate::model::recording::node_view::micros;
-use crate::model::recording::{NewContent, Recorder, Recording, WithWaiting, line};
+use crate::model::recording::{Extra, Recorder, Recording};
 use crate::model::wire::time::{TimePace, TimeState};
 
 impl Recorder {
@@ -35,18 +34,7 @@ impl Recording {
     fn add_time(&mut self, at: Time, state: &TimeState) {
         self.time = unless_running(state).cloned();
 
-        let record = WithWaiting {
-            content: NewContent::LeftOut {
-                messages: 0,
-                operations: 0,
-            },
-            waiting: None,
-            time: Some(state),
-        };
-        let at = self.tape.time(micros(at));
-        self.tape.push(at, &line(at, &record));
-        self.add_state_if_due(at);
-
+        self.add_extra(at, Extra::Time(state));
         self.time_recorded_at = self.tape.last();
     }
 }

@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, mpsc};
+use std::sync::{Arc, OnceLock, mpsc};
 use std::time::Duration;
 
 use http::{HeaderMap, Method, StatusCode, header};
@@ -17,18 +17,21 @@ use crate::base::event::event_text::{Lang, say};
 use crate::base::event::fact::ConditionKind;
 use crate::base::memory::{arc_block, block, list_block};
 use crate::base::sync::Mutex;
+use crate::base::text::{clean, name_of};
 use crate::base::types::{EntryId, NodeId, Time};
 use crate::base::value::{Key, Value};
 use crate::model::recording::fields::{
-    CallKind, MessageFields, OperationFields, PortFacts, SentEntries, Typed,
+    CallKind, MessageArrow, MessageFields, OperationArrows, OperationFields, PortFacts,
+    SentEntries, Typed,
 };
 use crate::model::recording::http_messages::{HttpRecord, HttpView};
+use crate::model::recording::message_text::{as_raft_rpc, caption};
 use crate::model::recording::node_data::MAX_SIBLINGS;
 use crate::model::recording::node_view::micros;
 use crate::model::recording::site_messages::{SiteRecord, SiteView};
-use crate::model::recording::{MessageView, OperationView, Topic, shorten};
+use crate::model::recording::{MessageView, OperationView, Timestamp, Topic, shorten};
 use crate::model::wire::data::{Consistency, ENTRY_HEADER};
-use crate::model::wire::messages::{DeliveryStatus, describe_excerpt, label};
+use crate::model::wire::messages::{DeliveryStatus, describe_excerpt, is_idle, label};
 use crate::model::wire::outcome::Outcome;
 use crate::replica::kv::Command;
 use crate::replica::protocol::message::SnapshotChunk;
@@ -90,10 +93,14 @@ impl<T> Inbox<T> {
     pub(super) fn push(&self, item: T) {
         // Items can take long from `has_room` to here, so many may come at once.
         if self.has_room(false) {
-            self.waiting.fetch_add(1, Ordering::Relaxed);
-            // Sending cannot fail, because the receiver lives as long as the sender.
-            let _ = self.sender.send(item);
+            self.push_even_if_full(item);
         }
+    }
+
+    pub(super) fn push_even_if_full(&self, item: T) {
+        self.waiting.fetch_add(1, Ordering::Relaxed);
+        // Sending cannot fail, because the receiver lives as long as the sender.
+        let _ = self.sender.send(item);
     }
 
     /// Takes all items, and the number of those that were left out since the last call.
@@ -116,11 +123,13 @@ pub(super) trait Item {
     fn to_record(&self, lang: Lang) -> TrafficRecord;
 }
 
+pub(super) type OperationRecord = Typed<Typed<OperationView, OperationFields>, OperationArrows>;
+
 #[derive(Serialize)]
 #[serde(untagged)]
 pub(super) enum TrafficRecord {
     BuiltIn {
-        message: Typed<MessageView, MessageFields>,
+        message: Typed<Typed<MessageView, MessageFields>, MessageArrow>,
     },
     Http {
         message: HttpView,
@@ -129,7 +138,7 @@ pub(super) enum TrafficRecord {
         message: SiteView,
     },
     Operation {
-        operation: Typed<OperationView, OperationFields>,
+        operation: OperationRecord,
     },
 }
 
@@ -149,16 +158,19 @@ impl Item for AnyMessage {
         }
     }
 
-    fn to_record(&self, _: Lang) -> TrafficRecord {
+    fn to_record(&self, lang: Lang) -> TrafficRecord {
         match self {
             AnyMessage::BuiltIn(message) => TrafficRecord::BuiltIn {
                 message: Typed {
-                    view: message.view(),
-                    fields: message.sent.fields(),
+                    view: Typed {
+                        view: message.view(),
+                        fields: message.sent.fields(),
+                    },
+                    fields: message.sent.arrow(lang),
                 },
             },
             AnyMessage::Site(message) => TrafficRecord::Site {
-                message: message.view(),
+                message: message.view(lang),
             },
             AnyMessage::Http(message) => TrafficRecord::Http {
                 message: message.view(),
@@ -263,6 +275,12 @@ pub struct SentMessage {
     pub(super) omitted: usize,
     entries: SentEntries,
     pub(super) sent: Time,
+    /// The virtual time at `sent`, unless time ran.
+    pub(super) sent_us: Option<u64>,
+    /// Its number in the queue of the cluster's time.
+    pub(super) number: OnceLock<u64>,
+    /// When it arrived, or was lost.
+    pub(super) arrival: OnceLock<Timestamp>,
 }
 
 /// What became of a message, or of a duplicate of it.
@@ -321,6 +339,38 @@ impl SentMessage {
             omitted,
             entries: SentEntries::of(message),
             sent,
+            sent_us: None,
+            number: OnceLock::new(),
+            arrival: OnceLock::new(),
+        }
+    }
+
+    pub(super) fn sent_at(ends: [&NodeId; 2], message: &Message, sent: Timestamp) -> SentMessage {
+        SentMessage {
+            sent_us: sent.now_us,
+            ..SentMessage::new(ends, message, sent.time())
+        }
+    }
+
+    /// A duplicate gets a number and an arrival of its own.
+    pub(super) fn duplicate(&self) -> SentMessage {
+        SentMessage {
+            omitted: self.omitted,
+            entries: self.entries.clone(),
+            sent_us: self.sent_us,
+            ..SentMessage::new([&self.from, &self.to], &self.message, self.sent)
+        }
+    }
+
+    pub(super) fn arrow(&self, lang: Lang) -> MessageArrow {
+        MessageArrow {
+            caption: caption(&self.message, self.omitted, lang),
+            rpc: as_raft_rpc(&self.from, &self.message, self.omitted),
+            number: self.number.get().copied(),
+            is_idle: is_idle([&self.from, &self.to], &self.message),
+            is_response: self.message.is_answer(),
+            sent_us: self.sent_us,
+            arrives_us: self.arrival.get().and_then(|arrival| arrival.now_us),
         }
     }
 
@@ -368,7 +418,7 @@ impl RecordedMessage {
 /// An operation of a client, as the port of a node saw it. Times are those of the recording.
 #[derive(Debug)]
 pub struct PortOperation {
-    node: NodeId,
+    pub(super) node: NodeId,
     /// GET, HEAD, PUT or DELETE.
     method: Method,
     key: Key,
@@ -386,8 +436,8 @@ pub struct PortOperation {
     version: Option<Box<str>>,
     /// `None`: there was no answer.
     status: Option<StatusCode>,
-    invoked: u64,
-    pub(super) ended: u64,
+    invoked: Timestamp,
+    pub(super) ended: Timestamp,
 }
 
 /// A write of a client. A long key or value is cut.
@@ -414,7 +464,11 @@ pub struct EndedOperation<'a> {
 }
 
 impl PortOperation {
-    pub(super) fn new(facts: PortFacts, ended: &EndedOperation, times: [u64; 2]) -> PortOperation {
+    pub(super) fn new(
+        facts: PortFacts,
+        ended: &EndedOperation,
+        times: [Timestamp; 2],
+    ) -> PortOperation {
         let headers = ended.answer.map(|(_, headers)| headers);
         let version = headers.and_then(|all| all.get(header::ETAG).or(all.get(ENTRY_HEADER)));
         let shown_value = ended.value.filter(|_| facts.is_built_in);
@@ -487,6 +541,103 @@ impl PortOperation {
         }
     }
 
+    fn record(&self, lang: Lang) -> OperationRecord {
+        let (outcome, result) = self.result(lang);
+        let view = OperationView {
+            client: None,
+            node: Some(self.node.clone()),
+            text: format!("{} {result}", self.request_text(lang)),
+            invoked: self.invoked.at,
+            ended: Some(self.ended.at),
+            outcome,
+            is_marked: false,
+        };
+
+        let fields = self.fields();
+        Typed {
+            view: Typed { view, fields },
+            fields: OperationArrows {
+                request: self.request_caption(),
+                response: Some(self.response_caption(lang)),
+                invoked_us: self.invoked.now_us,
+                ended_us: self.ended.now_us,
+            },
+        }
+    }
+
+    /// Returns the record of an operation that has not ended.
+    pub(super) fn open_record(&self, lang: Lang) -> OperationRecord {
+        let mut record = self.record(lang);
+
+        record.view.view.text = self.request_text(lang);
+        record.view.view.ended = None;
+        record.fields.response = None;
+        record.fields.ended_us = None;
+        record
+    }
+
+    fn request_text(&self, lang: Lang) -> String {
+        let key = self.key.as_str();
+
+        match (&self.method, &self.value) {
+            (&Method::PUT, Some(value)) => format!("put {key}={}", value.as_str()),
+            (&Method::PUT, None) => format!("put {key}"),
+            (&Method::DELETE, _) => format!("delete {key}"),
+            _ => say!(lang, "read {key}", "get {key}"),
+        }
+    }
+
+    /// Returns the key, with the value that was written or read.
+    fn content(&self) -> String {
+        let key = shorten(self.key.as_str());
+        let value = if self.siblings.is_empty() {
+            self.value.as_ref().map(|value| shorten(value.as_str()))
+        } else {
+            Some(self.siblings.join(" | "))
+        };
+
+        clean(&value.map_or(key.clone(), |value| format!("{key} = {value}")))
+    }
+
+    fn request_caption(&self) -> String {
+        let method = &self.method;
+        if matches!(self.method, Method::PUT | Method::DELETE) {
+            return format!("{method} {}", self.content());
+        }
+
+        let key = clean(&shorten(self.key.as_str()));
+        match self.level.filter(|level| *level != Consistency::Local) {
+            Some(level) => format!("{method} {key} ({})", name_of(level)),
+            None => format!("{method} {key}"),
+        }
+    }
+
+    /// It repeats the key, because several requests may wait at one node.
+    fn response_caption(&self, lang: Lang) -> String {
+        let content = self.content();
+        let Some(status) = self.status else {
+            return say!(lang, "no response: {content}", "pas de réponse : {content}");
+        };
+        let code = status.as_u16();
+
+        match Outcome::of_status(status) {
+            Outcome::Done => say!(lang, "OK: {content}", "OK : {content}"),
+            Outcome::Unknown => say!(
+                lang,
+                "unknown outcome: {content}",
+                "résultat inconnu : {content}"
+            ),
+            Outcome::NotDone if status == StatusCode::NOT_FOUND => {
+                say!(lang, "not found: {content}", "clé absente : {content}")
+            }
+            Outcome::NotDone => say!(
+                lang,
+                "refused ({code}): {content}",
+                "refusé ({code}) : {content}"
+            ),
+        }
+    }
+
     /// Returns the outcome, and the answer in words.
     fn result(&self, lang: Lang) -> (&'static str, String) {
         let version = self.version();
@@ -537,28 +688,8 @@ impl Item for PortOperation {
     }
 
     fn to_record(&self, lang: Lang) -> TrafficRecord {
-        let key = self.key.as_str();
-        let request = match (&self.method, &self.value) {
-            (&Method::PUT, Some(value)) => format!("put {key}={}", value.as_str()),
-            (&Method::PUT, None) => format!("put {key}"),
-            (&Method::DELETE, _) => format!("delete {key}"),
-            _ => say!(lang, "read {key}", "get {key}"),
-        };
-        let (outcome, result) = self.result(lang);
-        let view = OperationView {
-            client: None,
-            node: Some(self.node.clone()),
-            text: format!("{request} {result}"),
-            invoked: self.invoked,
-            ended: Some(self.ended),
-            outcome,
-            is_marked: false,
-        };
-
-        let fields = self.fields();
-        TrafficRecord::Operation {
-            operation: Typed { view, fields },
-        }
+        let operation = self.record(lang);
+        TrafficRecord::Operation { operation }
     }
 }
 

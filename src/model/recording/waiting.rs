@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use crate::base::event::event_text::Lang;
 use crate::base::types::Time;
 use crate::model::recording::node_view::micros;
 use crate::model::recording::site_messages::{Kind, SentView, SiteMessage};
@@ -32,28 +33,31 @@ pub(super) struct WaitingList {
 }
 
 impl WaitingList {
-    fn oldest(&self) -> Vec<WaitingMessage> {
+    fn oldest(&self, lang: Lang) -> Vec<WaitingMessage> {
         let oldest = self.messages.values().take(MAX_LISTED);
 
         Vec::from_iter(oldest.map(|message| WaitingMessage {
-            message: message.view(),
+            message: message.view(lang),
             arrives: None,
             fate: "waiting",
         }))
     }
 
-    /// Returns the list if it is to be recorded now.
-    pub(super) fn take_change(&mut self, now: Time) -> Option<Vec<WaitingMessage>> {
+    /// Returns the list if it is to be recorded now. In steps, real time must not decide that.
+    pub(super) fn take_change(&mut self, recorder: &Recorder) -> Option<Vec<WaitingMessage>> {
+        let now = recorder.now();
+        let may_pause = recorder.virtual_time().is_none();
+
         let tickets = Vec::from_iter(self.messages.keys().take(MAX_LISTED).copied());
         let excess = tickets.len().saturating_sub(SHORT_LIST);
-        let is_early = excess > 0 && self.paused_until.is_some_and(|end| now < end);
+        let is_early = may_pause && excess > 0 && self.paused_until.is_some_and(|end| now < end);
         if is_early || tickets == self.recorded {
             return None;
         }
 
         self.recorded = tickets;
         self.paused_until = Some(now + PAUSE * excess as u32);
-        Some(self.oldest())
+        Some(self.oldest(recorder.lang()))
     }
 }
 
@@ -66,9 +70,9 @@ pub(super) enum AnySent {
 }
 
 impl AnySent {
-    fn view(&self) -> SentView {
+    fn view(&self, lang: Lang) -> SentView {
         match self {
-            AnySent::Site(message) => message.view(),
+            AnySent::Site(message) => message.view(lang),
             AnySent::BuiltIn { sent, is_copy } => SentView {
                 from: sent.from.clone(),
                 to: sent.to.clone(),
@@ -79,6 +83,7 @@ impl AnySent {
                 writes: None,
                 site_type: None,
                 fields: Some(sent.fields()),
+                arrow: sent.arrow(lang),
             },
         }
     }
@@ -140,7 +145,7 @@ impl Recorder {
 
         Cutoff {
             last,
-            waiting: list.oldest(),
+            waiting: list.oldest(self.lang()),
         }
     }
 }

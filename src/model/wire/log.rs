@@ -43,7 +43,7 @@ impl LogPage {
 
     /// Returns whether the cluster stops in this page.
     pub(crate) fn is_last(&self) -> bool {
-        let is_end = |item: &LogItem| matches!(item, LogItem::Event(record) if record.event == Event::Stopping);
+        let is_end = |item: &LogItem| matches!(item, LogItem::Event(logged) if logged.record.event == Event::Stopping);
         self.items.iter().any(is_end)
     }
 }
@@ -63,17 +63,29 @@ pub(crate) struct LogPosition {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub(crate) enum LogItem {
-    Event(EventRecord),
+    Event(LoggedEvent),
     Fact(FactRecord),
 }
 
 impl LogItem {
     pub(crate) fn node(&self) -> Option<&NodeId> {
         match self {
-            LogItem::Event(record) => record.node.as_ref(),
+            LogItem::Event(logged) => logged.record.node.as_ref(),
             LogItem::Fact(record) => Some(&record.node),
         }
     }
+}
+
+/// An event, as in `GET /api/events`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct LoggedEvent {
+    #[serde(flatten)]
+    pub(crate) record: EventRecord,
+    /// The duration of a fault that begins while time is stopped or slow, in microseconds of virtual time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) for_us: Option<u64>,
 }
 
 /// One step of a built-in node.

@@ -85,6 +85,17 @@ pub fn is_heartbeat(kind: MessageKind) -> bool {
     )
 }
 
+/// Whether it is a heartbeat or its response. A leader sends pings in their place to a node that it does not hear.
+pub(crate) fn is_idle([from, to]: [&NodeId; 2], message: &Message) -> bool {
+    let leader = message.header.leader.as_ref();
+
+    match message.body {
+        Body::Ping => leader == Some(from),
+        Body::Pong { .. } => leader == Some(to),
+        _ => is_heartbeat(message.kind()),
+    }
+}
+
 /// What became of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

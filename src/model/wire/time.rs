@@ -2,6 +2,8 @@
 //!
 //! All spans are in microseconds of the cluster's time.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::base::event::message_outcome::{MessageOutcome, Reason};
@@ -54,12 +56,32 @@ pub(crate) struct TimeState {
     /// The seed of the cluster; missing if it has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) seed: Option<u64>,
+    /// The virtual time of each active fault by its name, and of each node since its last start or kill.
+    #[serde(default)]
+    pub(crate) periods: BTreeMap<String, Period>,
+}
+
+/// How long a fault or the state of a node has lasted, in virtual time.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Period {
+    /// The time since its beginning, in microseconds.
+    pub(crate) age_us: u64,
+    /// The time until a fault heals by itself, in microseconds; missing if it has no duration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) left_us: Option<u64>,
 }
 
 impl TimeState {
     /// Whether an older program runs the cluster, which knows only plain steps, single drops and `expire`.
     pub(crate) fn is_of_older_cluster(&self) -> bool {
         self.omitted_held.is_none()
+    }
+
+    /// Returns `None` while time runs, because the timestamps of faults and nodes then tell the same.
+    pub(crate) fn period_of(&self, name: &str) -> Option<Period> {
+        self.periods.get(name).copied().filter(|_| !self.runs())
     }
 
     /// Returns the seed with which a role such as `follower` selects a node. It draws from no generator of the cluster,
@@ -100,6 +122,14 @@ pub(crate) struct TravellingMessage {
     #[serde(flatten)]
     #[cfg_attr(test, schemars(skip))]
     pub(crate) fields: serde_json::Value,
+}
+
+impl TravellingMessage {
+    /// `is_verbose`: in the words of the Raft paper, if it has such a message.
+    pub(crate) fn content(&self, is_verbose: bool) -> &str {
+        let rpc = self.rpc.as_ref().filter(|_| is_verbose);
+        rpc.unwrap_or(&self.text)
+    }
 }
 
 /// The election timeout of a node.

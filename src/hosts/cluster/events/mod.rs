@@ -23,6 +23,7 @@ use crate::base::types::{Election, Mode, NodeId};
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::acknowledged::{AcknowledgedEntries, LossCounter};
 use crate::hosts::cluster::time::ClusterTime;
+use crate::model::recording::{EventTiming, Recorder, Timestamp};
 use crate::model::wire::control::{EventRecord, LostTotals};
 use crate::model::wire::faults::ActiveFault;
 use crate::model::wire::log::{LogPage, LogPosition};
@@ -46,6 +47,7 @@ struct LogState {
     /// `None` if the nodes report no facts.
     detail: Option<Detail>,
     lost: LossCounter,
+    recorder: Option<Recorder>,
 }
 
 /// What facts tell in place of events.
@@ -104,8 +106,22 @@ fn log_event(node: Option<&NodeId>, event: &Event) {
 
 impl LogState {
     fn push(&mut self, node: Option<NodeId>, event: Event) {
+        self.push_timed(node, event, EventTiming::default());
+    }
+
+    fn push_timed(&mut self, node: Option<NodeId>, event: Event, mut timing: EventTiming) {
         log_event(node.as_ref(), &event);
-        self.order.add(Item::Event(node, event));
+
+        // The recording leaves these out, and a load causes thousands.
+        if !matches!(event, Event::Replicated { .. }) {
+            timing.timestamp = timing.timestamp.or_else(|| self.timestamp());
+        }
+        timing.has_facts = self.detail.is_some_and(|detail| detail.replaces(&event));
+        self.order.add(Item::Event(node, event, timing));
+    }
+
+    fn timestamp(&self) -> Option<Timestamp> {
+        self.recorder.as_ref().map(Recorder::timestamp)
     }
 
     fn facts_of(&mut self, notes: impl Iterator<Item = Note>) -> Vec<Fact> {
@@ -145,7 +161,7 @@ impl EventLog {
         self.change(|state| state.order.is_stepped = is_stepped);
     }
 
-    /// Adds what a node has just done. Returns the facts that are not only counted.
+    /// Adds what a node has just done. Returns the facts for the recording, which gets counts of writes only in steps.
     pub(crate) fn add_notes(&self, node: &NodeId, notes: impl Iterator<Item = Note>) -> Vec<Fact> {
         self.change(|state| {
             let mut facts = state.facts_of(notes);
@@ -153,7 +169,7 @@ impl EventLog {
                 state.order.add(Item::Fact(node.clone(), fact.clone()));
             }
 
-            facts.retain(|fact| !matches!(fact, Fact::Writes { .. }));
+            facts.retain(|fact| state.order.is_stepped || !matches!(fact, Fact::Writes { .. }));
             facts
         })
     }
@@ -162,7 +178,8 @@ impl EventLog {
     pub(crate) fn begin_fault_change(&self) -> FaultChange<'_> {
         let mut state = self.state.lock();
         if state.detail.is_some() {
-            state.order.begin_fault_change();
+            let timestamp = state.timestamp();
+            state.order.begin_fault_change(timestamp);
         }
 
         FaultChange(self)
@@ -236,13 +253,31 @@ impl EventLog {
 
 // Events.
 impl EventLog {
+    /// Returns a log whose events get their timestamps from `recorder`.
+    pub(crate) fn new(recorder: Option<Recorder>) -> EventLog {
+        let log = EventLog::default();
+        log.state.lock().recorder = recorder;
+        log
+    }
+
     /// Adds an event. If a node has discarded entries, adds a loss only for acknowledged writes that no node holds any
     /// more.
     pub fn add(&self, node: Option<NodeId>, event: Event) {
-        self.change(|state| self.add_to(state, node, event));
+        self.add_timed(node, event, EventTiming::default());
     }
 
-    fn add_to(&self, state: &mut LogState, node: Option<NodeId>, event: Event) {
+    /// Without a timestamp in `timing`, the event happens now.
+    pub(crate) fn add_timed(&self, node: Option<NodeId>, event: Event, timing: EventTiming) {
+        self.change(|state| self.add_to(state, node, event, timing));
+    }
+
+    fn add_to(
+        &self,
+        state: &mut LogState,
+        node: Option<NodeId>,
+        event: Event,
+        timing: EventTiming,
+    ) {
         state.lost.causes.record_event(node.as_ref(), &event);
         let loss = match event {
             Event::Lost(loss) => state
@@ -275,7 +310,7 @@ impl EventLog {
             }
             event => {
                 self.track(node.as_ref(), &event);
-                state.push(node.clone(), event);
+                state.push_timed(node.clone(), event, timing);
                 None
             }
         };
@@ -318,8 +353,18 @@ impl EventLog {
     pub fn after(&self, seq: u64, limit: usize) -> Vec<EventRecord> {
         self.change(|state| {
             let later = state.order.records.events_after(seq);
-            later.take(limit).cloned().collect()
+            later
+                .take(limit)
+                .map(|(record, _)| record.clone())
+                .collect()
         })
+    }
+
+    pub(crate) fn timing_of(&self, seq: u64) -> Option<EventTiming> {
+        let state = self.state.lock();
+        let (record, timing) = state.order.records.events_after(seq - 1).next()?;
+
+        (record.seq == seq).then_some(*timing)
     }
 
     /// Waits for an event with a number above `seq`.

@@ -15,6 +15,7 @@ use crate::base::order::Sort;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::events::records::Records;
 use crate::hosts::cluster::events::sums::Sums;
+use crate::model::recording::{EventTiming, Timestamp};
 
 /// After a whole second, a steady client writes again, and the sum would end between that write and its copies.
 const WRITES_INTERVAL: Duration = Duration::from_millis(995);
@@ -25,7 +26,7 @@ const MAX_WAITING: usize = 10_000;
 
 #[derive(Debug)]
 pub(super) enum Item {
-    Event(Option<NodeId>, Event),
+    Event(Option<NodeId>, Event, EventTiming),
     Fact(NodeId, Fact),
 }
 
@@ -45,6 +46,7 @@ struct EntriesOf {
 #[derive(Debug)]
 struct FaultChange {
     began: SystemTime,
+    timestamp: Option<Timestamp>,
     waiting: Vec<(SystemTime, Item)>,
 }
 
@@ -61,13 +63,16 @@ pub(super) struct Order {
 
 impl Order {
     /// Adds what happens now.
-    pub(super) fn add(&mut self, item: Item) {
+    pub(super) fn add(&mut self, mut item: Item) {
         let now = SystemTime::now();
         let Some(change) = &mut self.fault_change else {
             return self.place(now, item);
         };
 
-        if let Item::Event(_, Event::FaultInjected { .. } | Event::FaultHealed { .. }) = item {
+        if let Item::Event(_, Event::FaultInjected { .. } | Event::FaultHealed { .. }, timing) =
+            &mut item
+        {
+            timing.timestamp = change.timestamp;
             let began = change.began;
             return self.place(began, item);
         }
@@ -78,9 +83,10 @@ impl Order {
         }
     }
 
-    pub(super) fn begin_fault_change(&mut self) {
+    pub(super) fn begin_fault_change(&mut self, timestamp: Option<Timestamp>) {
         self.fault_change.get_or_insert(FaultChange {
             began: SystemTime::now(),
+            timestamp,
             waiting: Vec::new(),
         });
     }
@@ -101,7 +107,7 @@ impl Order {
                 self.writes
                     .add(WritesOf { stage, node, from }, count, time, WRITES_INTERVAL);
             }
-            Item::Event(Some(node), Event::Replicated { entries, from }) => {
+            Item::Event(Some(node), Event::Replicated { entries, from }, _) => {
                 self.add_entries(time, EntriesOf { node, from }, entries);
             }
 
@@ -109,13 +115,14 @@ impl Order {
             Item::Event(
                 node,
                 event @ (Event::Set { .. } | Event::Get { .. } | Event::Delete { .. }),
+                timing,
             ) => {
-                self.records.push_event(time, node, event);
+                self.records.push_event(time, node, event, timing);
             }
 
-            Item::Event(node, event) => {
+            Item::Event(node, event, timing) => {
                 self.close_sums();
-                self.records.push_event(time, node, event);
+                self.records.push_event(time, node, event, timing);
             }
             Item::Fact(node, fact) => {
                 self.close_sums();
@@ -177,8 +184,9 @@ impl Order {
         for (EntriesOf { node, from }, sum) in self.entries.take() {
             let time = self.records.not_before_last(sum.last);
             let entries = sum.count;
+            let event = Event::Replicated { entries, from };
             self.records
-                .push_event(time, Some(node), Event::Replicated { entries, from });
+                .push_event(time, Some(node), event, EventTiming::default());
         }
     }
 }

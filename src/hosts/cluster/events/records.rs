@@ -13,8 +13,9 @@ use crate::base::types::NodeId;
 use crate::base::value::Key;
 use crate::hosts::cluster::clock::rfc3339;
 use crate::hosts::cluster::events::Detail;
+use crate::model::recording::EventTiming;
 use crate::model::wire::control::EventRecord;
-use crate::model::wire::log::{FactRecord, LogItem, LogPage, LogPosition};
+use crate::model::wire::log::{FactRecord, LogItem, LogPage, LogPosition, LoggedEvent};
 
 pub(super) const MAX_EVENTS: usize = 100_000;
 const MAX_FACTS: usize = 10_000;
@@ -31,7 +32,7 @@ struct PlacedFact {
 
 #[derive(Debug, Default)]
 pub(super) struct Records {
-    events: VecDeque<EventRecord>,
+    events: VecDeque<(EventRecord, EventTiming)>,
     /// The sum of [`data_bytes`] of `events`.
     data_bytes: usize,
     facts: VecDeque<PlacedFact>,
@@ -51,17 +52,25 @@ impl Records {
         self.last_time.map_or(time, |last| last.max(time))
     }
 
-    pub(super) fn push_event(&mut self, time: SystemTime, node: Option<NodeId>, event: Event) {
+    pub(super) fn push_event(
+        &mut self,
+        time: SystemTime,
+        node: Option<NodeId>,
+        event: Event,
+        timing: EventTiming,
+    ) {
         self.make_room_for(&event);
 
         self.end.events += 1;
         self.last_time = Some(time);
-        self.events.push_back(EventRecord {
+
+        let record = EventRecord {
             seq: self.end.events,
             time: rfc3339(time),
             node,
             event,
-        });
+        };
+        self.events.push_back((record, timing));
     }
 
     pub(super) fn push_fact(&mut self, time: SystemTime, node: NodeId, fact: Fact) {
@@ -83,7 +92,10 @@ impl Records {
         });
     }
 
-    pub(super) fn events_after(&self, seq: u64) -> impl Iterator<Item = &EventRecord> {
+    pub(super) fn events_after(
+        &self,
+        seq: u64,
+    ) -> impl Iterator<Item = &(EventRecord, EventTiming)> {
         let forgotten = self.end.events - self.events.len() as u64;
         self.events
             .iter()
@@ -110,10 +122,13 @@ impl Records {
                 if detail.shows(&fact.record.fact) {
                     items.push(LogItem::Fact(fact.record.clone()));
                 }
-            } else if let Some(record) = events.next() {
+            } else if let Some((record, timing)) = events.next() {
                 next.events = record.seq;
                 if record.seq <= self.facts_from || !detail.replaces(&record.event) {
-                    items.push(LogItem::Event(record.clone()));
+                    items.push(LogItem::Event(LoggedEvent {
+                        record: record.clone(),
+                        for_us: timing.for_us,
+                    }));
                 }
             } else {
                 break;
@@ -127,7 +142,7 @@ impl Records {
     fn make_room_for(&mut self, event: &Event) {
         self.data_bytes += data_bytes(event);
         while (self.events.len() >= MAX_EVENTS || self.data_bytes > MAX_DATA_BYTES)
-            && let Some(oldest) = self.events.pop_front()
+            && let Some((oldest, _)) = self.events.pop_front()
         {
             self.data_bytes -= data_bytes(&oldest.event);
         }

@@ -14,13 +14,16 @@ use crate::base::types::NodeId;
 use crate::base::types::Time;
 use crate::hosts::cluster::clock::rfc3339;
 use crate::hosts::cluster::core::ClusterCore;
+use crate::hosts::cluster::time::as_micros;
 use crate::model::engine::{Caller, DesiredState, EngineError};
 use crate::model::faults::prediction::Prediction;
 use crate::model::faults::target::{ResolvedRole, Resolver, Target};
 use crate::model::faults::{Fault, Link, LinkExtras, fault_text};
+use crate::model::recording::EventTiming;
 use crate::model::wire::faults::{ActiveFault, FaultRequest, HealRequest, Healed, NO_PATHS};
 use crate::model::wire::store::{LinkControl, StoreInfo};
 use crate::model::wire::subject::Subject;
+use crate::model::wire::time::Period;
 
 /// The active faults, each with a unique name.
 #[derive(Debug, Default)]
@@ -48,7 +51,8 @@ struct RegisteredFault {
     /// The nodes for which the fault was last computed.
     known_nodes: Vec<NodeId>,
     active: ActiveFault,
-    /// When the fault heals by itself, in the time of the cluster.
+    /// When the fault began, and when it heals by itself, in the time of the cluster.
+    began: Time,
     ends: Option<Time>,
 }
 
@@ -151,6 +155,7 @@ impl FaultRegistry {
                 fault: entry.fault,
                 known_nodes: context.nodes.clone(),
                 active: active.clone(),
+                began: context.began,
                 ends: context.duration.map(|time| context.began + time),
             });
         }
@@ -226,6 +231,23 @@ impl ClusterCore {
             .into_iter()
             .map(with_end)
             .collect()
+    }
+
+    /// Returns the age of each active fault, and what is left of its duration, in the time of the cluster.
+    pub(in crate::hosts) fn fault_periods(
+        &self,
+        now: Time,
+    ) -> impl Iterator<Item = (String, Period)> {
+        self.fault_registry
+            .all()
+            .into_iter()
+            .map(move |registered| {
+                let period = Period {
+                    age_us: as_micros(now - registered.began),
+                    left_us: registered.ends.map(|end| as_micros(end - now)),
+                };
+                (registered.active.name, period)
+            })
     }
 
     /// Returns the time until the first active fault ends by itself.
@@ -415,7 +437,18 @@ impl ClusterCore {
             until,
             by,
         };
-        self.report(None, event);
+
+        let time = self.net.time();
+        let end = self
+            .fault_registry
+            .find(&fault.name)
+            .and_then(|registered| registered.ends);
+        let virtual_end = end.filter(|_| time.stands_still());
+        let timing = EventTiming {
+            for_us: virtual_end.map(|end| as_micros(end - time.now())),
+            ..EventTiming::default()
+        };
+        self.events.add_timed(None, event, timing);
     }
 
     /// Heals each of these faults after `time`, independently of the client and of each other.

@@ -1,13 +1,19 @@
 //! A message in the queue.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use crate::base::event::event_text::Lang;
+use crate::base::event::message_outcome::Reason;
 use crate::base::types::{NodeId, Time};
+use crate::hosts::cluster::time::as_micros;
 use crate::model::faults::DeliveryRules;
 use crate::model::recording::MessageInFlight;
-use crate::model::wire::messages::{DeliveryStatus, is_heartbeat};
-use crate::replica::protocol::{Body, Message};
+use crate::model::recording::fields::MessageFields;
+use crate::model::recording::message_text::{as_raft_rpc, in_words};
+use crate::model::wire::messages::{DeliveryStatus, is_idle};
+use crate::model::wire::time::TravellingMessage;
+use crate::replica::protocol::Message;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Envelope {
@@ -16,7 +22,7 @@ pub(crate) struct Envelope {
     pub(crate) message: Message,
     /// The leader has sent these entries to this follower before.
     pub(crate) is_resent: bool,
-    record: Option<MessageInFlight>,
+    pub(super) record: Option<MessageInFlight>,
 }
 
 #[derive(Debug, Clone)]
@@ -57,29 +63,49 @@ impl Envelope {
 
     pub(super) fn record_end(&self, status: DeliveryStatus) {
         if let Some(record) = &self.record {
-            record.end(Instant::now(), status);
+            record.finish(status);
         }
     }
 
-    /// A leader sends pings in place of heartbeats to a node that it does not hear.
     pub(crate) fn is_idle(&self) -> bool {
-        let leader = self.message.header.leader.as_ref();
-
-        match self.message.body {
-            Body::Ping => leader == Some(&self.from),
-            Body::Pong { .. } => leader == Some(&self.to),
-            _ => is_heartbeat(self.message.kind()),
-        }
+        is_idle([&self.from, &self.to], &self.message)
     }
 }
 
 impl QueuedMessage {
+    pub(crate) fn describe(&self, now: Time, lang: Lang) -> TravellingMessage {
+        let envelope = &self.envelope;
+        let left = match self.hold() {
+            Some(_) => Duration::ZERO,
+            None => self.deliver_at - now,
+        };
+        let fields = serde_json::to_value(MessageFields::of(&envelope.message));
+
+        TravellingMessage {
+            number: self.number,
+            from: envelope.from.clone(),
+            to: envelope.to.clone(),
+            text: in_words(&envelope.message, lang),
+            is_idle: envelope.is_idle(),
+            takes_us: as_micros(self.latency),
+            left_us: as_micros(left),
+            hold: self.hold().map(str::to_owned),
+            rpc: as_raft_rpc(&envelope.from, &envelope.message, 0),
+            fields: fields.expect("fields are always JSON"),
+        }
+    }
+
     /// Returns the name of the hold that keeps it.
     pub(crate) fn hold(&self) -> Option<&str> {
         match &self.blocker {
             Some(Blocker::Hold { name, .. }) => Some(name),
             Some(Blocker::Bandwidth { .. }) | None => None,
         }
+    }
+
+    /// Whether it is a heartbeat whose outcome needs no line.
+    pub(crate) fn is_idle(&self, reason: &Reason) -> bool {
+        self.envelope.is_idle() && !reason.is_never_idle()
     }
 
     /// Whether it is scheduled, and more than a heartbeat.

@@ -1,5 +1,6 @@
 //! Collects what happens to messages and to the writes of `--no-wait` while the time is stopped. A step empties the
-//! journal after each piece of work, so it also reports what other commands have caused since the last step.
+//! journal after each piece of work, so it also reports what other commands have caused since the last step. The recording
+//! gets each outcome of a message at once.
 
 use crate::base::event::message_outcome::Reason;
 use crate::hosts::cluster::time::{ClusterTime, QueuedMessage, Timetable};
@@ -22,7 +23,24 @@ pub(crate) struct Journal {
 
 impl Timetable {
     pub(super) fn note_message(&mut self, message: &QueuedMessage, reason: Reason) {
+        if !message.is_idle(&reason) {
+            self.record_outcome(message, &reason);
+        }
         self.note(Incident::Message(message.clone(), reason));
+    }
+
+    pub(super) fn record_outcome(&self, message: &QueuedMessage, reason: &Reason) {
+        let Some(recorder) = self.recorder.as_ref().filter(|_| !self.runs()) else {
+            return;
+        };
+
+        // The receiver has reacted by now, and the line belongs before that.
+        let timestamp = match &message.envelope.record {
+            Some(record) if !reason.outcome().is_at_sender() => record.arrive(),
+            _ => recorder.timestamp(),
+        };
+        let described = message.describe(self.now(), recorder.lang());
+        recorder.add_outcome(timestamp, &described, reason);
     }
 
     fn note(&mut self, incident: Incident) {
@@ -39,6 +57,10 @@ impl Timetable {
 }
 
 impl ClusterTime {
+    pub(crate) fn record_outcome(&self, message: &QueuedMessage, reason: &Reason) {
+        self.0.state.lock().record_outcome(message, reason);
+    }
+
     pub(crate) fn note_answer(&self, answer: WriteAnswer) {
         self.0.state.lock().note(Incident::Answer(answer));
     }

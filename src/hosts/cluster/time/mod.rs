@@ -25,6 +25,7 @@ use tokio::time::Instant;
 
 use crate::base::sync::Mutex;
 use crate::base::types::Time;
+use crate::model::recording::Recorder;
 use crate::model::wire::time::TimePace;
 
 pub(crate) use envelope::{Blocker, Envelope, QueuedMessage};
@@ -64,6 +65,7 @@ struct Timetable {
     travel_time: Duration,
     queue: Queue,
     journal: Journal,
+    recorder: Option<Recorder>,
 }
 
 impl Default for SharedTime {
@@ -78,6 +80,7 @@ impl Default for SharedTime {
             travel_time: Duration::ZERO,
             queue: Queue::default(),
             journal: Journal::default(),
+            recorder: None,
         };
 
         SharedTime {
@@ -111,6 +114,15 @@ impl Timetable {
         }
     }
 
+    /// Call it after each change of `pace`.
+    fn show(&mut self, time: Time) {
+        self.shown = time;
+
+        if let Some(recorder) = &self.recorder {
+            recorder.set_virtual_time((!self.runs()).then_some(time));
+        }
+    }
+
     fn instant(&self, time: Time) -> Instant {
         let from = if self.runs() {
             self.resumed
@@ -123,6 +135,11 @@ impl Timetable {
 }
 
 impl ClusterTime {
+    /// Gives the records their virtual time, and records what becomes of each message while time does not run.
+    pub(crate) fn record_into(&self, recorder: Option<Recorder>) {
+        self.0.state.lock().recorder = recorder;
+    }
+
     pub(crate) fn now(&self) -> Time {
         // A stop sets its flag before it reads the clock. In this order, no reader sees a later time than the stop.
         let elapsed = self.0.start.elapsed();
@@ -189,12 +206,13 @@ impl ClusterTime {
         }
 
         self.0.was_stopped.store(true, Ordering::SeqCst);
-        state.shown = state.now();
+        let now = state.now();
         state.resumed = Instant::now();
         state.resumed_at = SystemTime::now();
 
         state.stops += u64::from(state.runs());
         state.pace = pace;
+        state.show(now);
         state.travel_time = travel_time;
         self.0.stands_still.store(!state.runs(), Ordering::SeqCst);
 
@@ -205,7 +223,7 @@ impl ClusterTime {
 
     /// Forgets the real time that a boot took before its stop. No node may run yet.
     pub(crate) fn reset(&self) {
-        self.0.state.lock().shown = Time::ZERO;
+        self.0.state.lock().show(Time::ZERO);
     }
 
     /// Moves a time that stands still. It never goes back.
@@ -213,7 +231,8 @@ impl ClusterTime {
         let mut state = self.0.state.lock();
 
         if !state.runs() {
-            state.shown = state.shown.max(time);
+            let later = state.shown.max(time);
+            state.show(later);
         }
     }
 }

@@ -168,8 +168,14 @@ impl Queue {
 
     fn dispatch(&mut self, id: TicketId) -> Option<Work> {
         let message = self.remove(id)?.message;
-        let work = message.map_or(Work::EndOfFault, Work::Delivery);
+        if let Some(record) = message
+            .as_ref()
+            .and_then(|queued| queued.envelope.record.as_ref())
+        {
+            record.arrive();
+        }
 
+        let work = message.map_or(Work::EndOfFault, Work::Delivery);
         self.dispatched.insert(id, work.clone());
         Some(work)
     }
@@ -210,6 +216,9 @@ impl Timetable {
     fn number(&mut self, envelope: Envelope, delay: Duration) -> QueuedMessage {
         let latency = self.latency(delay);
         self.queue.messages += 1;
+        if let Some(record) = &envelope.record {
+            record.set_number(self.queue.messages);
+        }
 
         let message = QueuedMessage {
             envelope: Arc::new(envelope),
@@ -332,13 +341,14 @@ impl ClusterTime {
 
     /// Loses a message before it enters the queue.
     pub(crate) fn discard(&self, envelope: Envelope, reason: Reason) {
-        envelope.record_end(DeliveryStatus::Dropped);
-
-        if self.stands_still() && !envelope.is_idle() {
-            let mut state = self.0.state.lock();
-            let message = state.number(envelope, Duration::ZERO);
-            state.note_message(&message, reason);
+        if !self.stands_still() || envelope.is_idle() {
+            return envelope.record_end(DeliveryStatus::Dropped);
         }
+
+        let mut state = self.0.state.lock();
+        let message = state.number(envelope, Duration::ZERO);
+        message.envelope.record_end(DeliveryStatus::Dropped);
+        state.note_message(&message, reason);
     }
 
     /// Schedules the messages whose hold or bandwidth limit has been healed.
@@ -453,7 +463,8 @@ impl ClusterTime {
 
     /// Drops all of these messages, or returns a number that is not in the queue.
     pub(crate) fn drop_messages(&self, numbers: &[u64]) -> Result<Vec<QueuedMessage>, u64> {
-        let queue = &mut self.0.state.lock().queue;
+        let mut state = self.0.state.lock();
+        let queue = &mut state.queue;
         let ids = numbers
             .iter()
             .map(|number| queue.find(*number).ok_or(*number));
@@ -462,7 +473,12 @@ impl ClusterTime {
         let dropped = ids
             .into_iter()
             .filter_map(|id| queue.lose(id, DeliveryStatus::Dropped));
-        Ok(dropped.collect())
+        let dropped = Vec::from_iter(dropped);
+
+        for message in &dropped {
+            state.record_outcome(message, &Reason::DroppedByUser);
+        }
+        Ok(dropped)
     }
 
     /// Returns the scheduled messages in the order of their delivery, and then the held ones.

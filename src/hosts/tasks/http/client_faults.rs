@@ -10,6 +10,7 @@ use tokio::time::sleep;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::net::Network;
 use crate::model::faults::Delivery;
+use crate::model::recording::RecordedResponse;
 use crate::model::wire::data::OBSERVER_HEADER;
 
 /// Answers a request, unless a fault drops the request or its response.
@@ -26,7 +27,14 @@ pub(crate) async fn around<F: Future<Output = Response>>(
     }
     wait_for_delivery(net.request_delivery(id)).await;
     let response = dispatch(request).await;
-    wait_for_delivery(net.response_delivery(id)).await;
+
+    let delivery = net.response_delivery(id);
+    if let (Delivery::Drop, Some(recorded)) =
+        (delivery, response.extensions().get::<RecordedResponse>())
+    {
+        recorded.lose();
+    }
+    wait_for_delivery(delivery).await;
     response
 }
 

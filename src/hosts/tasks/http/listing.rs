@@ -96,7 +96,9 @@ pub(super) async fn keys(service: &Service, request: Request) -> Response {
     let refusal = match Consistency::of_query(level, service.strongest_read()) {
         Ok(Consistency::Local) => None,
         Ok(Consistency::Leader) => reject_unless_complete_leader(service, &listing.prefix),
-        Ok(Consistency::Linearizable) => reject_unless_confirmed(service, &listing.prefix).await,
+        Ok(Consistency::Linearizable) => {
+            reject_unless_confirmed(service, &listing.prefix, None).await
+        }
         Err(()) => Some(response::error(
             StatusCode::BAD_REQUEST,
             INVALID_CONSISTENCY,

@@ -199,11 +199,15 @@ async fn answer(service: &Service, request: Request, client: &ClientConnection) 
         }
         Method::GET | Method::HEAD | Method::PUT | Method::DELETE if path.starts_with("/key/") => {
             let mut operation = Operation::begin(service, &request);
-            let response = match *request.method() {
+            let mut response = match *request.method() {
                 Method::PUT => writes::put(service, request, client, &mut operation).await,
                 Method::DELETE => writes::delete(service, request, client, &mut operation).await,
                 _ => reads::get(service, request, &mut operation).await,
             };
+
+            if let Some(recorded) = operation.recorded_response() {
+                response.extensions_mut().insert(recorded);
+            }
             operation.answer(&response);
             response
         }

@@ -1,5 +1,6 @@
 //! Records the operations of clients as this port sees them.
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use axum::extract::Request;
@@ -9,9 +10,8 @@ use http::{Method, StatusCode};
 use crate::base::event::fact::ConditionKind;
 use crate::base::value::{Key, Value};
 use crate::hosts::tasks::http::Service;
-use crate::hosts::tasks::node_task::EntrySlot;
-use crate::model::recording::EndedOperation;
 use crate::model::recording::fields::PortFacts;
+use crate::model::recording::{EndedOperation, OpenOperation, RecordedResponse, Recorder};
 use crate::model::wire::data::{Consistency, LOAD_HEADER, NO_WAIT_HEADER};
 
 /// A request for a key. It is recorded when it is answered, or dropped because the client has left.
@@ -19,6 +19,8 @@ pub(super) struct Operation<'a> {
     service: &'a Service,
     method: Method,
     began: Instant,
+    /// The virtual time at `began`, unless time ran.
+    began_us: Option<u64>,
     /// `None` until the request has turned out to be valid, and after the answer.
     key: Option<Key>,
     /// The value that was written or read.
@@ -28,7 +30,7 @@ pub(super) struct Operation<'a> {
     /// The client does not wait for the result of its write.
     pub(super) is_detached: bool,
     is_load: bool,
-    entry: Option<EntrySlot>,
+    open: Option<Arc<OpenOperation>>,
 }
 
 impl<'a> Operation<'a> {
@@ -37,6 +39,11 @@ impl<'a> Operation<'a> {
             service,
             method: request.method().clone(),
             began: Instant::now(),
+            began_us: service
+                .context
+                .recorder
+                .as_ref()
+                .and_then(Recorder::virtual_time),
             key: None,
             value: None,
             condition: None,
@@ -44,7 +51,7 @@ impl<'a> Operation<'a> {
             is_detached: service.context.clock.stands_still()
                 && request.headers().contains_key(NO_WAIT_HEADER),
             is_load: request.headers().contains_key(LOAD_HEADER),
-            entry: None,
+            open: None,
         }
     }
 
@@ -60,20 +67,24 @@ impl<'a> Operation<'a> {
         }
     }
 
-    /// Returns where the node's task notes the entry of this write. Plain writes under heavy traffic save that cost.
-    pub(super) fn entry_slot(&mut self, has_preconditions: bool) -> Option<EntrySlot> {
+    /// Returns what the port shares with the node's task. Requests without preconditions under heavy traffic save that cost.
+    pub(super) fn open(&mut self, has_preconditions: bool) -> Option<Arc<OpenOperation>> {
         let recorder = self.service.context.recorder.as_ref()?;
-
-        if has_preconditions || !recorder.is_busy(self.is_load) {
-            self.entry = Some(EntrySlot::default());
+        if !has_preconditions && recorder.is_busy(self.is_load) {
+            return None;
         }
-        self.entry.clone()
+
+        let began = recorder.timestamp_of(self.began, self.began_us);
+        let request = self.with_answer(self.key.as_ref()?, None);
+        self.open = Some(recorder.open_operation(self.facts(), began, &request));
+        self.open.clone()
     }
 
     /// Takes a write out of its request. Another task resumes it with the returned function, and answers it.
     pub(super) fn suspend(&mut self) -> impl FnOnce(&Service) -> Operation<'_> + use<> {
         let Operation {
             began,
+            began_us,
             condition,
             is_load,
             ..
@@ -81,20 +92,35 @@ impl<'a> Operation<'a> {
         let method = self.method.clone();
         let key = self.key.take();
         let value = self.value.take();
-        let entry = self.entry.take();
+        let open = self.open.take();
 
         move |service| Operation {
             service,
             method,
             began,
+            began_us,
             key,
             value,
             condition,
             level: None,
             is_detached: true,
             is_load,
-            entry,
+            open,
         }
+    }
+
+    /// Returns `None` if no fault can drop the response.
+    pub(super) fn recorded_response(&self) -> Option<RecordedResponse> {
+        let context = &self.service.context;
+        let recorder = context
+            .recorder
+            .as_ref()
+            .filter(|_| !context.net.is_fault_free())?;
+
+        Some(RecordedResponse {
+            recorder: recorder.clone(),
+            invoked: recorder.timestamp_of(self.began, self.began_us),
+        })
     }
 
     pub(super) fn answer(mut self, response: &Response) {
@@ -116,22 +142,42 @@ impl<'a> Operation<'a> {
         else {
             return;
         };
-        let ended = EndedOperation {
+
+        let began = recorder.timestamp_of(self.began, self.began_us);
+        let end = || match &self.open {
+            Some(open) => open.end(recorder),
+            None => recorder.timestamp(),
+        };
+        recorder.add_timed_operation(self.facts(), began, end, &self.with_answer(&key, response));
+
+        if let Some(open) = &self.open {
+            open.mark_recorded();
+        }
+    }
+
+    fn with_answer<'b>(
+        &'b self,
+        key: &'b Key,
+        response: Option<&'b Response>,
+    ) -> EndedOperation<'b> {
+        EndedOperation {
             node: &self.service.id,
             method: &self.method,
-            key: &key,
+            key,
             value: self.value.as_ref(),
             answer: response.map(|response| (response.status(), response.headers())),
-        };
-        let facts = PortFacts {
+        }
+    }
+
+    fn facts(&self) -> PortFacts<'_> {
+        PortFacts {
             is_built_in: true,
             is_load: self.is_load,
             condition: self.condition,
             level: self.level,
-            entry: self.entry.as_ref().and_then(|slot| slot.get()),
+            entry: self.open.as_ref().and_then(|open| open.entry.get()),
             siblings: &[],
-        };
-        recorder.add_operation_with(facts, self.began, &ended);
+        }
     }
 }
 

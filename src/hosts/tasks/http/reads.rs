@@ -17,6 +17,7 @@ use crate::hosts::tasks::http::operation::Operation;
 use crate::hosts::tasks::http::writes::{invalid_key_response, reject_unless_leader};
 use crate::hosts::tasks::http::{Service, key, response};
 use crate::hosts::tasks::node_task::TaskInput;
+use crate::model::recording::OpenOperation;
 use crate::model::wire::data::{
     Consistency, MAX_LISTED_MEMBERS, MemberState, NodeDetail, NodeStatus, ReadResponse,
 };
@@ -118,7 +119,9 @@ pub(super) async fn get(
         }
         Ok(Consistency::Local) => None,
         Ok(Consistency::Leader) => reject_unless_leader(service),
-        Ok(Consistency::Linearizable) => reject_unless_confirmed(service, &key).await,
+        Ok(Consistency::Linearizable) => {
+            reject_unless_confirmed(service, &key, operation.open(false)).await
+        }
         Err(()) => Some(response::error(
             StatusCode::BAD_REQUEST,
             INVALID_CONSISTENCY,
@@ -128,13 +131,17 @@ pub(super) async fn get(
 }
 
 /// Waits until the node may answer a linearizable read from its store. Returns a response if it must not.
-pub(super) async fn reject_unless_confirmed(service: &Service, key: &Key) -> Option<Response> {
+pub(super) async fn reject_unless_confirmed(
+    service: &Service,
+    key: &Key,
+    operation: Option<Arc<OpenOperation>>,
+) -> Option<Response> {
     // The answer depends only on the mode, so the node's task is not asked.
     if !service.mode.is_linearizable() {
         let promise = format!("{} cannot promise linearizable reads", service.mode);
         return Some(response::consistency_unsupported(key, &promise));
     }
-    match service.confirm_read().await {
+    match service.confirm_read(operation).await {
         Reply::ReadReady => None,
         Reply::Unavailable { reason } => Some(response::unavailable(key, &reason)),
         _ => Some(response::unavailable(
@@ -210,7 +217,17 @@ impl Service {
     }
 
     /// Waits until this node has confirmed, after this call, that its state is recent enough for a linearizable read.
-    pub(super) async fn confirm_read(&self) -> Reply {
+    pub(super) async fn confirm_read(&self, operation: Option<Arc<OpenOperation>>) -> Reply {
+        // In a batch, real time would decide when the read reaches the node, and when it ends.
+        if self.context.clock.stands_still() {
+            return self
+                .ask(|reply_to| TaskInput::Read {
+                    operation,
+                    reply_to,
+                })
+                .await;
+        }
+
         let (response, is_first) = self.read_batcher.join();
         if is_first {
             task::spawn(self.panic_guard.clone().run(confirm_batches(self.clone())));
@@ -226,7 +243,10 @@ impl Service {
 async fn confirm_batches(service: Service) {
     while let Some(waiting) = service.read_batcher.take_waiting() {
         let Some(reply) = service
-            .try_ask(|reply_to| TaskInput::Read { reply_to })
+            .try_ask(|reply_to| TaskInput::Read {
+                operation: None,
+                reply_to,
+            })
             .await
         else {
             return;

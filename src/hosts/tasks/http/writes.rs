@@ -157,14 +157,14 @@ impl Service {
             });
         }
 
-        let entry = operation.entry_slot(preconditions.is_some());
+        let open = operation.open(preconditions.is_some());
         let is_detached = operation.is_detached && !matches!(change, WriteOp::Invalid);
         let write = |reply_to| ClientWrite {
             key,
             change,
             preconditions,
             watched,
-            entry,
+            operation: open,
             is_detached,
             reply_to,
         };

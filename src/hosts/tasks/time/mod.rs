@@ -3,7 +3,6 @@
 //! While the time does not run, one task looks at it in short intervals. It takes the steps of slow time, and records
 //! each new state, because a client can send messages on their way at any moment.
 
-mod message_text;
 mod outlook;
 mod report;
 mod step;
@@ -15,16 +14,15 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use crate::base::event::event_text::Lang;
-use crate::base::order::Sort;
+use crate::base::order::{CollectMap, Sort};
 use crate::base::task;
 use crate::base::types::{Election, NodeId};
 use crate::hosts::cluster::host::StepCondition;
 use crate::hosts::cluster::time::{ClusterTime, QueuedMessage, as_micros};
 use crate::hosts::tasks::Cluster;
 use crate::model::engine::{Caller, EngineError};
-use crate::model::recording::fields::MessageFields;
 use crate::model::wire::time::{
-    NodeTimer, StepDetail, TimePace, TimeReport, TimeRequest, TimeState, TravellingMessage,
+    NodeTimer, Period, StepDetail, TimePace, TimeReport, TimeRequest, TimeState, TravellingMessage,
 };
 
 pub(super) use outlook::{NodeOutlook, Timers, await_idle};
@@ -67,8 +65,18 @@ impl Cluster {
         let time = self.time();
         let now = time.now();
 
+        let mut periods = self.core.fault_periods(now).collect_map();
         let mut timers = Vec::new();
         for (node, slot) in self.slots() {
+            let age_us = as_micros(now - slot.desired_since());
+            periods.insert(
+                node.to_string(),
+                Period {
+                    age_us,
+                    left_us: None,
+                },
+            );
+
             let timeout = slot.with_node(|running| {
                 running
                     .view()
@@ -100,6 +108,7 @@ impl Cluster {
             held,
             omitted_held: Some(omitted_held),
             seed: self.extras.seed,
+            periods,
         }
     }
 
@@ -117,26 +126,12 @@ impl Cluster {
     }
 
     fn describe_message(&self, message: &QueuedMessage) -> TravellingMessage {
-        let envelope = &message.envelope;
-        let left = match message.hold() {
-            Some(_) => Duration::ZERO,
-            None => message.deliver_at - self.time().now(),
-        };
-        let is_raft = self.mode().election == Election::Raft;
-        let fields = serde_json::to_value(MessageFields::of(&envelope.message));
+        let mut described = message.describe(self.time().now(), self.lang());
 
-        TravellingMessage {
-            number: message.number,
-            from: envelope.from.clone(),
-            to: envelope.to.clone(),
-            text: message_text::in_words(&envelope.message, self.lang()),
-            is_idle: envelope.is_idle(),
-            takes_us: as_micros(message.latency),
-            left_us: as_micros(left),
-            hold: message.hold().map(str::to_owned),
-            rpc: message_text::as_raft_rpc(envelope).filter(|_| is_raft),
-            fields: fields.expect("fields are always JSON"),
+        if self.mode().election != Election::Raft {
+            described.rpc = None;
         }
+        described
     }
 
     pub(super) async fn carry_out(

@@ -7,6 +7,7 @@ use crate::base::event::message_outcome::{MessageOutcome, Reason};
 use crate::base::types::{NodeId, Time};
 use crate::hosts::cluster::time::{Incident, QueuedMessage, as_micros};
 use crate::hosts::tasks::Cluster;
+use crate::model::recording::Timestamp;
 use crate::model::wire::log::LogPosition;
 use crate::model::wire::time::{EventSubject, StepDetail, StepEvent, TimeReport, TimedChange};
 
@@ -64,9 +65,18 @@ impl<'a> ReportBuilder<'a> {
         }
 
         let incidents = self.take_incidents();
-        let has_failed = incidents.iter().any(|incident| {
-            matches!(incident, Incident::Message(failed, _) if failed.number == message.number)
+        let failure = incidents.iter().find_map(|incident| match incident {
+            Incident::Message(failed, why) if failed.number == message.number => Some(why),
+            _ => None,
         });
+        let has_failed = failure.is_some();
+
+        // The journal has recorded a failure, unless it took the message for an idle one.
+        let is_recorded = failure.is_some_and(|why| !message.is_idle(why));
+        let outcome = failure.unwrap_or(&reason);
+        if !is_recorded && !self.is_idle(message, outcome, has_changed) {
+            self.cluster.time().record_outcome(message, outcome);
+        }
 
         let is_chosen = self.chosen_message == Some(message.number);
         let is_wanted =
@@ -77,9 +87,18 @@ impl<'a> ReportBuilder<'a> {
         self.add_effects(incidents);
     }
 
-    pub(super) fn add_timeout(&mut self, node: NodeId) {
-        self.moment.timed_out.push(node);
+    /// `fired` is from before the timer fired.
+    pub(super) fn add_timeout(&mut self, node: NodeId, fired: Option<Timestamp>) {
+        let earlier_items = self.moment.items.len();
         self.collect();
+
+        // Most timers need no line, because the log tells what they have caused.
+        if self.moment.items.len() == earlier_items
+            && let Some((recorder, fired)) = self.cluster.core.recorder.as_ref().zip(fired)
+        {
+            recorder.add_expired_timer(fired, &node);
+        }
+        self.moment.timed_out.push(node);
     }
 
     pub(super) fn collect(&mut self) {
@@ -140,11 +159,14 @@ impl<'a> ReportBuilder<'a> {
     }
 
     /// `has_changed`: the message has changed its receiver, so it was not idle.
-    fn add_message(&mut self, message: &QueuedMessage, reason: Reason, has_changed: bool) {
+    fn is_idle(&self, message: &QueuedMessage, reason: &Reason, has_changed: bool) -> bool {
         let is_chosen = self.chosen_message == Some(message.number);
-        let is_idle =
-            message.envelope.is_idle() && !(has_changed || is_chosen || reason.is_never_idle());
-        if is_idle || self.detail == StepDetail::Changes {
+
+        message.is_idle(reason) && !has_changed && !is_chosen
+    }
+
+    fn add_message(&mut self, message: &QueuedMessage, reason: Reason, has_changed: bool) {
+        if self.is_idle(message, &reason, has_changed) || self.detail == StepDetail::Changes {
             return;
         }
 

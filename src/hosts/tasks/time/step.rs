@@ -230,8 +230,9 @@ impl<'a> TimeStep<'a> {
             let is_due = self
                 .deadline_of(&node)
                 .is_some_and(|deadline| deadline <= time.now());
+            let fired = self.cluster.core.timestamp();
             if is_due && self.ask(&node, Timers::Fire).await? {
-                self.report.add_timeout(node);
+                self.report.add_timeout(node, fired);
             }
         }
 
@@ -293,6 +294,7 @@ impl<'a> TimeStep<'a> {
             return Ok(());
         };
 
+        let fired = self.cluster.core.timestamp();
         while self.is_wanted() {
             let deadline = self.outlooks.get(node).and_then(|outlook| outlook.deadline);
             slot.clock
@@ -300,7 +302,7 @@ impl<'a> TimeStep<'a> {
             self.ask(node, Timers::Fire).await?;
 
             if slot.clock.now() >= end {
-                self.report.add_timeout(node.clone());
+                self.report.add_timeout(node.clone(), fired);
                 break;
             }
         }
@@ -373,7 +375,8 @@ impl<'a> TimeStep<'a> {
         None
     }
 
-    /// Waits until the dispatched messages have arrived, and until those that they caused are in the queue.
+    /// Waits until the dispatched messages have arrived, until those that they caused are in the queue, and until the
+    /// ports have responded. A later step must not change what a confirmed read returns.
     async fn settle(&mut self) -> Result<(), Elapsed> {
         let time = self.cluster.time();
 
@@ -385,6 +388,7 @@ impl<'a> TimeStep<'a> {
             {
                 self.find_paused();
             }
+            self.cluster.core.await_responses().await;
         };
         timeout(WORK_TIMEOUT, settling).await
     }

@@ -1,17 +1,18 @@
-//! Describes a message of the queue: in a few words, and with the names and the fields of the Raft paper's Figure 2.
+//! Describes a message between two nodes in three ways: as the object of a sentence, as the label of an arrow, and with
+//! the names and the fields of the Raft paper's Figure 2.
 
 use crate::base::event::event_text::{Lang, say};
-use crate::base::text::join;
-use crate::base::types::{EntryId, Index, Term, index_of};
-use crate::hosts::cluster::time::Envelope;
-use crate::hosts::tasks::entries::command_text;
+use crate::base::text::{clean, join};
+use crate::base::types::{EntryId, Index, NodeId, Term, index_of};
+use crate::model::recording::shorten;
 use crate::model::wire::messages::describe_message;
+use crate::replica::kv::Command;
 use crate::replica::protocol::message::AppendOutcome;
 use crate::replica::protocol::{Body, Entry, Message};
 
 const MAX_LISTED_ENTRIES: usize = 4;
 
-pub(super) fn in_words(message: &Message, lang: Lang) -> String {
+pub(crate) fn in_words(message: &Message, lang: Lang) -> String {
     let term = message.header.term;
 
     match &message.body {
@@ -111,9 +112,103 @@ fn copy_text(lang: Lang, first: Index, last: &Entry) -> String {
     }
 }
 
+pub(crate) fn command_text(command: &Command, lang: Lang) -> String {
+    let text = match command {
+        Command::Put { key, value, .. } => {
+            format!("{} = {}", shorten(key.as_str()), shorten(value.as_str()))
+        }
+        Command::Delete { key, .. } => format!("delete {}", shorten(key.as_str())),
+        Command::Noop => "no-op".to_owned(),
+        Command::Members(_) => say!(lang, "members", "membres"),
+    };
+
+    clean(&text)
+}
+
+/// Returns the label of an arrow. `message` lacks its last `omitted` entries.
+pub(super) fn caption(message: &Message, omitted: usize, lang: Lang) -> String {
+    let term = message.header.term;
+
+    match &message.body {
+        Body::Heartbeat { .. } => say!(lang, "heartbeat (term {term})", "heartbeat (terme {term})"),
+        Body::HeartbeatAck { .. } => say!(lang, "heartbeat response", "réponse au heartbeat"),
+        Body::Ping => "ping".to_owned(),
+        Body::Pong { .. } => say!(lang, "ping response", "réponse au ping"),
+
+        Body::Append { entries, .. } if !entries.is_empty() => {
+            replication_caption(entries, omitted, lang)
+        }
+        Body::Append { commit, .. } | Body::ReadIndexResponse { commit } => {
+            let index = index_of(commit.as_ref());
+            say!(lang, "commit index {index}", "index validé {index}")
+        }
+        Body::AppendAck(AppendOutcome::Stored(index)) => {
+            say!(
+                lang,
+                "acknowledge entry {index}",
+                "confirmer l'entrée {index}"
+            )
+        }
+        Body::AppendAck(_) => say!(lang, "reject the entries", "rejeter les entrées"),
+        Body::InstallSnapshot(_) => "snapshot".to_owned(),
+        Body::SnapshotAck { .. } => say!(lang, "snapshot response", "réponse au snapshot"),
+        Body::ReadIndex => say!(lang, "read index request", "demande de l'index validé"),
+
+        Body::PreVote { .. } => {
+            say!(
+                lang,
+                "pre-vote request (term {term})",
+                "demande de pré-vote (terme {term})"
+            )
+        }
+        Body::RequestVote { .. } => {
+            say!(
+                lang,
+                "vote request (term {term})",
+                "demande de vote (terme {term})"
+            )
+        }
+        Body::VoteResponse { pre, granted, .. } => match (pre, granted) {
+            (true, true) => say!(lang, "pre-vote granted", "pré-vote accordé"),
+            (true, false) => say!(lang, "pre-vote refused", "pré-vote refusé"),
+            (false, true) => say!(lang, "vote granted", "vote accordé"),
+            (false, false) => say!(lang, "vote refused", "vote refusé"),
+        },
+        Body::TimeoutNow { .. } => say!(lang, "leadership transfer", "passation du rôle de leader"),
+        Body::VotingRestored { .. } => say!(lang, "voting restored", "droit de vote rétabli"),
+
+        Body::LegacyHeartbeat => "heartbeat".to_owned(),
+        Body::LegacyMap { .. } => say!(lang, "replicate all keys", "répliquer toutes les clés"),
+        Body::LegacyAck { .. } => "OK".to_owned(),
+    }
+}
+
+fn replication_caption(entries: &[Entry], omitted: usize, lang: Lang) -> String {
+    let commands = entries
+        .iter()
+        .map(|entry| command_text(&entry.command, lang));
+    let ellipsis = (omitted > 0).then(|| "…".to_owned());
+    let content = join(commands.chain(ellipsis), ", ");
+
+    let first = entries[0].id.index;
+    let last = first + (entries.len() + omitted) as Index - 1;
+    if first == last {
+        say!(
+            lang,
+            "replicate {content} (entry {first})",
+            "répliquer {content} (entrée {first})"
+        )
+    } else {
+        say!(
+            lang,
+            "replicate {content} (entries {first} to {last})",
+            "répliquer {content} (entrées {first} à {last})"
+        )
+    }
+}
+
 /// Shows only fields that the message has. So a heartbeat lacks prevLogIndex, and its response lacks success.
-pub(super) fn as_raft_rpc(envelope: &Envelope) -> Option<String> {
-    let from = &envelope.from;
+pub(crate) fn as_raft_rpc(from: &NodeId, message: &Message, omitted: usize) -> Option<String> {
     let position = |name: &str, id: &Option<EntryId>| {
         let term = id.as_ref().map_or(0, |id| id.term);
         format!("{name}Index={}, {name}Term={term}", index_of(id.as_ref()))
@@ -123,10 +218,10 @@ pub(super) fn as_raft_rpc(envelope: &Envelope) -> Option<String> {
     let candidate = |last| format!("candidateId={from}, {}", position("lastLog", last));
 
     let leader = format!("leaderId={from}");
-    let (name, fields) = match &envelope.message.body {
+    let (name, fields) = match &message.body {
         Body::Heartbeat { commit } => (
             "AppendEntries",
-            vec![leader, entries_field(&[]), leader_commit(commit)],
+            vec![leader, entries_field(&[], 0), leader_commit(commit)],
         ),
         Body::Append {
             prev,
@@ -136,7 +231,7 @@ pub(super) fn as_raft_rpc(envelope: &Envelope) -> Option<String> {
             let fields = vec![
                 leader,
                 position("prevLog", prev),
-                entries_field(entries),
+                entries_field(entries, omitted),
                 leader_commit(commit),
             ];
             ("AppendEntries", fields)
@@ -181,11 +276,11 @@ pub(super) fn as_raft_rpc(envelope: &Envelope) -> Option<String> {
         _ => return None,
     };
 
-    let term = envelope.message.header.term;
+    let term = message.header.term;
     Some(format!("{name}(term={term}, {})", fields.join(", ")))
 }
 
-fn entries_field(entries: &[Entry]) -> String {
+fn entries_field(entries: &[Entry], omitted: usize) -> String {
     let describe = |entry: &Entry| {
         let EntryId { index, term, .. } = entry.id;
         format!(
@@ -200,5 +295,6 @@ fn entries_field(entries: &[Entry]) -> String {
         }
         few => join(few.iter().map(describe), ", "),
     };
-    format!("entries=[{list}]")
+    let ellipsis = if omitted > 0 { ", …" } else { "" };
+    format!("entries=[{list}{ellipsis}]")
 }

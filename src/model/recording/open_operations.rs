@@ -1,0 +1,137 @@
+//! The operations that have begun, and are not recorded yet.
+//!
+//! An operation enters the recording at its end. One that waits, such as a write before the next step, would be missing
+//! while its effects are there. So a collection records the requests that it finds open, each of them once.
+//!
+//! The port records an operation some time after the node's task has replied, and several ports do so in any order. So
+//! that task sets the end itself.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
+
+use crate::base::types::{EntryId, NodeId};
+use crate::model::recording::fields::PortFacts;
+use crate::model::recording::traffic::{OperationRecord, PortOperation};
+use crate::model::recording::{EndedOperation, Extra, Recorder, Timestamp};
+
+/// The most open requests in one collection while time runs. So a load cannot fill the tape.
+const MAX_COLLECTED: usize = 10;
+
+/// The port shares it with the node's task.
+#[derive(Debug, Default)]
+pub(crate) struct OpenOperation {
+    /// The entry that a write has made. Most replies do not name it.
+    pub(crate) entry: OnceLock<EntryId>,
+    ended: OnceLock<Timestamp>,
+    is_recorded: AtomicBool,
+}
+
+impl OpenOperation {
+    /// Only the first call sets the end.
+    pub(crate) fn end(&self, recorder: &Recorder) -> Timestamp {
+        *self.ended.get_or_init(|| recorder.timestamp())
+    }
+
+    pub(crate) fn mark_recorded(&self) {
+        self.is_recorded.store(true, Ordering::SeqCst);
+    }
+}
+
+/// Travels with a response, which a fault of the client's link may drop after the port has recorded it.
+#[derive(Clone)]
+pub(crate) struct RecordedResponse {
+    pub(crate) recorder: Recorder,
+    pub(crate) invoked: Timestamp,
+}
+
+impl RecordedResponse {
+    pub(crate) fn lose(&self) {
+        let mut recording = self.recorder.0.recording.lock();
+        recording.add_extra(self.recorder.now(), Extra::LostResponse(self.invoked.at));
+    }
+}
+
+/// Oldest first.
+#[derive(Default)]
+pub(super) struct OpenOperations(Vec<ListedOperation>);
+
+struct ListedOperation {
+    open: Weak<OpenOperation>,
+    request: PortOperation,
+    is_collected: bool,
+}
+
+impl ListedOperation {
+    fn unless_recorded(&self) -> Option<Arc<OpenOperation>> {
+        let open = self.open.upgrade()?;
+        (!open.is_recorded.load(Ordering::SeqCst)).then_some(open)
+    }
+}
+
+impl Recorder {
+    /// Lists a request that may wait, unless there are too many.
+    pub(crate) fn open_operation(
+        &self,
+        facts: PortFacts,
+        began: Timestamp,
+        request: &EndedOperation,
+    ) -> Arc<OpenOperation> {
+        let open = Arc::<OpenOperation>::default();
+        if facts.is_load || self.is_busy(false) {
+            return open;
+        }
+
+        let listed = ListedOperation {
+            open: Arc::downgrade(&open),
+            request: PortOperation::new(facts, request, [began; 2]),
+            is_collected: false,
+        };
+        self.0.open_operations.lock().0.push(listed);
+        open
+    }
+
+    /// Ends the operations of a node that dies now, in the order of their requests.
+    pub(crate) fn end_operations_of(&self, node: &NodeId) {
+        for listed in &self.0.open_operations.lock().0 {
+            if listed.request.node == *node
+                && let Some(open) = listed.unless_recorded()
+            {
+                open.end(self);
+            }
+        }
+    }
+
+    /// Returns the nodes whose ports have yet to record an operation that has ended before `moment`.
+    pub(crate) fn ports_behind(&self, moment: Timestamp) -> Vec<NodeId> {
+        let is_behind = |listed: &&ListedOperation| {
+            let ended = listed
+                .unless_recorded()
+                .and_then(|open| open.ended.get().copied());
+            ended.is_some_and(|ended| ended.at < moment.at)
+        };
+
+        let operations = self.0.open_operations.lock();
+        let behind = operations.0.iter().filter(is_behind);
+        behind.map(|listed| listed.request.node.clone()).collect()
+    }
+
+    /// Returns the open requests that no collection has recorded yet.
+    pub(super) fn take_open_requests(&self) -> Vec<OperationRecord> {
+        let lang = self.lang();
+        let most = self.virtual_time().map_or(MAX_COLLECTED, |_| usize::MAX);
+
+        let operations = &mut self.0.open_operations.lock().0;
+        operations.retain(|listed| listed.unless_recorded().is_some());
+
+        let mut requests = Vec::new();
+        for listed in operations
+            .iter_mut()
+            .filter(|listed| !listed.is_collected)
+            .take(most)
+        {
+            listed.is_collected = true;
+            requests.push(listed.request.open_record(lang));
+        }
+        requests
+    }
+}
