@@ -16,6 +16,7 @@ use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::model::wire::control::ClusterStatus;
 use crate::model::wire::services::{ServiceRow, ServiceState};
+use crate::model::wire::time::TimeState;
 use crate::model::wire::visible::{Visible, WithStore};
 
 const COLUMNS: [&str; 7] = [
@@ -117,6 +118,7 @@ pub(super) async fn print_project(
         return out::print_fitted(&status::status_table(
             &cluster.status().await?,
             store.as_ref(),
+            &TimeState::default(),
             global,
         ));
     }

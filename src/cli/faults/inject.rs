@@ -562,9 +562,10 @@ pub(crate) async fn list(_: &Faults, global: &GlobalArgs) -> Result<(), CliError
         return out::print_json(&FaultList { faults });
     }
     add_cluster_name(&mut faults, global);
+    let time = running.control.time_or_running().await;
     match faults.is_empty() {
         true => out::print("no fault is active")?,
-        false => out::print(&views::faults::table(&faults, out::width()))?,
+        false => out::print(&views::faults::table_at(&faults, &time, out::width()))?,
     }
     if faults.iter().any(|fault| fault.name.starts_with("hold-")) {
         let holds = running.ask(running.control.holds()).await?;

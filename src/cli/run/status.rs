@@ -18,6 +18,7 @@ use crate::model::wire::control::{ClusterStatus, NodeRow};
 use crate::model::wire::entries::LogTails;
 use crate::model::wire::pace::WithTime;
 use crate::model::wire::store::StoreInfo;
+use crate::model::wire::time::TimeState;
 use crate::model::wire::visible::{Visible, WithStore};
 
 /// Show the leader, the state of each node, faults and lost writes
@@ -68,7 +69,7 @@ pub(crate) async fn run(args: &Status, global: &GlobalArgs) -> Result<(), CliErr
         return out::print_json(&WithLogs { object, tails });
     }
 
-    let mut text = status_table(&status, store, global);
+    let mut text = status_table(&status, store, &time, global);
     if let Some(notice) = pace_notice(time.pace, global.cluster_name()) {
         text = format!("{notice}\n{text}");
     } else if let Some(election) = coming_election(&status, store, global).await {
@@ -184,6 +185,7 @@ pub(crate) async fn store(
 pub(crate) fn status_table(
     status: &ClusterStatus,
     store: Option<&StoreInfo>,
+    time: &TimeState,
     global: &GlobalArgs,
 ) -> String {
     let mut status = status.clone();
@@ -194,7 +196,7 @@ pub(crate) fn status_table(
         status.warnings = cluster_status::warnings_of(&status, store, cluster);
     }
     add_cluster_name(&mut status.faults, global);
-    table::status_with(&status, store, out::width(), &|command| {
+    table::status_with(&status, store, time, out::width(), &|command| {
         global.format(command)
     })
 }

@@ -199,7 +199,7 @@ pub(crate) async fn poll_until(
 
         if Instant::now() >= limit.deadline {
             let store = status::store(global, peers).await?;
-            let table = status_table(&status, store.as_ref(), global);
+            let table = status_table(&status, store.as_ref(), &time.state().await, global);
             let message = format!(
                 "the condition did not hold within {limit}: {condition}; the status now:\n{table}"
             );

@@ -5,21 +5,27 @@ use std::time::{Duration, SystemTime};
 
 use crate::base::text::{clean, join};
 use crate::base::types::NodeId;
-use crate::front::views::table::{ago, fitted, plain_table};
+use crate::front::views::table::{age, fitted, plain_table};
+use crate::front::views::time::span_text;
 use crate::model::faults::{Fault, Link, of_links, of_nodes};
 use crate::model::wire::control::{ClusterStatus, NodeState};
 use crate::model::wire::faults::ActiveFault;
+use crate::model::wire::time::TimeState;
 
 /// Lists the faults for a terminal with `width` columns, or for a file.
 pub fn table(faults: &[ActiveFault], width: Option<usize>) -> String {
+    table_at(faults, &TimeState::default(), width)
+}
+
+pub(crate) fn table_at(faults: &[ActiveFault], time: &TimeState, width: Option<usize>) -> String {
     let mut table = plain_table(&["name", "what", "since", "until", "by", "undo"]);
     for fault in faults {
         table.add_row([
             clean(&fault.name),
             clean(&fault.description),
-            ago(&fault.since),
-            match fault.until.as_deref() {
-                Some(at) => time_until(at).unwrap_or_else(|| "overdue".to_owned()),
+            age(&fault.name, &fault.since, time),
+            match fault.until {
+                Some(_) => time_left(fault, time).unwrap_or_else(|| "overdue".to_owned()),
                 None => "-".to_owned(),
             },
             match fault.by.as_str() {
@@ -34,7 +40,11 @@ pub fn table(faults: &[ActiveFault], width: Option<usize>) -> String {
 }
 
 pub fn line(fault: &ActiveFault) -> String {
-    let until = fault.until.as_deref().map(|at| match time_until(at) {
+    line_at(fault, &TimeState::default())
+}
+
+pub(super) fn line_at(fault: &ActiveFault, time: &TimeState) -> String {
+    let until = fault.until.as_ref().map(|_| match time_left(fault, time) {
         Some(left) => format!(", {left} left"),
         None => ", overdue: it cannot be undone yet".to_owned(),
     });
@@ -42,16 +52,20 @@ pub fn line(fault: &ActiveFault) -> String {
         "⚡ {}: {}  (began {}{}; {})",
         clean(&fault.name),
         clean(&fault.description),
-        ago(&fault.since),
+        age(&fault.name, &fault.since, time),
         until.unwrap_or_default(),
         clean(&fault.undo)
     )
 }
 
-/// Returns the time left until an RFC 3339 time, rounded up to seconds. `None` if it has passed.
-fn time_until(timestamp: &str) -> Option<String> {
-    let time = humantime::parse_rfc3339(timestamp).ok()?;
-    let left = time.duration_since(SystemTime::now()).ok()?;
+/// Returns the time until a fault heals by itself; `None` if that has passed. Real time is rounded up to seconds.
+fn time_left(fault: &ActiveFault, time: &TimeState) -> Option<String> {
+    if let Some(period) = time.period_of(&fault.name) {
+        return period.left_us.map(span_text);
+    }
+
+    let end = humantime::parse_rfc3339(fault.until.as_deref()?).ok()?;
+    let left = end.duration_since(SystemTime::now()).ok()?;
     Some(humantime::format_duration(Duration::from_secs(left.as_secs() + 1)).to_string())
 }
 

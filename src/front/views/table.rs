@@ -11,10 +11,12 @@ use crate::base::text::{clean, join, join_names, wrap};
 use crate::base::types::NodeId;
 use crate::client::cluster_status::{leader_row, may_be_new, unlisted_leader};
 use crate::front::views::faults;
+use crate::front::views::time::span_text;
 use crate::model::wire::control::{ClusterStatus, GoneEntries, NodeRow, NodeState, RecordingReach};
 use crate::model::wire::data::MemberState;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
+use crate::model::wire::time::TimeState;
 use crate::model::wire::visible::Visible;
 
 /// A narrow terminal loses the columns of `status` in this order. The name, the state and the role always stay.
@@ -39,7 +41,7 @@ pub fn status(
     width: Option<usize>,
     name_cluster: impl Fn(&str) -> String,
 ) -> String {
-    status_with(status, None, width, &|command| {
+    status_with(status, None, &TimeState::default(), width, &|command| {
         name_cluster(&command.to_string())
     })
 }
@@ -47,6 +49,7 @@ pub fn status(
 pub(crate) fn status_with(
     status: &ClusterStatus,
     store: Option<&StoreInfo>,
+    time: &TimeState,
     width: Option<usize>,
     name_cluster: FormatCommand,
 ) -> String {
@@ -55,7 +58,11 @@ pub(crate) fn status_with(
     let headers: Vec<&str> = columns.iter().map(|column| column.header).collect();
     let mut table = plain_table(&headers);
     for row in &status.nodes {
-        table.add_row(columns.iter().map(|column| (column.cell)(status, row)));
+        let cell = |column: &Column| match &row.since {
+            Some(since) if column.header == "since" => age(row.id.as_str(), since, time),
+            _ => (column.cell)(status, row),
+        };
+        table.add_row(columns.iter().map(cell));
     }
     for (at, column) in columns.iter().enumerate() {
         if let Some(cells) = table.column_mut(at).filter(|_| column.is_number) {
@@ -66,7 +73,7 @@ pub(crate) fn status_with(
     let dispensable = DISPENSABLE.into_iter().filter_map(position);
     text.push_str(&fitted(table, width, dispensable));
     for fault in &status.faults {
-        text.push_str(&format!("\n{}", faults::line(fault)));
+        text.push_str(&format!("\n{}", faults::line_at(fault, time)));
     }
     for warning in &status.warnings {
         // Only indented lines stay lines, so that the output of a process cannot pass for ours.
@@ -320,9 +327,7 @@ fn columns(status: &ClusterStatus, store: Option<&StoreInfo>) -> Vec<Column> {
         }),
         column("lag", true, lag),
         column("address", false, |_, row| clean(&row.url)),
-        column("since", false, |_, row| {
-            row.since.as_deref().map_or_else(|| "-".to_owned(), ago)
-        }),
+        column("since", false, |_, _| "-".to_owned()),
     ];
     if Visible::of(store).sites {
         columns[0].cell = |_, row| if claims_to_lead(row) { "*" } else { "" }.to_owned();
@@ -493,6 +498,14 @@ pub fn ago(timestamp: &str) -> String {
         .duration_since(time)
         .unwrap_or(Duration::ZERO);
     format!("{} ago", roughly(elapsed))
+}
+
+/// Like [`ago`] for the node or the fault `name`, in virtual time unless time runs.
+pub(super) fn age(name: &str, timestamp: &str, time: &TimeState) -> String {
+    match time.period_of(name) {
+        Some(period) => format!("{} ago", span_text(period.age_us)),
+        None => ago(timestamp),
+    }
 }
 
 /// Formats the two largest units of a duration: `3m 12s`.

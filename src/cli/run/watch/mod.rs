@@ -129,7 +129,7 @@ async fn print_from_now(running: &RunningCluster, global: &GlobalArgs) -> Result
         })?,
         false => out::print_fitted(&format!(
             "{}\n",
-            status_table(&status, running.store().await?.as_ref(), global)
+            status_table(&status, running.store().await?.as_ref(), &time, global)
         ))?,
     }
 
