@@ -9,11 +9,13 @@
 //! | `views` | tables, event lines, explanations, pages of reports, and the board of `cluster watch` |
 //! | `lessons` | plays a lesson with its questions, for the page, a file or the terminal |
 //! | `page` | the page that shows a recording or a lesson, live or from a file |
+//! | `sequence` | draws a recording as a sequence diagram in Mermaid |
 //! | `words` | the French words of lessons and of their page |
 
 pub mod control;
 pub(crate) mod lessons;
 pub mod page;
+pub(crate) mod sequence;
 pub(crate) mod testing;
 pub mod views;
 pub(crate) mod words;

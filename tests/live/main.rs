@@ -50,6 +50,7 @@ mod replay;
 mod scenarios;
 mod scripts;
 mod separate_nodes;
+mod sequence_diagrams;
 mod soak;
 mod state_at_hand;
 mod stop_and_start;

@@ -1,42 +1,136 @@
-//! `save`: writes the cluster's recording as a web page.
+//! `save`: writes the cluster's recording as a web page, or as a sequence diagram. The name of the file decides.
 
-use std::path::PathBuf;
+use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
 use serde_json::json;
 
+use crate::base::error_code::ErrorCode;
+use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::front::page;
+use crate::front::sequence::{Diagram, DiagramOptions, MAX_CHARACTERS};
 
-/// Save the cluster's recording as a self-contained web page
+/// Programs open these as something else than a web page.
+const OTHER_FORMATS: [&str; 24] = [
+    "avif", "bmp", "csv", "doc", "docx", "drawio", "eps", "gif", "jpeg", "jpg", "json", "mp4",
+    "ndjson", "odt", "pdf", "png", "pptx", "puml", "svg", "tex", "tif", "tiff", "txt", "webp",
+];
+
+/// Save the cluster's recording as a web page or a sequence diagram
 ///
-/// The page shows the same view as `cluster open` for every recorded moment. `cluster up --record` limits the size of
-/// the recording.
+/// FILE.md gets a Mermaid sequence diagram in a code fence, and FILE.mmd the bare Mermaid text. With -v, messages have
+/// the names and fields of the Raft paper. Any other name gets a self-contained page, which shows the same view as
+/// `cluster open` for every recorded moment. `cluster up --record` limits the size of the recording.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster save run.html
+  cluster save run.md
+  cluster save write.mmd --key name --last 20
   cluster up --record 256MiB        keeps a longer recording for cluster save")]
 pub(crate) struct Save {
     /// Output file
     #[arg(value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     file: PathBuf,
+    /// Draw only the requests and the replication of this key, with faults and leaders
+    #[arg(long, value_name = "KEY", allow_hyphen_values = true)]
+    key: Option<String>,
+    /// Draw the last N arrows [default: 100]
+    #[arg(long, value_name = "N")]
+    last: Option<NonZeroUsize>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Format {
+    Page,
+    /// A page under a name that promises something else.
+    MisnamedPage,
+    Markdown,
+    Mermaid,
+}
+
+impl Format {
+    fn of(file: &Path) -> Format {
+        let extension = file.extension().unwrap_or_default().to_string_lossy();
+
+        match extension.to_lowercase().as_str() {
+            "md" | "markdown" => Format::Markdown,
+            "mmd" | "mermaid" => Format::Mermaid,
+            other if OTHER_FORMATS.contains(&other) => Format::MisnamedPage,
+            _ => Format::Page,
+        }
+    }
 }
 
 pub(crate) async fn run(args: &Save, global: &GlobalArgs) -> Result<(), CliError> {
+    let format = Format::of(&args.file);
+    let is_page = matches!(format, Format::Page | Format::MisnamedPage);
+    if is_page && (args.key.is_some() || args.last.is_some()) {
+        let why = "--key and --last apply only to a sequence diagram; end the name of the file in .md or .mmd";
+        return Err(CliError::new(ErrorCode::Usage, why));
+    }
+
     out::check_writable(Some(&args.file))?;
     let running = target::find_running(global)?;
     let recording = running
         .ask(running.control.recorded_text(Duration::MAX))
         .await?;
-    let page = page::saved_in_its_language(&recording);
+    let content = match format {
+        Format::Page | Format::MisnamedPage => page::saved_in_its_language(&recording),
+        Format::Markdown => format!("```mermaid\n{}```\n", diagram(args, &recording, global)),
+        Format::Mermaid => diagram(args, &recording, global),
+    };
 
     // Ctrl-C would leave half a page in place of the old file, so the command finishes. A pipe may block for ever.
     let is_pipe_or_device = args.file.exists() && !args.file.is_file();
     let _ignored_signals = (!is_pipe_or_device).then(ShutdownSignal::new).transpose()?;
-    out::write(&args.file, &page)?;
+    out::write(&args.file, &content)?;
 
+    if format == Format::MisnamedPage {
+        warn_of_page(&args.file, global);
+    }
     let text = format!("saved in {}", args.file.display());
     out::print_result(global, &json!({ "saved": args.file }), &text)
+}
+
+fn diagram(args: &Save, recording: &str, global: &GlobalArgs) -> String {
+    let options = DiagramOptions {
+        key: args.key.clone(),
+        last: args.last.map(NonZeroUsize::get),
+        is_verbose: global.verbose,
+        ..DiagramOptions::default()
+    };
+    let diagram = Diagram::of(recording, &options);
+
+    let characters = diagram.characters();
+    if characters > MAX_CHARACTERS {
+        out::warn(&format!(
+            "the diagram has {characters} characters, and Mermaid draws at most {MAX_CHARACTERS} by default; \
+             choose fewer arrows with --last"
+        ));
+    }
+    if diagram.arrows == 0 {
+        out::warn(match args.key {
+            Some(_) => {
+                "the diagram has no arrows, because the recording has no request for that key"
+            }
+            None => {
+                "the diagram has no arrows, because the recording has no request and no message yet"
+            }
+        });
+    }
+    diagram.text
+}
+
+fn warn_of_page(file: &Path, global: &GlobalArgs) {
+    let markdown = file.with_extension("md");
+    let save = CommandLine::for_cluster(global, "save").operand(markdown.display());
+
+    out::warn(&format!(
+        "{} is an HTML page, despite its name; the page can download its diagram as SVG; for Mermaid text: {save}",
+        file.display()
+    ));
 }

@@ -248,6 +248,7 @@ fn router<E: Engine>(shared: Arc<ControlState<E>>) -> Router {
     Router::new()
         .route("/", get(recording::page::<E>))
         .route("/api/recording", get(recording::stream::<E>))
+        .route("/api/diagram", get(recording::diagram::<E>))
         .route("/api/tickets", post(auth::create_ticket::<E>))
         .route(auth::SESSION, post(auth::redeem_ticket::<E>))
         .route("/api/info", get(info::<E>))

@@ -804,6 +804,18 @@ fn observation_routes(api: &mut Document) {
         "A header, then one record in each line",
     );
     api.control(
+        "diagram",
+        "GET /api/diagram",
+        "A sequence diagram of the recording",
+    )
+    .rules("The diagram has the latest 100 arrows, as in a file of `cluster save FILE.mmd`.")
+    .rules(NO_RECORDING)
+    .number(
+        "until",
+        "End at this time of the recording, in microseconds",
+    )
+    .text("text/plain", "Mermaid text");
+    api.control(
         "messages",
         "GET /api/messages",
         "Count and list the messages between nodes",

@@ -22,6 +22,7 @@ use crate::base::task;
 use crate::base::types::NodeId;
 use crate::front::control::{ControlState, Shared, error_response, query_number, query_text};
 use crate::front::page;
+use crate::front::sequence::{self, DiagramOptions};
 use crate::model::engine::{DesiredState, Engine};
 use crate::model::recording::{
     COLLECTION_INTERVAL, ClusterView, French, NodeEntry, Recorder, Recording, Records,
@@ -296,6 +297,30 @@ async fn catch_up<E: Engine>(shared: &ControlState<E>, recorder: &Recorder) {
         debug!("the recording is behind, and a reader gets what it has");
     }
     recorder.collect();
+}
+
+/// Sends the diagram of `cluster save`, up to the moment that a page shows.
+pub(super) async fn diagram<E: Engine>(
+    State(shared): Shared<E>,
+    RawQuery(query): RawQuery,
+) -> Response {
+    let Some(recorder) = shared.engine.recorder() else {
+        return no_recording();
+    };
+    catch_up(&shared, recorder).await;
+
+    let until = query_number(query.as_deref(), "until");
+    let options = DiagramOptions {
+        period: until.map(|until| 0..until.saturating_add(1)),
+        ..DiagramOptions::default()
+    };
+    let text = sequence::draw(recorder, &shared.engine.info(), options).await;
+
+    Response::builder()
+        .header(header::CONTENT_TYPE, "text/plain; charset=utf-8")
+        .header(header::X_CONTENT_TYPE_OPTIONS, "nosniff")
+        .body(Body::from(text))
+        .expect("constant headers are valid")
 }
 
 /// Sends the recording as lines of JSON, and then what follows.

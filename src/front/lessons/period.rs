@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use crate::front::sequence::{self, DiagramOptions};
 use crate::hosts::cluster::host::NodeHost;
-use crate::model::recording::WaitingMessage;
+use crate::model::recording::{Cutoff, WaitingMessage};
 use crate::model::wire::data::Consistency;
 use crate::trials::scenario::question::DecidingMoment;
 use crate::trials::scenario::script::{Call, ExpectedOperation};
@@ -25,6 +26,8 @@ pub(crate) struct Recorded {
     pub(crate) requests: Requests,
     /// The oldest 50 messages that a fault still delays or holds, without heartbeats. The recording gets them later.
     pub(crate) waiting: Vec<WaitingMessage>,
+    /// The sequence diagram of the experiment, as Mermaid text.
+    pub(crate) mermaid: String,
 }
 
 /// The operations of an experiment. The recording also has the reads with which a lesson checks its conditions.
@@ -87,16 +90,33 @@ pub(super) fn now(host: &dyn NodeHost) -> u64 {
     recorder.map_or(0, |recorder| recorder.now().elapsed_nanos() / 1000)
 }
 
-/// Waits until the recording has the experiment that has just ended. Returns `None` if the cluster records nothing.
-pub(super) async fn end(host: &dyn NodeHost, requests: Requests) -> Option<Recorded> {
+/// Waits until the recording has all that has happened.
+pub(super) async fn catch_up(host: &dyn NodeHost) -> Option<Cutoff> {
     let recorder = host.core().recorder.as_ref()?;
 
     tokio::time::sleep(VIEW_DELAY).await;
+    Some(recorder.cutoff())
+}
 
-    let cutoff = recorder.cutoff();
+/// Returns the experiment that has just ended; `None` if the cluster records nothing.
+pub(super) async fn end(host: &dyn NodeHost, began: u64, requests: Requests) -> Option<Recorded> {
+    let recorder = host.core().recorder.as_ref()?;
+    let cutoff = catch_up(host).await?;
+
+    let periods = requests
+        .requests
+        .iter()
+        .map(|request| request.began..request.ended);
+    let options = DiagramOptions {
+        period: Some(began..cutoff.last + 1),
+        read_periods: Some(periods.collect()),
+        ..DiagramOptions::default()
+    };
+
     Some(Recorded {
         ended: cutoff.last,
         requests,
         waiting: cutoff.waiting,
+        mermaid: sequence::draw(recorder, &host.info(), options).await,
     })
 }

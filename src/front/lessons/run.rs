@@ -259,7 +259,7 @@ impl<'a> Run<'a> {
         self.leave_time().await?;
 
         // The picture shows the state at `began`, so the recording must have caught up with the steps before.
-        period::end(&*self.staged.host, Requests::default()).await;
+        period::catch_up(&*self.staged.host).await;
         self.card.began = self.now();
 
         self.prepare_button(steps).await
@@ -481,7 +481,7 @@ impl<'a> Run<'a> {
         }
 
         let requests = std::mem::take(&mut self.requests);
-        self.card.recorded = period::end(&*self.staged.host, requests).await;
+        self.card.recorded = period::end(&*self.staged.host, self.card.began, requests).await;
         self.leave_time().await?;
 
         // The conclusion explains the written result, and would be false after another one.

@@ -22,6 +22,7 @@ use serde_json::json;
 
 use crate::base::event::event_text::Lang;
 use crate::base::text::name_of;
+use crate::front::sequence::{Diagram, DiagramOptions};
 use crate::front::words::FRENCH;
 use crate::model::recording::Header;
 use crate::model::wire::control::NodeAddress;
@@ -71,8 +72,15 @@ pub(crate) fn saved_in_its_language(recording: &str) -> String {
 }
 
 fn saved_in(lang: Lang, recording: &str) -> String {
+    let diagram = Diagram::of(recording, &DiagramOptions::default());
+    let mermaid = embedded(
+        "mermaid",
+        "application/json",
+        &json!(diagram.text).to_string(),
+    );
     let recording = embedded("recording", "application/x-ndjson", recording);
-    html(lang, &offline_policy(), &recording)
+
+    html(lang, &offline_policy(), &(mermaid + &recording))
 }
 
 /// Returns the page with a lesson inside it, which has a recording for each of its parts.
@@ -186,7 +194,7 @@ mod tests {
             .map(|text| format!("{}\n", json!({"t": 1, text.to_owned(): text})))
             .collect();
         let page = saved(&lines.concat());
-        assert_eq!(page.matches("</script").count(), 2);
+        assert_eq!(page.matches("</script").count(), 3);
         assert_eq!(page.matches("<!--").count(), 0);
         assert!(!page.contains("connect-src") && !page.contains("unsafe"));
         let (_, inside) = page.split_once("id=recording>\n").expect("a recording");

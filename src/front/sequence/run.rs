@@ -1,0 +1,338 @@
+//! Reads what a diagram needs from the lines of a recording, and sorts it into causal order.
+//!
+//! An older recording lacks captions and timestamps. Its sentences and the times of its lines stand in for them.
+
+use std::collections::BTreeSet;
+
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+
+use crate::base::event::Event;
+use crate::base::event::event_text::Lang;
+use crate::base::event::fact::Fact;
+use crate::base::order::Sort;
+use crate::base::types::{EntryId, Index, NodeId};
+use crate::model::recording::fields::{CallKind, MessageArrow};
+use crate::model::recording::{Header, StepLine};
+
+#[derive(Default)]
+pub(super) struct Run {
+    pub(super) lang: Lang,
+    pub(super) nodes: Vec<NodeId>,
+    pub(super) messages: Vec<Message>,
+    pub(super) operations: Vec<Operation>,
+    facts: Vec<NodeFact>,
+    events: Vec<RecordedEvent>,
+    pub(super) lines: Vec<StepLine>,
+    pub(super) gaps: Vec<(u64, Gap)>,
+    /// When the operations began whose responses a fault has dropped.
+    pub(super) lost_responses: BTreeSet<u64>,
+}
+
+/// What the recording lacks.
+#[derive(Clone, Copy)]
+pub(super) enum Gap {
+    EarlierMessages,
+    EarlierOperations,
+    Busy { messages: u64, operations: u64 },
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Step<'a> {
+    Request(&'a Operation),
+    Response(&'a Operation),
+    /// With the position of the message in [`Run::messages`].
+    Departure(usize),
+    /// A lost message has one too.
+    Arrival(usize),
+    Fact(&'a NodeFact),
+    Event(&'a RecordedEvent),
+    Line(&'a StepLine),
+    Gap(Gap),
+}
+
+impl Step<'_> {
+    pub(super) fn is_arrow(&self) -> bool {
+        matches!(
+            self,
+            Step::Request(_) | Step::Response(_) | Step::Arrival(_)
+        )
+    }
+}
+
+#[derive(Deserialize)]
+pub(super) struct Message {
+    pub(super) from: String,
+    pub(super) to: String,
+    pub(super) sent: u64,
+    /// `None` while it is in flight.
+    pub(super) arrives: Option<u64>,
+    pub(super) fate: Fate,
+    kind: String,
+    /// Only the messages of built-in nodes have it.
+    #[serde(rename = "type")]
+    exact_kind: Option<String>,
+    label: Option<String>,
+    #[serde(default, alias = "writes")]
+    pub(super) entries: Vec<Keyed>,
+    pub(super) prev: Option<Index>,
+    pub(super) count: Option<Index>,
+    #[serde(flatten)]
+    pub(super) arrow: MessageArrow,
+}
+
+#[derive(Clone, Copy, PartialEq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Fate {
+    Arrived,
+    Lost,
+    Unheard,
+    Unanswered,
+    Waiting,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Keyed {
+    pub(super) key: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Operation {
+    #[serde(alias = "askedNode")]
+    pub(super) node: Option<NodeId>,
+    /// Only a finished run names its clients.
+    client: Option<IgnoredAny>,
+    pub(super) call: Option<CallKind>,
+    pub(super) key: Option<String>,
+    pub(super) value: Option<String>,
+    #[serde(default)]
+    pub(super) values: Vec<String>,
+    pub(super) invoked: u64,
+    pub(super) ended: Option<u64>,
+    pub(super) outcome: OperationOutcome,
+    pub(super) status: Option<u16>,
+    pub(super) version: Option<EntryId>,
+    pub(super) entry: Option<EntryId>,
+    pub(super) text: String,
+    pub(super) request: Option<String>,
+    pub(super) response: Option<String>,
+}
+
+#[derive(Clone, Copy, PartialEq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum OperationOutcome {
+    Done,
+    Refused,
+    Unknown,
+}
+
+pub(super) struct NodeFact {
+    pub(super) node: NodeId,
+    at: u64,
+    pub(super) fact: Fact,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct RecordedEvent {
+    pub(super) node: Option<NodeId>,
+    #[serde(flatten)]
+    pub(super) event: Event,
+    pub(super) text: String,
+    at: Option<u64>,
+    #[serde(default)]
+    pub(super) has_facts: bool,
+    pub(super) fault_kind: Option<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Line {
+    t: u64,
+    message: Option<Message>,
+    operation: Option<Operation>,
+    event: Option<RecordedEvent>,
+    view: Option<View>,
+    step: Option<StepLine>,
+    requests: Vec<Operation>,
+    waiting: Option<Vec<Message>>,
+    left_out: Option<LeftOut>,
+    lost_response: Option<u64>,
+}
+
+#[derive(Deserialize)]
+struct View {
+    node: NodeId,
+    #[serde(default)]
+    facts: Vec<TimedFact>,
+}
+
+#[derive(Deserialize)]
+struct TimedFact {
+    at: u64,
+    #[serde(flatten)]
+    fact: Fact,
+}
+
+#[derive(Deserialize)]
+struct LeftOut {
+    messages: u64,
+    operations: u64,
+}
+
+/// What had not ended when it was recorded.
+#[derive(Default)]
+struct Unfinished {
+    requests: Vec<Operation>,
+    messages: Vec<Message>,
+}
+
+impl Run {
+    /// Skips a line that it cannot read, such as an event of a later version.
+    pub(super) fn read(recording: &str) -> Run {
+        let mut lines = recording.lines();
+        let header = lines
+            .next()
+            .and_then(|line| serde_json::from_str(line).ok());
+        let mut run = header.map(Run::of_header).unwrap_or_default();
+
+        let mut unfinished = Unfinished::default();
+        for line in lines.filter_map(|line| serde_json::from_str(line).ok()) {
+            run.add(line, &mut unfinished);
+        }
+
+        run.add_unfinished(unfinished);
+        run.keep_what_can_be_drawn();
+        run
+    }
+
+    fn of_header(header: Header) -> Run {
+        let gaps = [
+            (header.messages_from, Gap::EarlierMessages),
+            (header.operations_from, Gap::EarlierOperations),
+        ];
+
+        Run {
+            lang: Lang::named(&header.cluster.lang),
+            nodes: Vec::from_iter(header.cluster.nodes.into_iter().map(|node| node.id)),
+            gaps: Vec::from_iter(gaps.into_iter().filter(|(at, _)| *at > 0)),
+            ..Run::default()
+        }
+    }
+
+    fn add(&mut self, line: Line, unfinished: &mut Unfinished) {
+        self.messages.extend(line.message);
+        self.operations.extend(line.operation);
+        self.lines.extend(line.step);
+        self.lost_responses.extend(line.lost_response);
+        unfinished.requests.extend(line.requests);
+
+        if let Some(waiting) = line.waiting {
+            unfinished.messages = waiting;
+        }
+        if let Some(mut event) = line.event {
+            event.at.get_or_insert(line.t);
+            self.events.push(event);
+        }
+        if let Some(View { node, facts }) = line.view {
+            for TimedFact { at, fact } in facts {
+                let node = node.clone();
+                self.facts.push(NodeFact { node, at, fact });
+            }
+        }
+        if let Some(LeftOut {
+            messages,
+            operations,
+        }) = line.left_out
+            && messages + operations > 0
+        {
+            self.gaps.push((
+                line.t,
+                Gap::Busy {
+                    messages,
+                    operations,
+                },
+            ));
+        }
+    }
+
+    /// Most of them have ended since, and have a second record.
+    fn add_unfinished(
+        &mut self,
+        Unfinished {
+            mut requests,
+            mut messages,
+        }: Unfinished,
+    ) {
+        let mut ended = BTreeSet::new();
+        ended.extend(self.operations.iter().map(|operation| operation.invoked));
+        requests.retain(|request| !ended.contains(&request.invoked));
+        self.operations.extend(requests);
+
+        let identity = |message: &Message| (message.sent, message.arrow.number);
+        messages.retain(|open| {
+            self.messages
+                .iter()
+                .all(|ended| identity(ended) != identity(open))
+        });
+        self.messages.extend(messages);
+    }
+
+    fn keep_what_can_be_drawn(&mut self) {
+        // In a finished run, both a client and a port may have recorded an operation.
+        let has_ports = self
+            .operations
+            .iter()
+            .any(|operation| operation.client.is_none());
+        self.operations.retain(|operation| {
+            operation.node.is_some() && operation.client.is_none() == has_ports
+        });
+
+        // We cannot tell which messages of other programs are idle.
+        self.messages.retain(|message| message.exact_kind.is_some());
+        for message in self
+            .messages
+            .iter_mut()
+            .filter(|message| message.arrow.caption.is_empty())
+        {
+            let label = message.label.take().or(message.exact_kind.take());
+            message.arrow.caption = label.unwrap_or_default();
+            message.arrow.is_idle = message.kind == "heartbeats";
+        }
+    }
+
+    /// Returns all steps in causal order, each with its time.
+    pub(super) fn steps(&self) -> Vec<(u64, Step<'_>)> {
+        let mut steps = Vec::new();
+
+        for operation in &self.operations {
+            steps.push((operation.invoked, Step::Request(operation)));
+            steps.extend(operation.ended.map(|at| (at, Step::Response(operation))));
+        }
+        for (position, message) in self.messages.iter().enumerate() {
+            steps.push((message.sent, Step::Departure(position)));
+            steps.extend(message.arrives.map(|at| (at, Step::Arrival(position))));
+        }
+
+        steps.extend(
+            self.lines
+                .iter()
+                .map(|line| (line.timestamp.at, Step::Line(line))),
+        );
+        steps.extend(self.facts.iter().map(|fact| (fact.at, Step::Fact(fact))));
+        steps.extend(
+            self.events
+                .iter()
+                .map(|event| (event.at.unwrap_or(0), Step::Event(event))),
+        );
+        steps.extend(self.gaps.iter().map(|(at, gap)| (*at, Step::Gap(*gap))));
+
+        // A duplicate leaves with its original. Their numbers are repeatable, and the order of their records is not.
+        steps.order_by_key(|(at, step)| match step {
+            Step::Departure(position) => (*at, self.messages[*position].arrow.number),
+            _ => (*at, None),
+        });
+        steps
+    }
+}
