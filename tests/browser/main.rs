@@ -3,6 +3,7 @@
 
 mod accessibility;
 mod controls;
+mod diagrams;
 mod engines;
 mod french;
 mod layout;

@@ -12,6 +12,7 @@ import { ClientForm } from "./panels/client_form.js";
 import { Connection } from "./panels/connection.js";
 import { Controls, reportFailure } from "./panels/controls.js";
 import { Diagram } from "./panels/diagram.js";
+import { DiagramTools, fetchMermaid } from "./panels/diagram_tools.js";
 import { EventList } from "./panels/events.js";
 import { PageHeader } from "./panels/header.js";
 import { LoadButton } from "./panels/load.js";
@@ -50,6 +51,7 @@ const eventList = new EventList(recording, show);
 const logs = new Logs(byId("logs"));
 const nodeData = new NodeData(byId("node-data"), recording);
 const diagram = new Diagram(byId("messages"), recording, show);
+const diagramTools = new DiagramTools(diagram, mermaidText);
 const losses = new Losses(recording, show);
 const controls = saved ? null : new Controls(recording, showPresent);
 const clientForm = saved ? null : new ClientForm(byId("data"), viewpoint, showPresent);
@@ -137,16 +139,43 @@ function pictureHint() {
     : say("The live cluster. Click a node to write, read, or inject a fault.");
 }
 
+/** The diagram of a card would give its answer away. */
+function answeredCard() {
+  return playback.phase === "decided" && playback.card?.recorded ? playback.card : null;
+}
+
+function mermaidText() {
+  if (lesson.isShown) return answeredCard()?.recorded?.mermaid ?? "";
+
+  return saved ? JSON.parse(byId("mermaid").textContent) : fetchMermaid(viewpoint.moment);
+}
+
+/** A saved page, a past moment and a user's own nodes show the diagram without a click. @param {number} t */
+function drawDiagram(t) {
+  const { moment, selected } = viewpoint;
+  const { messages, operations } = recording.run;
+  const card = answeredCard();
+  const isOffered = lesson.isShown ? card !== null : messages.length + operations.length > 0;
+  const isUnasked = !lesson.isShown && (saved || moment !== null || store.hasHttpLinks);
+
+  if (!isOffered) diagram.draw(null, selected);
+  else if (diagramTools.isOpen && lesson.isShown) diagram.draw(t, selected, card);
+  else if (!diagramTools.isOpen && !isUnasked) diagram.draw(null, selected);
+  else if (!saved && moment === null) diagram.follow(t, selected);
+  else if (!scene || diagramTools.isOpen) diagram.draw(t, selected);
+
+  diagramTools.draw(isOffered);
+}
+
 /** @param {State} state @param {number} t */
 function drawTexts(state, t) {
   const { moment, selected } = viewpoint;
-  if (!saved && moment === null && store.hasHttpLinks) diagram.follow(t, selected);
-  else if (!scene) diagram.draw(saved ? t : moment, selected);
+  drawDiagram(t);
 
   const request = clientForm?.requests.at(-1);
   pageHeader.draw(state, t, request?.isSlowMotion ?? false);
   summary?.draw(state);
-  eventList.draw(t, timeControls?.steps, Boolean(saved) || moment !== null || showsAllControls());
+  eventList.draw(t, Boolean(saved) || moment !== null || showsAllControls());
   losses.draw(state, t);
   timeBar.draw();
 

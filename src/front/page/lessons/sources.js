@@ -13,7 +13,7 @@ import { report } from "../panels/controls.js";
  *   prediction: number | null, results: StepResult[], answer: {right: number | null, reasons: string[]} | null,
  *   surprise: string[], offersAgain: boolean, conclusion: string[], table: {columns: string[], rows: string[][]} | null,
  *   next: string | null, rule: string | null, keys: string[], progress: string | null,
- *   recorded: {ended: number} | null}} Card
+ *   recorded: {ended: number, mermaid: string} | null}} Card
  * @typedef {{menu: {name: string, title: string}[], isClassroom: boolean, title: string | null, card: Card | null,
  *   awaits: "cluster" | "action" | "next", failure: string | null}} LessonState
  * @typedef {{do: "begin" | "act" | "next" | "again" | "leave", lesson?: string, card?: number, prediction?: number | null}} LessonRequest

@@ -1,5 +1,6 @@
 // A space-time diagram (Lamport 1978): time runs down, each client and node has a lane, and messages are arrows. Heights
-// keep the order of events, but not the scale of time: a busy millisecond is tall, and quiet time is folded.
+// keep the order of events, but not the scale of time: a busy millisecond is tall, and quiet time is folded. While time is
+// stopped, only virtual time counts.
 
 import { byId, html, set, setText, svg } from "../base/dom.js";
 import { duration, NUMBERS, shortened } from "../base/format.js";
@@ -7,6 +8,7 @@ import { firstWhere } from "../base/lists.js";
 import { conditionText, say } from "../base/words.js";
 import { distinctEnd } from "../picture/labels.js";
 import { store } from "../recording/store.js";
+import { withArrows } from "./diagram_arrows.js";
 import { shapeOf } from "./timeline.js";
 
 /** @import { Recording } from "../recording/recording.js" */
@@ -27,6 +29,13 @@ const CALL_WIDTH = 172;
 const CLIENT_WIDTH = 26;
 const NODE_WIDTH = { least: 84, most: 150 };
 const STORY_WIDTH = 360;
+
+/** With captions: the distance from the client to the first node, the width of a lane, and the room after the last one. */
+const CAPTIONED = { client: 180, lane: { least: 130, most: 290 }, margin: 40 };
+
+/** The longest caption in characters, and the least distance between the ends of two arrows with captions. */
+const CAPTION_LETTERS = 56;
+const CAPTION_STEP = 17;
 
 /** On a phone, the texts of operations are left out, and the story is only in the list of what happened. */
 const NARROW = 600;
@@ -63,26 +72,30 @@ const MARGIN = 500;
 /** Converts moments to heights. */
 class TimeScale {
   /** @param {any} run @param {Recording} recording */
-  constructor(run, { verdict, header }) {
+  constructor(run, { verdict, header, time }) {
     const end = run.to;
     const texts = new Map();
-    const at = (t) => {
-      if (!texts.has(t)) texts.set(t, { lines: [], calls: 0 });
+    const at = (t, nowUs) => {
+      if (!texts.has(t)) texts.set(t, { lines: [], calls: 0, now: time.of(t, nowUs), least: LEAST_STEP });
       return texts.get(t);
     };
     // The broken promise is in bold letters.
-    for (const { t, event, text } of run.story) at(t).lines.push(Math.ceil((text.length + 10) / (event === "broken" ? LETTERS - 5 : LETTERS)));
+    for (const { t, nowUs, event, text } of run.story) at(t, nowUs).lines.push(Math.ceil((text.length + 10) / (event === "broken" ? LETTERS - 5 : LETTERS)));
     for (const { invoked, ended } of drawnOperations(run)) {
       at(invoked).calls += 1;
       if (ended !== null) at(Math.min(ended, end));
     }
     for (const mark of run.marks) at(mark.at);
-    for (const { sent, arrives } of run.messages) [sent, arrives].filter((t) => t <= end).forEach(at);
+    for (const { sent, sentUs, arrives, arrivesUs, label } of run.messages) {
+      const departure = at(sent, sentUs);
+      const last = arrives <= end ? at(arrives, arrivesUs) : departure;
+      if (run.hasCaptions && label) last.least = CAPTION_STEP;
+    }
     if (verdict?.at) at(verdict.at);
     at(end);
     this.delay = Math.max(header.startedAt > 0 ? LIVE_DELAY : 1, usualDelay(run.messages));
     this.run = run;
-    /** @type {{t: number, y: number}[]} */
+    /** @type {{t: number, now: number, y: number}[]} */
     this.stops = [];
     this.folds = [];
     this.sentences = [];
@@ -91,9 +104,9 @@ class TimeScale {
 
   place(texts) {
     let [y, textEnd, callEnd] = [20, 0, 0];
-    for (const [t, { lines, calls }] of texts) {
+    for (const [t, { lines, calls, now, least }] of texts) {
       const before = this.stops.at(-1);
-      if (before) y += this.step(before.t, t, y);
+      if (before) y += Math.max(least, this.step(before.t, t, now - before.now, y));
       if (lines.length > 0) textEnd = y = Math.max(y, textEnd);
       for (const count of lines) {
         this.sentences.push(textEnd);
@@ -103,18 +116,18 @@ class TimeScale {
         y = Math.max(y, callEnd);
         callEnd = y + calls * CALL_HEIGHT;
       }
-      this.stops.push({ t, y });
+      this.stops.push({ t, now, y });
     }
     this.height = Math.max(y + 60, textEnd + 20);
   }
 
   /** Returns the distance between two neighbouring moments, and folds it if it is long. */
-  step(from, to, y) {
-    const delays = (to - from) / this.delay;
+  step(from, to, passed, y) {
+    const delays = passed / this.delay;
     if (delays <= MAX_QUIET_DELAYS) return Math.min(MOST_STEP, Math.max(LEAST_STEP, delays * HOP));
     const count = (times) => firstWhere(times, (t) => t >= to) - firstWhere(times, (t) => t > from);
     const [sent, lost] = [count(this.run.heartbeats.sent), count(this.run.heartbeats.lost)];
-    this.folds.push({ top: y + 14, text: foldText(to - from, sent, lost) });
+    this.folds.push({ top: y + 14, text: foldText(passed, sent, lost) });
     return FOLD + 28;
   }
 
@@ -155,7 +168,8 @@ function withoutIdle(run, isLive) {
   busy.push(...run.marks.map((one) => one.at), ...run.story.map((one) => one.t));
   if (!store.isBuiltIn) busy.push(...examples(run.messages).map((one) => one.sent));
   busy.sort((a, b) => a - b);
-  const isBusy = ({ kind, sent }) => {
+  const isBusy = ({ kind, sent, sentUs, isIdle }) => {
+    if (run.hasCaptions && (!isIdle || sentUs !== undefined)) return !isIdle;
     const next = firstWhere(busy, (t) => t >= sent);
     return kind !== "heartbeats" || busy[next] - sent <= near || sent - busy[next - 1] <= near;
   };
@@ -169,7 +183,7 @@ function withoutIdle(run, isLive) {
 }
 
 function usualDelay(messages) {
-  const delays = messages.filter((one) => one.fate === "arrived").map((one) => one.arrives - one.sent);
+  const delays = messages.filter((one) => one.fate === "arrived" && one.arrives > one.sent).map((one) => one.arrivesUs - one.sentUs || one.arrives - one.sent);
   delays.sort((a, b) => a - b);
   return Math.max(1, delays[delays.length >> 1] ?? 1000);
 }
@@ -215,6 +229,8 @@ export class Diagram {
   firstNode = 0;
   width = 0;
   end = 0;
+  /** The height of the moment that was drawn last. @type {number | null} */
+  nowAt = null;
   room = new Room();
   /** @type {{top: number, bottom: number, create: () => Node, kind: string}[]} */
   shapes = [];
@@ -248,35 +264,45 @@ export class Diagram {
   }
 
   /**
-   * Draws the present, but holds still while the user reads a message.
+   * Draws the present. While time runs, it holds still as long as the user reads a message.
    * @param {number} t
    * @param {string[]} selected
    */
   follow(t, selected) {
-    if (performance.now() < this.followDue || this.parent.matches(":hover, :has(:focus-visible)")) return;
+    const isPointedAt = this.area.querySelector("[data-says]:hover, :focus-visible") || (this.chosen && this.area.matches(":focus"));
+    const isRead = this.recording.time.runsAt(t) && isPointedAt;
+    if (!this.parent.hidden && (performance.now() < this.followDue || isRead)) return;
     this.followDue = performance.now() + FOLLOW_PAUSE;
     this.draw(t, selected);
   }
 
-  /** Draws a moment, and everything around it if that is new. Messages of other nodes than those selected are pale. */
-  draw(t, selected) {
-    const { messages, operations } = this.recording.run;
-    this.parent.hidden = t === null || messages.length + operations.length === 0;
-    if (this.parent.hidden) return;
-    const part = this.recording.around(t);
+  /**
+   * Draws a moment, and everything around it if that is new. Messages of other nodes than those selected are pale.
+   * @param {any} [card] Limits the diagram to the experiment of this card.
+   */
+  draw(t, selected, card) {
+    const { recording } = this;
+    this.parent.hidden = t === null;
+    if (this.parent.hidden) {
+      this.nowAt = null;
+      return;
+    }
+    const part = card ? recording.period(card.began, card.recorded.ended) : recording.around(t);
     if (this.run.key !== part.key) {
-      this.t = null;
-      this.build(withoutIdle(part, this.recording.header.startedAt > 0));
+      const hasCaptions = store.hasValues && !recording.verdict && (recording.run.messages.at(-1)?.caption ?? recording.run.operations.at(-1)?.request);
+      const run = hasCaptions ? withArrows(part, recording, card?.recorded.requests) : part;
+      this.build(withoutIdle(run, recording.header.startedAt > 0));
     }
     if (this.selected.join() !== selected.join()) {
       this.selected = selected;
       this.fill(false, true);
     }
-    if (this.t === t) return;
     this.t = t;
     const y = this.scale.y(Math.min(t, this.end));
     set(this.now, { d: `M${AXIS_WIDTH - 8} ${y}H${this.width}` });
-    this.area.scrollTop = y - this.area.clientHeight * 0.4;
+    // The user may scroll away from a moment that stays where it is.
+    if (y !== this.nowAt) this.area.scrollTop = y - this.area.clientHeight * 0.4;
+    this.nowAt = y;
     this.fill();
   }
 
@@ -296,21 +322,26 @@ export class Diagram {
     const clients = [...new Set(ends)].filter((name) => !nodes.includes(name));
     clients.sort((a, b) => a.localeCompare(b, "en", { numeric: true }));
     this.isNarrow = this.area.clientWidth < NARROW;
-    const first = AXIS_WIDTH + (clients.length > 0 && !this.isNarrow ? CALL_WIDTH : 0);
+    const isWide = run.hasCaptions && !this.isNarrow;
+    const first = AXIS_WIDTH + (clients.length > 0 && !this.isNarrow && !run.hasCaptions ? CALL_WIDTH : 0);
     this.lanes = new Map(clients.map((name, at) => [name, first + at * CLIENT_WIDTH + 12]));
-    const next = first + clients.length * CLIENT_WIDTH + (this.isNarrow ? 30 : 50);
+    const next = first + clients.length * CLIENT_WIDTH + (isWide && clients.length > 0 ? CAPTIONED.client : this.isNarrow ? 30 : 50);
     this.firstNode = next;
-    const room = (this.area.clientWidth - next - (this.isNarrow ? 0 : STORY_WIDTH + 16)) / nodes.length;
-    const width = Math.max(this.isNarrow ? 50 : NODE_WIDTH.least, Math.min(NODE_WIDTH.most, room));
+    const gaps = isWide ? Math.max(1, nodes.length - 1) : nodes.length;
+    const margin = isWide ? CAPTIONED.margin : 0;
+    const room = (this.area.clientWidth - next - margin - (this.isNarrow ? 0 : STORY_WIDTH + 16)) / gaps;
+    const { least, most } = isWide ? CAPTIONED.lane : NODE_WIDTH;
+    const width = Math.max(this.isNarrow ? 50 : least, Math.min(most, room));
     for (const [at, id] of nodes.entries()) this.lanes.set(id, next + at * width);
-    this.width = next + nodes.length * width;
+    this.width = next + gaps * width + margin;
     this.shapes = [];
     this.room = new Room();
     this.addLanes(clients, nodes);
     for (const fold of this.scale.folds) this.addFold(fold);
     this.addEnd();
     for (const mark of run.marks) this.addMark(mark);
-    for (const message of run.messages) this.addMessage(message);
+    const captions = run.messages.map((message) => this.addMessage(message));
+    for (const caption of captions) if (caption) this.addCaption(caption);
     this.addOperations(operations);
     set(this.drawing, { width: this.width, height: this.scale.height, viewBox: `0 0 ${this.width} ${this.scale.height}` });
     const heads = [...this.lanes].map(([name, x]) => this.head(name, x));
@@ -329,7 +360,7 @@ export class Diagram {
 
   head(name, x) {
     const isClient = x < this.firstNode;
-    const head = html("b", { class: isClient && "client", title: name }, isClient || this.isNarrow ? this.shortName(name) : name);
+    const head = html("b", { class: isClient && "client", title: name }, (isClient && !this.run.hasCaptions) || this.isNarrow ? this.shortName(name) : name);
     head.style.left = `${x}px`;
     return head;
   }
@@ -360,7 +391,7 @@ export class Diagram {
     if (to < this.run.from || t > this.end) return;
     const [x, top, bottom] = [this.lanes.get(id), this.scale.y(t), this.scale.y(to)];
     const half = { leader: 7, follower: 2, candidate: 4, paused: 4, down: 4, killed: 1 }[shapeOf(condition)];
-    const says = `${id}: ${conditionText(condition)}${condition === "leader" || condition === "follower" ? store.inTerm(term) : ""} (${duration(to - t)})`;
+    const says = `${id}: ${conditionText(condition)}${condition === "leader" || condition === "follower" ? store.inTerm(term) : ""} (${duration(this.recording.time.between(t, to))})`;
     this.add(top, bottom, () =>
       svg("rect", { class: `band ${shapeOf(condition)}`, x: x - half, y: top, width: 2 * half, height: Math.max(1, bottom - top), "data-says": says }),
     );
@@ -396,20 +427,42 @@ export class Diagram {
     });
   }
 
+  /** Returns where a label stands. A caption ends at the tip of its arrow, because no two arrows end at one height. */
+  placeLabel(label, { left, end, y1, y2, x, isInFlight }) {
+    const half = (label.length * LETTER) / 2;
+    if (!this.run.hasCaptions) return { x: (left + end) / 2, y: this.room.place((left + end) / 2 - half, (y1 + y2) / 2 - 4, label) };
+
+    const side = Math.sign(end - left);
+    const wanted = x === end ? x - side * (half + 16) : left + side * (half + 4);
+    const middle = Math.max(AXIS_WIDTH + half, Math.min(this.width - half, wanted));
+    return { x: middle, y: this.room.place(middle - half, (isInFlight ? y1 : y2) - 5, label) };
+  }
+
+  /** Captions come after all arrows, so that no line strikes through them. */
+  addCaption({ x, y, label, kind, says }) {
+    const width = label.length * LETTER + 6;
+    const ground = { x: x - width / 2, y: y - 10, width, height: 13 };
+    this.add(y - 12, y + 4, () => svg("g", { class: `message ${kind}`, "data-says": says }, svg("rect", ground), svg("text", { x, y }, label)), kind);
+  }
+
+  /** Returns the caption that is still to be added, if there is one. */
   addMessage(message) {
-    const { from, to, kind, sent, arrives, fate, text, label } = message;
+    const { from, to, kind, sent, sentUs, arrives, text } = message;
     const [x1, x2, y1] = [this.lanes.get(from), this.lanes.get(to), this.scale.y(sent)];
-    if (x1 === undefined || x2 === undefined) return;
+    if (x1 === undefined || x2 === undefined) return null;
+    const isInFlight = this.run.hasCaptions && arrives > this.end;
+    const fate = isInFlight ? "waiting" : message.fate;
+    const label = message.label && shortened(message.label, CAPTION_LETTERS);
     const y2 = this.scale.y(Math.min(arrives, this.end));
     const side = Math.sign(x2 - x1);
     const [left, end] = [x1 + side * 8, x2 - side * 9];
-    const part = fate === "lost" ? 0.55 : 1;
-    const [x, y] = [left + (end - left) * part, y1 + (y2 - y1) * part];
-    const place = label ? this.room.place((left + end) / 2 - (label.length * LETTER) / 2, (y1 + y2) / 2 - 4, label) : null;
-    const why = { lost: say("dropped"), unheard: say("the receiver was dead"), unanswered: say("timed out") }[fate] ?? "";
-    const says = `${this.recording.clock(sent)} ${text}${why && ` — ${why}`}`;
+    const isShort = fate === "lost" || isInFlight;
+    const [x, y] = isShort ? [left + (end - left) * 0.55, this.run.hasCaptions ? y2 : y1 + (y2 - y1) * 0.55] : [end, y2];
+    const place = label ? this.placeLabel(label, { left, end, y1, y2, x, isInFlight }) : null;
+    const why = { lost: say("dropped"), unheard: say("the receiver was dead"), unanswered: say("timed out"), waiting: say("in flight") }[fate] ?? "";
+    const says = `${this.recording.timeText(sent, sentUs)} ${text}${why && ` — ${why}`}`;
     message.says = says;
-    const angle = (Math.atan2(y2 - y1, end - left) * 180) / Math.PI;
+    const angle = (Math.atan2(y - y1, x - left) * 180) / Math.PI;
     this.add(
       Math.min(y1, y2) - 8,
       Math.max(y1, y2) + 8,
@@ -417,13 +470,14 @@ export class Diagram {
         const line = `M${left} ${y1}L${x} ${y}`;
         const tip = fate === "lost" ? "M-5 -5L5 5M5 -5L-5 5" : "M0 0L-9 -4V4Z";
         const parts = [svg("path", { class: "hit", d: line }), svg("path", { d: line }), svg("path", { class: "tip", d: tip, transform: `translate(${x} ${y}) rotate(${fate === "lost" ? 0 : angle})` })];
-        if (place !== null) parts.push(svg("text", { x: (left + end) / 2, y: place }, label));
+        if (place?.y && !this.run.hasCaptions) parts.push(svg("text", place, label));
         const isPale = this.selected.length > 0 && !this.selected.includes(from) && !this.selected.includes(to);
         const emphasis = this.chosen === message ? "chosen" : isPale ? "pale" : "";
         return svg("g", { class: `message ${kind} ${fate} ${emphasis}`, "data-says": says }, ...parts);
       },
       kind,
     );
+    return place?.y && this.run.hasCaptions ? { ...place, label, kind, says } : null;
   }
 
   addOperations(operations) {
@@ -447,19 +501,20 @@ export class Diagram {
   }
 
   addStory(sentences) {
-    const rows = sentences.map(({ t, event, text }, number) => {
-      const row = html("li", { class: event }, html("button", { type: "button", title: say("Show this moment"), click: () => this.choose(t) }, html("time", {}, this.recording.clock(t)), " ", text));
+    const rows = sentences.map(({ t, nowUs, event, text }, number) => {
+      const row = html("li", { class: event }, html("button", { type: "button", title: say("Show this moment"), click: () => this.choose(t) }, html("time", {}, this.recording.timeText(t, nowUs)), " ", text));
       row.style.top = `${this.scale.sentences[number] - 11}px`;
       return row;
     });
     this.story.style.left = `${this.width + 16}px`;
     this.story.replaceChildren(...rows);
     let last = -Infinity;
-    for (const { t } of sentences) {
-      const y = this.scale.y(t);
-      if (y - last < 12) continue;
-      last = y;
-      this.add(y - 8, y + 8, () => svg("g", { class: "time" }, svg("text", { x: AXIS_WIDTH - 8, y: y + 4 }, this.recording.clock(t)), svg("path", { d: `M${AXIS_WIDTH} ${y}H${this.width}` })));
+    let lastTime = "";
+    for (const { t, nowUs } of sentences) {
+      const [y, time] = [this.scale.y(t), this.recording.timeText(t, nowUs)];
+      if (y - last < 12 || time === lastTime) continue;
+      [last, lastTime] = [y, time];
+      this.add(y - 8, y + 8, () => svg("g", { class: "time" }, svg("text", { x: AXIS_WIDTH - 8, y: y + 4 }, time), svg("path", { d: `M${AXIS_WIDTH} ${y}H${this.width}` })));
     }
   }
 

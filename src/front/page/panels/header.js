@@ -108,8 +108,8 @@ export class PageHeader {
   labelTimeline(text, t) {
     const { recording, moment, timeline, present } = this.viewpoint;
     const time = recording.clock(t);
-    const age =
-      moment === null ? say("live") : say("{time}, {duration} ago", { time, duration: duration(present() - t) });
+    const passed = duration(recording.time.between(t, present()));
+    const age = moment === null ? say("live") : say("{time}, {duration} ago", { time, duration: passed });
 
     set(timeline.canvas, {
       "aria-valuemin": Math.round(recording.first / 1000),

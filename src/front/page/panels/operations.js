@@ -12,6 +12,9 @@ import { plainValue, requestText } from "../story/texts.js";
 /** The list has at most this many operations. A longer series is only counted. */
 const MAX_OPERATIONS = 15;
 
+/** The same for those of steps, which are never counted: a script types them faster than a series ends. */
+const MAX_STEPPED_OPERATIONS = 500;
+
 /** A pause of this many microseconds ends a series. */
 const SERIES_PAUSE = 2e6;
 
@@ -26,11 +29,15 @@ export function listedText(operation) {
 
 /**
  * Parts the operations up to `t` into those that get a row, and those that are only counted.
- * @param {any[]} operations In the order of their beginnings.
+ * @param {any[]} all In the order of their beginnings.
  * @param {number} t
  */
-export function foldOperations(operations, t) {
-  const end = firstWhere(operations, (one) => one.invoked > t);
+export function foldOperations(all, t) {
+  const begun = all.slice(0, firstWhere(all, (one) => one.invoked > t));
+  const stepped = begun.filter((one) => one.invokedUs !== undefined);
+  const operations = begun.filter((one) => one.invokedUs === undefined);
+
+  const end = operations.length;
   const single = [];
   const folded = { since: Infinity, done: 0, refused: 0, unknown: 0 };
 
@@ -47,7 +54,7 @@ export function foldOperations(operations, t) {
     folded.since = Math.min(folded.since, series[0].invoked);
     for (const { outcome } of series) folded[outcome] += 1;
   }
-  return { single: single.slice(-MAX_OPERATIONS), folded };
+  return { single: [...single.slice(-MAX_OPERATIONS), ...stepped.slice(-MAX_STEPPED_OPERATIONS)], folded };
 }
 
 /**

@@ -21,7 +21,7 @@ export class Summary {
     const { header, verdict } = this.recording;
     if (!verdict) {
       const nodes = plural(header.cluster.nodes.length, say("node"), say("nodes"));
-      const text = say("{nodes}, recorded for {duration} until {time}", { nodes, duration: duration(header.now - this.recording.first), time: this.recording.clock(header.now, 0) });
+      const text = say("{nodes}, recorded for {duration} until {time}", { nodes, duration: duration(this.recording.time.between(this.recording.first, header.now)), time: this.recording.clock(header.now, 0) });
       return [html("h2", { id: "selection" }, say("Saved recording")), html("p", {}, text)];
     }
     const facts = verdict.facts.map((fact) => html("li", {}, fact));

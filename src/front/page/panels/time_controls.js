@@ -1,5 +1,5 @@
 // @ts-check
-// The buttons that stop the time of the cluster and step through it. The list of events shows the report of each step.
+// The buttons that stop the time of the cluster and step through it. The recording brings the lines of each step.
 
 import { byId, set, setText } from "../base/dom.js";
 import { say } from "../base/words.js";
@@ -9,25 +9,23 @@ import { post } from "./access.js";
 import { commandLine, report, reportFailure } from "./controls.js";
 
 /** @import { Recording } from "../recording/recording.js" */
-/** @import { ReportedStep, StepItem } from "../recording/steps.js" */
 
 const SHORT_STEP_MS = 10;
-const MAX_REPORTED_STEPS = 200;
 
 const PACE_BUTTONS = { stopped: "time-stop", slow: "time-slow", running: "time-run" };
 
-/** A reader of the Raft paper ends two timers, and expects a split vote. @param {StepItem[]} items */
-function splitVoteHint(items) {
-  if (!store.isRaft || !items.some(({ refusal }) => refusal === "hears-leader")) return undefined;
+/**
+ * A step that has given up leaves no line in the recording, so only its report says what it has waited for.
+ * @param {{sentences?: {afterUs: number, text: string}[], changes: unknown[], events?: unknown[], passedUs: number, isUnfinished: boolean}} step
+ */
+function stepRemark({ sentences = [], changes, events = [], passedUs, isUnfinished }) {
+  if (changes.length + events.length > 0 && !isUnfinished) return "";
 
-  return say("A node that has just heard from a leader refuses to vote. To see a split vote, start with: {command}", {
-    command: "\ncluster up --raft --nodes 4 --no-pre-vote --no-check-quorum",
-  });
+  const last = sentences.filter(({ afterUs }) => afterUs === passedUs);
+  return last.map(({ text }) => text).join(" — ");
 }
 
 export class TimeControls {
-  /** The user's latest steps, in order. @type {ReportedStep[]} */
-  steps = [];
   /** The words of the command whose button has the pointer or the focus. @type {string[] | null} */
   previewed = null;
 
@@ -74,35 +72,18 @@ export class TimeControls {
     this.send({ do: "expire", node });
   }
 
-  /** @param {{do: string, message?: number, node?: string}} request @param {string} [done] Its line in the list of steps. */
+  /** @param {{do: string, message?: number, node?: string}} request @param {string} [done] Confirms the click. */
   async send(request, done) {
     this.showPresent();
     report("");
 
     try {
-      const since = this.recording.last;
       const answer = await post("/api/time", request);
-      this.addStep(since, answer, done);
+      report(done ?? stepRemark(answer));
+      byId("events").scrollTop = 0;
     } catch (error) {
       reportFailure(error);
     }
-  }
-
-  /** @param {number} since @param {any} answer @param {string} [done] */
-  addStep(since, { sentences = [], changes, passedUs, time }, done) {
-    const items = changes.flatMap((/** @type {{items: StepItem[]}} */ change) => change.items);
-    const step = {
-      since,
-      beganUs: time.nowUs - passedUs,
-      endedUs: time.nowUs,
-      sentences: done ? [{ afterUs: 0, text: done }, ...sentences] : sentences,
-      items,
-      hint: splitVoteHint(items),
-    };
-    if (step.sentences.length === 0) return;
-
-    this.steps = [...this.steps, step].slice(-MAX_REPORTED_STEPS);
-    byId("events").scrollTop = 0;
   }
 
   endStepping() {

@@ -153,7 +153,7 @@ export class Timeline {
     for (const { t, event, text } of recording.events) if (event === "lost") periods.push([say("losses"), t, t, text]);
     const operations = recording.run.operations.filter(({ invoked }) => invoked >= start && invoked <= end);
     for (const [outcome, word] of Object.entries({ done: say("done"), refused: say("refused"), unknown: say("outcome unknown") })) {
-      const times = operations.filter((one) => one.outcome === outcome).map(({ invoked, ended }) => (ended ?? end) - invoked);
+      const times = operations.filter((one) => one.outcome === outcome).map((one) => recording.time.latency(one, end));
       const slowest = duration(times.reduce((one, other) => Math.max(one, other), 0));
       if (times.length > 0) periods.push([say("clients"), start, end, labelled(word, say("{count} recorded, slowest {slowest}", { count: NUMBERS.format(times.length), slowest }))]);
     }
@@ -307,8 +307,9 @@ export class Timeline {
       if (outcome !== "done") continue;
       const bin = Math.floor(invoked / part);
       const known = bins.get(bin);
-      if (known) known.push(ended - invoked);
-      else bins.set(bin, [ended - invoked]);
+      const latency = this.recording.time.latency(operations[at], ended);
+      if (known) known.push(latency);
+      else bins.set(bin, [latency]);
     }
     for (const one of lost) {
       const lane = one?.invoked > start && lanes.get(one.client);

@@ -7,7 +7,7 @@
 import { firstWhere } from "../base/lists.js";
 
 /** @import { Entry } from "./recording.js" */
-/** @import { Message } from "./traffic.js" */
+/** @import { Message, Operation } from "./traffic.js" */
 
 /**
  * @typedef {Message & {number: number, isIdle: boolean, takesUs: number, leftUs: number, entries?: Entry[]}} Travelling
@@ -62,6 +62,33 @@ export class ClusterTime {
   ofAction(t) {
     const next = this.marks[firstWhere(this.marks, (mark) => mark.t >= t)];
     return next && !this.runsAt(t) ? next.now : this.reached(t);
+  }
+
+  /** Like `ofAction`, but exact if the record names its virtual time. @param {number} t @param {number} [nowUs] */
+  of(t, nowUs) {
+    if (nowUs === undefined) return this.ofAction(t);
+
+    const mark = this.marks[this.steppedPosition(t)];
+    return mark.now + nowUs - mark.nowUs;
+  }
+
+  /** Returns the mark at which time had stopped for something that happened in a step. @param {number} t */
+  stopBefore(t) {
+    let position = this.steppedPosition(t);
+    while (this.marks[position - 1]?.runs === false) position -= 1;
+
+    return this.marks[position];
+  }
+
+  /** The mark of a stop is recorded a little after it. @param {number} t */
+  steppedPosition(t) {
+    const position = this.position(t);
+    return this.marks[position].runs ? Math.min(position + 1, this.marks.length - 1) : position;
+  }
+
+  /** Returns how long an operation took in the cluster, or has taken by `end`. @param {Operation} operation @param {number} end */
+  latency({ invoked, invokedUs, ended, endedUs }, end) {
+    return this.of(ended ?? end, endedUs) - this.of(invoked, invokedUs);
   }
 
   /** Returns the time of the cluster between two actions. @param {number} from @param {number} to */

@@ -1,6 +1,6 @@
 // The recording, and the state at any of its moments. All times are in microseconds since its start.
 
-import { NUMBERS } from "../base/format.js";
+import { duration, NUMBERS } from "../base/format.js";
 import { firstWhere } from "../base/lists.js";
 import { ClusterTime } from "./cluster_time.js";
 import { discardEvent, findDiscard } from "./discards.js";
@@ -9,6 +9,7 @@ import { store, Store } from "./store.js";
 
 /** @import { TimeState } from "./cluster_time.js" */
 /** @import { Discard } from "./discards.js" */
+/** @import { Happening } from "./happenings.js" */
 /** @import { Message, Operation } from "./traffic.js" */
 /** @import { Held, NoEffect } from "./values.js" */
 
@@ -24,6 +25,9 @@ const DECIMAL_SIGN = NUMBERS.format(0.5)[1];
 
 /** How many of the latest messages and of the latest operations the page keeps. */
 const MAX_TRAFFIC = 20_000;
+
+/** How many older messages it keeps, unless they are idle. Heartbeats alone fill the list in a few minutes. */
+const MAX_OLD_MESSAGES = 1000;
 
 /** How many messages before and after a moment the diagram of a running cluster has, at least. */
 const AROUND = 200;
@@ -173,6 +177,12 @@ export class Recording {
   lanes = new Map();
   /** @type {any[]} */
   events = [];
+  /** The facts and the outcomes of messages while time did not run. @type {Happening[]} */
+  steps = [];
+  /** The operations that have not ended, by their beginning. @type {Map<number, Operation>} */
+  requests = new Map();
+  /** When the operations began whose responses a fault has dropped. @type {Set<number>} */
+  lostResponses = new Set();
   /** Those of the events that tell of lost writes, or of writes that were found again. @type {any[]} */
   losses = [];
   /** @type {Discard[]} */
@@ -196,8 +206,10 @@ export class Recording {
   /** How many of the first messages and of the first operations are in order. */
   sorted = new WeakMap();
   clients = new Set();
-  /** The last result of `around`. @type {any} */
+  /** The last result of `period`. @type {any} */
   part = { key: "" };
+  /** The messages that are not idle, as of this size of `run`. @type {{size: number, messages: Message[]}} */
+  news = { size: 0, messages: [] };
   /** The result of a finished run. @type {any} */
   verdict = null;
 
@@ -218,6 +230,15 @@ export class Recording {
     const date = new Date(startedAt + Math.round(t / 1000));
     const rest = digits > 0 ? `${DECIMAL_SIGN}${String(date.getMilliseconds()).padStart(3, "0")}` : "";
     return TIMES.format(date) + rest;
+  }
+
+  /** Like `clock`, but in virtual time since the stop if time does not run, or did not then. @param {number} t @param {number} [nowUs] */
+  timeText(t, nowUs, digits = 3) {
+    const stop = this.time.stop ?? (nowUs === undefined ? null : this.time.stopBefore(t));
+    if (!stop) return this.clock(t, digits);
+
+    const passed = this.time.of(t, nowUs) - stop.now;
+    return passed < 0 ? `−${duration(-passed)}` : `+${NUMBERS.format(Math.round(passed / 1000))} ms`;
   }
 
   /** Adds a line, as the server sends it. */
@@ -264,6 +285,7 @@ export class Recording {
     else if (heartbeats) run.heartbeats = heartbeats;
     else return false;
     if (operation) this.clients.add(run.operations.at(-1).client);
+    if (operation) this.requests.delete(operation.invoked);
     run.size += 1;
     return true;
   }
@@ -277,7 +299,8 @@ export class Recording {
     for (const [items, time] of [[run.messages, "sent"], [run.operations, "invoked"]]) {
       sortFrom(items, this.sorted.get(items) ?? 0, time);
       // Dropping moves all items, so it waits until it is worth it.
-      if (items.length > 1.1 * most) items.splice(0, items.length - most);
+      const dropped = items.length > 1.1 * most ? items.splice(0, items.length - most) : [];
+      items.unshift(...dropped.filter((one) => one.caption && !one.isIdle).slice(-MAX_OLD_MESSAGES));
       this.sorted.set(items, items.length);
     }
     if (run.clients.length !== this.clients.size) run.clients = [...this.clients].sort((one, other) => one.localeCompare(other, "en", { numeric: true }));
@@ -286,12 +309,24 @@ export class Recording {
   /** Returns what the diagram shows: all of a finished run, otherwise what happened around a moment. */
   around(t) {
     const { run, verdict } = this;
-    const [all, time] = run.messages.length > 0 ? [run.messages, "sent"] : [run.operations, "invoked"];
+    if (this.news.size !== run.size) this.news = { size: run.size, messages: run.messages.filter((one) => !one.isIdle) };
+
+    const [all, time] = this.news.messages.length > 0 ? [this.news.messages, "sent"] : [run.operations, "invoked"];
     const middle = Math.floor(firstWhere(all, (one) => one[time] >= t) / AROUND) * AROUND;
     const [first, end] = verdict ? [0, all.length] : [Math.max(0, middle - AROUND), middle + 2 * AROUND];
     const from = first === 0 ? 0 : all[first][time];
-    const to = end < all.length ? all[end][time] - 1 : Math.max(this.header.now, this.last);
-    const key = `${from} ${end < all.length ? to : run.size}`;
+    if (end < all.length) return this.period(from, all[end][time] - 1);
+
+    // Idle messages only make the last fold longer, which needs no new drawing each time.
+    const to = Math.max(this.header.now, this.last);
+    const counts = [all, run.operations, this.events, this.steps, this.waiting].map((items) => items.length);
+    return this.period(from, to, `${counts} ${this.requests.size} ${Math.floor(this.time.reached(to) / 1e6)}`);
+  }
+
+  /** Returns what the diagram shows of a period. The last result serves again if it has the same `version`. @param {number | string} version */
+  period(from, to, version = to) {
+    const { run, verdict } = this;
+    const key = `${from} ${version}`;
     if (this.part.key === key) return this.part;
     const during = (items, name) => items.slice(firstWhere(items, (one) => one[name] >= from), firstWhere(items, (one) => one[name] > to));
     const events = during(this.events, "t").map((one) => ({ ...one, text: `${one.node ?? ""} ${one.text}`.trim() }));
@@ -364,6 +399,8 @@ export class Recording {
       lane.splice(0, firstWhere(lane, (one) => one.t > t) - 1);
     }
     this.events.splice(0, firstWhere(this.events, (one) => one.t >= t));
+    this.steps.splice(0, firstWhere(this.steps, (one) => one.t >= t));
+    for (const invoked of this.requests.keys()) if (invoked < t) this.requests.delete(invoked);
     this.losses = this.losses.filter((one) => one.t >= t);
     this.discards = this.discards.filter((one) => one.t >= t);
     this.writes.splice(0, firstWhere(this.writes, (one) => one.t >= t));
@@ -378,7 +415,10 @@ export class Recording {
     if (record.event) this.indexEvent(t, record.event);
     if (record.cluster || record.state) this.indexFaults(t);
     if (record.waiting || record.state) this.waiting = record.waiting ?? [];
-    if (record.view?.facts) this.indexFacts(record.view);
+    if (record.view?.facts) this.indexFacts(t, record.view);
+    if (record.step) this.steps.push({ ...record.step, t, event: "step outcome", node: undefined });
+    if (record.lostResponse) this.lostResponses.add(record.lostResponse);
+    for (const request of record.requests ?? []) this.requests.set(request.invoked, request);
     if (record.writes) this.writes.push({ t, ...record.writes });
     if (record.leftOut?.messages || record.leftOut?.operations) this.leftOut.push({ t, ...record.leftOut });
     const changed = record.view ? [record.view.node] : record.event || record.writes || record.leftOut ? [] : this.latest.cluster.nodes.map(({ id }) => id);
@@ -391,8 +431,12 @@ export class Recording {
     else if (event?.event === "fault-set" && this.latest.time) this.time.mark(t, this.latest.time);
   }
 
-  /** @param {{node: string, facts: any[]}} record */
-  indexFacts({ node, facts }) {
+  /** @param {number} t @param {{node: string, facts: any[]}} record */
+  indexFacts(t, { node, facts }) {
+    for (const { at, nowUs, text, refusal } of facts) {
+      if (text) this.steps.push({ t, at, nowUs, event: "step", node, text, refusal });
+    }
+
     const used = this.latest.views.get(node)?.used ?? [];
     const proposed = facts.findLast(({ stage, key }) => stage === "proposed" && used.some((held) => held.key === key));
 

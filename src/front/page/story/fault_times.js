@@ -11,9 +11,9 @@ import { AFTERMATH, VIEW_DELAY } from "../recording/times.js";
 /** @import { Message } from "../recording/traffic.js" */
 /** @import { Story } from "./story.js" */
 
-/** @typedef {{event: string, node: string, name: string, t: number, time?: string}} FaultEvent */
+/** @typedef {{event: string, node: string, name: string, t: number, at?: number, time?: string}} FaultEvent */
 
-/** An event states its time in whole milliseconds. */
+/** An event without a timestamp states its time in whole milliseconds. */
 const STATED_PRECISION = 1000;
 
 /** The class of `--only` for each kind of recorded message. @type {Record<string, string>} */
@@ -34,7 +34,9 @@ export function timeOfFault(story, event) {
 }
 
 /** Returns a time by which the cluster had reported an event. @param {Recording} recording @param {FaultEvent} event */
-function timeOfReport({ header }, { t, time = "" }) {
+function timeOfReport({ header }, { t, at, time = "" }) {
+  if (at !== undefined) return at;
+
   const stated = (Date.parse(time) - header.startedAt) * 1000 + STATED_PRECISION;
 
   // A simulation states no real time, and the clock of the computer may have been set since the start.

@@ -1,0 +1,165 @@
+//! The list and both diagrams read one recording, and Mermaid draws what `save` writes.
+
+use serde_json::{Value, json};
+
+use crate::layout::measure;
+use crate::lessons::{on_projector, save};
+use crate::student::predict;
+use crate::support::{Home, Up};
+use crate::webdriver::Page;
+use crate::{accessibility, saved};
+
+const MERMAID: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/scripts/page/node_modules/mermaid/dist/mermaid.min.js"
+);
+
+/// Returns the text of the picture without spaces, because Mermaid breaks lines at them.
+const RENDER: &str = "
+const [text, done] = arguments;
+mermaid.render('picture', text).then(({ svg }) => {
+  document.body.innerHTML = svg;
+  const texts = [...document.querySelectorAll('svg text')].map((one) => one.textContent);
+  done({ text: texts.join('').replaceAll(' ', ''), foreign: document.querySelectorAll('body :is(img, script, a, math)').length });
+}, (error) => done({ error: error.message }));
+";
+
+const HOSTILE: [&str; 9] = [
+    "a;b#c%%d",
+    "end",
+    "<img src=x onerror=alert(1)><br/>",
+    "$$x^2$$ style a:#f;",
+    "%%{init:{'theme':'dark'}}%%",
+    "```",
+    "wrap:ﬂ°lt¶ß &amp; #59;",
+    "--> -x ->> 'é' 😀",
+    "one\nNote over C: two",
+];
+
+/// Catches what the buttons of the diagram hand over.
+const CATCH: &str = "
+navigator.clipboard.writeText = async (text) => { window.copied = text; };
+URL.createObjectURL = (blob) => { blob.text().then((text) => { window.downloaded = text; }); return '#'; };
+HTMLAnchorElement.prototype.click = () => {};
+";
+
+const LIST: &str = "return all('#events li').map(name).join('\\n')";
+
+fn saved_text(up: &Up, options: &[&str]) -> String {
+    let file = up.home.path().join("run.mmd");
+    up.says(&[&["save", file.to_str().expect("text")], options].concat());
+
+    std::fs::read_to_string(file).expect("a file")
+}
+
+fn copy_mermaid(page: &Page) -> Value {
+    page.script(CATCH);
+    page.click("button", "Copy Mermaid");
+    page.until("the text", "return window.copied", &[])
+}
+
+#[test]
+fn mermaid_draws_hostile_keys_and_values_as_text() {
+    let up = Up::led_by_node_1(&["--raft", "--lang", "fr"]);
+    for text in HOSTILE {
+        up.says(&["put", "--no-wait", "--string", "--", text, text]);
+    }
+    up.says(&["put", "--no-wait", &"k".repeat(500), &"<".repeat(5000)]);
+    up.play("time step 100ms; kill leader; time step --until leader");
+
+    let empty = up.home.path().join("empty.html");
+    std::fs::write(&empty, "<!doctype html><meta charset=utf-8><body>").expect("a file");
+    let page = Page::open(&format!("file://{}", empty.display()));
+    let mermaid = std::fs::read_to_string(MERMAID)
+        .expect("mermaid; install it: npm --prefix scripts/page ci");
+    page.script_async("(0, eval)(arguments[0]); arguments[1]()", json!([mermaid]));
+
+    for options in [&[][..], &["-v"]] {
+        let picture = page.script_async(RENDER, json!([saved_text(&up, options)]));
+        assert_eq!(picture["foreign"], 0, "{picture}");
+
+        let drawn = picture["text"].as_str().expect("text");
+        for text in HOSTILE {
+            let shown = text.replace('\n', "\\n").replace(' ', "");
+            assert!(
+                drawn.contains(&format!("PUT{shown}=\"{shown}\"")),
+                "{text} in {drawn}"
+            );
+        }
+    }
+    page.close();
+}
+
+#[test]
+fn steps_of_a_terminal_stay_in_the_list_and_the_diagram_of_a_saved_page() {
+    let up = Up::led_by_node_1(&["--raft"]);
+    up.play("time step 100ms; put x pear --no-wait; time step 20ms");
+    let mermaid = saved_text(&up, &[]);
+
+    let live = Page::open(&up.says(&["open", "--print"]));
+    live.resize(1280, 720);
+    live.await_text("put x = pear ✓");
+    let list = measure(&live, "the list", LIST);
+    assert_eq!(
+        live.script("return timeline.canvas.checkVisibility()"),
+        true
+    );
+
+    // The latest comes first.
+    let text = list.as_str().expect("text");
+    let parts = [
+        "put x = pear ✓",
+        "commits x",
+        "stores x",
+        "proposes x",
+        "receives PUT x",
+    ];
+    let positions = parts.map(|part| text.find(part));
+    assert!(positions.is_sorted() && positions[0].is_some(), "{text}");
+
+    live.click("button", "Diagram");
+    live.await_text("] replicate x = \"pear\" (entry 2)");
+    accessibility::check(&live);
+    assert_eq!(copy_mermaid(&live), mermaid);
+    live.close();
+
+    let page = saved(&up, |text| text);
+    page.await_text("put x = pear ✓");
+    assert_eq!(measure(&page, "the list", LIST), list);
+    assert_eq!(copy_mermaid(&page), mermaid);
+
+    page.click("button", "Download SVG");
+    let read_file = "const file = window.downloaded && new DOMParser().parseFromString(downloaded, 'image/svg+xml');
+        const style = (text) => [text.textContent, text.getAttribute('fill') ?? getComputedStyle(text).fill].join();
+        const inFile = file && [...file.querySelectorAll('text')].map(style);
+        return file && { missing: [...document.querySelectorAll('.area svg text')].map(style).filter((one) => !inFile.includes(one)),
+          hasLanes: inFile.some((one) => one.startsWith('node-3,')), classes: file.querySelectorAll('[class]').length };";
+    let expected = json!({"missing": [], "hasLanes": true, "classes": 0});
+    assert_eq!(page.until("the file", read_file, &[]), expected);
+    page.close();
+}
+
+#[test]
+fn lesson_offers_the_diagram_of_a_card_only_after_its_answer() {
+    let home = Home::new();
+    let page = on_projector(&save(home.path(), &["stale-read"]));
+
+    page.await_one("button", "Run the experiment");
+    assert_eq!(
+        page.script("return byId('show-diagram').checkVisibility()"),
+        false
+    );
+
+    predict(&page, "No: it waits for that follower");
+    page.click("button", "Diagram");
+    page.await_text("= \"kiwi\" (entry ");
+
+    let mermaid = copy_mermaid(&page);
+    assert!(
+        mermaid
+            .as_str()
+            .is_some_and(|text| text.contains("C->>N1: PUT ")),
+        "{mermaid}"
+    );
+    page.close();
+}
