@@ -7,7 +7,7 @@ use crate::own_request::send;
 use crate::still;
 use crate::webdriver::{ENTER, SHIFT_ENTER};
 
-const MAX_CONTROLS: usize = 18;
+const MAX_CONTROLS: usize = 19;
 
 const CONTROLS: &str = "return all('button, input, select, a, summary, [role=button]').map(name)";
 

@@ -95,13 +95,10 @@ fn one_list_tells_each_event_once_and_explains_a_refused_pre_vote() {
     page.click("button", "+10 ms");
     page.await_text("--no-pre-vote --no-check-quorum");
 
-    let rows = "return all('#events li').slice(0, 4).map((row) => [row.className, name(row.querySelector('time'))])";
-    let expected = json!([
-        ["hint", "+30 ms"],
-        ["step", ""],
-        ["step", "+20 ms"],
-        ["killed", "+0 ms"]
-    ]);
+    let rows = "const rows = all('#events li');
+        const count = (text) => rows.filter((row) => name(row).includes(text)).length;
+        return [rows[0].className, name(rows[0].querySelector('time')), count('was killed'), count('hears no leader, and asks for pre-votes for term 2'), count('hears no leader in term 1')]";
+    let expected = json!(["hint", "+30 ms", 1, 1, 0]);
     assert_eq!(measure(&page, "the rows", rows), expected);
     page.close();
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use predicates::str::contains;
 
-use crate::support::{Up, ask, await_that, connect, get_within};
+use crate::support::{Up, ask, await_that, connect, get, get_within, raw};
 
 fn save(up: &Up, name: &str, options: &[&str]) -> String {
     let file = up.home.path().join(name);
@@ -54,10 +54,10 @@ fn write_is_replicated_and_read_from_the_leader_and_a_follower() {
         "node-1 stores name",
         "node-1 sends to node-2 and node-3",
         "N1-->>C: OK",
-        "N1->>N2: [5] replicate name = \"Alice\"",
-        "N1->>N3: [6] replicate",
-        "N2-->>N1: [7] acknowledge entry 1",
-        "N3-->>N1: [8] acknowledge entry 1",
+        "N1->>N2: [6] replicate name = \"Alice\"",
+        "N1->>N3: [7] replicate",
+        "N2-->>N1: [9] acknowledge entry 1",
+        "N3-->>N1: [10] acknowledge entry 1",
         "C->>N1: GET name",
         "C->>N2: GET name\n    N2-->>C: OK: name = \"Alice\"",
     ];
@@ -95,7 +95,7 @@ fn synchronous_write_waits_for_every_follower() {
 #[test]
 fn bully_election_is_won_by_the_highest_id_that_lives() {
     let up = Up::seeded(&["--election", "bully"], 7);
-    up.play("time step 200ms; kill leader; time step --until leader");
+    up.play("time step --until leader; time step 100ms; kill leader; time step --until leader");
 
     let parts = [
         "node-3 ✗ was killed",
@@ -119,20 +119,21 @@ fn lost_write_is_drawn_in_french_or_in_the_words_of_the_raft_paper() {
     up.play("time step --until leader; put y 2; revive all; time step --until leader equal");
 
     let parts = [
-        "N1-xN2: [5] répliquer x = 1",
+        "seulement pour la réplication",
+        "N1-xN2: [6] répliquer x = 1",
         "perdu : ",
         "a été tué",
         "node-2 est leader",
         "PERDU 1 écriture",
     ];
-    let diagram = save(&up, "run.mmd", &["--key", "x"]);
+    let diagram = save(&up, "run.mmd", &["--key", "x"]).replace("<br/>", " ");
     assert_shows(&diagram, &parts);
     assert!(!diagram.contains("y = 2"), "{diagram}");
 
     let verbose = save(&up, "run.mmd", &["--key", "x", "-v"]);
     assert_shows(
         &verbose,
-        &["N1-xN2: [5] AppendEntries(term=1, leaderId=node-1"],
+        &["N1-xN2: [6] AppendEntries(term=1, leaderId=node-1"],
     );
 }
 
@@ -182,6 +183,7 @@ fn running_time_has_requests_and_replication_without_numbers() {
 #[test]
 fn response_that_a_fault_drops_does_not_reach_the_client() {
     let up = Up::led_by_node_1(&["--raft"]);
+    up.play("client node-1 --delay 1ms");
     let mut client = connect(&up.url(1));
     client
         .write_all(b"PUT /key/x HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n1")
@@ -241,4 +243,46 @@ fn durations_are_in_virtual_time_while_it_is_stopped() {
     ] {
         assert!(text.contains("for 2s of virtual time"), "{text}");
     }
+}
+
+#[test]
+fn response_that_a_trigger_destroys_acknowledges_nothing() {
+    let up = Up::stopped(&[]);
+    up.play("trigger reset --at applied --method PUT");
+    raw(
+        &up.url(1),
+        b"PUT /key/x HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n1",
+    );
+    up.run(&["get", "x", "--from", "node-2"]).assert().code(1);
+
+    let diagram = save(&up, "run.mmd", &[]);
+    assert_shows(&diagram, &["N1-xC: OK: x = 1", "N2-->>C: not found"]);
+    assert!(!diagram.contains("stale read"), "{diagram}");
+}
+
+#[test]
+fn heartbeats_do_not_push_a_write_out_of_the_recording() {
+    let up = Up::stopped(&["--record", "1MiB"]);
+    up.play("put x 1; time step 15s");
+
+    let header = get(&format!(
+        "{}/api/recording?follow=no",
+        up.state()["control"].as_str().expect("a URL")
+    ));
+    assert!(
+        !header.contains("\"messagesFrom\":0,"),
+        "no heartbeat was dropped"
+    );
+
+    let diagram = save(&up, "run.mmd", &[]);
+    assert_shows(
+        &diagram,
+        &[
+            "N1->>N2: [1] heartbeat",
+            "C->>N1: PUT",
+            "replicate x = 1",
+            "acknowledge entry 1",
+        ],
+    );
+    assert!(!diagram.contains("no longer has"), "{diagram}");
 }

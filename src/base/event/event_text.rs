@@ -1,6 +1,5 @@
 //! Events in words. Each sentence continues the name of the node that reports the event.
 
-use std::borrow::Cow;
 use std::time::Duration;
 
 use crate::base::event::{Event, Loss, LostWrite};
@@ -91,27 +90,29 @@ impl Lang {
         }
     }
 
-    /// Returns an event to put into words. A fault that lasts `for_us` of virtual time ends at no known time of day.
+    /// Puts an event into `words`. A fault that lasts `for_us` of virtual time ends at no known time of day.
     pub(crate) fn with_virtual_duration(
         self,
         event: &Event,
         for_us: Option<u64>,
-    ) -> Cow<'_, Event> {
-        let (Event::FaultInjected { name, what, by, .. }, Some(for_us)) = (event, for_us) else {
-            return Cow::Borrowed(event);
+        words: &dyn Fn(&Event) -> String,
+    ) -> String {
+        let Some(for_us) = for_us else {
+            return words(event);
         };
 
+        let mut endless = event.clone();
+        if let Event::FaultInjected { until, .. } = &mut endless {
+            *until = None;
+        }
+
+        let fault = words(&endless);
         let duration = humantime::format_duration(Duration::from_micros(for_us));
-        Cow::Owned(Event::FaultInjected {
-            name: name.clone(),
-            what: say!(
-                self,
-                "{what}, for {duration} of virtual time",
-                "{what}, pendant {duration} de temps virtuel"
-            ),
-            until: None,
-            by: by.clone(),
-        })
+        say!(
+            self,
+            "{fault}, for {duration} of virtual time",
+            "{fault}, pendant {duration} de temps virtuel"
+        )
     }
 
     /// Like [`Lang::recorded_sentence`], for a node that uses pre-vote.

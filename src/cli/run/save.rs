@@ -1,13 +1,11 @@
 //! `save`: writes the cluster's recording as a web page, or as a sequence diagram. The name of the file decides.
 
-use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
 use serde_json::json;
 
-use crate::base::error_code::ErrorCode;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
@@ -39,8 +37,8 @@ pub(crate) struct Save {
     #[arg(long, value_name = "KEY", allow_hyphen_values = true)]
     key: Option<String>,
     /// Draw the last N arrows [default: 100]
-    #[arg(long, value_name = "N")]
-    last: Option<NonZeroUsize>,
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    last: Option<u32>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -70,7 +68,7 @@ pub(crate) async fn run(args: &Save, global: &GlobalArgs) -> Result<(), CliError
     let is_page = matches!(format, Format::Page | Format::MisnamedPage);
     if is_page && (args.key.is_some() || args.last.is_some()) {
         let why = "--key and --last apply only to a sequence diagram; end the name of the file in .md or .mmd";
-        return Err(CliError::new(ErrorCode::Usage, why));
+        return Err(CliError::usage(why));
     }
 
     out::check_writable(Some(&args.file))?;
@@ -99,7 +97,7 @@ pub(crate) async fn run(args: &Save, global: &GlobalArgs) -> Result<(), CliError
 fn diagram(args: &Save, recording: &str, global: &GlobalArgs) -> String {
     let options = DiagramOptions {
         key: args.key.clone(),
-        last: args.last.map(NonZeroUsize::get),
+        last: args.last.map(|arrows| arrows as usize),
         is_verbose: global.verbose,
         ..DiagramOptions::default()
     };

@@ -124,7 +124,10 @@ fn label(row: &Row) -> String {
 fn wrap(text: &str) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
 
-    for word in cut(&clean(text), MAX_TEXT).split(' ') {
+    // XML, and therefore SVG, allows neither of these.
+    let text = clean(text).replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}");
+
+    for word in cut(&text, MAX_TEXT).split(' ') {
         match lines.last_mut() {
             Some(line) if line.chars().count() + word.chars().count() < LINE_WIDTH => {
                 line.push(' ');
@@ -143,7 +146,7 @@ fn escape(text: &str) -> String {
     while let Some(character) = characters.next() {
         let is_plain = match character {
             // After the word `style`, Mermaid takes `:#59;` for a colour, and removes its semicolon.
-            ':' => characters.peek().is_none_or(|next| *next == ' '),
+            ':' => characters.peek() == Some(&' '),
             // Mermaid marks entities with the first two, and JavaScript ends a line at the others.
             '°' | '¶' | '\u{2028}' | '\u{2029}' => false,
             _ => !character.is_ascii_punctuation() || PLAIN_PUNCTUATION.contains(character),

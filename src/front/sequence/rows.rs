@@ -10,10 +10,10 @@ use crate::base::event::fact::SomeNodes;
 use crate::base::event::message_outcome::MessageOutcome;
 use crate::base::text::join;
 use crate::base::types::NodeId;
-use crate::front::sequence::run::{Fate, Gap, Message, Operation, OperationOutcome, Run, Step};
+use crate::front::sequence::run::{Fate, Gap, Message, Operation, Run, Step};
 use crate::front::sequence::selection::is_overtaken;
 use crate::front::sequence::{DiagramOptions, stale};
-use crate::model::recording::MessageLine;
+use crate::model::recording::{MessageLine, shorten};
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Participant<'a> {
@@ -70,6 +70,7 @@ pub(super) fn of_steps<'a>(
         run,
         lang: run.lang,
         is_verbose: options.is_verbose,
+        key: options.key.as_deref().map(shorten),
         last_lines: BTreeMap::new(),
         departures: Vec::new(),
         rows: Vec::new(),
@@ -93,6 +94,7 @@ struct RowBuilder<'a> {
     run: &'a Run,
     lang: Lang,
     is_verbose: bool,
+    key: Option<String>,
     /// What a step has last said about each message.
     last_lines: BTreeMap<u64, &'a MessageLine>,
     /// Equal messages that have just left one node. They share a note.
@@ -162,14 +164,15 @@ impl<'a> RowBuilder<'a> {
                 .iter()
                 .filter_map(|message| NodeId::new(&message.to).ok()),
         );
+        receivers.sort();
         receivers.dedup();
         let receivers = SomeNodes::of(&receivers).names(self.lang);
 
         let from = &first.from;
         let text = say!(
             self.lang,
-            "{from} sends to {receivers}:",
-            "{from} envoie à {receivers} :"
+            "{from} sends to {receivers}",
+            "{from} envoie à {receivers}"
         );
         self.rows.push(Row {
             remark: Some(self.label(&messages)),
@@ -184,7 +187,18 @@ impl<'a> RowBuilder<'a> {
 
         let arrow = &messages[0].arrow;
         let rpc = arrow.rpc.as_ref().filter(|_| self.is_verbose);
-        numbers + rpc.unwrap_or(&arrow.caption)
+        let label = numbers + rpc.unwrap_or(&arrow.caption);
+
+        // A caption names only the first entries.
+        let entries = &messages[0].entries;
+        match &self.key {
+            Some(key)
+                if !entries.is_empty() && entries.iter().all(|entry| entry.key != self.key) =>
+            {
+                say!(self.lang, "{label}, including {key}", "{label}, dont {key}")
+            }
+            _ => label,
+        }
     }
 
     fn arrival(&self, message: &'a Message) -> Row<'a> {
@@ -219,9 +233,7 @@ impl<'a> RowBuilder<'a> {
     }
 
     fn add_response(&mut self, operation: &'a Operation) {
-        let is_unanswered =
-            operation.status.is_none() && operation.outcome == OperationOutcome::Unknown;
-        let kind = if is_unanswered || self.run.lost_responses.contains(&operation.invoked) {
+        let kind = if self.run.answered_at(operation).is_none() {
             ArrowKind::Lost
         } else {
             ArrowKind::Response

@@ -2,7 +2,7 @@
 //!
 //! An older recording lacks captions and timestamps. Its sentences and the times of its lines stand in for them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -13,11 +13,12 @@ use crate::base::event::fact::Fact;
 use crate::base::order::Sort;
 use crate::base::types::{EntryId, Index, NodeId};
 use crate::model::recording::fields::{CallKind, MessageArrow};
-use crate::model::recording::{Header, StepLine};
+use crate::model::recording::{Header, LateResponse, LaterHeaderFields, StepLine};
 
 #[derive(Default)]
 pub(super) struct Run {
     pub(super) lang: Lang,
+    is_other_store: bool,
     pub(super) nodes: Vec<NodeId>,
     pub(super) messages: Vec<Message>,
     pub(super) operations: Vec<Operation>,
@@ -25,8 +26,8 @@ pub(super) struct Run {
     events: Vec<RecordedEvent>,
     pub(super) lines: Vec<StepLine>,
     pub(super) gaps: Vec<(u64, Gap)>,
-    /// When the operations began whose responses a fault has dropped.
-    pub(super) lost_responses: BTreeSet<u64>,
+    /// When a delayed response has reached its client, by the beginning of its operation. `None` if it is lost.
+    late_responses: BTreeMap<u64, Option<u64>>,
 }
 
 /// What the recording lacks.
@@ -146,6 +147,15 @@ pub(super) struct RecordedEvent {
     pub(super) fault_kind: Option<String>,
 }
 
+#[derive(Deserialize)]
+struct FirstLine {
+    #[serde(flatten)]
+    header: Header,
+    #[serde(flatten)]
+    later: LaterHeaderFields,
+    store: Option<IgnoredAny>,
+}
+
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Line {
@@ -158,7 +168,7 @@ struct Line {
     requests: Vec<Operation>,
     waiting: Option<Vec<Message>>,
     left_out: Option<LeftOut>,
-    lost_response: Option<u64>,
+    late_response: Option<LateResponse>,
 }
 
 #[derive(Deserialize)]
@@ -207,14 +217,22 @@ impl Run {
         run
     }
 
-    fn of_header(header: Header) -> Run {
+    fn of_header(
+        FirstLine {
+            header,
+            later,
+            store,
+        }: FirstLine,
+    ) -> Run {
+        let messages_from = later.active_messages_from.unwrap_or(header.messages_from);
         let gaps = [
-            (header.messages_from, Gap::EarlierMessages),
+            (messages_from, Gap::EarlierMessages),
             (header.operations_from, Gap::EarlierOperations),
         ];
 
         Run {
             lang: Lang::named(&header.cluster.lang),
+            is_other_store: store.is_some(),
             nodes: Vec::from_iter(header.cluster.nodes.into_iter().map(|node| node.id)),
             gaps: Vec::from_iter(gaps.into_iter().filter(|(at, _)| *at > 0)),
             ..Run::default()
@@ -225,7 +243,8 @@ impl Run {
         self.messages.extend(line.message);
         self.operations.extend(line.operation);
         self.lines.extend(line.step);
-        self.lost_responses.extend(line.lost_response);
+        self.late_responses
+            .extend(line.late_response.map(|late| (late.invoked, late.arrives)));
         unfinished.requests.extend(line.requests);
 
         if let Some(waiting) = line.waiting {
@@ -289,6 +308,12 @@ impl Run {
             operation.node.is_some() && operation.client.is_none() == has_ports
         });
 
+        // Probes may find a follower before they find its new leader.
+        if self.is_other_store {
+            self.events
+                .retain(|recorded| !matches!(recorded.event, Event::Following { .. }));
+        }
+
         // We cannot tell which messages of other programs are idle.
         self.messages.retain(|message| message.exact_kind.is_some());
         for message in self
@@ -300,6 +325,17 @@ impl Run {
             message.arrow.caption = label.unwrap_or_default();
             message.arrow.is_idle = message.kind == "heartbeats";
         }
+    }
+
+    /// Returns when the client got a response; `None` if it got none.
+    pub(super) fn answered_at(&self, operation: &Operation) -> Option<u64> {
+        let has_response =
+            operation.status.is_some() || operation.outcome != OperationOutcome::Unknown;
+        let late = self.late_responses.get(&operation.invoked);
+
+        late.copied()
+            .unwrap_or(operation.ended)
+            .filter(|_| has_response)
     }
 
     /// Returns all steps in causal order, each with its time.

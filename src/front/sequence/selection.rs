@@ -139,6 +139,11 @@ impl<'a> Filter<'a> {
         let Some((prev, count)) = message.prev.zip(message.count) else {
             return false;
         };
+
+        // Without entries, it commits the one before, or finds that a follower lacks it.
+        if count == 0 {
+            return self.indexes.contains(&prev);
+        }
         let mut unnamed = (prev + 1..=prev + count).skip(message.entries.len());
         unnamed.any(|index| self.indexes.contains(&index))
     }
@@ -174,13 +179,13 @@ fn shown_messages(run: &Run, steps: &[(u64, Step)], filter: &Filter) -> Vec<bool
         match *step {
             Step::Arrival(position) if run.messages[position].fate == Fate::Arrived => {
                 let message = &run.messages[position];
-                last_at_node.insert(message.to.as_str(), position);
-                if !message.arrow.is_response {
-                    last_request_on_link.insert(
-                        (&message.from, &message.to, message.arrow.is_idle),
-                        position,
-                    );
+                if message.arrow.is_response {
+                    continue;
                 }
+
+                last_at_node.insert(message.to.as_str(), position);
+                let link = (&message.from, &message.to, message.arrow.is_idle);
+                last_request_on_link.insert(link, position);
             }
             Step::Departure(response) if run.messages[response].arrow.is_response => {
                 let message = &run.messages[response];

@@ -10,7 +10,7 @@ use crate::model::recording::fields::CallKind;
 pub(super) fn missed_write<'a>(run: &'a Run, read: &Operation) -> Option<&'a Operation> {
     // Two long keys may have the same beginning.
     let has_whole_key = read.key.as_ref().is_some_and(|key| !key.ends_with('…'));
-    let is_answered = read.call == Some(CallKind::Get) && is_acknowledged(run, read);
+    let is_answered = read.call == Some(CallKind::Get) && read.outcome == OperationOutcome::Done;
     if !has_whole_key || !is_answered || !read.values.is_empty() {
         return None;
     }
@@ -33,15 +33,18 @@ pub(super) fn missed_write<'a>(run: &'a Run, read: &Operation) -> Option<&'a Ope
     returns_older(run, read, latest, &writes).then_some(*latest)
 }
 
-fn is_acknowledged(run: &Run, operation: &Operation) -> bool {
-    operation.outcome == OperationOutcome::Done && !run.lost_responses.contains(&operation.invoked)
-}
-
 fn precedes(run: &Run, write: &Operation, later: &Operation) -> bool {
-    is_acknowledged(run, write) && write.ended.is_some_and(|ended| ended < later.invoked)
+    let answered_at = run.answered_at(write);
+
+    write.outcome == OperationOutcome::Done && answered_at.is_some_and(|at| at < later.invoked)
 }
 
 fn returns_older(run: &Run, read: &Operation, write: &Operation, writes: &[&Operation]) -> bool {
+    // No client can tell an older write of the same value from this one.
+    if read.value.is_some() && read.value == write.value {
+        return false;
+    }
+
     // One leader has put both into its log.
     if let Some((found, written)) = read.version.as_ref().zip(write.version.as_ref())
         && found.same_origin(written)

@@ -52,7 +52,22 @@ fn read_is_stale_only_if_it_returns_something_older_than_an_acknowledged_write()
         json!({"entry": third, "version": first}),
     );
     let open_delete = operation("delete", [3, 30], 200, json!({}));
-    let lost_response = json!({"t": 5, "lostResponse": 3});
+    let lost_response = json!({"t": 5, "lateResponse": {"invoked": 3, "arrives": null}});
+    let late_response = json!({"t": 25, "lateResponse": {"invoked": 3, "arrives": 25}});
+    let same_value = [
+        operation(
+            "put",
+            [3, 4],
+            200,
+            json!({"entry": second, "version": second, "value": "1"}),
+        ),
+        operation(
+            "get",
+            [20, 21],
+            200,
+            json!({"version": first, "value": "1"}),
+        ),
+    ];
     let busy = json!({"t": 9, "leftOut": {"messages": 0, "operations": 1}});
 
     let cases = [
@@ -100,6 +115,12 @@ fn read_is_stale_only_if_it_returns_something_older_than_an_acknowledged_write()
             ],
             false,
         ),
+        (
+            "a late response",
+            vec![put([3, 4], &second), late_response, get([20, 21], &first)],
+            false,
+        ),
+        ("the same value", same_value.to_vec(), false),
         ("no value", vec![not_found.clone()], true),
         (
             "a concurrent delete",

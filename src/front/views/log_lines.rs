@@ -213,12 +213,13 @@ impl LogStyle {
     }
 
     fn event_sentence(self, logged: &LoggedEvent) -> String {
-        let event = self
-            .lang
-            .with_virtual_duration(&logged.record.event, logged.for_us);
-        let of_bully = self.lang.bully_sentence(&event).filter(|_| self.is_bully);
+        let words = |event: &Event| {
+            let of_bully = self.lang.bully_sentence(event).filter(|_| self.is_bully);
+            of_bully.unwrap_or_else(|| event_line(self.lang, event))
+        };
 
-        of_bully.unwrap_or_else(|| event_line(self.lang, &event))
+        self.lang
+            .with_virtual_duration(&logged.record.event, logged.for_us, &words)
     }
 
     fn hides(self, fact: &Fact) -> bool {

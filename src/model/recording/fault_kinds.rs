@@ -6,6 +6,9 @@ use serde::Serialize;
 use serde_json::Value as Json;
 
 use crate::base::event::Event;
+use crate::base::event::event_text::Lang;
+use crate::base::text::clean;
+use crate::model::faults::french_text;
 use crate::model::recording::{ClusterView, NodeEntry, Recorder};
 use crate::model::wire::faults::ActiveFault;
 use crate::model::wire::lost::CauseSummary;
@@ -21,6 +24,8 @@ struct KnownFault {
     name: String,
     kind: Json,
     is_hold: bool,
+    /// Only in a French recording, whose sentence for the event has only the name.
+    french: Option<String>,
 }
 
 /// A [`ClusterView`] as a record has it.
@@ -55,6 +60,14 @@ impl FaultKinds {
         self.find(name).map(|known| &known.kind)
     }
 
+    pub(super) fn french(&self, event: &Event) -> Option<String> {
+        let Event::FaultInjected { name, .. } = event else {
+            return None;
+        };
+
+        self.find(name)?.french.clone()
+    }
+
     pub(super) fn record_of<'a>(&self, cluster: &'a ClusterView) -> ClusterRecord<'a> {
         let faults = cluster.faults.iter().map(|fault| FaultRecord {
             fault,
@@ -72,6 +85,19 @@ impl FaultKinds {
 }
 
 impl Recorder {
+    /// Call it before each event that injects or changes the fault. It may have ended when that event is recorded.
+    pub(crate) fn translate_fault(&self, active: &ActiveFault) {
+        let recording = &mut *self.0.recording.lock();
+        let mut known = recording.fault_kinds.0.iter_mut();
+
+        if recording.lang == Lang::Fr
+            && let Some(known) = known.rfind(|known| known.name == active.name)
+        {
+            let description = french_text::describe(&active.fault, recording.cluster.nodes.len());
+            known.french = Some(clean(&description));
+        }
+    }
+
     pub(crate) fn describe_fault(&self, active: &ActiveFault, is_hold: bool) {
         let mut fault = serde_json::to_value(&active.fault).expect("faults are always JSON");
         let recording = &mut *self.0.recording.lock();
@@ -87,6 +113,7 @@ impl Recorder {
             name: active.name.clone(),
             kind: fault["kind"].take(),
             is_hold,
+            french: None,
         });
 
         // The control server may have recorded the fault already.

@@ -1,6 +1,7 @@
 //! Follows a message between built-in nodes from its sender to its end, and then hands it over to the recording.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use crate::base::types::{NodeId, Time};
@@ -73,6 +74,11 @@ impl MessageInFlight {
 
     pub(crate) fn set_number(&self, number: u64) {
         self.sent.number.get_or_init(|| number);
+    }
+
+    /// Keeps a heartbeat for as long as the messages that are not idle.
+    pub(crate) fn mark_reported(&self) {
+        self.sent.is_reported.store(true, Ordering::Relaxed);
     }
 
     /// Call it before the receiver can react. Only the first call sets the moment of the arrival.

@@ -20,8 +20,11 @@
 //!
 //! # Space
 //!
-//! Four layers share the limit of a recording, and each drops its oldest parts. The tape takes up to a half, messages
-//! up to a quarter, and operations up to an eighth. Inputs take what these leave. They are off by default, because they
+//! Five layers share the limit of a recording, and each drops its oldest parts. The tape takes up to a half, messages
+//! up to a quarter, and operations up to an eighth. Heartbeats alone fill that quarter in minutes, so older messages that
+//! are not idle keep a sixteenth.
+//!
+//! Inputs take what these leave. They are off by default, because they
 //! slow writes down, and no command or page needs them. [`Recording::restore`] rebuilds a node from them.
 //!
 //! Each layer counts the blocks that it keeps alive, with their unused capacity, and not the lengths of its texts.
@@ -45,6 +48,7 @@ mod open_operations;
 pub(crate) mod outcome_text;
 mod probed_view;
 mod reader;
+mod responses;
 mod run;
 mod site_messages;
 mod step_lines;
@@ -86,9 +90,10 @@ pub(crate) use node_details::NodeSample;
 pub use node_recorder::NodeRecorder;
 pub(crate) use node_view::shorten;
 pub use node_view::{EntryView, LogTail, NodeView, Operation};
-pub(crate) use open_operations::{OpenOperation, RecordedResponse};
+pub(crate) use open_operations::OpenOperation;
 pub(crate) use probed_view::ProbedView;
 pub use reader::{Content, Record, State, ViewChanges};
+pub(crate) use responses::{LateResponse, ResponseInFlight};
 pub use run::{
     FaultView, MarkView, MessageView, OperationView, RunRecord, SentenceView, Topic, VerdictView,
     append, started_at,
@@ -125,6 +130,8 @@ pub struct Recording {
     limit: usize,
     tape: Tape,
     messages: Layer<AnyMessage>,
+    /// What `messages` has dropped, without the idle ones.
+    old_messages: Layer<AnyMessage>,
     left_out_messages: u64,
     operations: Layer<PortOperation>,
     /// They take what the others leave, and are dropped first.
@@ -216,8 +223,7 @@ enum Extra<'a> {
     Time(&'a TimeState),
     Step(&'a StepLine),
     Requests(&'a [OperationRecord]),
-    /// The beginning of the operation.
-    LostResponse(u64),
+    LateResponse(LateResponse),
 }
 
 /// A full state with the messages that wait, and the time.
@@ -239,6 +245,7 @@ impl Recording {
             limit,
             tape: Tape::new(limit / 2),
             messages: Layer::default(),
+            old_messages: Layer::default(),
             left_out_messages: 0,
             operations: Layer::default(),
             inputs: Inputs::default(),
@@ -469,8 +476,14 @@ impl Recording {
             inputs_from: self.inputs_from(),
             now: micros(now),
         };
+        let active_messages_from = self.old_messages.first();
         let header = WithStore {
-            object: &header,
+            object: &Typed {
+                view: header,
+                fields: LaterHeaderFields {
+                    active_messages_from: Some(active_messages_from),
+                },
+            },
             store,
         };
         let mut line = serde_json::to_vec(&header).expect("headers are always JSON");
@@ -539,14 +552,20 @@ impl Recording {
         }
         if messages.len() + operations.len() > 0 {
             let at = self.tape.advance(micros(at));
-            self.messages.add(at, messages, self.limit / 4);
+            for dropped in self.messages.add(at, messages, self.limit / 4) {
+                let mut kept =
+                    Vec::from_iter(dropped.items.iter().filter_map(AnyMessage::unless_idle));
+                kept.shrink_to_fit();
+                self.old_messages.add(dropped.at, kept, self.limit / 16);
+            }
             self.operations.add(at, operations, self.limit / 8);
         }
         self.inputs.shrink_to(self.room_for_inputs());
     }
 
     fn room_for_inputs(&self) -> usize {
-        let others = self.tape.size() + self.messages.size() + self.operations.size();
+        let messages = self.messages.size() + self.old_messages.size();
+        let others = self.tape.size() + messages + self.operations.size();
         self.limit.saturating_sub(others)
     }
 
@@ -633,7 +652,7 @@ impl Recording {
     fn with_traffic(&self, lines: Excerpt, at: u64) -> Records {
         Records {
             lines,
-            messages: self.messages.after(at),
+            messages: [self.old_messages.after(at), self.messages.after(at)].concat(),
             operations: self.operations.after(at),
             lang: self.lang,
         }
@@ -748,6 +767,14 @@ pub struct Header {
     pub inputs_from: Option<u64>,
     /// The time when this line was written.
     pub now: u64,
+}
+
+/// What the released [`Header`] lacks.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct LaterHeaderFields {
+    /// The time from which the recording has the messages that are not idle.
+    pub(crate) active_messages_from: Option<u64>,
 }
 
 impl Recorder {
@@ -973,10 +1000,14 @@ impl Recorder {
         timing: EventTiming,
         explained: &[ExplainedLoss],
     ) {
-        let shown = self
-            .lang()
-            .with_virtual_duration(&record.event, timing.for_us);
-        let text = (self.0.words)(&shown);
+        let lang = self.lang();
+        let mut text = lang.with_virtual_duration(&record.event, timing.for_us, &self.0.words);
+        if let Some(description) =
+            self.read(|recording| recording.fault_kinds.french(&record.event))
+        {
+            text = format!("{text} ({description})");
+        }
+
         self.0
             .recording
             .lock()

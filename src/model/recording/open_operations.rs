@@ -12,7 +12,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use crate::base::types::{EntryId, NodeId};
 use crate::model::recording::fields::PortFacts;
 use crate::model::recording::traffic::{OperationRecord, PortOperation};
-use crate::model::recording::{EndedOperation, Extra, Recorder, Timestamp};
+use crate::model::recording::{EndedOperation, Recorder, Timestamp};
 
 /// The most open requests in one collection while time runs. So a load cannot fill the tape.
 const MAX_COLLECTED: usize = 10;
@@ -34,20 +34,6 @@ impl OpenOperation {
 
     pub(crate) fn mark_recorded(&self) {
         self.is_recorded.store(true, Ordering::SeqCst);
-    }
-}
-
-/// Travels with a response, which a fault of the client's link may drop after the port has recorded it.
-#[derive(Clone)]
-pub(crate) struct RecordedResponse {
-    pub(crate) recorder: Recorder,
-    pub(crate) invoked: Timestamp,
-}
-
-impl RecordedResponse {
-    pub(crate) fn lose(&self) {
-        let mut recording = self.recorder.0.recording.lock();
-        recording.add_extra(self.recorder.now(), Extra::LostResponse(self.invoked.at));
     }
 }
 

@@ -375,7 +375,7 @@ fn messages_and_operations_take_a_limited_part_of_the_space() {
     assert!(text.contains("\"state\""), "the view is kept");
     let has = |part: &str| {
         text.lines()
-            .any(|line| line.contains(part) && line.len() < 1500)
+            .any(|line| line.contains(part) && line.len() < 2500)
     };
     assert!(has("and 97 more") && has("xxx… (10002 bytes)") && has("\"fate\":\"lost\""));
 }

@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 use std::ops::Range;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, mpsc};
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ use crate::model::wire::messages::{DeliveryStatus, describe_excerpt, is_idle, la
 use crate::model::wire::outcome::Outcome;
 use crate::replica::kv::Command;
 use crate::replica::protocol::message::SnapshotChunk;
-use crate::replica::protocol::{Body, Entry, Message};
+use crate::replica::protocol::{Body, Entry, Message, MessageKind};
 
 /// The interval between two collections of what waits in the inboxes.
 pub const COLLECTION_INTERVAL: Duration = Duration::from_millis(100);
@@ -149,6 +149,23 @@ pub(super) enum AnyMessage {
     Site(SiteRecord),
 }
 
+impl AnyMessage {
+    /// Returns a copy, unless the message is idle or from another program.
+    pub(super) fn unless_idle(&self) -> Option<AnyMessage> {
+        match self {
+            AnyMessage::BuiltIn(message) if !message.sent.is_idle() => {
+                let sent = message.sent.clone();
+                Some(AnyMessage::BuiltIn(RecordedMessage { sent, ..*message }))
+            }
+            AnyMessage::Site(record) if record.message.kind() != MessageKind::Heartbeat => {
+                let message = record.message.clone();
+                Some(AnyMessage::Site(SiteRecord { message, ..*record }))
+            }
+            _ => None,
+        }
+    }
+}
+
 impl Item for AnyMessage {
     fn size(&self) -> usize {
         match self {
@@ -196,7 +213,7 @@ pub(super) type Batches<T> = Vec<Arc<Batch<T>>>;
 #[derive(Debug)]
 pub(super) struct Batch<T> {
     /// When the items were collected.
-    at: u64,
+    pub(super) at: u64,
     pub(super) items: Vec<T>,
     size: usize,
 }
@@ -239,9 +256,11 @@ impl<T: Item> Layer<T> {
     }
 
     /// Adds items that were collected at `at`, and drops the oldest ones so that all take at most `limit` bytes.
-    pub(super) fn add(&mut self, at: u64, items: Vec<T>, limit: usize) {
+    /// Returns what it has dropped.
+    pub(super) fn add(&mut self, at: u64, items: Vec<T>, limit: usize) -> Batches<T> {
+        let mut dropped = Vec::new();
         if items.is_empty() {
-            return;
+            return dropped;
         }
 
         let own = size_of::<Arc<Batch<T>>>() + arc_block(size_of::<Batch<T>>());
@@ -255,7 +274,9 @@ impl<T: Item> Layer<T> {
             self.size -= oldest.size;
             self.first = oldest.at;
             self.numbers.start += oldest.items.len() as u64;
+            dropped.push(oldest);
         }
+        dropped
     }
 
     /// Returns the items that were collected after `at`.
@@ -281,6 +302,8 @@ pub struct SentMessage {
     pub(super) number: OnceLock<u64>,
     /// When it arrived, or was lost.
     pub(super) arrival: OnceLock<Timestamp>,
+    /// Whether a step has a line for it.
+    pub(super) is_reported: AtomicBool,
 }
 
 /// What became of a message, or of a duplicate of it.
@@ -342,6 +365,7 @@ impl SentMessage {
             sent_us: None,
             number: OnceLock::new(),
             arrival: OnceLock::new(),
+            is_reported: AtomicBool::new(false),
         }
     }
 
@@ -360,6 +384,10 @@ impl SentMessage {
             sent_us: self.sent_us,
             ..SentMessage::new([&self.from, &self.to], &self.message, self.sent)
         }
+    }
+
+    fn is_idle(&self) -> bool {
+        is_idle([&self.from, &self.to], &self.message) && !self.is_reported.load(Ordering::Relaxed)
     }
 
     pub(super) fn arrow(&self, lang: Lang) -> MessageArrow {
@@ -601,7 +629,7 @@ impl PortOperation {
 
     fn request_caption(&self) -> String {
         let method = &self.method;
-        if matches!(self.method, Method::PUT | Method::DELETE) {
+        if self.method == Method::PUT {
             return format!("{method} {}", self.content());
         }
 
@@ -614,7 +642,10 @@ impl PortOperation {
 
     /// It repeats the key, because several requests may wait at one node.
     fn response_caption(&self, lang: Lang) -> String {
-        let content = self.content();
+        let content = match self.method {
+            Method::DELETE => self.request_caption(),
+            _ => self.content(),
+        };
         let Some(status) = self.status else {
             return say!(lang, "no response: {content}", "pas de réponse : {content}");
         };

@@ -168,8 +168,8 @@ function withoutIdle(run, isLive) {
   busy.push(...run.marks.map((one) => one.at), ...run.story.map((one) => one.t));
   if (!store.isBuiltIn) busy.push(...examples(run.messages).map((one) => one.sent));
   busy.sort((a, b) => a - b);
-  const isBusy = ({ kind, sent, sentUs, isIdle }) => {
-    if (run.hasCaptions && (!isIdle || sentUs !== undefined)) return !isIdle;
+  const isBusy = ({ kind, sent, arrivesUs, isIdle }) => {
+    if (run.hasCaptions && (!isIdle || arrivesUs !== undefined)) return !isIdle;
     const next = firstWhere(busy, (t) => t >= sent);
     return kind !== "heartbeats" || busy[next] - sent <= near || sent - busy[next - 1] <= near;
   };
@@ -433,7 +433,7 @@ export class Diagram {
     if (!this.run.hasCaptions) return { x: (left + end) / 2, y: this.room.place((left + end) / 2 - half, (y1 + y2) / 2 - 4, label) };
 
     const side = Math.sign(end - left);
-    const wanted = x === end ? x - side * (half + 16) : left + side * (half + 4);
+    const wanted = isInFlight ? left + side * (half + 4) : x - side * (half + 16);
     const middle = Math.max(AXIS_WIDTH + half, Math.min(this.width - half, wanted));
     return { x: middle, y: this.room.place(middle - half, (isInFlight ? y1 : y2) - 5, label) };
   }
@@ -456,8 +456,9 @@ export class Diagram {
     const y2 = this.scale.y(Math.min(arrives, this.end));
     const side = Math.sign(x2 - x1);
     const [left, end] = [x1 + side * 8, x2 - side * 9];
-    const isShort = fate === "lost" || isInFlight;
-    const [x, y] = isShort ? [left + (end - left) * 0.55, this.run.hasCaptions ? y2 : y1 + (y2 - y1) * 0.55] : [end, y2];
+    const isLost = fate === "lost" || (this.run.hasCaptions && fate === "unheard");
+    const part = isLost || isInFlight ? (this.run.hasCaptions ? 0.85 : 0.55) : 1;
+    const [x, y] = [left + (end - left) * part, this.run.hasCaptions ? y2 : y1 + (y2 - y1) * part];
     const place = label ? this.placeLabel(label, { left, end, y1, y2, x, isInFlight }) : null;
     const why = { lost: say("dropped"), unheard: say("the receiver was dead"), unanswered: say("timed out"), waiting: say("in flight") }[fate] ?? "";
     const says = `${this.recording.timeText(sent, sentUs)} ${text}${why && ` — ${why}`}`;
@@ -468,12 +469,12 @@ export class Diagram {
       Math.max(y1, y2) + 8,
       () => {
         const line = `M${left} ${y1}L${x} ${y}`;
-        const tip = fate === "lost" ? "M-5 -5L5 5M5 -5L-5 5" : "M0 0L-9 -4V4Z";
-        const parts = [svg("path", { class: "hit", d: line }), svg("path", { d: line }), svg("path", { class: "tip", d: tip, transform: `translate(${x} ${y}) rotate(${fate === "lost" ? 0 : angle})` })];
+        const tip = isLost ? "M-5 -5L5 5M5 -5L-5 5" : "M0 0L-9 -4V4Z";
+        const parts = [svg("path", { class: "hit", d: line }), svg("path", { d: line }), svg("path", { class: "tip", d: tip, transform: `translate(${x} ${y}) rotate(${isLost ? 0 : angle})` })];
         if (place?.y && !this.run.hasCaptions) parts.push(svg("text", place, label));
         const isPale = this.selected.length > 0 && !this.selected.includes(from) && !this.selected.includes(to);
         const emphasis = this.chosen === message ? "chosen" : isPale ? "pale" : "";
-        return svg("g", { class: `message ${kind} ${fate} ${emphasis}`, "data-says": says }, ...parts);
+        return svg("g", { class: `message ${kind} ${isLost ? "lost" : fate} ${emphasis}`, "data-says": says }, ...parts);
       },
       kind,
     );

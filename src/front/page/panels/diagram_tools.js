@@ -40,7 +40,7 @@ export class DiagramTools {
     const buttons = [
       button(say("Download SVG"), () => download("diagram.svg", "image/svg+xml", svgFile(diagram))),
       button(say("Copy Mermaid"), () => this.copy()),
-      button(say("Back to the picture"), () => this.leave()),
+      button(say("Go to the picture"), () => this.leave()),
     ];
     diagram.said.before(html("div", { class: "bar" }, ...buttons, this.status));
 

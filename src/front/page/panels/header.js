@@ -98,7 +98,7 @@ export class PageHeader {
   timeNote(t, isSlowMotion) {
     const { replay, moment, recording } = this.viewpoint;
     if (replay.isOpen) return ` — ${say("a replay of the past")}`;
-    if (moment !== null) return ` — ${say("in the past, at {time}", { time: recording.clock(t) })}`;
+    if (moment !== null) return ` — ${say("in the past, at {time}", { time: recording.momentText(t) })}`;
     if (isSlowMotion) return ` — ${say("slow motion")}`;
 
     return this.connection?.isOpen === false ? ` — ${say("the cluster is not responding")}` : "";
@@ -107,7 +107,7 @@ export class PageHeader {
   /** A screen reader tells the headline while the user moves along the timeline. @param {string} text @param {number} t */
   labelTimeline(text, t) {
     const { recording, moment, timeline, present } = this.viewpoint;
-    const time = recording.clock(t);
+    const time = recording.momentText(t);
     const passed = duration(recording.time.between(t, present()));
     const age = moment === null ? say("live") : say("{time}, {duration} ago", { time, duration: passed });
 

@@ -159,7 +159,7 @@ export class Timeline {
     }
     const visible = periods.filter(([, from, to]) => to >= start && from <= end);
     return visible.map(([lane, from, to, what]) => {
-      const cells = [recording.clock(from), recording.clock(to), what].map((text) => html("td", {}, text));
+      const cells = [recording.momentText(from), recording.momentText(to), what].map((text) => html("td", {}, text));
       return html("tr", {}, html("th", { scope: "row" }, lane), ...cells);
     });
   }
@@ -197,7 +197,7 @@ export class Timeline {
       const x = this.xOf(t);
       pen.fillStyle = colours.rule;
       pen.fillRect(x, AXIS - 2, 1, this.height);
-      if (x < this.width - 40) this.text(recording.clock(t, step < 1e6 ? 3 : 0), x, 7, colours.soft, undefined, "center");
+      if (x < this.width - 40) this.text(recording.momentText(t, step < 1e6 ? 3 : 0), x, 7, colours.soft, undefined, "center");
     }
   }
 

@@ -241,6 +241,12 @@ export class Recording {
     return passed < 0 ? `−${duration(-passed)}` : `+${NUMBERS.format(Math.round(passed / 1000))} ms`;
   }
 
+  /** The same for any moment, also one between two steps. @param {number} t */
+  momentText(t, digits = 3) {
+    const mark = this.time.marks[this.time.position(t)];
+    return mark.runs && !this.time.stop ? this.clock(t, digits) : this.timeText(t, mark.runs ? undefined : mark.nowUs, digits);
+  }
+
   /** Adds a line, as the server sends it. */
   add(line) {
     const record = JSON.parse(line);
@@ -417,7 +423,7 @@ export class Recording {
     if (record.waiting || record.state) this.waiting = record.waiting ?? [];
     if (record.view?.facts) this.indexFacts(t, record.view);
     if (record.step) this.steps.push({ ...record.step, t, event: "step outcome", node: undefined });
-    if (record.lostResponse) this.lostResponses.add(record.lostResponse);
+    if (record.lateResponse?.arrives === null) this.lostResponses.add(record.lateResponse.invoked);
     for (const request of record.requests ?? []) this.requests.set(request.invoked, request);
     if (record.writes) this.writes.push({ t, ...record.writes });
     if (record.leftOut?.messages || record.leftOut?.operations) this.leftOut.push({ t, ...record.leftOut });

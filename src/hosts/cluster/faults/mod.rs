@@ -425,6 +425,10 @@ impl ClusterCore {
 
     fn report_injected(&self, fault: &ActiveFault) {
         self.events.record_fault(fault);
+        if let Some(recorder) = &self.recorder {
+            recorder.translate_fault(fault);
+        }
+
         let (name, what, by) = (
             fault.name.clone(),
             fault.description.clone(),

@@ -34,6 +34,10 @@ impl Timetable {
             return;
         };
 
+        if let Some(record) = &message.envelope.record {
+            record.mark_reported();
+        }
+
         // The receiver has reacted by now, and the line belongs before that.
         let timestamp = match &message.envelope.record {
             Some(record) if !reason.outcome().is_at_sender() => record.arrive(),

@@ -10,7 +10,6 @@ use tokio::time::sleep;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::net::Network;
 use crate::model::faults::Delivery;
-use crate::model::recording::RecordedResponse;
 use crate::model::wire::data::OBSERVER_HEADER;
 
 /// Answers a request, unless a fault drops the request or its response.
@@ -26,13 +25,12 @@ pub(crate) async fn around<F: Future<Output = Response>>(
         return dispatch(request).await;
     }
     wait_for_delivery(net.request_delivery(id)).await;
-    let response = dispatch(request).await;
+    let mut response = dispatch(request).await;
 
     let delivery = net.response_delivery(id);
-    if let (Delivery::Drop, Some(recorded)) =
-        (delivery, response.extensions().get::<RecordedResponse>())
-    {
-        recorded.lose();
+    if delivery == Delivery::Drop {
+        // The recording learns of the loss now, and not when the client gives up.
+        response.extensions_mut().clear();
     }
     wait_for_delivery(delivery).await;
     response

@@ -36,7 +36,7 @@ use crate::hosts::tasks::node_task::TaskInput;
 use crate::hosts::tasks::pause::PauseGate;
 use crate::hosts::tasks::setup::{NodeContext, PeerUrls};
 use crate::hosts::tasks::view::SharedView;
-use crate::model::recording::WriteCounters;
+use crate::model::recording::{ResponseInFlight, WriteCounters};
 use crate::model::wire::data::OBSERVER_HEADER;
 
 pub use crate::model::wire::key;
@@ -170,9 +170,23 @@ pub(crate) fn note_client(net: &Network, request: &Request) {
     }
 }
 
-async fn with_faults(service: &Service, request: Request, client: &ClientConnection) -> Response {
+/// Marks a request whose response passes the faults and the triggers.
+#[derive(Clone)]
+struct MeetsFaults;
+
+async fn with_faults(
+    service: &Service,
+    mut request: Request,
+    client: &ClientConnection,
+) -> Response {
+    request.extensions_mut().insert(MeetsFaults);
     let next = |request| with_triggers(service, request, client);
-    client_faults::around(&service.context.net, &service.id, request, next).await
+    let response = client_faults::around(&service.context.net, &service.id, request, next).await;
+
+    if let Some(in_flight) = response.extensions().get::<Arc<ResponseInFlight>>() {
+        in_flight.arrive();
+    }
+    response
 }
 
 async fn with_triggers(service: &Service, request: Request, client: &ClientConnection) -> Response {
@@ -198,6 +212,7 @@ async fn answer(service: &Service, request: Request, client: &ClientConnection) 
             Box::pin(listing::keys(service, request)).await
         }
         Method::GET | Method::HEAD | Method::PUT | Method::DELETE if path.starts_with("/key/") => {
+            let meets_faults = request.extensions().get::<MeetsFaults>().is_some();
             let mut operation = Operation::begin(service, &request);
             let mut response = match *request.method() {
                 Method::PUT => writes::put(service, request, client, &mut operation).await,
@@ -205,8 +220,8 @@ async fn answer(service: &Service, request: Request, client: &ClientConnection) 
                 _ => reads::get(service, request, &mut operation).await,
             };
 
-            if let Some(recorded) = operation.recorded_response() {
-                response.extensions_mut().insert(recorded);
+            if meets_faults {
+                operation.follow(&mut response);
             }
             operation.answer(&response);
             response

@@ -11,7 +11,7 @@ use crate::base::event::fact::ConditionKind;
 use crate::base::value::{Key, Value};
 use crate::hosts::tasks::http::Service;
 use crate::model::recording::fields::PortFacts;
-use crate::model::recording::{EndedOperation, OpenOperation, RecordedResponse, Recorder};
+use crate::model::recording::{EndedOperation, OpenOperation, Recorder, ResponseInFlight};
 use crate::model::wire::data::{Consistency, LOAD_HEADER, NO_WAIT_HEADER};
 
 /// A request for a key. It is recorded when it is answered, or dropped because the client has left.
@@ -109,18 +109,15 @@ impl<'a> Operation<'a> {
         }
     }
 
-    /// Returns `None` if no fault can drop the response.
-    pub(super) fn recorded_response(&self) -> Option<RecordedResponse> {
-        let context = &self.service.context;
-        let recorder = context
-            .recorder
-            .as_ref()
-            .filter(|_| !context.net.is_fault_free())?;
-
-        Some(RecordedResponse {
-            recorder: recorder.clone(),
-            invoked: recorder.timestamp_of(self.began, self.began_us),
-        })
+    /// Lets the recording know what a fault or a trigger does to the response.
+    pub(super) fn follow(&self, response: &mut Response) {
+        if let Some(recorder) = &self.service.context.recorder
+            && !recorder.is_busy(self.is_load)
+        {
+            let invoked = recorder.timestamp_of(self.began, self.began_us);
+            let in_flight = ResponseInFlight::new(recorder, invoked);
+            response.extensions_mut().insert(Arc::new(in_flight));
+        }
     }
 
     pub(super) fn answer(mut self, response: &Response) {

@@ -1,0 +1,66 @@
+//! Follows a response from the port to its client. A fault or a trigger may delay or destroy it on that way, after the port
+//! has recorded the operation. The client then has no acknowledgement, or a later one.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use serde::{Deserialize, Serialize};
+
+use crate::model::recording::{Extra, Recorder, Timestamp};
+
+/// A shorter delay, in microseconds, is only the work of the port.
+const NOTABLE_DELAY: u64 = 1000;
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct LateResponse {
+    /// When the operation began.
+    pub(crate) invoked: u64,
+    /// `None` if the response is lost.
+    pub(crate) arrives: Option<u64>,
+}
+
+/// Travels with a response. If it is dropped before its arrival, the response is lost.
+pub(crate) struct ResponseInFlight {
+    recorder: Recorder,
+    invoked: Timestamp,
+    sent: Timestamp,
+    has_arrived: AtomicBool,
+}
+
+impl ResponseInFlight {
+    pub(crate) fn new(recorder: &Recorder, invoked: Timestamp) -> ResponseInFlight {
+        ResponseInFlight {
+            recorder: recorder.clone(),
+            invoked,
+            sent: recorder.timestamp(),
+            has_arrived: AtomicBool::new(false),
+        }
+    }
+
+    pub(crate) fn arrive(&self) {
+        self.has_arrived.store(true, Ordering::SeqCst);
+
+        let now = self.recorder.timestamp();
+        if now.at - self.sent.at >= NOTABLE_DELAY {
+            self.record(Some(now.at));
+        }
+    }
+
+    fn record(&self, arrives: Option<u64>) {
+        let invoked = self.invoked.at;
+        let late = Extra::LateResponse(LateResponse { invoked, arrives });
+
+        self.recorder
+            .0
+            .recording
+            .lock()
+            .add_extra(self.recorder.now(), late);
+    }
+}
+
+impl Drop for ResponseInFlight {
+    fn drop(&mut self) {
+        if !self.has_arrived.load(Ordering::SeqCst) {
+            self.record(None);
+        }
+    }
+}
