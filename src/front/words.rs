@@ -15,7 +15,8 @@ use crate::model::faults::prediction::Prediction;
 /// Begins the keys of the reasons in the table. `page/base/words.js` has the same.
 const REASON_PREFIX: &str = "reason: ";
 
-/// What a placeholder in a reason stands for: a command, or a word, a list or a mode. `page/base/words.js` has the same.
+/// What a placeholder in a reason stands for: a command, or a word, a list or a mode. `page/base/words.js` has the
+/// same.
 const REASON_VALUE: &str = r"cluster [^;]+|\S+(?:(?:,| \+) \S+)*";
 
 pub(super) static FRENCH: LazyLock<BTreeMap<String, String>> = LazyLock::new(|| {
@@ -62,8 +63,8 @@ pub(crate) fn say_with(lang: Lang, english: &str, value: impl std::fmt::Display)
     format!("{before}{value}{after}")
 }
 
-/// Returns the reason that a node gave in `lang`. Nodes always answer in English. A reason that the table lacks becomes a
-/// quotation.
+/// Returns the reason that a node gave in `lang`. Nodes always answer in English. A reason that the table lacks becomes
+/// a quotation.
 pub(crate) fn say_reason(lang: Lang, english: &str) -> String {
     if lang != Lang::Fr {
         return english.to_owned();

@@ -13,7 +13,7 @@ use crate::hosts::cluster::host::NodeHost;
 use crate::model::recording::ClientWrite;
 use crate::model::wire::control::EventRecord;
 use crate::trials::scenario::Scenario;
-use crate::trials::scenario::script::{Call, StepAction};
+use crate::trials::scenario::script::{Call, Step, StepAction};
 
 /// A student with a load generator makes more changes than a card can show.
 const MAX_CHANGES: usize = 5;
@@ -40,10 +40,14 @@ impl StudentChanges {
             StepAction::Operation(operation) => Some(operation.key.clone()),
             _ => None,
         });
+
+        // A condition can have a duration too.
+        let is_timed_fault =
+            |step: &Step| step.duration.is_some() && changes_nodes_or_links(&step.action);
         let mut changes = StudentChanges {
             keys: keys.collect(),
             affects_operations: false,
-            has_timed_faults: scenario.steps.iter().any(|step| step.duration.is_some()),
+            has_timed_faults: scenario.steps.iter().any(is_timed_fault),
             last_event: host.core().events.last(),
             last_record: 0,
             nodes: host.desired_states().len(),

@@ -1,8 +1,8 @@
 //! Writes the rows of a diagram as Mermaid text.
 //!
 //! Keys, values and names may hold anything, and Mermaid gives many characters a meaning: `;` ends a statement, `#` and
-//! `%%` begin comments, `<br>` breaks a line, and `$$` begins a formula. So only known characters stay, and each other one
-//! becomes an entity such as `#59;`. Participants get ids of our own, because a node may be called `end`.
+//! `%%` begin comments, `<br>` breaks a line, and `$$` begins a formula. So only known characters stay, and each other
+//! one becomes an entity such as `#59;`. Participants get ids of our own, because a node may be called `end`.
 
 use std::fmt::Write as _;
 

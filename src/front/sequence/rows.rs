@@ -1,7 +1,7 @@
 //! Turns the steps of a diagram into its arrows and notes.
 //!
-//! An arrow stands where its message arrives, with the reason if the message is rejected, ignored or lost. A note marks the
-//! departure only if something happens in between.
+//! An arrow stands where its message arrives, with the reason if the message is rejected, ignored or lost. A note marks
+//! the departure only if something happens in between.
 
 use std::collections::BTreeMap;
 

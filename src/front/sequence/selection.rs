@@ -1,7 +1,7 @@
 //! Chooses the steps of a diagram.
 //!
-//! Idle heartbeats are left out, and with a key so are elections and other keys. But a message stays if the diagram shows
-//! its effect: a heartbeat that makes a node apply a write, or the request that a response belongs to.
+//! Idle heartbeats are left out, and with a key so are elections and other keys. But a message stays if the diagram
+//! shows its effect: a heartbeat that makes a node apply a write, or the request that a response belongs to.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -179,11 +179,11 @@ fn shown_messages(run: &Run, steps: &[(u64, Step)], filter: &Filter) -> Vec<bool
         match *step {
             Step::Arrival(position) if run.messages[position].fate == Fate::Arrived => {
                 let message = &run.messages[position];
+                last_at_node.insert(message.to.as_str(), position);
                 if message.arrow.is_response {
                     continue;
                 }
 
-                last_at_node.insert(message.to.as_str(), position);
                 let link = (&message.from, &message.to, message.arrow.is_idle);
                 last_request_on_link.insert(link, position);
             }

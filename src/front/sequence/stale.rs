@@ -1,7 +1,7 @@
 //! Finds stale reads: those that miss a write which was acknowledged before they began.
 //!
-//! A read that returns another value than that write is stale only if we know that its value is older. So this may miss a
-//! stale read under concurrent writes, and never calls a correct read stale.
+//! A read that returns another value than that write is stale only if we know that its value is older. So this may miss
+//! a stale read under concurrent writes, and never calls a correct read stale.
 
 use crate::front::sequence::run::{Gap, Operation, OperationOutcome, Run};
 use crate::model::recording::fields::CallKind;

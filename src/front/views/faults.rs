@@ -5,8 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use crate::base::text::{clean, join};
 use crate::base::types::NodeId;
-use crate::front::views::table::{age, fitted, plain_table};
-use crate::front::views::time::span_text;
+use crate::front::views::table::{age, fitted, plain_table, virtual_span};
 use crate::model::faults::{Fault, Link, of_links, of_nodes};
 use crate::model::wire::control::{ClusterStatus, NodeState};
 use crate::model::wire::faults::ActiveFault;
@@ -61,7 +60,7 @@ pub(super) fn line_at(fault: &ActiveFault, time: &TimeState) -> String {
 /// Returns the time until a fault heals by itself; `None` if that has passed. Real time is rounded up to seconds.
 fn time_left(fault: &ActiveFault, time: &TimeState) -> Option<String> {
     if let Some(period) = time.period_of(&fault.name) {
-        return period.left_us.map(span_text);
+        return period.left_us.map(virtual_span);
     }
 
     let end = humantime::parse_rfc3339(fault.until.as_deref()?).ok()?;

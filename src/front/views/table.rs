@@ -503,8 +503,19 @@ pub fn ago(timestamp: &str) -> String {
 /// Like [`ago`] for the node or the fault `name`, in virtual time unless time runs.
 pub(super) fn age(name: &str, timestamp: &str, time: &TimeState) -> String {
     match time.period_of(name) {
-        Some(period) => format!("{} ago", span_text(period.age_us)),
+        Some(period) => format!("{} ago", virtual_span(period.age_us)),
         None => ago(timestamp),
+    }
+}
+
+/// Steps take milliseconds, so a short span keeps them.
+pub(super) fn virtual_span(micros: u64) -> String {
+    let span = Duration::from_micros(micros);
+
+    if span < Duration::from_secs(10) {
+        span_text(micros)
+    } else {
+        roughly(span)
     }
 }
 

@@ -12,8 +12,8 @@
 //! - The senders of messages and the ports of nodes hand over each message and operation (`traffic.rs`). A
 //!   message is recorded when it ends. Until then, `waiting.rs` lists it if a fault delays it.
 //! - Each of these, and each event and fact, has a timestamp, which gives the causal order and the virtual time
-//!   (`timestamps.rs`). A request that waits is recorded before its end (`open_operations.rs`). While time is stopped, the
-//!   recording also has what a step says about messages and timers (`step_lines.rs`).
+//!   (`timestamps.rs`). A request that waits is recorded before its end (`open_operations.rs`). While time is stopped,
+//!   the recording also has what a step says about messages and timers (`step_lines.rs`).
 //! - Beside its sentence, each message and operation has typed fields (`fields.rs`). A view carries the facts of its node.
 //! - `front/page` shows a recording in a browser, and `front/sequence` as a sequence diagram.
 //!   In Rust, [`Record`] reads a line and [`State`] adds the lines up.
@@ -21,8 +21,8 @@
 //! # Space
 //!
 //! Five layers share the limit of a recording, and each drops its oldest parts. The tape takes up to a half, messages
-//! up to a quarter, and operations up to an eighth. Heartbeats alone fill that quarter in minutes, so older messages that
-//! are not idle keep a sixteenth.
+//! up to a quarter, and operations up to an eighth. Heartbeats alone fill that quarter in minutes, so older messages
+//! that are not idle keep a sixteenth.
 //!
 //! Inputs take what these leave. They are off by default, because they
 //! slow writes down, and no command or page needs them. [`Recording::restore`] rebuilds a node from them.
@@ -215,7 +215,8 @@ enum NewContent<'a> {
     Traffic(&'a TrafficRecord),
 }
 
-/// Released readers would refuse a new kind of record. So each of these comes with a `leftOut` record that counts nothing.
+/// Released readers would refuse a new kind of record. So each of these comes with a `leftOut` record that counts
+/// nothing.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 enum Extra<'a> {

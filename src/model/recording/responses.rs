@@ -1,5 +1,5 @@
-//! Follows a response from the port to its client. A fault or a trigger may delay or destroy it on that way, after the port
-//! has recorded the operation. The client then has no acknowledgement, or a later one.
+//! Follows a response from the port to its client. A fault or a trigger may delay or destroy it on that way, after the
+//! port has recorded the operation. The client then has no acknowledgement, or a later one.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 

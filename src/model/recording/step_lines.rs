@@ -1,7 +1,7 @@
 //! Records the lines of a step that are no event and no fact: what becomes of a message, and a timer that expires.
 //!
-//! A message enters the recording only at its end, and before its receiver has said why it rejects it. So each outcome is
-//! a record of its own, which names the message by its number.
+//! A message enters the recording only at its end, and before its receiver has said why it rejects it. So each outcome
+//! is a record of its own, which names the message by its number.
 
 use serde::{Deserialize, Serialize};
 

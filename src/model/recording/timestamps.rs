@@ -1,8 +1,8 @@
 //! Gives the records their causal order, and their virtual time.
 //!
-//! Records reach the recording late and from many tasks, so the order of the lines says little. But the task that causes
-//! something takes a [`Timestamp`] at that moment, before any effect can follow, and no two timestamps are equal. A reader
-//! that sorts by them therefore sees each cause before its effect:
+//! Records reach the recording late and from many tasks, so the order of the lines says little. But the task that
+//! causes something takes a [`Timestamp`] at that moment, before any effect can follow, and no two timestamps are
+//! equal. A reader that sorts by them therefore sees each cause before its effect:
 //!
 //! ```text
 //! request          message         fact             message         fact      response

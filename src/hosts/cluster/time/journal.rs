@@ -1,6 +1,6 @@
 //! Collects what happens to messages and to the writes of `--no-wait` while the time is stopped. A step empties the
-//! journal after each piece of work, so it also reports what other commands have caused since the last step. The recording
-//! gets each outcome of a message at once.
+//! journal after each piece of work, so it also reports what other commands have caused since the last step. The
+//! recording gets each outcome of a message at once.
 
 use crate::base::event::message_outcome::Reason;
 use crate::hosts::cluster::time::{ClusterTime, QueuedMessage, Timetable};

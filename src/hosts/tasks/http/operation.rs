@@ -67,7 +67,8 @@ impl<'a> Operation<'a> {
         }
     }
 
-    /// Returns what the port shares with the node's task. Requests without preconditions under heavy traffic save that cost.
+    /// Returns what the port shares with the node's task. Requests without preconditions under heavy traffic save that
+    /// cost.
     pub(super) fn open(&mut self, has_preconditions: bool) -> Option<Arc<OpenOperation>> {
         let recorder = self.service.context.recorder.as_ref()?;
         if !has_preconditions && recorder.is_busy(self.is_load) {
