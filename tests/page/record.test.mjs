@@ -122,7 +122,7 @@ function counterparts(line) {
 
   if (line.startsWith("client: ")) {
     const [node, key] = [line.match(/node-\d/)[0], line.match(/(?:put|delete) (\w)/)[1]];
-    return [new RegExp(`^${node} (put|delete) ${key}`), new RegExp(`^${node} -\\S+ client .*: ${key}`)];
+    return [new RegExp(`^${node} (put|delete) ${key}`), new RegExp(`^${node} -\\S+ client .*: (DELETE )?${key}`)];
   }
 
   // The log puts the cause of a loss in brackets.
