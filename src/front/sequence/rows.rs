@@ -38,7 +38,7 @@ pub(super) enum Place<'a> {
 pub(super) struct Row<'a> {
     pub(super) place: Place<'a>,
     pub(super) text: String,
-    /// A second line.
+    /// Begins on a new line: why a message was rejected or lost, or the content of a departure.
     pub(super) remark: Option<String>,
 }
 

@@ -80,7 +80,7 @@ impl<'a> Filter<'a> {
         }
     }
 
-    /// Keeps all messages.
+    /// Messages pass here, because [`shown_messages`] decides on them by the steps that remain.
     fn keeps(&self, step: &Step) -> bool {
         match step {
             Step::Request(operation) | Step::Response(operation) => self.keeps_operation(operation),

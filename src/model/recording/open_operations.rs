@@ -37,7 +37,7 @@ impl OpenOperation {
     }
 }
 
-/// Oldest first.
+/// In the order of their requests, which a kill gives to their ends too.
 #[derive(Default)]
 pub(super) struct OpenOperations(Vec<ListedOperation>);
 
