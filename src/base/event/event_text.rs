@@ -158,9 +158,13 @@ fn english(event: &Event) -> String {
         }
         Event::Replicated { entries, from } => format!("stores {} from {from}", count(*entries)),
         Event::Snapshot { from, keys, index } => {
-            format!("installs a snapshot from {from}: {keys} keys, up to entry {index}")
+            let noun = key_noun(*keys);
+            format!("installs a snapshot from {from}: {keys} {noun}, up to entry {index}")
         }
-        Event::Merged { from, keys } => format!("merges the whole map of {from}: {keys} keys"),
+        Event::Merged { from, keys } => {
+            let noun = key_noun(*keys);
+            format!("merges the whole map of {from}: {keys} {noun}")
+        }
         Event::Lost(loss) => format!("{} ({})", what_is_lost(loss), why_lost(loss)),
         Event::Found { count, writes, .. } => {
             let (noun, verb) = match count {
@@ -382,6 +386,10 @@ fn french_keys(writes: &[LostWrite], count: u64) -> String {
 }
 
 /// In French, 0 takes the singular, too.
+fn key_noun(count: u64) -> &'static str {
+    if count == 1 { "key" } else { "keys" }
+}
+
 fn french_count(count: u64, singular: &str, plural: &str) -> String {
     let noun = if count > 1 { plural } else { singular };
     format!("{count} {noun}")

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::text::{cut, join};
+use crate::base::text::{cut, format_count, join};
 use crate::base::types::{EntryId, NodeId};
 use crate::replica::kv::Command;
 use crate::replica::protocol::message::{AppendOutcome, Data, SnapshotProgress};
@@ -203,7 +203,8 @@ fn describe(Message { header, body }: &Message, omitted: usize, commit_label: &s
         Body::InstallSnapshot(chunk) => {
             let end = if chunk.done { "" } else { ", more follow" };
             let (last, items) = (describe_position(&chunk.last), chunk.items.len() + omitted);
-            format!("snapshot up to {last}: {items} items{end}, {leads}")
+            let items = format_count(items, "item", "items");
+            format!("snapshot up to {last}: {items}{end}, {leads}")
         }
         Body::SnapshotAck { progress, .. } => match progress {
             SnapshotProgress::Installed => "snapshot response: installed".to_owned(),
@@ -253,8 +254,11 @@ fn describe(Message { header, body }: &Message, omitted: usize, commit_label: &s
         }
         Body::LegacyHeartbeat => format!("heartbeat of the chapter's program, {leads}"),
         Body::LegacyMap { data } => {
-            let keys = data.len() + omitted;
-            format!("all {keys} keys of the chapter's program, {leads}")
+            let keys = match data.len() + omitted {
+                1 => "the only key".to_owned(),
+                count => format!("all {count} keys"),
+            };
+            format!("{keys} of the chapter's program, {leads}")
         }
         Body::LegacyAck { .. } => "success".to_owned(),
     }

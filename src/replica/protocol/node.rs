@@ -20,7 +20,8 @@
 //! Terms are Raft's logical clock. Each message carries its sender's term.
 //!
 //! - A node that sees a greater term adopts it, and gives up its campaign or its leadership. Pre-votes are an
-//!   exception, and so are requests for votes that it refuses because it hears a leader (`election/raft.rs`).
+//!   exception, and so are requests for votes that it refuses because it hears a leader (`election/raft.rs`). Outside
+//!   `raft`, a node ignores the term of a response for which it no longer waits.
 //! - A node rejects requests with a smaller term. Its response names the greater one, so a stale leader learns that it
 //!   is stale.
 //! - Term and vote are on disk before any message that relies on them leaves (§3.8).
@@ -398,6 +399,11 @@ impl Node {
             self.rank_by_log_with(now, data);
         }
 
+        // In `raft`, a response with a greater term counts even if this node no longer waits for it (figure 3.1).
+        if header.term > self.term && self.adopts_term_of_response(&body) {
+            return self.adopt_higher_term(now, header.term);
+        }
+
         match body {
             // Only a leader sends these. `follower.rs` handles them, if `accept_leader` accepts the sender.
             Body::Heartbeat { .. }
@@ -446,6 +452,20 @@ impl Node {
             // A program of the course chapter responds.
             Body::LegacyAck { to } => self.on_legacy_ack(now, &from, to),
         }
+    }
+
+    fn adopts_term_of_response(&self, body: &Body) -> bool {
+        let adopts = match body {
+            // A pre-vote matters only to the candidate that still waits for it: see `count_vote`.
+            Body::VoteResponse { pre, .. } => !pre,
+            // A leader also reports who has replaced it: see `check_still_leader`.
+            Body::HeartbeatAck { .. } | Body::AppendAck(_) | Body::SnapshotAck { .. } => {
+                !self.is_leader()
+            }
+            _ => false,
+        };
+
+        adopts && self.config.mode.election == Election::Raft
     }
 }
 

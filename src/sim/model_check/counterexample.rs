@@ -144,10 +144,16 @@ fn sentence(
     };
     let result = tables.result_of(state.replicas[transition.at], event);
     let effects: Vec<String> = consequences(&result);
-    match effects.is_empty() {
-        true => begin,
-        false => format!("{begin}: it {}", join_names(&effects)),
+    if effects.is_empty() {
+        return begin;
     }
+
+    // The sentence of a refusal begins with the dead node, but it is the sender that acts.
+    let actor = match moved {
+        Move::Refuse(_) => &node,
+        _ => "it",
+    };
+    format!("{begin}: {actor} {}", join_names(&effects))
 }
 
 fn consequences(result: &StepResult) -> Vec<String> {

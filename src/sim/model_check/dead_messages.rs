@@ -1,8 +1,9 @@
 //! Dead messages: those that can never have an effect again.
 //!
 //! A node goes through *epochs*. In each term it may collect votes, then lead, then do neither. It never returns to an
-//! earlier epoch. So a vote is dead when the candidate no longer collects votes in that term. A response to a leader is
-//! dead when the leader no longer leads that term. A request is dead when its response would be dead.
+//! earlier epoch. So a vote is dead when the candidate no longer collects votes in that term, and knows the voter's
+//! term. A response to a leader is dead when the leader no longer leads that term. A request is dead when its response
+//! would be dead.
 //!
 //! This relies on knowledge of the protocol. So [`proves_dead_messages`] verifies it with every message and every node
 //! state that occurred. Take any run within the bounds, and leave out the arrivals of dead messages. The nodes go
@@ -63,9 +64,9 @@ pub(super) struct MessageFacts {
 }
 
 impl MessageFacts {
-    pub(super) fn new(envelope: &Envelope, election: Election) -> MessageFacts {
+    pub(super) fn new(envelope: &Envelope, tables: &StateTables) -> MessageFacts {
         let message = &envelope.message;
-        let (dead_there, dead_here) = death(message, election);
+        let (dead_there, dead_here) = death(message, tables.election(), tables.highest_raft_term);
         MessageFacts {
             from: envelope.from,
             to: envelope.to,
@@ -82,19 +83,23 @@ impl MessageFacts {
 }
 
 /// Returns the epochs of the receiver and of the sender from which on a message is dead.
-fn death(message: &Message, election: Election) -> (Epoch, Epoch) {
+fn death(message: &Message, election: Election, highest_raft_term: Term) -> (Epoch, Epoch) {
     let (is_raft, term) = (election == Election::Raft, message.header.term);
     match &message.body {
         // The sender of a pre-vote has not begun the term yet. Neither has the sender of a vote request in bully.
         Body::VoteResponse { term, pre, .. } if *pre || !is_raft => (votes_in(*term), 0),
-        Body::VoteResponse { term, .. } => (leads_in(*term), 0),
+        Body::VoteResponse { term: asked, .. } => (leads_in(*asked).max(votes_in(term)), 0),
         // These answer the leader of one term.
         Body::HeartbeatAck { .. } | Body::AppendAck(_) | Body::SnapshotAck { .. } => {
             (done_with(term), 0)
         }
         // A request for a pre-vote does not change its receiver.
         Body::PreVote { .. } => (0, votes_in(term)),
-        Body::RequestVote { .. } if is_raft => (votes_in(term + 1), leads_in(term)),
+        // The refusal carries the voter's term, which may be news to the candidate until it has the highest one.
+        Body::RequestVote { .. } if is_raft => {
+            let knows_all_terms = votes_in(highest_raft_term);
+            (votes_in(term + 1), leads_in(term).max(knows_all_terms))
+        }
         // Even an old message of a leader makes its receiver answer with a higher term, which the leader may not know.
         Body::Heartbeat { .. }
         | Body::Append { .. }
@@ -124,7 +129,7 @@ pub(super) fn proves_dead_messages(tables: &StateTables) -> bool {
         .collect();
     let (mut replicas, mut refusals) = (distinct_replicas(tables), Refusals::new());
     while let Some(envelope) = waiting.pop() {
-        let facts = MessageFacts::new(&envelope, tables.election());
+        let facts = MessageFacts::new(&envelope, tables);
         if facts.dead_at_receiver == Epoch::MAX {
             continue;
         }
@@ -141,7 +146,7 @@ pub(super) fn proves_dead_messages(tables: &StateTables) -> bool {
                 return false;
             };
             for answer in answers {
-                let back = MessageFacts::new(&answer, tables.election());
+                let back = MessageFacts::new(&answer, tables);
                 let dies = back.to == facts.from && back.dead_at_receiver <= facts.dead_at_sender;
                 if !dies || back.dead_at_sender > 0 {
                     return false;

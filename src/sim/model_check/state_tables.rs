@@ -107,6 +107,8 @@ pub(super) struct StateTables {
     pub(super) summaries: Vec<ReplicaSummary>,
     pub(super) envelopes: Interner<Envelope>,
     pub(super) message_facts: Vec<MessageFacts>,
+    /// In `raft`, each term begins with a timeout.
+    pub(super) highest_raft_term: Term,
     /// Whether no node ever returned to an earlier epoch.
     pub(super) epochs_increase: bool,
     pub(super) views: Interner<LogView>,
@@ -127,6 +129,7 @@ impl StateTables {
         StateTables {
             tracks_commits: counts.iter().any(|which| bounds.invariants.contains(which)),
             node_configs: NodeConfigs::new(bounds),
+            highest_raft_term: bounds.timeouts.into(),
             invariants: bounds.invariants.clone(),
             renamings,
             identity: Renamings::new(bounds.nodes, false),
@@ -186,7 +189,7 @@ impl StateTables {
     }
 
     fn envelope(&mut self, envelope: Envelope) -> u32 {
-        let facts = MessageFacts::new(&envelope, self.election());
+        let facts = MessageFacts::new(&envelope, self);
         let at = self.envelopes.number(envelope, &self.renamings);
         if at as usize == self.message_facts.len() {
             self.message_facts.push(facts);

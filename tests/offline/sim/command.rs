@@ -141,7 +141,7 @@ fn change(path: &str, from: &str, to: &str) {
 }
 
 #[test]
-fn search_of_an_earlier_version_is_resumed_only_if_its_runs_are_the_same() {
+fn search_of_an_earlier_version_is_resumed_and_names_the_seeds_of_that_version() {
     let folder = tempfile::TempDir::new().expect("a directory");
     let path = folder.path().join("search.json");
     let file = path.to_str().expect("a path");
@@ -150,12 +150,25 @@ fn search_of_an_earlier_version_is_resumed_only_if_its_runs_are_the_same() {
     search("1").success();
     let saved = std::fs::read_to_string(file).expect("the saved search");
 
-    for (version, code) in [("0.4.0", 0), ("0.3.0", 0), ("0.2.0", 2)] {
+    let save_as = |version: &str| {
         let earlier = saved.replace(env!("CARGO_PKG_VERSION"), version);
         std::fs::write(file, earlier).expect("a file");
+    };
 
-        search("2").code(code);
+    for version in ["0.5.0", "0.4.0", "0.3.0"] {
+        save_as(version);
+
+        // The file remembers it, although this version has written it since.
+        for seeds in ["2", "3"] {
+            let note = format!("version {version} ran seeds 0..1 of this search");
+            search(seeds)
+                .success()
+                .stderr(predicate::str::contains(note));
+        }
     }
+
+    save_as("0.2.0");
+    search("2").code(2);
 }
 
 #[test]

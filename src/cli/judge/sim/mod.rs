@@ -23,7 +23,7 @@ use crate::cli::shared::ending::{self, JunitArg, Summary};
 use crate::cli::shared::files::{Files, Output};
 use crate::cli::shared::mode_args::ModeFlags;
 use crate::cli::shared::progress::{NOTE_INTERVAL, ProgressLine};
-use crate::cli::shared::{CliError, GlobalArgs, slow_build};
+use crate::cli::shared::{CliError, GlobalArgs, out, slow_build};
 use crate::model::plan::{Expect, Plan};
 use crate::sim::{Tally, TraceEvent, generate_plan, run_seeds, trace_lines};
 
@@ -203,13 +203,16 @@ fn stop_flag() -> Result<Arc<AtomicBool>, CliError> {
 fn run_many(args: &Sim, global: &GlobalArgs, config: &SearchConfig) -> Result<Summary, CliError> {
     let stop = stop_flag()?;
     let seeds = args.seeds.0.clone();
-    let mut tally = match &args.resume {
+    let (mut tally, earlier) = match &args.resume {
         Some(file) => resume::read(file, config, &seeds)?,
-        None => Tally::from(seeds.start),
+        None => (Tally::from(seeds.start), Vec::new()),
     };
+    for run in &earlier {
+        out::warn(&run.describe());
+    }
     if let Some(file) = &args.resume {
         // If the file cannot be written, the user learns it now and not after hours.
-        resume::write(file, config, &tally)?;
+        resume::write(file, config, &tally, &earlier)?;
     }
     let jobs = args.jobs.map_or_else(
         || std::thread::available_parallelism().map_or(1, usize::from),
@@ -229,13 +232,13 @@ fn run_many(args: &Sim, global: &GlobalArgs, config: &SearchConfig) -> Result<Su
             progress.show(|| progress_line(tally, &seeds, at_start, progress.seconds()));
             let is_due = saved.is_ok() && saved_at.elapsed().as_secs() > 0;
             if let Some(file) = args.resume.as_ref().filter(|_| is_due) {
-                saved = resume::write(file, config, tally);
+                saved = resume::write(file, config, tally, &earlier);
                 saved_at = std::time::Instant::now();
             }
         },
     );
     if let Some(file) = &args.resume {
-        saved = resume::write(file, config, &tally);
+        saved = resume::write(file, config, &tally, &earlier);
     }
     let is_found = args.until_found && !tally.violations.is_empty();
     let report = SearchReport {

@@ -15,9 +15,10 @@ use crate::cli::shared::command_line::CommandLine;
 use crate::model::plan::Plan;
 use crate::sim::Tally;
 
-/// In these versions, a seed gives the same run, so each can continue a search of another. Remove the earlier ones when
-/// `tests/offline/sim/traces.tsv` changes.
-const VERSIONS_WITH_SAME_RUNS: [&str; 3] = ["0.3.0", "0.4.0", env!("CARGO_PKG_VERSION")];
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// A seed has the same plan in these versions, so this one can continue their searches.
+const EARLIER_VERSIONS: [&str; 3] = ["0.3.0", "0.4.0", "0.5.0"];
 
 /// The progress of a search.
 #[derive(Serialize, Deserialize)]
@@ -26,6 +27,26 @@ struct SavedSearch {
     /// Only a search with the same flags may continue.
     command: String,
     tally: Tally,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    earlier: Vec<EarlierSeeds>,
+}
+
+/// The seeds that an earlier version has run. Its nodes may have acted differently.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct EarlierSeeds {
+    version: String,
+    seeds: Range<u64>,
+}
+
+impl EarlierSeeds {
+    pub(super) fn describe(&self) -> String {
+        let EarlierSeeds { version, seeds } = self;
+
+        format!(
+            "note: version {version} ran seeds {seeds:?} of this search; \
+             version {VERSION} does not repeat them, and its runs may differ"
+        )
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -41,15 +62,17 @@ pub(super) fn read(
     file: &Path,
     config: &SearchConfig,
     seeds: &Range<u64>,
-) -> Result<Tally, CliError> {
+) -> Result<(Tally, Vec<EarlierSeeds>), CliError> {
     if !file.exists() {
-        return Ok(Tally::from(seeds.start));
+        return Ok((Tally::from(seeds.start), Vec::new()));
     }
-    let state: SavedSearch = parse(file)?;
+
+    let mut state: SavedSearch = parse(file)?;
+    let is_earlier = EARLIER_VERSIONS.contains(&state.version.as_str());
+
     // A file of an earlier build has the other name of the flag.
-    if state.command.replace("--time ", "--for ") != config.flags
-        || !VERSIONS_WITH_SAME_RUNS.contains(&state.version.as_str())
-    {
+    let has_same_flags = state.command.replace("--time ", "--for ") == config.flags;
+    if !has_same_flags || !(is_earlier || state.version == VERSION) {
         return Err(CliError::usage(format!(
             "{} belongs to another search: {} (version {})",
             file.display(),
@@ -58,11 +81,22 @@ pub(super) fn read(
         ))
         .hint("choose another file, or use the same flags and version"));
     }
-    match check_seeds(&state.tally, seeds) {
-        Ok(()) => Ok(state.tally),
-        Err(why) => Err(CliError::usage(format!("{}: {why}", file.display()))
-            .hint("choose another file, or a range that begins with the same seed and ends later")),
+    check_seeds(&state.tally, seeds).map_err(|why| {
+        CliError::usage(format!("{}: {why}", file.display()))
+            .hint("choose another file, or a range that begins with the same seed and ends later")
+    })?;
+
+    let first = state
+        .earlier
+        .last()
+        .map_or(seeds.start, |run| run.seeds.end);
+    if is_earlier && first < state.tally.next {
+        state.earlier.push(EarlierSeeds {
+            version: state.version,
+            seeds: first..state.tally.next,
+        });
     }
+    Ok((state.tally, state.earlier))
 }
 
 /// Checks that `seeds` begins with the first seed of the saved search, and includes all that it has finished.
@@ -80,11 +114,17 @@ fn check_seeds(tally: &Tally, seeds: &Range<u64>) -> Result<(), String> {
     }
 }
 
-pub(super) fn write(file: &Path, config: &SearchConfig, tally: &Tally) -> Result<(), CliError> {
+pub(super) fn write(
+    file: &Path,
+    config: &SearchConfig,
+    tally: &Tally,
+    earlier: &[EarlierSeeds],
+) -> Result<(), CliError> {
     let state = SavedSearch {
-        version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: VERSION.to_owned(),
         command: config.flags.clone(),
         tally: tally.clone(),
+        earlier: earlier.to_vec(),
     };
     save(file, &state)
 }
@@ -106,7 +146,7 @@ pub(super) fn save_run(
     plan: &Plan,
 ) -> Result<(), CliError> {
     let run = SavedRun {
-        version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: VERSION.to_owned(),
         invariant: invariant.to_owned(),
         command: command.to_owned(),
         plan: plan.clone(),

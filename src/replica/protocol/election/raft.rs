@@ -182,7 +182,7 @@ impl Node {
     /// Counts the response of `voter` to this candidate's request for a vote or a pre-vote.
     pub(super) fn count_vote(&mut self, now: Time, voter: NodeId, voter_term: Term, granted: bool) {
         if !granted {
-            // If others are in a later term, this election cannot be won (§3.3). Other refusals change nothing.
+            // A refused pre-vote can show that others are in a later term (§3.3). Other refusals change nothing.
             if voter_term > self.term {
                 self.raise_term(voter_term);
                 self.await_leader(now);
