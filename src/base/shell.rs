@@ -10,12 +10,17 @@ use crate::base::text::is_hidden;
 /// The value of a flag that takes none, in a list of options. No argument can have this character.
 pub(crate) const NO_VALUE: &str = "\0";
 
+/// A command substitution drops the newlines at its end, so a script keeps one in a variable.
+pub(crate) const NEWLINE: &str = "\"$newline\"";
+pub(crate) const NEWLINE_DEFINITION: &str = "newline=$(printf '\\n.') && newline=${newline%.}";
+
 /// A command of this program that can be pasted into a shell.
 #[derive(Debug, Clone)]
 pub(crate) struct CommandLine {
     cluster: Option<String>,
     name: String,
     words: Vec<Word>,
+    quote: fn(&str) -> String,
 }
 
 #[derive(Debug, Clone)]
@@ -32,6 +37,15 @@ impl CommandLine {
             cluster: None,
             name: name.to_owned(),
             words: Vec::new(),
+            quote,
+        }
+    }
+
+    /// Begins a command for any POSIX shell. The script must have [`NEWLINE_DEFINITION`] if it has [`NEWLINE`].
+    pub(crate) fn for_script(name: &str) -> CommandLine {
+        CommandLine {
+            quote: quote_for_script,
+            ..CommandLine::new(name)
         }
     }
 
@@ -59,7 +73,7 @@ impl CommandLine {
     pub(crate) fn operand(mut self, text: impl fmt::Display) -> CommandLine {
         let text = text.to_string();
         self.words.push(Word {
-            quoted: quote(&text),
+            quoted: (self.quote)(&text),
             is_operand: true,
             begins_with_hyphen: text.starts_with('-'),
         });
@@ -88,7 +102,8 @@ impl CommandLine {
 
     /// Adds `--NAME VALUE`.
     pub(crate) fn option(self, name: &str, value: impl fmt::Display) -> CommandLine {
-        self.push(option(name, &value.to_string()))
+        let option = option_with(self.quote, name, &value.to_string());
+        self.push(option)
     }
 
     pub(crate) fn options(self, options: Vec<(&str, String)>) -> CommandLine {
@@ -164,6 +179,10 @@ pub(crate) fn unless_default(cluster: &str) -> Option<&str> {
 
 /// Formats `--NAME VALUE`, or `--NAME=VALUE` if the value looks like a flag.
 pub(crate) fn option(name: &str, value: &str) -> String {
+    option_with(quote, name, value)
+}
+
+fn option_with(quote: fn(&str) -> String, name: &str, value: &str) -> String {
     let separator = if value.starts_with('-') { '=' } else { ' ' };
     format!("--{name}{separator}{}", quote(value))
 }
@@ -188,6 +207,29 @@ fn quote(word: &str) -> String {
         Ok(quoted) if !word.contains(is_hidden) => quoted.into_owned(),
         _ => escape(word.as_bytes()),
     }
+}
+
+/// Quotes a word on one line, and without the `$'…'` that dash lacks.
+pub(crate) fn quote_for_script(word: &str) -> String {
+    if !word.contains(is_hidden) {
+        return quote(word);
+    }
+
+    let mut quoted = String::new();
+    for piece in word.split_inclusive(is_hidden) {
+        let (text, hidden) = piece.split_at(piece.find(is_hidden).unwrap_or(piece.len()));
+        if !text.is_empty() {
+            quoted += &quote(text);
+        }
+
+        if hidden == "\n" {
+            quoted += NEWLINE;
+        } else if !hidden.is_empty() {
+            let escapes: String = hidden.bytes().map(|byte| format!("\\{byte:03o}")).collect();
+            quoted += &format!("\"$(printf '{escapes}')\"");
+        }
+    }
+    quoted
 }
 
 /// Writes bytes that cannot be copied from a terminal as `$'a\012b'`, which bash and zsh read.
@@ -227,6 +269,26 @@ mod tests {
             let script = format!("cluster() {{ printf '[%s]' \"$@\"; }}; {command}");
             let output = Command::new("bash").args(["-c", &script]).output();
             let words = String::from_utf8(output.expect("bash").stdout).expect("text");
+            assert_eq!(words, format!("[get][{text}]"));
+        }
+    }
+
+    #[test]
+    fn posix_shell_reads_each_operand_of_a_script_back() {
+        for text in [
+            "it's \"$HOME\" `pwd` \\ !",
+            "\n",
+            "a\n\n",
+            "\t=é\r\u{202e}%s'",
+            "~\u{1b}#",
+        ] {
+            let command = CommandLine::for_script("get").operand(text).to_string();
+            assert!(!command.contains(is_hidden), "{command}");
+
+            let script =
+                format!("{NEWLINE_DEFINITION}; cluster() {{ printf '[%s]' \"$@\"; }}; {command}");
+            let output = Command::new("sh").args(["-c", &script]).output();
+            let words = String::from_utf8(output.expect("sh").stdout).expect("text");
             assert_eq!(words, format!("[get][{text}]"));
         }
     }

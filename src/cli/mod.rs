@@ -176,6 +176,9 @@ pub fn main() -> ExitCode {
     if cli.command.makes_changes() {
         out::defer_errors();
     }
+    if cli.command.may_send_several_inputs() {
+        crate::client::action::begin();
+    }
 
     let result = run(&cli).and_then(|()| out::deferred_error());
     if let Some(sentence) = process::left_behind() {
@@ -288,6 +291,19 @@ impl Command {
         }
     }
 
+    /// Returns whether several requests of the command can change a cluster. `time back` undoes them together.
+    fn may_send_several_inputs(&self) -> bool {
+        use Command::*;
+
+        match self {
+            Kill(_) | Revive(_) | Resume(_) | Heal(_) | Docker(_) | Import(_) | Export(_) => true,
+            Put(put) => put.write.retry,
+            Delete(delete) => delete.write.retry,
+            Get(get) => get.reads_all_nodes(),
+            _ => false,
+        }
+    }
+
     /// Returns whether the command may run for so long that its notes cannot wait for its end. `up` and `attach` release
     /// theirs after the boot.
     fn reports_while_running(&self) -> bool {
@@ -358,6 +374,7 @@ fn parse(words: Vec<OsString>) -> Result<Cli, clap::Error> {
 
     if let (Command::Up(up), Some((_, given))) = (&mut cli.command, matches.subcommand()) {
         up.lasting_flags = up_option::lasting_flags(given);
+        up.repeating_command = Some(up_option::repeating_command(given));
     }
     Ok(cli)
 }

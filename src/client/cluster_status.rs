@@ -23,11 +23,32 @@ const MAX_CONCURRENT: usize = 64;
 
 /// Queries the status of every node. Returns the rows in the given order.
 pub async fn query_nodes(client: &DataClient, nodes: Vec<DesiredState>) -> Vec<NodeRow> {
+    query_unless(|_| false, client, nodes).await
+}
+
+/// For a step, which must not wait for the port of a dead node. On some systems, such a port is silent.
+pub(crate) async fn query_living_nodes(
+    client: &DataClient,
+    nodes: Vec<DesiredState>,
+) -> Vec<NodeRow> {
+    let is_dead =
+        |node: &DesiredState| !node.alive || node.crash.is_some() || node.cannot_start.is_some();
+    query_unless(is_dead, client, nodes).await
+}
+
+async fn query_unless(
+    is_dead: fn(&DesiredState) -> bool,
+    client: &DataClient,
+    nodes: Vec<DesiredState>,
+) -> Vec<NodeRow> {
     let query = |node: DesiredState| async move {
         // A paused node would not answer before the timeout.
-        let answer = match node.paused {
-            true => Err(RequestError::OutcomeUnknown("it is paused".to_owned())),
-            false => client.status(&node.url, false).await,
+        let answer = if node.paused {
+            Err(RequestError::OutcomeUnknown("it is paused".to_owned()))
+        } else if is_dead(&node) {
+            Err(RequestError::ConnectionRefused)
+        } else {
+            client.status(&node.url, false).await
         };
         row(node, answer)
     };

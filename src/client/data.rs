@@ -7,6 +7,7 @@ use reqwest::{Client, ClientBuilder, Method, RequestBuilder, Response, StatusCod
 
 use crate::base::types::Role;
 use crate::base::value::{Key, Value};
+use crate::client::action;
 use crate::model::wire::data::{
     Consistency, ENTRY_HEADER, FailedResponse, LOAD_HEADER, NO_WAIT_HEADER, NodeStatus,
     NotLeaderResponse, OBSERVER_HEADER,
@@ -56,6 +57,13 @@ pub(crate) struct FailedRead {
     pub(crate) status: Option<StatusCode>,
     /// Present if the node has refused because it does not lead.
     pub(crate) not_leader: Option<NotLeaderResponse>,
+}
+
+impl FailedRead {
+    /// Whether the node has taken a read whose client does not wait.
+    pub(crate) fn is_pending(&self) -> bool {
+        self.status == Some(StatusCode::ACCEPTED)
+    }
 }
 
 impl From<RequestError> for FailedRead {
@@ -149,13 +157,16 @@ impl DataClient {
         DataClient::with(timeout, false, connections)
     }
 
-    /// Returns a client that connects within `timeout`, but waits up to `patience` for the response.
+    /// Returns a client that connects within `timeout`, but waits up to `patience` for the response. Each request gets
+    /// `headers`.
     pub(crate) fn patient(
         timeout: Duration,
         patience: Duration,
+        headers: HeaderMap,
     ) -> Result<DataClient, reqwest::Error> {
         let builder = DataClient::builder(timeout, false, 1);
         builder
+            .default_headers(headers)
             .timeout(patience)
             .read_timeout(patience)
             .build()
@@ -173,7 +184,7 @@ impl DataClient {
     }
 
     fn builder(timeout: Duration, observes: bool, idle_connections: usize) -> ClientBuilder {
-        let mut headers = HeaderMap::new();
+        let mut headers = action::headers();
         if observes {
             headers.insert(OBSERVER_HEADER, HeaderValue::from_static("yes"));
         }

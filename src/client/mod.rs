@@ -1,6 +1,7 @@
 //! Typed HTTP clients for a node's data API ([`data`]) and for a cluster's control API ([`control`]).
 //! Commands find a running cluster in the `registry`.
 
+pub(crate) mod action;
 pub mod cluster_status;
 pub mod control;
 pub mod data;

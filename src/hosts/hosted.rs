@@ -1,13 +1,15 @@
-//! Any node host as an [`Engine`], for the control server.
+//! Any node host as an [`Engine`], for the control server. The changes of a repeatable run enter its journal here.
 
 use std::sync::Arc;
 
 use crate::base::event::Event;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::host::NodeHost;
+use crate::hosts::cluster::journal::{Outcome, Unrepeatable};
 use crate::hosts::tasks::cluster::Cluster;
 use crate::model::engine::{Caller, DesiredState, Engine, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault};
+use crate::model::journal::Input;
 use crate::model::recording::Recorder;
 use crate::model::wire::control::{ClusterInfo, EventRecord, LostTotals, NodeAddress};
 use crate::model::wire::faults::{ActiveFault, FaultRequest, HealRequest, Healed};
@@ -29,6 +31,68 @@ impl Cluster {
     }
 }
 
+async fn kill(
+    host: &dyn NodeHost,
+    caller: &Caller,
+    id: &NodeId,
+    disk: DiskDamage,
+) -> Result<bool, EngineError> {
+    let nodes = vec![id.clone().into()];
+    let fault = Fault::Kill { nodes, disk };
+    host.core().check_supported(&fault)?;
+
+    let has_changed = host.kill(caller, id, disk).await?;
+
+    let journal = host.core().net.journal();
+    if let Some(why) = Unrepeatable::of_fault(&fault) {
+        journal.end(why);
+    } else if has_changed || disk != DiskDamage::None {
+        // The disk of a dead node can still lose its unsynced data.
+        journal.add(Input::Kill(id.clone(), disk), Outcome::CHANGED);
+    }
+    Ok(has_changed)
+}
+
+async fn revive(
+    host: &dyn NodeHost,
+    caller: &Caller,
+    id: &NodeId,
+    force_voter: bool,
+) -> Result<Revived, EngineError> {
+    let revived = host.revive(caller, id, force_voter).await?;
+
+    if revived.changed {
+        let node = id.clone();
+        host.core()
+            .net
+            .journal()
+            .add(Input::Revive { node, force_voter }, Outcome::CHANGED);
+    }
+    Ok(revived)
+}
+
+async fn heal(
+    host: &dyn NodeHost,
+    caller: &Caller,
+    request: HealRequest,
+) -> Result<Healed, EngineError> {
+    let healed = host.core().heal_faults(caller, request.clone()).await?;
+
+    let resumed = match healed.healed.as_slice() {
+        [only] if request.names.is_some() && matches!(only.fault, Fault::Pause { .. }) => {
+            only.affected_nodes.first().cloned()
+        }
+        _ => None,
+    };
+    if !healed.healed.is_empty() || !healed.reduced.is_empty() {
+        host.core()
+            .net
+            .journal()
+            .add(Input::Heal { request, resumed }, Outcome::CHANGED);
+    }
+    Ok(healed)
+}
+
 /// Implements [`Engine`] for a type with a method `host`. A blanket implementation would need a public trait.
 macro_rules! engine_of_host {
     ($cluster:ty) => {
@@ -47,11 +111,7 @@ macro_rules! engine_of_host {
                 id: &NodeId,
                 disk: DiskDamage,
             ) -> Result<bool, EngineError> {
-                let nodes = vec![id.clone().into()];
-                self.host()
-                    .core()
-                    .check_supported(&Fault::Kill { nodes, disk })?;
-                self.host().kill(caller, id, disk).await
+                kill(self.host(), caller, id, disk).await
             }
 
             async fn revive(
@@ -60,7 +120,7 @@ macro_rules! engine_of_host {
                 id: &NodeId,
                 force_voter: bool,
             ) -> Result<Revived, EngineError> {
-                self.host().revive(caller, id, force_voter).await
+                revive(self.host(), caller, id, force_voter).await
             }
 
             async fn add(&self, caller: &Caller) -> Result<NodeAddress, EngineError> {
@@ -98,7 +158,7 @@ macro_rules! engine_of_host {
                 caller: &Caller,
                 request: HealRequest,
             ) -> Result<Healed, EngineError> {
-                self.host().core().heal_faults(caller, request).await
+                heal(self.host(), caller, request).await
             }
 
             fn events_after(&self, seq: u64, limit: usize) -> Vec<EventRecord> {

@@ -5,6 +5,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `engine` | the trait through which the control server uses a cluster |
+//! | `journal` | the inputs of a repeatable run, and the script that repeats them |
 //! | `recording` | what happened to the nodes, as people look at it, and its format |
 //! | `plan` | the operations and faults of a run; when its clients retry; what its history must satisfy |
 //! | `wire` | the JSON of the data API, the control API, and the messages between nodes |
@@ -12,6 +13,7 @@
 
 pub mod engine;
 pub mod faults;
+pub(crate) mod journal;
 pub mod plan;
 pub mod recording;
 pub mod wire;

@@ -36,6 +36,7 @@ pub(crate) enum Reason {
     Arrived,
     SentBeforeCut,
     SentBeforeKill,
+    ConfirmsRead,
 
     StaleLeader {
         term: Term,
@@ -89,7 +90,7 @@ impl Reason {
         use Reason::*;
 
         match self {
-            Arrived | SentBeforeCut | SentBeforeKill => MessageOutcome::Delivered,
+            Arrived | SentBeforeCut | SentBeforeKill | ConfirmsRead => MessageOutcome::Delivered,
             StaleLeader { .. }
             | NotAcceptedAsLeader
             | LogMismatch { .. }
@@ -116,7 +117,8 @@ impl Reason {
     pub(crate) fn is_never_idle(&self) -> bool {
         matches!(
             self,
-            Reason::StaleLeader { .. }
+            Reason::ConfirmsRead
+                | Reason::StaleLeader { .. }
                 | Reason::StaleResponse { .. }
                 | Reason::EarlierIncarnation
                 | Reason::DroppedByUser

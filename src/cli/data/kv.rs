@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use clap::Args;
 use clap_complete::engine::ArgValueCandidates;
+use http::HeaderMap;
+use http::header::{IF_MATCH, IF_NONE_MATCH};
 use serde::de::IgnoredAny;
 use tokio::time::{Instant, timeout_at};
 
@@ -20,7 +22,9 @@ use crate::cli::data::put_input;
 use crate::cli::shared::args::duration;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::{NODE_TIMEOUT, Peers};
-use crate::cli::shared::time_watch::{STEP_PATIENCE, TimeWatch, require_stepping};
+use crate::cli::shared::time_watch::{
+    STEP_PATIENCE, TimeWatch, pending_text, require_stopped_time,
+};
 use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
 use crate::client::cluster_status::needs_majority_to_lead;
 use crate::client::data::{
@@ -30,7 +34,6 @@ use crate::client::data::{
 use crate::model::faults::target::Target;
 use crate::model::wire::control::{ClusterStatus, NodeAddress};
 use crate::model::wire::outcome::Outcome;
-use crate::model::wire::time::TimePace;
 
 pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -62,7 +65,7 @@ pub(crate) struct Put {
     #[arg(long)]
     string: bool,
     /// Write only if the key does not exist
-    #[arg(long, conflicts_with = "if_version")]
+    #[arg(long, conflicts_with_all = ["if_version", "header"])]
     if_absent: bool,
     #[command(flatten)]
     pub(crate) write: Write,
@@ -93,7 +96,7 @@ pub(crate) struct Write {
     timeout: Option<Duration>,
     /// Retry the write if its outcome is unknown; an idempotency key ensures that it is applied only once
     #[arg(long)]
-    retry: bool,
+    pub(crate) retry: bool,
     /// While time is stopped, return as soon as the leader receives the request; a later `time step` prints the
     /// response
     #[arg(long, conflicts_with = "peers")]
@@ -101,6 +104,9 @@ pub(crate) struct Write {
     /// Write only if the key still has this version (compare-and-set); see `get --only-version`
     #[arg(long, value_name = "VERSION")]
     if_version: Option<String>,
+    /// Write only if this HTTP precondition holds, such as 'If-Match: *'
+    #[arg(long, value_name = "HEADER", value_parser = precondition, conflicts_with = "if_version", hide_short_help = true)]
+    header: Option<HeaderMap>,
     /// Idempotency key; if several writes use the same key, only the first is applied
     #[arg(long, value_name = "KEY")]
     idempotency_key: Option<String>,
@@ -211,8 +217,7 @@ impl Receipt {
         } else if self.is_acknowledged {
             out::print(&format!("{result}  ({node})"))
         } else {
-            let step = CommandLine::for_cluster(global, "time").arg("step");
-            out::print(&format!("{node} has the request; for its answer: {step}"))
+            out::print(&pending_text(node, global))
         }
     }
 }
@@ -262,26 +267,13 @@ pub(crate) fn key(text: &str) -> Result<Key, CliError> {
     Ok(Key::new(text))
 }
 
-async fn require_stopped_time(global: &GlobalArgs) -> Result<(), CliError> {
-    let running = target::find_running(global)?;
-    let state = running.ask(running.control.time()).await?;
-    require_stepping(&state)?;
-    if state.pace == TimePace::Stopped {
-        return Ok(());
-    }
-
-    let stop = CommandLine::for_cluster(global, "time").arg("stop");
-    let message = format!("not written: --no-wait needs stopped time; first type: {stop}");
-    Err(CliError::new(ErrorCode::Refused, message))
-}
-
 async fn write(
     args: &Write,
     global: &GlobalArgs,
     request: WriteRequest<'_>,
 ) -> Result<Receipt, CliError> {
     if args.no_wait {
-        require_stopped_time(global).await?;
+        require_stopped_time("not written: ", global).await?;
     }
 
     let nodes = target::nodes(global, &args.peers).await?;
@@ -350,6 +342,7 @@ impl Writer<'_> {
         let client = DataClient::patient(
             self.attempt_timeout(),
             args.timeout.unwrap_or(STEP_PATIENCE),
+            args.header.clone().unwrap_or_default(),
         );
         let client = client.map_err(|error| CliError::system("cannot start a client", &error))?;
         let began = Instant::now();
@@ -618,6 +611,20 @@ fn rejected(node: &NodeId, status: u16, body: &str) -> CliError {
         413 => error.hint("the limit is in bytes: write a smaller value, or start a cluster with a larger limit: cluster up --max-value SIZE"),
         _ => error,
     }
+}
+
+/// Parses `If-Match: …` or `If-None-Match: …`.
+fn precondition(text: &str) -> Result<HeaderMap, String> {
+    let parse = || {
+        let (name, value) = text.split_once(':')?;
+        let name = name
+            .parse()
+            .ok()
+            .filter(|name| [IF_MATCH, IF_NONE_MATCH].contains(name))?;
+        Some(HeaderMap::from_iter([(name, value.trim().parse().ok()?)]))
+    };
+
+    parse().ok_or_else(|| "write it as 'If-Match: TAGS' or 'If-None-Match: TAGS'".to_owned())
 }
 
 /// Checks that the value of `flag` can be sent as an HTTP header.

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use clap::Args;
 use clap_complete::engine::ArgValueCandidates;
+use http::{HeaderMap, HeaderValue};
 use serde::Serialize;
+use serde_json::json;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use futures_util::stream::{self, StreamExt};
@@ -21,11 +23,13 @@ use crate::cli::data::kv::{
 use crate::cli::data::leader_finder::{self, NodeAnswers, RETRY_PAUSE};
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::{NODE_TIMEOUT, Peers};
-use crate::cli::shared::time_watch::TimeWatch;
+use crate::cli::shared::time_watch::{
+    TimeWatch, pending_text, require_journal, require_stopped_time,
+};
 use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
 use crate::client::data::{DataClient, FailedRead, RequestError, split_token};
 use crate::model::wire::control::NodeAddress;
-use crate::model::wire::data::Consistency;
+use crate::model::wire::data::{Consistency, NO_WAIT_HEADER};
 use crate::model::wire::time::TimePace;
 
 /// How long a linearizable read waits for a new leader.
@@ -69,13 +73,27 @@ pub(crate) struct Get {
     /// Print the version of the key instead of its value
     #[arg(long)]
     only_version: bool,
+    /// While time is stopped, return as soon as the node has a linearizable read; a later `time step` prints the result
+    #[arg(long, conflicts_with = "peers")]
+    no_wait: bool,
     #[command(flatten)]
     pub(crate) peers: Peers,
 }
 
 /// Only a linearizable read needs other nodes, and so their time.
 impl Get {
+    pub(crate) fn reads_all_nodes(&self) -> bool {
+        self.from.as_deref() == Some("all")
+    }
+
     async fn client(&self, usual: Duration, time: &TimeWatch<'_>) -> Result<DataClient, CliError> {
+        if self.no_wait {
+            let mut headers = HeaderMap::new();
+            headers.insert(NO_WAIT_HEADER, HeaderValue::from_static("yes"));
+
+            let client = DataClient::patient(usual, usual, headers);
+            return client.map_err(|error| CliError::system("cannot start a client", &error));
+        }
         if self.consistency != Consistency::Linearizable {
             return target::data_client(usual);
         }
@@ -83,7 +101,7 @@ impl Get {
     }
 
     async fn await_read<T>(&self, read: impl Future<Output = T>, time: &TimeWatch<'_>) -> T {
-        if self.consistency != Consistency::Linearizable {
+        if self.consistency != Consistency::Linearizable || self.no_wait {
             return read.await;
         }
         time.explain(read).await
@@ -105,7 +123,7 @@ impl Get {
         let deadline = Instant::now() + ELECTION_WAIT;
 
         let mut attempt = self.read_once(key, nodes, &time, &note_args).await?;
-        if self.consistency != Consistency::Linearizable || self.from.is_some() {
+        if self.consistency != Consistency::Linearizable || self.from.is_some() || self.no_wait {
             return Ok(attempt);
         }
 
@@ -125,6 +143,10 @@ impl Get {
     }
 
     async fn explain(&self, node: &NodeId, failed: &FailedRead, global: &GlobalArgs) -> CliError {
+        if failed.is_pending() {
+            return CliError::new(ErrorCode::TimeStopped, "waits for a step");
+        }
+
         let refusal = failed.not_leader.as_ref();
         let Some(refusal) = refusal.filter(|refusal| refusal.leader_id != "Unknown") else {
             return request_failed(node, &failed.error, self.consistency);
@@ -183,14 +205,22 @@ struct GetOutput<'a> {
 
 pub(crate) async fn get(args: &Get, global: &GlobalArgs) -> Result<(), CliError> {
     let key = key(&args.key)?;
+    if args.no_wait {
+        require_journal(&require_stopped_time("", global).await?)?;
+    }
+
     let nodes = target::nodes(global, &args.peers).await?;
-    if args.from.as_deref() == Some("all") {
+    if args.reads_all_nodes() {
         return get_from_all(args, &key, &nodes, global).await;
     }
 
     let ReadAttempt { node, found } = args.read(&key, &nodes, global).await?;
     let (values, version) = match found {
         Ok(found) => found,
+        Err(failed) if failed.is_pending() => {
+            let pending = json!({"pending": true, "key": key, "node": node.id});
+            return out::print_result(global, &pending, &pending_text(&node.id, global));
+        }
         Err(failed) => return Err(args.explain(&node.id, &failed, global).await),
     };
     let Some(value) = values.last() else {
@@ -293,7 +323,7 @@ async fn get_from_all(
         .map(|node| client.read(&node.url, key, args.consistency));
 
     // With stopped time, no race may decide the order of the reads. Linearizable ones must all wait for the same step.
-    let takes_turns = args.consistency != Consistency::Linearizable
+    let takes_turns = (args.consistency != Consistency::Linearizable || args.no_wait)
         && time.state().await.pace == TimePace::Stopped;
     let at_once = if takes_turns { 1 } else { nodes.len().max(1) };
     let reads = stream::iter(reads).buffered(at_once).collect::<Vec<_>>();
@@ -318,7 +348,10 @@ async fn get_from_all(
         }
     }
 
-    if rows.iter().any(|row| matches!(row, NodeRow::Found(_))) {
+    let has_pending = answers
+        .iter()
+        .any(|answer| answer.as_ref().is_err_and(FailedRead::is_pending));
+    if has_pending || rows.iter().any(|row| matches!(row, NodeRow::Found(_))) {
         return Ok(());
     }
     if looks_like_flag(key.as_str()) {

@@ -123,9 +123,8 @@ impl Partition {
 pub(crate) async fn partition(args: &Partition, global: &GlobalArgs) -> Result<(), CliError> {
     let (fault, note) = (args.fault()?, args.note(global));
     inject_with(
-        fault,
+        request(fault, "partition"),
         &LinkExtras::default(),
-        "partition",
         note,
         &args.duration,
         global,
@@ -212,6 +211,9 @@ pub(crate) struct Link {
     link: Vec<String>,
     #[command(flatten)]
     link_fault: LinkFaultArgs,
+    /// Drop all of these messages
+    #[arg(long)]
+    cut: bool,
     /// Percentage of messages to deliver twice
     #[arg(long, value_name = "PERCENT", value_parser = chance)]
     duplicate: Option<Permille>,
@@ -236,6 +238,9 @@ pub(crate) struct Link {
     /// own program, you can also specify an HTTP request path.
     #[arg(long, value_name = "KIND", value_delimiter = ',', add = ArgValueCandidates::new(class_candidates))]
     only: Vec<MessageSelector>,
+    /// Seed for the random choices of this fault [default: follows from the seed of the cluster]
+    #[arg(long, value_name = "N")]
+    seed: Option<u64>,
     #[command(flatten)]
     duration: DurationArgs,
 }
@@ -265,6 +270,7 @@ impl Link {
 pub(crate) async fn link(args: &Link, global: &GlobalArgs) -> Result<(), CliError> {
     let (from, to, one_way) = args.endpoints()?;
     let fault = LinkFault {
+        cut: args.cut,
         duplicate: args.duplicate.unwrap_or_default(),
         reorder: args.reorder.unwrap_or_default(),
         bandwidth: args.bandwidth.unwrap_or_default(),
@@ -288,7 +294,11 @@ pub(crate) async fn link(args: &Link, global: &GlobalArgs) -> Result<(), CliErro
         hold: args.hold,
         ..LinkExtras::default()
     };
-    inject_with(fault, &extras, "link", None, &args.duration, global).await
+    let request = FaultRequest {
+        seed: args.seed,
+        ..request(fault, "link")
+    };
+    inject_with(request, &extras, None, &args.duration, global).await
 }
 
 /// Add latency or packet loss between clients and nodes
@@ -327,12 +337,11 @@ pub(crate) async fn client(args: &Client, global: &GlobalArgs) -> Result<(), Cli
     }
     let nodes = args.nodes.targets()?;
     inject_with(
-        Fault::Client { nodes, fault },
+        request(Fault::Client { nodes, fault }, "client"),
         &LinkExtras {
             outage: args.outage,
             ..LinkExtras::default()
         },
-        "client",
         None,
         &args.duration,
         global,
@@ -790,9 +799,8 @@ async fn inject(
     global: &GlobalArgs,
 ) -> Result<(), CliError> {
     inject_with(
-        fault,
+        request(fault, command),
         &LinkExtras::default(),
-        command,
         None,
         duration,
         global,
@@ -800,17 +808,21 @@ async fn inject(
     .await
 }
 
+fn request(fault: Fault, command: &str) -> FaultRequest {
+    FaultRequest::new(fault, &format!("cluster {command}"))
+}
+
 /// Injects a fault, prints which nodes it affects and what to expect, and waits if `--wait` was given.
 async fn inject_with(
-    mut fault: Fault,
+    mut request: FaultRequest,
     extras: &LinkExtras,
-    command: &str,
     note: Option<String>,
     duration: &DurationArgs,
     global: &GlobalArgs,
 ) -> Result<(), CliError> {
     let running = target::find_running(global)?;
-    if fault
+    if request
+        .fault
         .targets_mut()
         .iter()
         .any(|target| **target == Target::Leader)
@@ -818,8 +830,7 @@ async fn inject_with(
         running.check_api().await?;
     }
 
-    let request =
-        FaultRequest::new(fault, &format!("cluster {command}")).with_duration(duration.time);
+    let request = request.with_duration(duration.time);
     let injected = running.control.inject_with(&request, extras).await;
     let mut injected = injected.map_err(|error| request_error(&running, error))?;
     let earlier_messages = super::time::earlier_messages_note(&running, &injected, global).await;

@@ -3,5 +3,6 @@
 mod catch_up;
 pub(super) mod inject;
 pub(super) mod kill;
+mod selection;
 pub(super) mod time;
 pub(super) mod trigger;

@@ -1,26 +1,32 @@
-//! `time`: stops the time of the built-in nodes, and steps through it.
+//! `time`: stops the time of the built-in nodes, steps through it, and goes back.
 
+use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use clap_complete::engine::ArgValueCandidates;
 
 use crate::base::error_code::ErrorCode;
+use crate::base::text::join;
+use crate::cli::faults::selection::SelectionArgs;
 use crate::cli::shared::args::duration;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::{RunningCluster, resolve_node};
-use crate::cli::shared::time_watch::require_stepping;
+use crate::cli::shared::time_watch::{require_journal, require_stepping};
 use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
-use crate::front::views::time::{message_text, pace_text, state_text};
+use crate::front::views::time::{client_text, message_text, pace_text, state_text};
 use crate::model::wire::faults::ActiveFault;
+use crate::model::wire::replay::BackRequest;
+use crate::model::wire::selection::MessageChoice;
 use crate::model::wire::time::{StepDetail, TimePace, TimeRequest, TravellingMessage};
 use crate::trials::harness::condition::Condition;
 
-/// Stop, slow down or step through virtual time
+/// Stop virtual time, step through it, or go back
 ///
 /// While time is stopped, nodes still serve reads and writes, but timers do not fire and messages between nodes are not
-/// delivered. Without a subcommand, this lists in-flight messages, held messages and each node's timeout. With -v,
-/// messages are shown with the names and fields used in the Raft paper, and a step prints every delivery.
+/// delivered. Without a subcommand, this lists in-flight messages, held messages, waiting requests and each
+/// node's timeout. With -v, messages are shown with the names and fields used in the Raft paper, and a step prints
+/// every delivery.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster time stop
@@ -29,7 +35,9 @@ use crate::trials::harness::condition::Condition;
   cluster time step --until leader
   cluster time deliver 12              delivers message 12 first
   cluster time drop 13 14
+  cluster time drop --from node-1 --to node-2 --kind append
   cluster time expire node-3
+  cluster time back                    undoes the last action
   cluster time run")]
 pub(crate) struct TimeArgs {
     #[command(subcommand)]
@@ -57,19 +65,43 @@ enum TimeCommand {
         #[arg(add = ArgValueCandidates::new(candidates::conditions))]
         until: Vec<Condition>,
     },
+    /// Undo the last actions, and print them
+    ///
+    /// An action is a command, a request or a click that changed something. The cluster starts again on the same ports
+    /// and replays the earlier actions, so its run must have begun with `up --time stopped`.
+    Back {
+        /// Number of actions
+        #[arg(value_name = "N", default_value = "1")]
+        actions: NonZeroUsize,
+    },
     /// Drop messages that are in flight or held
+    ///
+    /// With `--from client`, the client of a waiting request gives up instead. Its write can still take effect.
     Drop {
         /// Message numbers, as shown by `cluster time`
-        #[arg(value_name = "N", required = true, value_delimiter = ',')]
+        #[arg(
+            value_name = "N",
+            value_delimiter = ',',
+            required_unless_present = "SelectionArgs",
+            conflicts_with = "SelectionArgs"
+        )]
         messages: Vec<u64>,
+        #[command(flatten)]
+        selection: SelectionArgs,
     },
     /// Deliver a message immediately, even if it is held
     ///
     /// To deliver a request, a response or a duplicate much later, hold it with `cluster link --hold`.
     Deliver {
         /// Message number, as shown by `cluster time`
-        #[arg(value_name = "N")]
-        message: u64,
+        #[arg(
+            value_name = "N",
+            required_unless_present = "SelectionArgs",
+            conflicts_with = "SelectionArgs"
+        )]
+        message: Option<u64>,
+        #[command(flatten)]
+        selection: SelectionArgs,
     },
     /// Advance the clock of a node until its election timeout expires
     ///
@@ -95,7 +127,7 @@ pub(crate) async fn time(args: &TimeArgs, global: &GlobalArgs) -> Result<(), Cli
 
     let is_recent_request = match &args.command {
         Some(TimeCommand::Step { until, .. }) => !until.is_empty(),
-        Some(TimeCommand::Drop { messages }) => messages.len() > 1,
+        Some(TimeCommand::Drop { messages, .. }) => messages.len() > 1,
         other => matches!(other, Some(TimeCommand::Deliver { .. })),
     };
     if is_recent_request {
@@ -117,13 +149,29 @@ pub(crate) async fn time(args: &TimeArgs, global: &GlobalArgs) -> Result<(), Cli
             detail,
             for_us: span.map(|span| span.as_micros().try_into().unwrap_or(u64::MAX)),
         },
-        Some(TimeCommand::Drop { messages }) => {
-            TimeRequest::drop_all(messages).expect("clap demands a number")
-        }
-        Some(TimeCommand::Deliver { message }) => TimeRequest::Deliver {
-            message: *message,
-            detail,
+        Some(TimeCommand::Back { actions }) => return go_back(*actions, &running, global).await,
+        Some(TimeCommand::Drop {
+            messages,
+            selection,
+        }) => match TimeRequest::drop_all(messages) {
+            Some(request) => request,
+            None => {
+                require_journal(&state)?;
+                selection.drop_request(&running).await?
+            }
         },
+        Some(TimeCommand::Deliver {
+            message: Some(number),
+            ..
+        }) => {
+            let message = MessageChoice::Number(*number);
+            TimeRequest::Deliver { message, detail }
+        }
+        Some(TimeCommand::Deliver { selection, .. }) => {
+            require_journal(&state)?;
+            let message = selection.message(&running).await?;
+            TimeRequest::Deliver { message, detail }
+        }
         Some(TimeCommand::Expire { node }) => TimeRequest::Expire {
             node: resolve_node(node, &running).await?,
             detail,
@@ -135,6 +183,9 @@ pub(crate) async fn time(args: &TimeArgs, global: &GlobalArgs) -> Result<(), Cli
     for message in report.dropped.iter().chain(&report.also_dropped) {
         lines.push(format!("dropped {}", message_text(message, global.verbose)));
     }
+    if let Some(request) = &report.abandoned {
+        lines.push(format!("abandoned {}", client_text(request)));
+    }
     if lines.is_empty() || report.time.pace != state.pace {
         lines.push(pace_text(report.time.pace).to_owned());
     }
@@ -143,6 +194,27 @@ pub(crate) async fn time(args: &TimeArgs, global: &GlobalArgs) -> Result<(), Cli
     let has_conditions = matches!(&request, TimeRequest::Step { until, .. } if !until.is_empty());
     match report.why_unmet().filter(|_| has_conditions) {
         Some(why) => Err(CliError::new(ErrorCode::Timeout, why).see_status()),
+        None => Ok(()),
+    }
+}
+
+async fn go_back(
+    actions: NonZeroUsize,
+    running: &RunningCluster,
+    global: &GlobalArgs,
+) -> Result<(), CliError> {
+    let went_back = running
+        .ask(running.control.go_back(&BackRequest { actions }))
+        .await?;
+
+    let lines = went_back
+        .undone
+        .iter()
+        .map(|command| format!("undone: {command}"));
+    out::print_result(global, &went_back, &join(lines, "\n"))?;
+
+    match went_back.divergence {
+        Some(divergence) => Err(CliError::new(ErrorCode::Refused, divergence).see_status()),
         None => Ok(()),
     }
 }

@@ -1,4 +1,5 @@
-//! `save`: writes the cluster's recording as a web page, or as a sequence diagram. The name of the file decides.
+//! `save`: writes the cluster's recording as a web page or as a sequence diagram, or its run as a script. The name
+//! of the file decides.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -18,7 +19,9 @@ const OTHER_FORMATS: [&str; 24] = [
     "ndjson", "odt", "pdf", "png", "pptx", "puml", "svg", "tex", "tif", "tiff", "txt", "webp",
 ];
 
-/// Save the cluster's recording as a web page or a sequence diagram
+/// Save the run as a web page, a sequence diagram or a shell script
+///
+/// FILE.sh gets a script that repeats the run, which must have begun with `up --time stopped`.
 ///
 /// FILE.md gets a Mermaid sequence diagram in a code fence, and FILE.mmd the bare Mermaid text. With -v, messages have
 /// the names and fields of the Raft paper. Any other name gets a self-contained page, which shows the same view as
@@ -27,6 +30,7 @@ const OTHER_FORMATS: [&str; 24] = [
 #[command(after_help = "Examples:
   cluster save run.html
   cluster save run.md
+  cluster save lab.sh               sh lab.sh brings anyone to this moment
   cluster save write.mmd --key name --last 20
   cluster up --record 256MiB        keeps a longer recording for cluster save")]
 pub(crate) struct Save {
@@ -48,6 +52,7 @@ enum Format {
     MisnamedPage,
     Markdown,
     Mermaid,
+    Script,
 }
 
 impl Format {
@@ -57,6 +62,7 @@ impl Format {
         match extension.to_lowercase().as_str() {
             "md" | "markdown" => Format::Markdown,
             "mmd" | "mermaid" => Format::Mermaid,
+            "sh" => Format::Script,
             other if OTHER_FORMATS.contains(&other) => Format::MisnamedPage,
             _ => Format::Page,
         }
@@ -65,21 +71,23 @@ impl Format {
 
 pub(crate) async fn run(args: &Save, global: &GlobalArgs) -> Result<(), CliError> {
     let format = Format::of(&args.file);
-    let is_page = matches!(format, Format::Page | Format::MisnamedPage);
-    if is_page && (args.key.is_some() || args.last.is_some()) {
+    let is_diagram = matches!(format, Format::Markdown | Format::Mermaid);
+    if !is_diagram && (args.key.is_some() || args.last.is_some()) {
         let why = "--key and --last apply only to a sequence diagram; end the name of the file in .md or .mmd";
         return Err(CliError::usage(why));
     }
 
     out::check_writable(Some(&args.file))?;
     let running = target::find_running(global)?;
-    let recording = running
-        .ask(running.control.recorded_text(Duration::MAX))
-        .await?;
+    let recording = || running.ask(running.control.recorded_text(Duration::MAX));
     let content = match format {
-        Format::Page | Format::MisnamedPage => page::saved_in_its_language(&recording),
-        Format::Markdown => format!("```mermaid\n{}```\n", diagram(args, &recording, global)),
-        Format::Mermaid => diagram(args, &recording, global),
+        Format::Page | Format::MisnamedPage => page::saved_in_its_language(&recording().await?),
+        Format::Markdown => format!(
+            "```mermaid\n{}```\n",
+            diagram(args, &recording().await?, global)
+        ),
+        Format::Mermaid => diagram(args, &recording().await?, global),
+        Format::Script => running.ask(running.control.script()).await?,
     };
 
     // Ctrl-C would leave half a page in place of the old file, so the command finishes. A pipe may block for ever.

@@ -40,6 +40,9 @@ pub(crate) const CLIENTS_REACH: &str = "clients of the proxy reach this server";
 
 pub(crate) const USE_PROXY: &str = "put the host and the port of the proxy into your own URL";
 
+const WENT_BACK: &str =
+    "the cluster has gone back in time; `cluster logs` shows what remains of the past";
+
 const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
@@ -53,16 +56,16 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     } else {
         up.announce_stopped_time(&launch, global)?;
     }
-    let address = SocketAddr::new(up.control_host(), up.control_port);
+    let (address, preferred_port) = up.control_address();
     let lines = EventFormatter::new(up.timing.lang, up.timing.course);
 
     let record = up.of_record.then(|| stopped::find(&launch.options.name));
     let earlier_ports = record.flatten().map(|record| record.ports);
     let earlier_ports = earlier_ports.unwrap_or_default();
-    launch.extras.earlier_ports = earlier_ports.nodes;
+    launch.extras.earlier_ports.extend(earlier_ports.nodes);
 
     let origin = Origin {
-        earlier_control_port: earlier_ports.control,
+        earlier_control_port: earlier_ports.control.or(preferred_port),
         options: stop::start_options(up, &launch),
         is_of_record: up.of_record,
     };
@@ -108,28 +111,56 @@ pub(crate) async fn serve(
     let log = std::env::var(DETACHED).ok();
     let log = log.map(|log| name_lock.adopt_log(&log)).transpose()?;
     let (name_lock, down) = (Arc::new(name_lock), CancellationToken::new());
-    let served = TemporaryCluster::serve(
+    let mut served = TemporaryCluster::serve(
         cluster,
         &ControlPort::open(port, None)?,
         Some(name_lock.clone()),
         log,
         down.clone(),
     )?;
-    let (cluster, state) = (served.host(), &served.state);
+    let state = served.state.clone();
     notes::release();
-    publish(&name_lock, state, cluster)?;
+    publish(&name_lock, &state, served.host())?;
 
-    let mut printer = UpLog::new(cluster, state, lines, global);
+    let mut printer = UpLog::new(served.host(), &state, lines, global);
     let shown = tokio::select! {
-        shown = print_events(&mut printer, global, cluster, state, &down, &mut shutdown) => shown,
-        never = maintain_files(&name_lock, state) => match never {},
+        shown = print_runs(&mut printer, global, &mut served, &down, &mut shutdown) => shown,
+        never = maintain_files(&name_lock, &state) => match never {},
     };
 
     shutdown.exit_on_next_signal();
-    cluster.stop().await;
+    served.host().stop().await;
     let last = shown.and_then(|()| printer.print_news());
     served.stop_server().await;
     last
+}
+
+/// Prints the banner, and then the log until the cluster is to stop. After `time back`, it is the log of the new host.
+async fn print_runs(
+    printer: &mut UpLog<'_>,
+    global: &GlobalArgs,
+    served: &mut TemporaryCluster,
+    down: &CancellationToken,
+    shutdown: &mut ShutdownSignal,
+) -> Result<(), CliError> {
+    if !global.json {
+        out::print(&banner(global, served.host(), &served.state))?;
+    }
+
+    loop {
+        tokio::select! {
+            biased;
+            Ok(()) = served.present.changed() => {}
+            shown = print_events(printer, global, &*served.cluster, down, shutdown) => return shown,
+        }
+
+        printer.print_news()?;
+        let replayed = served.follow_replay();
+        printer.go_on_with(served.host(), replayed);
+        if !global.json {
+            out::print(WENT_BACK)?;
+        }
+    }
 }
 
 /// Keeps the state file in its place, and the log of a background process within its bound.
@@ -147,18 +178,13 @@ async fn maintain_files(name_lock: &StateFileLock, state: &StateFile) -> Infalli
     }
 }
 
-/// Prints the banner, and then the log until the cluster is to stop.
 async fn print_events(
     printer: &mut UpLog<'_>,
     global: &GlobalArgs,
     cluster: &dyn NodeHost,
-    state: &StateFile,
     down: &CancellationToken,
     shutdown: &mut ShutdownSignal,
 ) -> Result<(), CliError> {
-    if !global.json {
-        out::print(&banner(global, cluster, state))?;
-    }
     let mut warnings = std::pin::pin!(print_warnings(global, cluster));
     loop {
         printer.print_news()?;

@@ -45,7 +45,7 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     };
     let down = CancellationToken::new();
     let port = ControlPort::open(reserve_control_port()?, None)?;
-    let cluster = tokio::select! {
+    let mut cluster = tokio::select! {
         cluster = TemporaryCluster::boot_named(launch.clone(), name_lock, &port, down.clone()) => cluster?,
         code = signals.exit_code() => return Err(CliError::silent(code)),
     };
@@ -59,6 +59,7 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     let command = command.direct(Some(&launch), &cluster.state, store.as_ref());
     notes::release();
     let status = signals.run(command, Some(&down)).await;
+    cluster.follow_replay();
     if down.is_cancelled() {
         out::warn(ENDED_BY_COMMAND);
     }

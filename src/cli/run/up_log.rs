@@ -3,6 +3,7 @@
 //! JSON and the lines of `--course` have only events. Otherwise the lines are those of `cluster logs`, but the file of a
 //! cluster in the background gets no keys and no values from them.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::cli::run::up::WithControl;
@@ -24,7 +25,7 @@ enum Format {
 }
 
 pub(super) struct UpLog<'a> {
-    log: &'a EventLog,
+    log: Arc<EventLog>,
     state: &'a StateFile,
     format: Format,
     gathering_time: Duration,
@@ -33,7 +34,7 @@ pub(super) struct UpLog<'a> {
 
 impl<'a> UpLog<'a> {
     pub(super) fn new(
-        cluster: &'a dyn NodeHost,
+        cluster: &dyn NodeHost,
         state: &'a StateFile,
         events: EventFormatter,
         global: &GlobalArgs,
@@ -48,12 +49,18 @@ impl<'a> UpLog<'a> {
         };
 
         UpLog {
-            log: &cluster.core().events,
+            log: cluster.core().events.clone(),
             state,
             format,
             gathering_time: gathering_time(info.nodes.len()),
             printed: LogPosition::default(),
         }
+    }
+
+    /// Changes to the log of another cluster, from `position` on.
+    pub(super) fn go_on_with(&mut self, cluster: &dyn NodeHost, position: LogPosition) {
+        self.log = cluster.core().events.clone();
+        self.printed = position;
     }
 
     /// Waits until there is more to print.

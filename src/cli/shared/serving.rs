@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::server::reachable;
@@ -17,7 +18,7 @@ use crate::hosts::cluster::StartError;
 use crate::hosts::cluster::boot::random_seed;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::sockets::ReservedPort;
-use crate::trials::harness::temporary_cluster::TemporaryCluster;
+use crate::trials::harness::temporary_cluster::{PresentHost, TemporaryCluster};
 
 /// The port and the token of a control server. The clusters of a lesson share one, so that an open page reaches them all.
 pub(crate) struct ControlPort {
@@ -72,13 +73,15 @@ impl TemporaryCluster {
         };
         let control = ControlClient::new(&state.control, &state.token)
             .map_err(|error| StartError::system("cannot start a client", &error))?;
+        let (announce, present) = watch::channel(PresentHost::new(cluster.clone()));
         // A weak reference: once the lock is released, the state file must not come back.
-        let (host, weak_lock, first) = (
-            cluster.clone(),
+        let (latest, weak_lock, first) = (
+            present.clone(),
             name_lock.as_ref().map(Arc::downgrade),
             state.clone(),
         );
         let members_changed = Box::new(move || {
+            let host = latest.borrow().host.clone();
             if let Some(name_lock) = weak_lock.as_ref().and_then(Weak::upgrade)
                 && let Err(error) = publish(&name_lock, &first, &*host)
             {
@@ -93,7 +96,7 @@ impl TemporaryCluster {
             members_changed,
         };
         let server = control::serve_host(
-            cluster.clone(),
+            announce,
             port.classroom.clone(),
             listener,
             access,
@@ -105,6 +108,7 @@ impl TemporaryCluster {
             state,
             _name_lock: name_lock,
             cluster,
+            present,
             stop,
             server: task::spawn(server),
         })

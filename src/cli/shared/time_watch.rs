@@ -183,12 +183,46 @@ pub(crate) fn require_running(state: &TimeState) -> Result<(), CliError> {
 
 /// Refuses a request that the older program of a running cluster would misunderstand.
 pub(crate) fn require_stepping(state: &TimeState) -> Result<(), CliError> {
-    if !state.is_of_older_cluster() {
+    if state.is_of_older_cluster() {
+        return Err(older_cluster());
+    }
+    Ok(())
+}
+
+/// The same for what version 0.6.0 has added.
+pub(crate) fn require_journal(state: &TimeState) -> Result<(), CliError> {
+    if state.knows_journal() {
         return Ok(());
     }
+    Err(older_cluster())
+}
 
+/// Refuses `--no-wait`, unless the time is stopped. That error begins with `refusal`.
+pub(crate) async fn require_stopped_time(
+    refusal: &str,
+    global: &GlobalArgs,
+) -> Result<TimeState, CliError> {
+    let running = target::find_running(global)?;
+    let state = running.ask(running.control.time()).await?;
+    require_stepping(&state)?;
+    if state.pace == TimePace::Stopped {
+        return Ok(state);
+    }
+
+    let stop = CommandLine::for_cluster(global, "time").arg("stop");
+    let message = format!("{refusal}--no-wait needs stopped time; first type: {stop}");
+    Err(CliError::new(ErrorCode::Refused, message))
+}
+
+/// Says that `node` has taken a request of `--no-wait`.
+pub(crate) fn pending_text(node: &NodeId, global: &GlobalArgs) -> String {
+    let step = CommandLine::for_cluster(global, "time").arg("step");
+    format!("{node} has the request; for its answer: {step}")
+}
+
+fn older_cluster() -> CliError {
     let message = "an older version runs this cluster, and cannot do that";
-    Err(CliError::new(ErrorCode::Unsupported, message)
+    CliError::new(ErrorCode::Unsupported, message)
         .suggest("first type", CommandLine::new("stop"))
-        .suggest("and then", CommandLine::new("start")))
+        .suggest("and then", CommandLine::new("start"))
 }

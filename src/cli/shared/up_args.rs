@@ -1,14 +1,16 @@
 //! The flags of `up`, which other commands take in `--up`, and the [`Launch`] that they ask for.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 
 use crate::base::event::Event;
+use crate::base::order::CollectMap;
 use crate::base::text::name_of;
-use crate::base::types::{Config, Election, Mode};
+use crate::base::types::{Config, Election, Mode, NodeId};
 use crate::cli::shared::args::{Timing, bytes, recording_size, seed_or_random};
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::mode_args::ProtocolArgs;
@@ -32,7 +34,8 @@ const DEFAULT_PORT: u16 = 4001;
 const LARGEST_RAFT_CLUSTER: usize = 50;
 
 /// The options that have no effect on other programs.
-const BUILT_IN_ONLY: [&str; 14] = [
+pub(super) const BUILT_IN_ONLY: [&str; 15] = [
+    "port_fallback",
     "record_inputs",
     "host",
     "election",
@@ -106,6 +109,9 @@ pub(crate) struct Up {
     /// Port of the control server that other commands connect to (0: any free port)
     #[arg(long, value_name = "PORT", default_value_t = 4000)]
     pub(crate) control_port: u16,
+    /// Use any free port in place of one that is taken
+    #[arg(long)]
+    port_fallback: bool,
     /// Address that the nodes listen on
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1", value_parser = host)]
     host: IpAddr,
@@ -154,6 +160,9 @@ pub(crate) struct Up {
     /// The flags with which `cluster start` brings this cluster back.
     #[arg(skip)]
     pub(crate) lasting_flags: Vec<OsString>,
+    /// The command with which a saved script starts this cluster, without its time and its seed.
+    #[arg(skip)]
+    pub(crate) repeating_command: Option<CommandLine>,
 }
 
 /// Parses an IP address, or `localhost`.
@@ -205,12 +214,40 @@ impl Up {
             return Err(CliError::usage(what).hint("leave out --record-inputs"));
         }
         Ok(Launch {
-            extras: self.extras(&nodes)?,
+            extras: BootExtras {
+                earlier_ports: self.preferred_ports(site_nodes),
+                up: self.repeating_command.clone(),
+                ..self.extras(&nodes)?
+            },
             nodes,
             options: self.options(global, site_nodes)?,
             variables: self.subject.variables.clone(),
             environment,
         })
+    }
+
+    /// With `--port-fallback`, the cluster takes any free ports, and tries these first.
+    fn preferred_ports(&self, site_nodes: Option<usize>) -> BTreeMap<NodeId, u16> {
+        if !self.port_fallback || self.port() == 0 {
+            return BTreeMap::new();
+        }
+
+        let count = site_nodes.unwrap_or_else(|| self.nodes_and_last_mode().0);
+        (1..=count)
+            .map(NodeId::nth)
+            .zip(self.port()..=u16::MAX)
+            .collect_map()
+    }
+
+    /// Returns the address of the control server, and the port to try first if any will do.
+    pub(crate) fn control_address(&self) -> (SocketAddr, Option<u16>) {
+        let host = self.control_host();
+
+        if self.port_fallback {
+            (SocketAddr::new(host, 0), Some(self.control_port))
+        } else {
+            (SocketAddr::new(host, self.control_port), None)
+        }
     }
 
     fn extras(&self, nodes: &Nodes) -> Result<BootExtras, CliError> {
@@ -348,7 +385,7 @@ impl Up {
             write_timeout: self.rules.write_timeout,
             snapshot_every: self.rules.snapshot_every(),
             host: self.host,
-            port: self.port(),
+            port: if self.port_fallback { 0 } else { self.port() },
             heartbeat,
             election_timeout,
             max_value: self.max_value,

@@ -11,9 +11,10 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command, CommandFactory, FromArgMatches, Parser};
 
 use crate::cli::shared::CliError;
+use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::error::clap_message;
 use crate::cli::shared::subject_args::{NEEDS, SubjectArgs, mask_flags};
-use crate::cli::shared::up_args::Up;
+use crate::cli::shared::up_args::{BUILT_IN_ONLY, Up};
 
 #[derive(Parser)]
 #[command(name = "cluster up", no_binary_name = true)]
@@ -107,6 +108,32 @@ pub(crate) fn lasting_flags(given: &ArgMatches) -> Vec<OsString> {
     }
 
     flags
+}
+
+/// Returns `up` with those `given` flags that shape a run of the built-in store. A script with this line goes to other
+/// people, so it has no port, no address and no path.
+pub(crate) fn repeating_command(given: &ArgMatches) -> CommandLine {
+    let shapes_run = |id: &str| match id {
+        "nodes" | "lang" | "record" => true,
+        "host" | "port_fallback" => false,
+        id => BUILT_IN_ONLY.contains(&id),
+    };
+    let mut up = CommandLine::for_script("up").flag("detach", true);
+
+    for arg in Flags::command().get_arguments() {
+        let id = arg.get_id().as_str();
+        let is_given = given.value_source(id) == Some(ValueSource::CommandLine);
+        let Some(name) = arg.get_long().filter(|_| is_given && shapes_run(id)) else {
+            continue;
+        };
+
+        let value = given.get_raw(id).and_then(Iterator::last);
+        up = match value.filter(|_| arg.get_action().takes_values()) {
+            Some(value) => up.option(name, value.to_string_lossy()),
+            None => up.flag(name, true),
+        };
+    }
+    up
 }
 
 /// Does for the `given` flags of both parts what clap does for one command line, in its words.

@@ -19,6 +19,7 @@ use serde::de::DeserializeOwned;
 use crate::base::error_code::ErrorCode;
 use crate::base::types::NodeId;
 use crate::base::value::Key;
+use crate::client::action;
 use crate::client::data::encode_key;
 use crate::model::faults::DiskDamage;
 use crate::model::recording::{Header, Record};
@@ -70,6 +71,7 @@ impl ControlClient {
     /// Returns a client for the server at `url`. Changes need the cluster's `token`.
     pub fn new(url: &str, token: &str) -> Result<ControlClient, reqwest::Error> {
         let http = Client::builder()
+            .default_headers(action::headers())
             .no_proxy()
             .connect_timeout(REQUEST_TIMEOUT)
             .read_timeout(LONG_REQUEST_TIMEOUT.max(STREAM_TIMEOUT))

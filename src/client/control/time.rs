@@ -4,6 +4,7 @@ use reqwest::Method;
 
 use super::{ControlClient, ControlError};
 use crate::model::wire::entries::LogTails;
+use crate::model::wire::replay::{BackRequest, SavedScript, WentBack};
 use crate::model::wire::time::{TimeReport, TimeRequest, TimeState};
 
 impl ControlClient {
@@ -20,5 +21,14 @@ impl ControlClient {
         request: &TimeRequest,
     ) -> Result<TimeReport, ControlError> {
         self.post_json("/api/time", request).await
+    }
+
+    pub(crate) async fn go_back(&self, request: &BackRequest) -> Result<WentBack, ControlError> {
+        self.post_json("/api/time/back", request).await
+    }
+
+    pub(crate) async fn script(&self) -> Result<String, ControlError> {
+        let saved: SavedScript = self.call(Method::GET, "/api/script").await?;
+        Ok(saved.script)
     }
 }

@@ -15,9 +15,10 @@ use crate::base::encoding::without_byte_order_mark;
 use crate::base::error_code::ErrorCode;
 use crate::base::server::{ClientConnection, READ_TIMEOUT};
 use crate::base::sync::Mutex;
-use crate::front::control::{Shared, error_response, json};
+use crate::front::control::{ACTION_ID, Shared, error_response, json};
 use crate::model::engine::Engine;
 use crate::model::wire::control::{Session, Ticket};
+use crate::model::wire::replay::action_id;
 
 /// The longest body of a request that changes the cluster, in bytes.
 const MAX_BODY: usize = 1 << 20;
@@ -151,6 +152,14 @@ pub(super) async fn authorize<E: Engine>(
     if changes && !has_token(&request, &shared.access.token) {
         return missing_token("a request that changes the cluster");
     }
+    // The client that has asked to go back pings this route meanwhile.
+    if let Some(host) = shared
+        .host
+        .as_ref()
+        .filter(|_| request.uri().path() != "/api/info")
+    {
+        host.core().net.journal().await_end_of_replay().await;
+    }
     if !changes {
         return next.run(request).await;
     }
@@ -179,7 +188,9 @@ pub(super) async fn authorize<E: Engine>(
 
     let body = body.to_bytes();
     let text = body.slice_ref(without_byte_order_mark(&body));
-    next.run(Request::from_parts(head, Body::from(text))).await
+    let action = action_id(&head.headers);
+    let response = next.run(Request::from_parts(head, Body::from(text)));
+    ACTION_ID.scope(action, response).await
 }
 
 pub(super) fn missing_token(request: &str) -> Response {

@@ -21,6 +21,7 @@ mod metrics;
 mod openapi;
 mod output;
 mod recording;
+mod replay;
 mod roles;
 mod services;
 mod stream;
@@ -42,7 +43,7 @@ use axum::{Router, middleware};
 use http::{Method, StatusCode, header};
 use serde::Serialize;
 use tokio::net::TcpListener;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tower::ServiceExt;
@@ -50,17 +51,19 @@ use tower::ServiceExt;
 use crate::base::error_code::ErrorCode;
 use crate::base::event::Event;
 use crate::base::server::{ClientConnection, Connections};
-use crate::base::task;
+use crate::base::task::{self, BoxFuture, boxed};
 use crate::base::text::{MAX_ERROR_LINE, abridge_lines};
 use crate::base::types::NodeId;
 use crate::client::cluster_status;
 use crate::client::data::DataClient;
 use crate::front::control::auth::{AllowedHosts, Tickets};
 use crate::front::control::recording::Feed;
+use crate::front::control::replay::Replay;
 use crate::front::lessons::desk::Desk;
 use crate::front::lessons::tours;
 use crate::hosts::cluster::descriptors::CONTROL_CLIENTS;
 use crate::hosts::cluster::host::NodeHost;
+use crate::hosts::cluster::journal::Turn;
 use crate::hosts::cluster::process_control::ServiceControl;
 use crate::hosts::hosted::HostedCluster;
 use crate::model::engine::{Caller, Engine, EngineError};
@@ -74,12 +77,18 @@ use crate::model::wire::pace::WithTime;
 use crate::model::wire::services::{DEFAULT_STOP_GRACE, ServiceRow};
 use crate::model::wire::subject::Subject;
 use crate::model::wire::time::TimeState;
+use crate::trials::harness::temporary_cluster::PresentHost;
 
 /// How long to wait for the status of a node.
 const NODE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long to wait for open streams when the cluster stops.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(300);
+
+tokio::task_local! {
+    /// The command or click to which the present request belongs, if its client says so.
+    static ACTION_ID: Option<u64>;
+}
 
 /// The token that allows changes, and a callback that updates the state file.
 pub struct Access {
@@ -94,7 +103,7 @@ pub(crate) struct ControlState<E> {
     /// The host behind `engine`, unless a user of the library brought the engine.
     host: Option<Arc<dyn NodeHost>>,
     nodes: DataClient,
-    access: Access,
+    access: Arc<Access>,
     hosts: AllowedHosts,
     tickets: Tickets,
     highest_sent_event: AtomicU64,
@@ -103,9 +112,39 @@ pub(crate) struct ControlState<E> {
     listing: messages::Listing,
     followers: output::Followers,
     is_load_wanted: watch::Sender<bool>,
-    is_wipe_tip_taken: AtomicBool,
+    is_wipe_tip_taken: Arc<AtomicBool>,
+    /// Takes the cluster that replaces this one.
+    replays: mpsc::UnboundedSender<Replay>,
     down: CancellationToken,
     stop: CancellationToken,
+}
+
+/// What outlives a `time back`.
+struct Server {
+    listener: TcpListener,
+    access: Arc<Access>,
+    classroom: Option<Arc<Desk>>,
+    is_wipe_tip_taken: Arc<AtomicBool>,
+    down: CancellationToken,
+    stop: CancellationToken,
+}
+
+impl Server {
+    fn new(
+        listener: TcpListener,
+        access: Access,
+        down: CancellationToken,
+        stop: CancellationToken,
+    ) -> Server {
+        Server {
+            listener,
+            access: Arc::new(access),
+            classroom: None,
+            is_wipe_tip_taken: Arc::default(),
+            down,
+            stop,
+        }
+    }
 }
 
 /// The first argument of a request handler.
@@ -141,36 +180,55 @@ pub async fn serve<E: Engine>(
     down: CancellationToken,
     stop: CancellationToken,
 ) -> io::Result<()> {
-    serve_with(engine, None, None, listener, access, down, stop).await
+    let server = Server::new(listener, access, down, stop);
+    serve_with(&server, engine, None, None).await.map(drop)
 }
 
-/// Like [`serve`], for any host of nodes. The page shows the lessons of `classroom`, or else the tours.
+/// Like [`serve`], for any host of nodes. The page shows the lessons of `classroom`, or else the tours. `present` has
+/// the host, and gets the new one after each `time back`.
 pub(crate) async fn serve_host(
-    host: Arc<dyn NodeHost>,
+    present: watch::Sender<PresentHost>,
     classroom: Option<Arc<Desk>>,
     listener: TcpListener,
     access: Access,
     down: CancellationToken,
     stop: CancellationToken,
 ) -> io::Result<()> {
-    let engine = Arc::new(HostedCluster(host.clone()));
-    serve_with(engine, Some(host), classroom, listener, access, down, stop).await
+    let server = Server {
+        classroom,
+        ..Server::new(listener, access, down, stop)
+    };
+    let mut host = present.borrow().host.clone();
+    let mut replay = None;
+
+    loop {
+        let engine = Arc::new(HostedCluster(host.clone()));
+        let Some(next) = serve_with(&server, engine, Some(host), replay).await? else {
+            return Ok(());
+        };
+
+        host = next.host.clone();
+        replay = Some((next, &present));
+    }
 }
 
+/// Serves one cluster, which begins with `replay`. Returns the cluster that replaces it, or `None` after `stop`.
 async fn serve_with<E: Engine>(
+    server: &Server,
     engine: Arc<E>,
     host: Option<Arc<dyn NodeHost>>,
-    classroom: Option<Arc<Desk>>,
-    listener: TcpListener,
-    access: Access,
-    down: CancellationToken,
-    stop: CancellationToken,
-) -> io::Result<()> {
+    replay: Option<(Replay, &watch::Sender<PresentHost>)>,
+) -> io::Result<Option<Replay>> {
+    let Server { listener, stop, .. } = server;
     let nodes = DataClient::observer(NODE_TIMEOUT).map_err(io::Error::other)?;
     let address = listener.local_addr()?;
     let hosts = AllowedHosts::of(address);
-    let has_tours = classroom.is_none();
-    let desk = classroom.unwrap_or_else(|| Arc::new(tours::desk_for(host.as_deref())));
+    let has_tours = server.classroom.is_none();
+    let desk = server
+        .classroom
+        .clone()
+        .unwrap_or_else(|| Arc::new(tours::desk_for(host.as_deref())));
+    let (replays, mut next_replay) = mpsc::unbounded_channel();
     let connections = Connections::new(CONTROL_CLIENTS as usize);
     // A caller may drop this future, and the connections must end then, too.
     let closing = CancellationToken::new();
@@ -179,7 +237,7 @@ async fn serve_with<E: Engine>(
         engine,
         host,
         nodes,
-        access,
+        access: server.access.clone(),
         hosts,
         tickets: Tickets::default(),
         highest_sent_event: AtomicU64::new(0),
@@ -188,8 +246,9 @@ async fn serve_with<E: Engine>(
         listing: messages::Listing::default(),
         followers: output::Followers::default(),
         is_load_wanted: watch::Sender::new(false),
-        is_wipe_tip_taken: AtomicBool::new(false),
-        down,
+        is_wipe_tip_taken: server.is_wipe_tip_taken.clone(),
+        replays,
+        down: server.down.clone(),
         stop: closing.clone(),
     });
     let router = router(shared.clone());
@@ -197,7 +256,7 @@ async fn serve_with<E: Engine>(
     let accept = async {
         loop {
             let client = connections
-                .accept(&listener, &CancellationToken::new())
+                .accept(listener, &CancellationToken::new())
                 .await;
             task::spawn_in(
                 &tasks,
@@ -212,7 +271,18 @@ async fn serve_with<E: Engine>(
         }
     };
 
+    let replaced = async {
+        if let Some((replay, present)) = replay {
+            let host = replay.host.clone();
+            let announce = || drop(present.send_replace(PresentHost::after_replay(host)));
+            replay::replay(&shared, replay, announce).await;
+        }
+        next_replay.recv().await
+    };
+
     tokio::select! {
+        // The connection that waits for the replay ends by itself.
+        next = replaced => return Ok(next),
         () = accept => {}
         () = recording::run(&shared) => {}
         () = lesson::offer_tours(&shared, address), if has_tours => {}
@@ -224,7 +294,7 @@ async fn serve_with<E: Engine>(
     tasks.close();
     // After the timeout, the remaining connections are dropped.
     let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, tasks.wait()).await;
-    Ok(())
+    Ok(None)
 }
 
 async fn serve_connection(client: ClientConnection, router: Router, stop: CancellationToken) {
@@ -306,6 +376,8 @@ fn router<E: Engine>(shared: Arc<ControlState<E>>) -> Router {
         .route("/api/services/{id}/signal", post(services::signal::<E>))
         .route("/api/load", get(load::state::<E>).post(load::switch::<E>))
         .route("/api/time", get(time::state::<E>).post(time::change::<E>))
+        .route("/api/time/back", post(replay::back::<E>))
+        .route("/api/script", get(replay::script::<E>))
         .route("/api/entries", get(time::entries::<E>))
         .route("/api/tips/wipe", post(take_wipe_tip::<E>))
         .route("/api/keep", post(keep::<E>))
@@ -338,11 +410,16 @@ async fn status<E: Engine>(State(shared): Shared<E>) -> Response {
     json(StatusCode::OK, &WithTime { object, time })
 }
 
+fn is_stepped<E>(shared: &ControlState<E>) -> bool {
+    shared
+        .host
+        .as_ref()
+        .is_some_and(|host| host.core().net.time().stands_still())
+}
+
 async fn time_or_running<E: Engine>(shared: &ControlState<E>) -> TimeState {
     match &shared.host {
-        Some(host) if host.core().net.time().stands_still() => {
-            host.time_state().await.unwrap_or_default()
-        }
+        Some(host) if is_stepped(shared) => host.time_state().await.unwrap_or_default(),
         _ => TimeState::default(),
     }
 }
@@ -354,6 +431,9 @@ async fn query_status<E: Engine>(shared: &ControlState<E>) -> ClusterStatus {
     let other_store = shared.other_store();
     let rows = match other_store {
         Some(host) => gateway::rows(host).await,
+        None if is_stepped(shared) => {
+            cluster_status::query_living_nodes(&shared.nodes, shared.engine.desired_states()).await
+        }
         None => cluster_status::query_nodes(&shared.nodes, shared.engine.desired_states()).await,
     };
     let brief = ClusterInfoBrief {
@@ -489,11 +569,25 @@ where
     .await
 }
 
-/// Performs a change in a separate task, so that it is completed even if the client leaves. Its result then goes to the
-/// event log, together with `request`.
-async fn run_change<E: Engine, T: Serialize + Send + 'static, F>(
+/// Performs a change when it has its turn in the journal.
+fn run_change<E: Engine, T: Serialize + Send + 'static, F>(
     shared: &Arc<ControlState<E>>,
     request: String,
+    change: impl FnOnce(Arc<ControlState<E>>, Caller) -> F,
+) -> impl Future<Output = Response>
+where
+    F: Future<Output = Result<T, EngineError>> + Send + 'static,
+{
+    let takes_turn = true;
+    spawn_change(shared, request, takes_turn, change)
+}
+
+/// Performs a change in a separate task, so that it is completed even if the client leaves. Its result then goes to the
+/// event log, together with `request`.
+async fn spawn_change<E: Engine, T: Serialize + Send + 'static, F>(
+    shared: &Arc<ControlState<E>>,
+    request: String,
+    takes_turn: bool,
     change: impl FnOnce(Arc<ControlState<E>>, Caller) -> F,
 ) -> Response
 where
@@ -504,8 +598,12 @@ where
     let _stays = caller.stays_while_held();
     let change = change(shared.clone(), caller.clone());
     let (engine, what) = (shared.engine.clone(), request.clone());
+    let turn = await_turn(shared.host.clone().filter(|_| takes_turn), caller.clone());
     let result = task::spawn(async move {
-        let result = change.await;
+        let result = match turn.await {
+            Ok(_turn) => change.await,
+            Err(error) => Err(error),
+        };
         if caller.has_left() {
             let error = result.as_ref().err().map(EngineError::to_string);
             engine.report(None, Event::ClientLeft { request, error });
@@ -519,6 +617,25 @@ where
         Ok(Err(error)) => engine_error(shared, &error),
         Err(_) => panicked(&what),
     }
+}
+
+/// Call it in the task of the request.
+fn await_turn(
+    host: Option<Arc<dyn NodeHost>>,
+    caller: Caller,
+) -> BoxFuture<'static, Result<Option<Turn>, EngineError>> {
+    let action_id = ACTION_ID.try_with(|id| *id).ok().flatten();
+
+    boxed(async move {
+        match &host {
+            Some(host) if host.core().net.journal().is_kept() => {
+                caller
+                    .wait_for(host.core().net.journal().take_turn(action_id))
+                    .await
+            }
+            _ => Ok(None),
+        }
+    })
 }
 
 /// Returns the response for an error of the engine.
@@ -691,10 +808,10 @@ mod tests {
             engine: engine.clone(),
             host: None,
             nodes: DataClient::observer(NODE_TIMEOUT).expect("a client"),
-            access: Access {
+            access: Arc::new(Access {
                 token: String::new(),
                 members_changed: Box::new(|| {}),
-            },
+            }),
             hosts: AllowedHosts::of(([127, 0, 0, 1], 0).into()),
             tickets: Tickets::default(),
             feed: Feed::default(),
@@ -702,7 +819,8 @@ mod tests {
             listing: messages::Listing::default(),
             followers: output::Followers::default(),
             is_load_wanted: watch::Sender::new(false),
-            is_wipe_tip_taken: AtomicBool::new(false),
+            is_wipe_tip_taken: Arc::default(),
+            replays: mpsc::unbounded_channel().0,
             down: CancellationToken::new(),
             stop: CancellationToken::new(),
         });

@@ -26,6 +26,7 @@ use crate::model::wire::faults::{
 use crate::model::wire::load::{LoadRequest, LoadState};
 use crate::model::wire::log::LogPage;
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
+use crate::model::wire::replay::{BackRequest, SavedScript, WentBack};
 use crate::model::wire::services::{
     Entrance, ExitList, Replaced, Replacement, ServiceList, SignalRequest,
 };
@@ -535,6 +536,17 @@ fn control_document() -> String {
     .rules("The answer to a step comes when the nodes have handled it.")
     .body::<TimeRequest>()
     .ok::<TimeReport>();
+    api.control("goBack", "POST /api/time/back", "Undo the last actions")
+        .rules(
+            "The cluster boots again on its ports, and replays the other actions. Open connections \
+             end. Consecutive requests with the same number in the header `X-Cluster-Action` are \
+             one action. A run that is not repeatable gets 409.",
+        )
+        .body::<BackRequest>()
+        .ok::<WentBack>();
+    api.control("script", "GET /api/script", "The run as a shell script")
+        .rules("A run that is not repeatable gets 409.")
+        .ok::<SavedScript>();
     api.control(
         "entries",
         "GET /api/entries",

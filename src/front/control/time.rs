@@ -8,15 +8,15 @@ use http::StatusCode;
 use crate::base::error_code::ErrorCode;
 use crate::base::task::{BoxFuture, boxed};
 use crate::front::control::{
-    ControlState, Shared, engine_error, error_response, json, query_status, run_change,
+    ControlState, Shared, engine_error, error_response, json, query_status, spawn_change,
     unknown_route, wait,
 };
 use crate::front::views::log_lines::LogStyle;
 use crate::front::views::step::{step_lines, step_sentences};
-use crate::hosts::cluster::host::StepCondition;
-use crate::model::engine::{Engine, EngineError};
+use crate::hosts::cluster::host::{NodeHost, StepCondition};
+use crate::model::engine::{Caller, Engine, EngineError};
 use crate::model::wire::control::NodeState;
-use crate::model::wire::time::TimeRequest;
+use crate::model::wire::time::{TimeReport, TimeRequest};
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::condition::{Condition, POLL_INTERVAL};
 
@@ -56,19 +56,38 @@ pub(super) async fn change<E: Engine>(State(shared): Shared<E>, body: Bytes) -> 
         }
     };
 
-    run_change(&shared, "time".to_owned(), |shared, caller| async move {
-        let detail = request.detail();
-        let until = Until::of(&request, &shared).await?;
-        let condition = until.as_ref().map(|until| until as &dyn StepCondition);
-        let mut report = host.change_time(&caller, request, condition).await?;
+    // A new pace ends the step that has the turn.
+    let takes_turn = !request.sets_pace();
 
-        if let Some(detail) = detail {
-            report.sentences = step_sentences(&report, LogStyle::of(&host.info(), true), detail);
-            report.lines = step_lines(&report.sentences);
-        }
-        Ok(report)
-    })
+    spawn_change(
+        &shared,
+        "time".to_owned(),
+        takes_turn,
+        |shared, caller| async move {
+            let detail = request.detail();
+            let mut report = perform(&shared, &*host, &caller, request).await?;
+
+            if let Some(detail) = detail {
+                report.sentences =
+                    step_sentences(&report, LogStyle::of(&host.info(), true), detail);
+                report.lines = step_lines(&report.sentences);
+            }
+            Ok(report)
+        },
+    )
     .await
+}
+
+pub(super) async fn perform<E: Engine>(
+    shared: &ControlState<E>,
+    host: &dyn NodeHost,
+    caller: &Caller,
+    request: TimeRequest,
+) -> Result<TimeReport, EngineError> {
+    let until = Until::of(&request, shared).await?;
+    let condition = until.as_ref().map(|until| until as &dyn StepCondition);
+
+    host.change_time(caller, request, condition).await
 }
 
 struct Until<'a, E> {

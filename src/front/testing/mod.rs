@@ -27,6 +27,7 @@ use crate::model::recording::Recorder;
 use crate::model::wire::control::{ClusterStatus, NodeAddress};
 use crate::model::wire::faults::{FaultRequest, HealRequest};
 use crate::trials::harness::observer::describe_error;
+use crate::trials::harness::temporary_cluster::PresentHost;
 
 pub use stepping::{TestEntry, TestMessage};
 
@@ -232,7 +233,8 @@ async fn serve(
     };
     // If the test has stopped waiting, `stop` is cancelled, too.
     let _ = report.send(Ok(addresses));
-    let _ = control::serve_host(host.clone(), None, listener, access, stop.clone(), stop).await;
+    let present = tokio::sync::watch::Sender::new(PresentHost::new(host.clone()));
+    let _ = control::serve_host(present, None, listener, access, stop.clone(), stop).await;
     host.stop().await;
 }
 

@@ -8,6 +8,7 @@ use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::client::data::{DataClient, Submitted, WriteOptions};
 use crate::model::faults::target::Target;
+use crate::model::wire::selection::MessageChoice;
 use crate::model::wire::time::{StepDetail, TimePace, TimeReport, TimeRequest};
 
 /// A message between two nodes that is in flight or held.
@@ -93,6 +94,7 @@ impl TestCluster {
 
     /// Delivers a message now, even a held one.
     pub async fn deliver(&self, message: u64) -> Result<Vec<String>, TestClusterError> {
+        let message = MessageChoice::Number(message);
         let detail = StepDetail::Usual;
         let report = self
             .change_time(TimeRequest::Deliver { message, detail })

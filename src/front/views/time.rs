@@ -1,6 +1,9 @@
-//! The text of `cluster time`: the messages in flight, the held ones, and the timers.
+//! The text of `cluster time`: the messages in flight, the held ones, the waiting requests, and the timers.
 
+use crate::base::event::event_text::Lang;
+use crate::model::recording::outcome_text::request_text;
 use crate::model::wire::time::{NodeTimer, TimePace, TimeState, TravellingMessage};
+use crate::model::wire::waiting::RequestSummary;
 
 pub(crate) fn pace_text(pace: TimePace) -> &'static str {
     match pace {
@@ -39,6 +42,19 @@ pub(crate) fn state_text(state: &TimeState, is_verbose: bool) -> String {
         lines.push(format!("and {omitted} more that are held"));
     }
 
+    if !state.requests.is_empty() {
+        lines.push(String::new());
+    }
+    lines.extend(
+        state
+            .requests
+            .iter()
+            .map(|request| format!("{} waits", client_text(request))),
+    );
+    if let Some(omitted @ 1..) = state.omitted_requests {
+        lines.push(format!("and {omitted} more requests"));
+    }
+
     lines.push(String::new());
     lines.extend(state.timers.iter().map(timer_text));
     lines.join("\n")
@@ -57,6 +73,14 @@ fn message_row(message: &TravellingMessage, is_verbose: bool) -> String {
 pub(crate) fn message_text(message: &TravellingMessage, is_verbose: bool) -> String {
     let content = message.content(is_verbose);
     format!("{} → {}: {content}", message.from, message.to)
+}
+
+pub(crate) fn client_text(request: &RequestSummary) -> String {
+    format!(
+        "client → {}: {}",
+        request.node,
+        request_text(&request.call, Lang::En)
+    )
 }
 
 fn timer_text(timer: &NodeTimer) -> String {

@@ -6,6 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::base::shell::CommandLine;
 use crate::base::text::format_count;
 use crate::base::types::{Config, Mode, NodeId, RaftOptions};
 use crate::hosts::cluster::clock::timestamp;
@@ -75,12 +76,28 @@ impl Default for ClusterOptions {
 /// The options that [`ClusterOptions`] cannot gain, because it is released.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct BootExtras {
-    /// The ports that the nodes had before `stop`.
+    /// The ports that the nodes had before `stop`, or those that they should get if they are free.
     pub(crate) earlier_ports: BTreeMap<NodeId, u16>,
     /// Determines the timeouts of the nodes, the losses of links, and the nodes that roles select.
     pub(crate) seed: Option<u64>,
     /// The time is stopped before any node starts.
     pub(crate) is_stopped: bool,
+    /// `up` with those of its flags that shape a run; `None` if something else starts the cluster.
+    pub(crate) up: Option<CommandLine>,
+    /// The cluster repeats the inputs of an earlier one before it takes any other.
+    pub(crate) is_replay: bool,
+}
+
+impl BootExtras {
+    /// Returns the command that starts such a cluster with stopped time.
+    pub(crate) fn up_command(&self) -> Option<CommandLine> {
+        let up = self.up.clone()?.option("time", "stopped");
+
+        Some(match self.seed {
+            Some(seed) => up.option("seed", seed),
+            None => up,
+        })
+    }
 }
 
 /// Why a cluster did not boot. No node is left running.

@@ -113,6 +113,11 @@ pub(crate) trait NodeHost: Send + Sync + 'static {
         boxed(async move { Err(only_real_time()) })
     }
 
+    /// Ends the nodes without a trace, and boots the same cluster on their ports, for a replay.
+    fn boot_again(&self) -> BoxFuture<'_, Result<Arc<dyn NodeHost>, EngineError>> {
+        boxed(async move { Err(only_real_time()) })
+    }
+
     fn log_tails(&self) -> BoxFuture<'_, Result<LogTails, EngineError>> {
         boxed(async move {
             let why = "only the built-in store with one leader shows its log entries; start one with: cluster up";

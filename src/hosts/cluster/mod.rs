@@ -4,7 +4,7 @@
 //! triggers that wait for [`requests`] or [`terms`]. Messages wait in [`holds`], or for their [`time`].
 //! It carries out faults of links itself, and passes those of nodes to its
 //! [`NodeHost`](host::NodeHost). [`acknowledged`] and [`loss_causes`] find and explain lost writes.
-//! [`descriptors`] decides how many connections clients and nodes get.
+//! [`descriptors`] decides how many connections clients and nodes get. The [`journal`] has the inputs of a repeatable run.
 
 pub mod acknowledged;
 pub mod boot;
@@ -17,6 +17,7 @@ pub mod events;
 pub(super) mod faults;
 pub(crate) mod holds;
 pub(crate) mod host;
+pub(crate) mod journal;
 pub(crate) mod keeping;
 pub mod loss_causes;
 pub mod net;

@@ -10,6 +10,7 @@ use crate::base::secrets::Secrets;
 use crate::base::types::{NodeId, Time};
 use crate::hosts::cluster::carried::Carried;
 use crate::hosts::cluster::holds::Holds;
+use crate::hosts::cluster::journal::Journal;
 use crate::hosts::cluster::peer_connection::PeerPool;
 use crate::hosts::cluster::probed_roles::ProbedRoles;
 use crate::hosts::cluster::requests::RequestWatch;
@@ -35,6 +36,7 @@ struct NetworkState {
     changed: Notify,
     faults: RwLock<DeliveryRules>,
     time: ClusterTime,
+    journal: Journal,
     clients: NodeId,
     requests: Arc<RequestWatch>,
     holds: Holds,
@@ -74,6 +76,7 @@ impl Default for Network {
             changed: Notify::new(),
             faults: RwLock::default(),
             time: ClusterTime::default(),
+            journal: Journal::default(),
             clients: NodeId::new(CLIENTS).expect("a name without white space, commas or controls"),
             requests: Arc::default(),
             holds: Holds::default(),
@@ -307,6 +310,10 @@ impl Network {
 
     pub(crate) fn time(&self) -> &ClusterTime {
         &self.0.time
+    }
+
+    pub(crate) fn journal(&self) -> &Journal {
+        &self.0.journal
     }
 
     pub(super) fn with_faults<T>(&self, look: impl FnOnce(&DeliveryRules) -> T) -> T {

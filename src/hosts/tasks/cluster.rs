@@ -29,6 +29,7 @@ use crate::hosts::tasks::node_task::{self, RunningNode};
 use crate::hosts::tasks::pause::NodePause;
 use crate::hosts::tasks::setup::{EventSink, NodeContext, NodeSetup, PeerUrls};
 use crate::hosts::tasks::slot::{Slot, SlotState, recover_disk};
+use crate::hosts::tasks::time::Predecessor;
 use crate::model::engine::{Caller, Engine, EngineError};
 use crate::model::faults::DeliveryRules;
 use crate::model::wire::control::ClusterInfo;
@@ -81,11 +82,22 @@ impl Cluster {
         options: ClusterOptions,
         extras: BootExtras,
     ) -> Result<Arc<Cluster>, BootError> {
+        Cluster::boot_after(None, options, extras).await
+    }
+
+    pub(super) async fn boot_after(
+        mut predecessor: Option<Predecessor>,
+        options: ClusterOptions,
+        extras: BootExtras,
+    ) -> Result<Arc<Cluster>, BootError> {
         let layout = ClusterLayout::from_options(&options)?;
         let count = layout.nodes.len();
         let budget = Budget::reserve(count, options.data_dir.is_some())?;
         let mut rng = Rng::new(random_seed()?);
-        let info = info(&options, rng.draw());
+        let mut info = info(&options, rng.draw());
+        if let Some(predecessor) = &predecessor {
+            info.nonce.clone_from(&predecessor.nonce);
+        }
         // With this bit, all ids have the same number of digits, and so take the same time under a bandwidth limit.
         let identity = layout.cluster.unwrap_or_else(|| rng.id() | 1 << 52);
 
@@ -111,6 +123,10 @@ impl Cluster {
             let events = &core.events;
             events.expect_facts(&options);
             events.follow_time(core.net.time());
+            let has_directory = options.data_dir.is_some();
+            core.net
+                .journal()
+                .open(weak_self.clone(), &extras, has_directory);
             events
                 .acknowledged()
                 .set_mode(options.mode, layout.mode, count);
@@ -156,7 +172,13 @@ impl Cluster {
 
         let nodes = layout.nodes.iter().enumerate();
         let ports = nodes.map(|(position, id)| {
-            reserve_node_port(&cluster.options, &cluster.extras, id, position)
+            let inherited = predecessor
+                .as_mut()
+                .and_then(|earlier| earlier.ports.remove(id));
+            inherited.map_or_else(
+                || reserve_node_port(&cluster.options, &cluster.extras, id, position),
+                Ok,
+            )
         });
         // Ports are reserved before disks are created. Otherwise a failed boot would leave some disks behind, and the
         // next boot would take the others for lost.
@@ -208,6 +230,7 @@ impl Cluster {
         }
         let are_all_readable = unreadable.is_empty();
         for (id, error) in unreadable {
+            self.core.net.time().set_dead(id, true);
             let why = self.mark_unreadable(id, &error);
             let cannot_start = true;
             self.report(Some(id.clone()), Event::DiskFailed { why, cannot_start });
@@ -332,6 +355,7 @@ impl Cluster {
 
         // A reader of the first events looks at the state of the node.
         slot.set_desired(true);
+        self.core.net.time().set_dead(id, false);
         let mut first_events = Vec::from_iter(occasion);
         first_events.push(Event::Listening {
             url: slot.url.clone(),

@@ -147,6 +147,7 @@ impl Cluster {
 
         // End the node, and reserve its port at once, so that no other process takes it.
         let disk = node.kill().await;
+        self.core.net.time().set_dead(id, true);
         if let Some(event) = occasion {
             self.core.events.add_timed(Some(id.clone()), event, timing);
         }
@@ -205,6 +206,7 @@ impl Cluster {
         *slot.crash() = Some(why.clone());
         self.core.end_pause_of_killed(id);
         let disk = node.kill().await;
+        self.core.net.time().set_dead(id, true);
         let reserved = ReservedPort::for_dead_node(slot.address)
             .await
             .unwrap_or_default();

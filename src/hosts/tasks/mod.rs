@@ -22,6 +22,7 @@ mod membership;
 pub mod node_task;
 pub mod pause;
 mod peer_sender;
+mod pending;
 pub mod setup;
 mod slot;
 pub(crate) mod task_host;

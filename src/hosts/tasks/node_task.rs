@@ -1,7 +1,7 @@
 //! The task of a node. Its loop waits for inputs, steps the [`Node`] with a limited number of them, persists the
 //! records of all these steps in one write, and only then sends messages and replies. [`driver`] has the exception.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::future::Future;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
@@ -24,25 +24,26 @@ use crate::hosts::cluster::clock::Clock;
 use crate::hosts::cluster::events::EventLog;
 use crate::hosts::cluster::loss_causes::AcknowledgedWrite;
 use crate::hosts::cluster::requests::WatchedRequest;
+use crate::hosts::cluster::time::WaitingRequest;
 use crate::hosts::tasks::crash::PanicGuard;
 use crate::hosts::tasks::disk_writer::{DiskRetry, DiskWriter};
 use crate::hosts::tasks::group_commit::WriteGroup;
 use crate::hosts::tasks::http;
 use crate::hosts::tasks::pause::NodePause;
+use crate::hosts::tasks::pending::{Awaited, PendingRequests};
 use crate::hosts::tasks::setup::{NodeContext, NodeSetup};
 use crate::hosts::tasks::time::{NodeOutlook, Timers, await_idle};
 use crate::hosts::tasks::transport::Transport;
 use crate::hosts::tasks::view::{ReadView, SharedView};
-use crate::model::engine::{Caller, EngineError};
+use crate::model::engine::Caller;
 use crate::model::recording::{NodeRecorder, OpenOperation, WriteCounters};
-use crate::model::wire::time::WriteAnswer;
 use crate::model::wire::triggers::Moment;
 use crate::replica::disk::{Disk, DiskError};
 use crate::replica::driver::{self, Host};
 use crate::replica::kv::Preconditions;
 use crate::replica::protocol::notes::Note;
 use crate::replica::protocol::{
-    DurableState, Input, MemberChange, Message, MessageKind, Node, Output, Reply, RequestId,
+    Body, DurableState, Input, MemberChange, Message, MessageKind, Node, Output, Reply, RequestId,
     Snapshot, WalOp, WriteOp, find_lost_writes,
 };
 
@@ -119,7 +120,7 @@ pub(super) fn start_reporting(
         spare_output: Output::default(),
         recorder,
         waiting_steps: Vec::new(),
-        declined: None,
+        last_reason: None,
     };
 
     // The disk may have been replaced while the node was dead.
@@ -238,6 +239,7 @@ impl RunningNode {
     pub fn confirm_leadership(&self) -> impl Future<Output = Reply> + use<> {
         ask(self.inbox(), |reply_to| TaskInput::Read {
             operation: None,
+            shown: None,
             reply_to,
         })
     }
@@ -297,6 +299,7 @@ pub(super) enum TaskInput {
     /// A client's linearizable read.
     Read {
         operation: Option<Arc<OpenOperation>>,
+        shown: Option<Arc<WaitingRequest>>,
         reply_to: oneshot::Sender<Reply>,
     },
     ChangeMembership {
@@ -369,8 +372,8 @@ pub(super) struct ClientWrite {
     /// Present if a trigger may inject a fault during this request.
     pub(super) watched: Option<Arc<WatchedRequest>>,
     pub(super) operation: Option<Arc<OpenOperation>>,
-    /// The client does not wait, so a step reports the answer.
-    pub(super) is_detached: bool,
+    /// Present while the time stands still.
+    pub(super) shown: Option<Arc<WaitingRequest>>,
     pub(super) reply_to: oneshot::Sender<Reply>,
 }
 
@@ -412,61 +415,6 @@ fn reject(input: TaskInput) {
     }
 }
 
-/// The key of a write, and the beginning of its value unless it deletes the key.
-type WritePreview = (Key, Option<Box<str>>);
-
-/// Clients that wait for the reply to a request.
-#[derive(Default)]
-struct PendingRequests {
-    /// With a preview if the request is a write.
-    clients: BTreeMap<RequestId, (oneshot::Sender<Reply>, Option<WritePreview>)>,
-    /// The writes whose answers a step reports.
-    detached: BTreeMap<RequestId, WritePreview>,
-    /// The requests whose replies get their place in the recording here.
-    operations: BTreeMap<RequestId, Arc<OpenOperation>>,
-    next_request: u64,
-}
-
-impl PendingRequests {
-    fn register(
-        &mut self,
-        reply_to: oneshot::Sender<Reply>,
-        write: Option<WritePreview>,
-    ) -> RequestId {
-        self.next_request += 1;
-        let request = RequestId(self.next_request);
-        self.clients.insert(request, (reply_to, write));
-        request
-    }
-
-    fn record(&mut self, request: RequestId, operation: Option<Arc<OpenOperation>>) {
-        if let Some(operation) = operation {
-            self.operations.insert(request, operation);
-        }
-    }
-
-    /// Registers a request that the cluster sent for `caller`. Returns `None` if the request must not be executed,
-    /// because its client closed its connection while this node was paused or waited for its disk.
-    fn register_unless_abandoned(
-        &mut self,
-        caller: &Caller,
-        reply_to: oneshot::Sender<Reply>,
-    ) -> Option<RequestId> {
-        if reply_to.is_closed() {
-            return None;
-        }
-
-        // The client has left, but the cluster still waits for a reply.
-        if caller.has_left() {
-            let reason = EngineError::Abandoned.to_string();
-            let _ = reply_to.send(Reply::Unavailable { reason });
-            return None;
-        }
-
-        Some(self.register(reply_to, None))
-    }
-}
-
 struct NodeTask {
     node: Node,
     disk_id: DiskId,
@@ -495,8 +443,8 @@ struct NodeTask {
     spare_output: Output,
     recorder: Option<NodeRecorder>,
     waiting_steps: Vec<oneshot::Sender<NodeOutlook>>,
-    /// Why the protocol has rejected or ignored a message since the last outlook.
-    declined: Option<Reason>,
+    /// What the next outlook says of the last message.
+    last_reason: Option<Reason>,
 }
 
 /// Returns all writes that `node` held up to `last`, to report them after its disk was lost.
@@ -613,33 +561,20 @@ impl NodeTask {
             recorder.finish(&self.node);
         }
         self.transport.abort();
-        self.abandon_detached_writes("the node went down");
+        self.pending
+            .report_failure("the node went down", &self.node, self.context.net.time());
     }
 
     fn answer_step(&mut self) {
         for step in self.waiting_steps.drain(..) {
             let mut outlook = NodeOutlook::of(&self.node, self.pending.clients.len());
-            outlook.declined = self.declined.take();
+            outlook.reason = self.last_reason.take();
             if self.has_failed {
                 outlook.deadline = Some(self.retry.due());
             }
 
             // Sending fails only if the step has given up.
             let _ = step.send(outlook);
-        }
-    }
-
-    fn report_answer(&self, (key, value): WritePreview, reply: &Reply) {
-        let answer = WriteAnswer::new(&self.node.config().id, key, value.map(String::from), reply);
-        self.context.net.time().note_answer(answer);
-    }
-
-    fn abandon_detached_writes(&mut self, reason: &str) {
-        let reason = reason.to_owned();
-        let unknown = Reply::Unknown { reason };
-
-        for write in std::mem::take(&mut self.pending.detached).into_values() {
-            self.report_answer(write, &unknown);
         }
     }
 
@@ -738,6 +673,10 @@ impl NodeTask {
         // only this order numbers and records the messages of a step without a race.
         self.spare_output = effects.release(self);
         self.report_batch(log_change);
+        if self.context.clock.stands_still() {
+            self.pending
+                .list_waiting(&self.node.config().id, self.context.net.time());
+        }
         for (peer, response) in batch.responses {
             // Sending fails only if the peer has closed its connection.
             let _ = peer.send(response);
@@ -775,7 +714,7 @@ impl NodeTask {
             notes: self.node.take_notes(),
         };
         if is_stepped {
-            self.remember_declined(&batch.news.notes);
+            self.tell_debugger(&batch);
         }
 
         if let Some(recorder) = &mut self.recorder {
@@ -789,12 +728,30 @@ impl NodeTask {
         batch
     }
 
-    fn remember_declined(&mut self, notes: &[Note]) {
-        for note in notes {
-            if let Note::Declined(reason) = note {
-                self.declined = Some(reason.clone());
+    /// Says what has become of the last message, and which heartbeats a read waits for.
+    fn tell_debugger(&mut self, batch: &Batch) {
+        let Output {
+            replies, messages, ..
+        } = &batch.output;
+        let answers_client = replies.iter().any(|(_, reply)| *reply == Reply::ReadReady);
+        let answers_follower = messages
+            .iter()
+            .any(|(_, message)| matches!(message.body, Body::ReadIndexResponse { .. }));
+        if answers_client || answers_follower {
+            self.last_reason = Some(Reason::ConfirmsRead);
+        } else {
+            for note in &batch.news.notes {
+                if let Note::Declined(reason) = note {
+                    self.last_reason = Some(reason.clone());
+                }
             }
         }
+
+        let last_seq = self.node.last_seq_before_reads();
+        self.context
+            .net
+            .time()
+            .set_last_seq_before_reads(&self.node.config().id, last_seq);
     }
 
     /// Reports events and facts in the order in which they happened, and leaves `news` empty.
@@ -847,10 +804,11 @@ impl NodeTask {
             TaskInput::Write(write) => self.handle_write(now, write, batch),
             TaskInput::Read {
                 operation,
+                shown,
                 reply_to,
             } => {
-                let request = self.pending.register(reply_to, None);
-                self.pending.record(request, operation);
+                let request = self.pending.register(reply_to, Awaited::Read);
+                self.pending.share(request, operation, shown);
                 self.step(now, Input::Read { request }, None, batch);
             }
 
@@ -929,13 +887,10 @@ impl NodeTask {
             WriteOp::Put(value) => Some(AcknowledgedWrite::preview(value)),
             WriteOp::Delete | WriteOp::Invalid => None,
         };
-        let preview = (write.key.clone(), value);
-        let detached = write.is_detached.then(|| preview.clone());
-        let request = self.pending.register(write.reply_to, Some(preview));
-        self.pending.record(request, write.operation.clone());
-        if let Some(preview) = detached {
-            self.pending.detached.insert(request, preview);
-        }
+        let awaited = Awaited::Write(write.key.clone(), value);
+        let request = self.pending.register(write.reply_to, awaited);
+        self.pending
+            .share(request, write.operation.clone(), write.shown);
 
         let last_before = self.node.log().last_index();
         let input = Input::Write {
@@ -1130,7 +1085,8 @@ impl NodeTask {
         let cannot_start = false;
         self.emit(Event::DiskFailed { why, cannot_start });
 
-        self.abandon_detached_writes(&reason);
+        self.pending
+            .report_failure(&reason, &self.node, self.context.net.time());
         let unknown = Reply::Unknown { reason };
         for (peer, _) in responses {
             let _ = peer.send(PeerReply::DiskFailed);
@@ -1208,26 +1164,27 @@ impl Host for NodeTask {
     }
 
     fn reply(&mut self, request: RequestId, reply: Reply) {
-        let Some((client, write)) = self.pending.clients.remove(&request) else {
+        let Some((client, awaited)) = self.pending.clients.remove(&request) else {
             return;
         };
 
         self.end_operation(request);
-        if let Some(write) = self.pending.detached.remove(&request) {
-            self.report_answer(write, &reply);
-        }
+        let time = self.context.net.time();
+        let is_abandoned = self.pending.report_reply(request, &reply, &self.node, time);
 
-        let applied = match &reply {
-            Reply::Applied { version, .. } => write.map(|(key, value)| AcknowledgedWrite {
-                entry: version.clone(),
-                key,
-                value,
-            }),
+        let applied = match (&reply, awaited) {
+            (Reply::Applied { version, .. }, Awaited::Write(key, value)) => {
+                Some(AcknowledgedWrite {
+                    entry: version.clone(),
+                    key,
+                    value,
+                })
+            }
             _ => None,
         };
 
         // A write counts as acknowledged only if its client still waits for the reply.
-        let client_waits = client.send(reply).is_ok();
+        let client_waits = !is_abandoned && client.send(reply).is_ok();
         if client_waits {
             self.acknowledged.extend(applied);
         }

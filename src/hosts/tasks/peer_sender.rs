@@ -24,6 +24,7 @@ use crate::base::task;
 use crate::base::types::{Mode, NodeId, Role};
 use crate::hosts::cluster::clock::Clock;
 use crate::hosts::cluster::holds::Held;
+use crate::hosts::cluster::journal::Unrepeatable;
 use crate::hosts::cluster::net::{Network, Transmission};
 use crate::hosts::cluster::peer_connection::{NoResponse, PeerConnection};
 use crate::hosts::cluster::time::{Blocker, Envelope, Ticket, TicketId, TicketState};
@@ -463,7 +464,11 @@ impl PeerSender {
         if let Some(record) = &record {
             record.arrive();
         }
-        let posted = self.connection.post(kind, body).await;
+        let posted = if self.context.net.time().is_known_dead(&self.to) {
+            Err(NoResponse::Refused)
+        } else {
+            self.connection.post(kind, body).await
+        };
 
         if let Some(record) = record {
             let status = match posted {
@@ -479,7 +484,10 @@ impl PeerSender {
                 Ok((StatusCode::SERVICE_UNAVAILABLE, _)) => arrival.fail(Reason::DiskFailed),
                 Ok(_) => {}
                 Err(NoResponse::Refused | NoResponse::Broken) => arrival.fail(Reason::ReceiverDown),
-                Err(NoResponse::Other) => arrival.fail(Reason::RealTimeout),
+                Err(NoResponse::Other) => {
+                    arrival.fail(Reason::RealTimeout);
+                    self.context.net.journal().end(Unrepeatable::RealTimeout);
+                }
             }
         }
 

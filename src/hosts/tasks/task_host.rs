@@ -168,6 +168,10 @@ impl NodeHost for Cluster {
         boxed(async move { self.carry_out(caller, request, condition).await })
     }
 
+    fn boot_again(&self) -> BoxFuture<'_, Result<Arc<dyn NodeHost>, EngineError>> {
+        boxed(async move { Ok(self.replace().await? as Arc<dyn NodeHost>) })
+    }
+
     fn log_tails(&self) -> BoxFuture<'_, Result<LogTails, EngineError>> {
         boxed(async move { Ok(self.read_log_tails().await) })
     }

@@ -733,7 +733,7 @@ struct Shared {
     start: Instant,
     /// In milliseconds since 1970.
     started_at: u64,
-    words: Box<Words>,
+    words: Arc<Words>,
     keeps_inputs: bool,
     /// Messages and operations that are not in `recording` yet.
     messages: Inbox<AnyMessage>,
@@ -781,7 +781,7 @@ pub(crate) struct LaterHeaderFields {
 impl Recorder {
     /// Starts a recording of at most `limit` bytes. `words` puts events into words.
     pub fn new(limit: usize, words: impl Fn(&Event) -> String + Send + Sync + 'static) -> Recorder {
-        Recorder::start(limit, false, words)
+        Recorder::start(limit, false, Arc::new(words))
     }
 
     /// The same, but also records the inputs of all nodes.
@@ -789,7 +789,7 @@ impl Recorder {
         limit: usize,
         words: impl Fn(&Event) -> String + Send + Sync + 'static,
     ) -> Recorder {
-        Recorder::start(limit, true, words)
+        Recorder::start(limit, true, Arc::new(words))
     }
 
     /// Sets the language of faults, causes of losses and operations.
@@ -802,16 +802,19 @@ impl Recorder {
         self.read(|recording| recording.lang)
     }
 
-    fn start(
-        limit: usize,
-        keeps_inputs: bool,
-        words: impl Fn(&Event) -> String + Send + Sync + 'static,
-    ) -> Recorder {
+    /// Starts another recording with the same settings.
+    pub(crate) fn start_another(&self) -> Recorder {
+        let limit = self.read(|recording| recording.limit);
+
+        Recorder::start(limit, self.0.keeps_inputs, self.0.words.clone()).in_language(self.lang())
+    }
+
+    fn start(limit: usize, keeps_inputs: bool, words: Arc<Words>) -> Recorder {
         let since = SystemTime::now().duration_since(UNIX_EPOCH);
         Recorder(Arc::new(Shared {
             start: Instant::now(),
             started_at: since.map_or(0, |since| since.as_millis() as u64),
-            words: Box::new(words),
+            words,
             keeps_inputs,
             messages: Inbox::default(),
             operations: Inbox::default(),
@@ -1002,7 +1005,7 @@ impl Recorder {
         explained: &[ExplainedLoss],
     ) {
         let lang = self.lang();
-        let mut text = lang.with_virtual_duration(&record.event, timing.for_us, &self.0.words);
+        let mut text = lang.with_virtual_duration(&record.event, timing.for_us, &*self.0.words);
         if let Some(description) =
             self.read(|recording| recording.fault_kinds.french(&record.event))
         {

@@ -1,9 +1,14 @@
 //! One sentence for what has become of a message, or of a timer. A step prints it, and the recording keeps it.
+//! A request has a few words.
 
 use crate::base::event::event_text::{Lang, say};
 use crate::base::event::message_outcome::{MessageOutcome, Reason};
+use crate::base::text::clean;
 use crate::base::types::NodeId;
+use crate::base::value::Key;
+use crate::model::recording::shorten;
 use crate::model::wire::time::TravellingMessage;
+use crate::model::wire::waiting::CallSummary;
 
 pub(crate) fn outcome_text(
     message: &TravellingMessage,
@@ -84,6 +89,11 @@ pub(super) fn reason_text(
             lang,
             "it was sent before {from} died",
             "envoyé avant la mort de {from}"
+        ),
+        Reason::ConfirmsRead => say!(
+            lang,
+            "it confirms a linearizable read",
+            "cela confirme une lecture linéarisable"
         ),
 
         Reason::StaleLeader { term, current_term }
@@ -215,4 +225,27 @@ pub(crate) fn timer_text(node: &NodeId, lang: Lang) -> String {
         "a timer of {node} expires",
         "un délai de {node} expire"
     )
+}
+
+pub(crate) fn request_text(call: &CallSummary, lang: Lang) -> String {
+    clean(&match call {
+        CallSummary::Write { key, value } => write_text(key, value.as_deref()),
+        CallSummary::Read { key } => read_text(key.as_ref(), lang),
+    })
+}
+
+pub(crate) fn write_text(key: &Key, value: Option<&str>) -> String {
+    let key = shorten(key.as_str());
+
+    match value {
+        Some(value) => format!("put {key} = {value}"),
+        None => format!("delete {key}"),
+    }
+}
+
+pub(crate) fn read_text(key: Option<&Key>, lang: Lang) -> String {
+    match key {
+        Some(key) => format!("get {}", shorten(key.as_str())),
+        None => say!(lang, "a linearizable read", "une lecture linéarisable"),
+    }
 }

@@ -9,7 +9,8 @@ use crate::base::value::{Key, Value};
 /// Marks requests of tools that only observe the cluster. Faults between clients and nodes do not affect them.
 pub const OBSERVER_HEADER: &str = "x-cluster-observer";
 
-/// While the time is stopped, the leader answers a write with this header at once, with 202. A step reports the result.
+/// While the time is stopped, a node answers a write or a waiting read with this header at once, with 202. A step
+/// reports the result.
 pub(crate) const NO_WAIT_HEADER: &str = "x-cluster-no-wait";
 
 /// Marks the requests of our own load, so that a recording can tell them from those of people.

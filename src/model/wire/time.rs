@@ -3,18 +3,21 @@
 //! All spans are in microseconds of the cluster's time.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::base::event::message_outcome::{MessageOutcome, Reason};
 use crate::base::rng::mix;
 use crate::base::types::NodeId;
-use crate::base::value::Key;
 use crate::model::wire::log::LogItem;
-use crate::replica::protocol::Reply;
+use crate::model::wire::selection::{MessageChoice, RequestSelection};
+use crate::model::wire::waiting::{ReadAnswer, RequestSummary, WriteAnswer};
 
 /// A step with conditions gives up after this many election timeouts.
 pub(crate) const UNTIL_HORIZON: u32 = 100;
+
+pub(crate) const MAX_STEP: Duration = Duration::from_secs(600);
 
 /// How the time of a cluster passes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,6 +62,15 @@ pub(crate) struct TimeState {
     /// The virtual time of each active fault by its name, and of each node since its last start or kill.
     #[serde(default)]
     pub(crate) periods: BTreeMap<String, Period>,
+    /// The oldest 200 requests of clients that wait at a node. It is empty while the time runs.
+    #[serde(default)]
+    pub(crate) requests: Vec<RequestSummary>,
+    /// The number of further requests. A cluster before version 0.6.0 lacks this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) omitted_requests: Option<usize>,
+    /// Whether the run is repeatable, and has an action that `POST /api/time/back` can undo.
+    #[serde(default)]
+    pub(crate) can_go_back: bool,
 }
 
 /// How long a fault or the state of a node has lasted, in virtual time.
@@ -77,6 +89,11 @@ impl TimeState {
     /// Whether an older program runs the cluster, which knows only plain steps, single drops and `expire`.
     pub(crate) fn is_of_older_cluster(&self) -> bool {
         self.omitted_held.is_none()
+    }
+
+    /// Whether the program of the cluster has a journal, selections of messages, and reads that do not wait.
+    pub(crate) fn knows_journal(&self) -> bool {
+        self.omitted_requests.is_some()
     }
 
     /// Returns `None` while time runs, because the timestamps of faults and nodes then tell the same.
@@ -107,7 +124,7 @@ pub(crate) struct TravellingMessage {
     pub(crate) to: NodeId,
     /// Its content in a few words.
     pub(crate) text: String,
-    /// Whether it is a heartbeat, a ping of a leader, or the answer to one of these.
+    /// Whether it is a heartbeat, a ping of a leader, or the answer to one of these, and no read waits for it.
     pub(crate) is_idle: bool,
     /// How long its whole way takes, in microseconds.
     pub(crate) takes_us: u64,
@@ -175,19 +192,24 @@ pub(crate) enum TimeRequest {
     },
     /// Loses messages: all of them, or none if a number is unknown.
     Drop {
-        /// The number of the message.
-        message: u64,
+        /// The message.
+        message: MessageChoice,
         /// The numbers of further messages.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         also: Vec<u64>,
     },
     /// Delivers a message now, even a held one. The time does not move.
     Deliver {
-        /// The number of the message.
-        message: u64,
+        /// The message.
+        message: MessageChoice,
         /// Which messages the answer reports.
         #[serde(default)]
         detail: StepDetail,
+    },
+    /// Lets the client of a waiting request give up. The request may still take effect.
+    Abandon {
+        /// The request.
+        request: RequestSelection,
     },
     /// Moves the clock of a node to the end of its election timeout.
     Expire {
@@ -216,6 +238,22 @@ impl TimeRequest {
         }
     }
 
+    pub(crate) fn step_for(span_us: u64, detail: StepDetail) -> TimeRequest {
+        TimeRequest::Step {
+            for_us: Some(span_us),
+            until: Vec::new(),
+            detail,
+        }
+    }
+
+    /// Returns the duration of a step that has one.
+    pub(crate) fn span_us(&self) -> Option<u64> {
+        match self {
+            TimeRequest::Step { for_us, .. } => *for_us,
+            _ => None,
+        }
+    }
+
     pub(crate) fn expire(node: NodeId) -> TimeRequest {
         let detail = StepDetail::Usual;
         TimeRequest::Expire { node, detail }
@@ -225,7 +263,7 @@ impl TimeRequest {
     pub(crate) fn drop_all(numbers: &[u64]) -> Option<TimeRequest> {
         let (first, others) = numbers.split_first()?;
         Some(TimeRequest::Drop {
-            message: *first,
+            message: MessageChoice::Number(*first),
             also: others.to_vec(),
         })
     }
@@ -236,10 +274,20 @@ impl TimeRequest {
             TimeRequest::Step { detail, .. }
             | TimeRequest::Deliver { detail, .. }
             | TimeRequest::Expire { detail, .. } => Some(*detail),
-            TimeRequest::Stop | TimeRequest::Slow | TimeRequest::Run | TimeRequest::Drop { .. } => {
-                None
-            }
+            TimeRequest::Stop
+            | TimeRequest::Slow
+            | TimeRequest::Run
+            | TimeRequest::Drop { .. }
+            | TimeRequest::Abandon { .. } => None,
         }
+    }
+
+    /// Such a request ends a step that is under way.
+    pub(crate) fn sets_pace(&self) -> bool {
+        matches!(
+            self,
+            TimeRequest::Stop | TimeRequest::Slow | TimeRequest::Run
+        )
     }
 }
 
@@ -281,12 +329,15 @@ pub(crate) struct TimeReport {
     /// Whether the step has given up before a change, or before its conditions held.
     #[serde(default)]
     pub(crate) has_given_up: bool,
+    /// Only a step with `passed_us` as its duration repeats this one.
+    #[serde(skip)]
+    pub(crate) equals_span: bool,
     #[serde(skip)]
     pub(crate) fault_ends_in_us: Option<u64>,
     /// The conditions of `until` that do not hold, in words; missing if all hold.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) unmet: Option<String>,
-    /// What has become of messages and of writes without a waiting client, also between the last step and this one.
+    /// What has become of messages and of requests that waited, also between the last step and this one.
     #[serde(default)]
     pub(crate) events: Vec<StepEvent>,
     /// The number of further such events. A step reports 500 messages.
@@ -297,6 +348,9 @@ pub(crate) struct TimeReport {
     /// The further messages that it has dropped.
     #[serde(default)]
     pub(crate) also_dropped: Vec<TravellingMessage>,
+    /// The request of a client that it has abandoned.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) abandoned: Option<RequestSummary>,
     /// What a step or an ended timeout has changed, in lines for people.
     pub(crate) lines: Vec<String>,
     /// The same lines, each with its time apart from its text.
@@ -345,7 +399,7 @@ pub(crate) struct TimedChange {
     pub(crate) items: Vec<LogItem>,
 }
 
-/// What has become of a message or of a write.
+/// What has become of a message or of a request.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
@@ -376,63 +430,8 @@ pub(crate) enum EventSubject {
         #[cfg_attr(test, schemars(with = "serde_json::Map<String, serde_json::Value>"))]
         reason: Reason,
     },
-    /// The answer to a write whose client does not wait.
+    /// The response to a write that has waited, or whose client does not wait.
     Answer(WriteAnswer),
-}
-
-/// The answer to a write whose client does not wait.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(crate) struct WriteAnswer {
-    /// The node that took the write.
-    pub(crate) node: NodeId,
-    /// The key of the write.
-    #[cfg_attr(test, schemars(with = "String"))]
-    pub(crate) key: Key,
-    /// The beginning of the value; null for a delete.
-    pub(crate) value: Option<String>,
-    /// What the client would have learned.
-    pub(crate) outcome: WriteResult,
-    /// Why the write was not acknowledged, in words; empty if it was.
-    pub(crate) why: String,
-}
-
-/// What a client learns of its write.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum WriteResult {
-    Acknowledged,
-    Refused,
-    Unknown,
-}
-
-impl WriteAnswer {
-    pub(crate) fn new(
-        node: &NodeId,
-        key: Key,
-        value: Option<String>,
-        reply: &Reply,
-    ) -> WriteAnswer {
-        use WriteResult::*;
-
-        let (outcome, why) = match reply {
-            Reply::Applied { .. } => (Acknowledged, ""),
-            Reply::NotLeader { .. } => (Refused, "the node is not the leader"),
-            Reply::NoSuchKey => (Refused, "there is no such key"),
-            Reply::PreconditionFailed { .. } => (Refused, "its precondition failed"),
-            Reply::IdempotencyKeyReused => (Refused, "another write has used its idempotency key"),
-            Reply::Unavailable { reason } => (Refused, reason.as_str()),
-            Reply::Unknown { reason } => (Unknown, reason.as_str()),
-            _ => (Unknown, "the node sent an unexpected reply"),
-        };
-
-        WriteAnswer {
-            node: node.clone(),
-            key,
-            value,
-            outcome,
-            why: why.to_owned(),
-        }
-    }
+    /// The response to a linearizable read that has waited.
+    Read(ReadAnswer),
 }

@@ -227,6 +227,14 @@ impl Node {
         self.end_round_if_answered(now);
     }
 
+    /// Returns the last message before the oldest read that waits at this leader. Responses to later ones can confirm it.
+    pub(crate) fn last_seq_before_reads(&self) -> Option<u64> {
+        let RoleState::Leader(leader) = &self.state else {
+            return None;
+        };
+        leader.reads.waiting.front().map(|read| read.seq)
+    }
+
     /// Returns whether this leader has committed every write that was acknowledged before the oldest read arrived.
     fn is_oldest_read_confirmed(&self) -> bool {
         let RoleState::Leader(leader) = &self.state else {

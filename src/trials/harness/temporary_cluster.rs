@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
@@ -14,6 +15,7 @@ use crate::client::registry::{StateFile, StateFileLock};
 use crate::hosts::cluster::StartError;
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::wire::control::ClusterStatus;
+use crate::model::wire::log::LogPosition;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::visible::Visible;
 use crate::trials::harness::cluster_observation::ClusterObservation;
@@ -44,12 +46,32 @@ pub(crate) fn own_failover(store: Option<&StoreInfo>) -> Option<Duration> {
     store.client().map(|_| store.failover())
 }
 
+/// The host that a control server serves now. `time back` replaces it.
+pub(crate) struct PresentHost {
+    pub(crate) host: Arc<dyn NodeHost>,
+    /// The log before this position repeats that of an earlier host.
+    pub(crate) replayed: LogPosition,
+}
+
+impl PresentHost {
+    pub(crate) fn new(host: Arc<dyn NodeHost>) -> PresentHost {
+        let replayed = LogPosition::default();
+        PresentHost { host, replayed }
+    }
+
+    pub(crate) fn after_replay(host: Arc<dyn NodeHost>) -> PresentHost {
+        let replayed = host.core().events.end();
+        PresentHost { host, replayed }
+    }
+}
+
 pub(crate) struct TemporaryCluster {
     pub(crate) control: ControlClient,
     pub(crate) state: StateFile,
     /// Present if other commands can find the cluster.
     pub(crate) _name_lock: Option<Arc<StateFileLock>>,
     pub(crate) cluster: Arc<dyn NodeHost>,
+    pub(crate) present: watch::Receiver<PresentHost>,
     pub(crate) stop: CancellationToken,
     pub(crate) server: JoinHandle<std::io::Result<()>>,
 }
@@ -57,6 +79,14 @@ pub(crate) struct TemporaryCluster {
 impl TemporaryCluster {
     pub(crate) fn host(&self) -> &dyn NodeHost {
         &*self.cluster
+    }
+
+    /// Takes over the host that has replaced this one, if any has. Returns where the new part of its log begins.
+    pub(crate) fn follow_replay(&mut self) -> LogPosition {
+        let present = self.present.borrow_and_update();
+
+        self.cluster = present.host.clone();
+        present.replayed
     }
 
     /// Returns the text of the recording, if the run is drawn.

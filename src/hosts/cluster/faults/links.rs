@@ -5,12 +5,14 @@ use crate::base::types::NodeId;
 use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::faults::nodes::check_burst;
 use crate::hosts::cluster::faults::{FaultContext, NewFault};
+use crate::hosts::cluster::journal::Outcome;
 use crate::model::engine::EngineError;
 use crate::model::faults::partitions::BlockedLinks;
 use crate::model::faults::target::Target;
 use crate::model::faults::{
     self, DeliveryRules, Fault, Hold, Link, LinkFault, fault_text, of_nodes,
 };
+use crate::model::journal::Input;
 use crate::model::wire::faults::{ActiveFault, Healed, HoldState};
 
 const LATER_PASS: &str = "; later messages pass";
@@ -119,6 +121,9 @@ impl ClusterCore {
             registered.active.description += LATER_PASS;
             self.fault_registry.update(&registered);
             self.report_injected(&registered.active);
+            self.net
+                .journal()
+                .add(Input::LetPass(name.to_owned()), Outcome::CHANGED);
         }
         Ok(state)
     }
@@ -170,8 +175,7 @@ impl ClusterCore {
         b: &Target,
         by: &str,
     ) -> Result<Healed, EngineError> {
-        let seed = self.seeds().draw();
-        let resolver = self.resolver(seed).await?;
+        let resolver = self.resolver(self.next_seed()).await?;
         let (a, b) = (resolver.clone().node(a)?, resolver.node(b)?);
         if a == b {
             return Err(EngineError::InvalidRequest(format!(

@@ -14,11 +14,13 @@ use crate::base::types::NodeId;
 use crate::base::types::Time;
 use crate::hosts::cluster::clock::rfc3339;
 use crate::hosts::cluster::core::ClusterCore;
+use crate::hosts::cluster::journal::{Outcome, Unrepeatable};
 use crate::hosts::cluster::time::as_micros;
 use crate::model::engine::{Caller, DesiredState, EngineError};
 use crate::model::faults::prediction::Prediction;
 use crate::model::faults::target::{ResolvedRole, Resolver, Target};
 use crate::model::faults::{Fault, Link, LinkExtras, fault_text};
+use crate::model::journal::{Injection, Input};
 use crate::model::recording::EventTiming;
 use crate::model::wire::faults::{ActiveFault, FaultRequest, HealRequest, Healed, NO_PATHS};
 use crate::model::wire::store::{LinkControl, StoreInfo};
@@ -369,7 +371,8 @@ impl ClusterCore {
                 (fault.cut, fault.loss) = (false, 1000);
             }
         }
-        let seed = request.seed.unwrap_or_else(|| self.seeds().draw());
+        let seed = request.seed.unwrap_or_else(|| self.next_seed());
+        let as_requested = request.clone();
         // The search for the leader asks all nodes, while a trigger may hold up a message.
         let is_named = |target: &&mut Target| matches!(target, Target::Node(_) | Target::All);
         let resolver = match matches!(request.fault, Fault::Links { .. })
@@ -392,6 +395,7 @@ impl ClusterCore {
             seed,
         };
 
+        let resolved = fault.clone();
         let _change = self.events.begin_fault_change();
         let injected = if fault.affects_links() {
             if !self.is_urgent() {
@@ -411,7 +415,40 @@ impl ClusterCore {
             let lasting = injected.iter().filter(|fault| fault.lasts);
             self.heal_after(time, lasting.map(|fault| fault.name.clone()).collect());
         }
+
+        self.note_injection(Injection {
+            request: as_requested,
+            extras: context.extras,
+            resolved,
+            node_count: context.nodes.len(),
+        });
         Ok(injected)
+    }
+
+    /// Returns the seed of the next fault, and does not use it up. A refused request is in no journal, so it must not
+    /// change the later faults of a run.
+    fn next_seed(&self) -> u64 {
+        self.seeds().clone().draw()
+    }
+
+    /// Uses up the seed of an injected fault, and adds the fault to the journal.
+    fn note_injection(&self, mut injection: Injection) {
+        // A script repeats a kill with `cluster kill`, which takes no seed.
+        let has_drawn = injection
+            .request
+            .fault
+            .targets_mut()
+            .iter()
+            .any(|target| target.is_drawn());
+        if has_drawn || !injection.resolved.kills() {
+            self.seeds().draw();
+        }
+
+        let journal = self.net.journal();
+        match Unrepeatable::of_fault(&injection.resolved) {
+            Some(why) => journal.end(why),
+            None => journal.add(Input::Inject(Box::new(injection)), Outcome::CHANGED),
+        }
     }
 
     /// Whether messages wait for faults, in a hold or before a trigger. A search for bypasses can take longer than their

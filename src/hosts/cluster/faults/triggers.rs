@@ -11,6 +11,7 @@ use crate::base::types::NodeId;
 use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::faults::check_duration;
 use crate::hosts::cluster::faults::nodes::invalid_request;
+use crate::hosts::cluster::journal::Unrepeatable;
 use crate::hosts::cluster::requests::MAX_TRIGGERS;
 use crate::model::engine::{Caller, EngineError};
 use crate::model::faults::target::targets;
@@ -42,7 +43,21 @@ const UNREAD_SCHEMES: [&str; 12] = [
 ];
 
 impl ClusterCore {
-    pub(crate) async fn arm(&self, mut trigger: Trigger) -> Result<TriggerState, EngineError> {
+    pub(crate) async fn arm(&self, trigger: Trigger) -> Result<TriggerState, EngineError> {
+        let turn = self.net.journal().take_turn(None).await;
+        let seeds = self.seeds().clone();
+        let armed = self.try_to_arm(trigger).await;
+
+        match armed {
+            Ok(_) => self.net.journal().end(Unrepeatable::Trigger),
+            // A refused trigger is in no journal, so it must not change the later faults of the run.
+            Err(_) if turn.is_some() => *self.seeds() = seeds,
+            Err(_) => {}
+        }
+        armed
+    }
+
+    async fn try_to_arm(&self, mut trigger: Trigger) -> Result<TriggerState, EngineError> {
         // The paths that it must match are masked too.
         let is_path = |key: &&mut String| key.starts_with('/');
         if let Some(path) = trigger.key.as_mut().filter(is_path) {

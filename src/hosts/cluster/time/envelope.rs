@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::base::event::event_text::Lang;
+use crate::base::event::event_text::{Lang, say};
 use crate::base::event::message_outcome::Reason;
 use crate::base::types::{NodeId, Time};
 use crate::hosts::cluster::time::as_micros;
@@ -22,6 +22,8 @@ pub(crate) struct Envelope {
     pub(crate) message: Message,
     /// The leader has sent these entries to this follower before.
     pub(crate) is_resent: bool,
+    /// It is a heartbeat, or the response to one, for which a read waited when it was sent.
+    pub(super) is_for_read: bool,
     pub(super) record: Option<MessageInFlight>,
 }
 
@@ -57,6 +59,7 @@ impl Envelope {
             to: to.clone(),
             message: message.clone(),
             is_resent: false,
+            is_for_read: false,
             record: record.cloned(),
         }
     }
@@ -68,7 +71,7 @@ impl Envelope {
     }
 
     pub(crate) fn is_idle(&self) -> bool {
-        is_idle([&self.from, &self.to], &self.message)
+        is_idle([&self.from, &self.to], &self.message) && !self.is_for_read
     }
 }
 
@@ -81,11 +84,16 @@ impl QueuedMessage {
         };
         let fields = serde_json::to_value(MessageFields::of(&envelope.message));
 
+        let mut text = in_words(&envelope.message, lang);
+        if envelope.is_for_read {
+            text = say!(lang, "{text} for a read", "{text} pour une lecture");
+        }
+
         TravellingMessage {
             number: self.number,
             from: envelope.from.clone(),
             to: envelope.to.clone(),
-            text: in_words(&envelope.message, lang),
+            text,
             is_idle: envelope.is_idle(),
             takes_us: as_micros(self.latency),
             left_us: as_micros(left),

@@ -13,9 +13,11 @@
 //! The user can drop or dispatch a message that is scheduled or held.
 
 mod envelope;
-mod journal;
+mod incidents;
 mod queue;
+mod requests;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
@@ -24,15 +26,16 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::base::sync::Mutex;
-use crate::base::types::Time;
+use crate::base::types::{NodeId, Time};
 use crate::model::recording::Recorder;
 use crate::model::wire::time::TimePace;
 
 pub(crate) use envelope::{Blocker, Envelope, QueuedMessage};
-pub(crate) use journal::Incident;
+pub(crate) use incidents::Incident;
 pub(crate) use queue::{Ticket, TicketId, TicketState, Work};
+pub(crate) use requests::WaitingRequest;
 
-use journal::Journal;
+use incidents::Incidents;
 use queue::Queue;
 
 /// Tokio's timer cannot represent times that are too far away.
@@ -64,7 +67,12 @@ struct Timetable {
     /// The shortest way of a message while the time stands still.
     travel_time: Duration,
     queue: Queue,
-    journal: Journal,
+    incidents: Incidents,
+    /// The oldest comes first.
+    requests: Vec<Arc<WaitingRequest>>,
+    /// For each leader at which a read waits, the sequence number of its last message before that read.
+    last_seq_before_reads: BTreeMap<NodeId, u64>,
+    dead_nodes: BTreeSet<NodeId>,
     recorder: Option<Recorder>,
 }
 
@@ -79,7 +87,10 @@ impl Default for SharedTime {
             resumed_at: SystemTime::now(),
             travel_time: Duration::ZERO,
             queue: Queue::default(),
-            journal: Journal::default(),
+            incidents: Incidents::default(),
+            requests: Vec::new(),
+            last_seq_before_reads: BTreeMap::new(),
+            dead_nodes: BTreeSet::new(),
             recorder: None,
         };
 
@@ -216,9 +227,25 @@ impl ClusterTime {
         state.travel_time = travel_time;
         self.0.stands_still.store(!state.runs(), Ordering::SeqCst);
 
-        state.journal = Journal::default();
+        state.incidents = Incidents::default();
+        state.last_seq_before_reads.clear();
         state.queue.wake_all();
         before
+    }
+
+    pub(crate) fn set_dead(&self, node: &NodeId, is_dead: bool) {
+        let dead_nodes = &mut self.0.state.lock().dead_nodes;
+
+        if is_dead {
+            dead_nodes.insert(node.clone());
+        } else {
+            dead_nodes.remove(node);
+        }
+    }
+
+    /// Whether a step knows that `node` is dead. It must not try the port, which on some systems does not refuse.
+    pub(crate) fn is_known_dead(&self, node: &NodeId) -> bool {
+        self.stands_still() && self.0.state.lock().dead_nodes.contains(node)
     }
 
     /// Forgets the real time that a boot took before its stop. No node may run yet.

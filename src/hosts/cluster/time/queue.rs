@@ -49,7 +49,7 @@ struct Waiter {
 pub(crate) enum Work {
     Delivery(QueuedMessage),
     EndOfFault,
-    /// A message that waits for a trigger before it enters the queue.
+    /// A message that waits for a trigger before it enters the queue, or a reply on its way to the port.
     Departure([NodeId; 2]),
 }
 
@@ -213,7 +213,9 @@ impl Queue {
 }
 
 impl Timetable {
-    fn number(&mut self, envelope: Envelope, delay: Duration) -> QueuedMessage {
+    fn number(&mut self, mut envelope: Envelope, delay: Duration) -> QueuedMessage {
+        envelope.is_for_read = self.is_for_read(&envelope);
+
         let latency = self.latency(delay);
         self.queue.messages += 1;
         if let Some(record) = &envelope.record {
@@ -341,11 +343,15 @@ impl ClusterTime {
 
     /// Loses a message before it enters the queue.
     pub(crate) fn discard(&self, envelope: Envelope, reason: Reason) {
-        if !self.stands_still() || envelope.is_idle() {
+        if !self.stands_still() {
             return envelope.record_end(DeliveryStatus::Dropped);
         }
 
         let mut state = self.0.state.lock();
+        if envelope.is_idle() && !state.is_for_read(&envelope) {
+            return envelope.record_end(DeliveryStatus::Dropped);
+        }
+
         let message = state.number(envelope, Duration::ZERO);
         message.envelope.record_end(DeliveryStatus::Dropped);
         state.note_message(&message, reason);
@@ -363,6 +369,7 @@ impl ClusterTime {
     /// Loses what ends with the connections of `node`: the responses to it, and what still waits for its bandwidth.
     pub(crate) fn disconnect(&self, node: &NodeId) {
         let mut state = self.0.state.lock();
+        state.last_seq_before_reads.remove(node);
 
         let responses = state
             .queue
@@ -461,24 +468,23 @@ impl ClusterTime {
         state.lose_all(overdue, DeliveryStatus::Unreachable, Reason::ReceiverPaused);
     }
 
-    /// Drops all of these messages, or returns a number that is not in the queue.
-    pub(crate) fn drop_messages(&self, numbers: &[u64]) -> Result<Vec<QueuedMessage>, u64> {
+    /// Returns `None` if the message is not in the queue.
+    pub(crate) fn drop_message(&self, number: u64) -> Option<QueuedMessage> {
         let mut state = self.0.state.lock();
-        let queue = &mut state.queue;
-        let ids = numbers
-            .iter()
-            .map(|number| queue.find(*number).ok_or(*number));
-        let ids: Vec<TicketId> = ids.collect::<Result<_, _>>()?;
+        let id = state.queue.find(number)?;
+        let message = state.queue.lose(id, DeliveryStatus::Dropped)?;
 
-        let dropped = ids
-            .into_iter()
-            .filter_map(|id| queue.lose(id, DeliveryStatus::Dropped));
-        let dropped = Vec::from_iter(dropped);
+        state.record_outcome(&message, &Reason::DroppedByUser);
+        Some(message)
+    }
 
-        for message in &dropped {
-            state.record_outcome(message, &Reason::DroppedByUser);
+    /// Empties the queue of a cluster that is replaced. Its messages must never reach the next one on the same ports.
+    pub(crate) fn clear(&self) {
+        let queue = &mut self.0.state.lock().queue;
+
+        for id in Vec::from_iter(queue.waiting.keys().copied()) {
+            queue.remove(id);
         }
-        Ok(dropped)
     }
 
     /// Returns the scheduled messages in the order of their delivery, and then the held ones.

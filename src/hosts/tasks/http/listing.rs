@@ -7,8 +7,10 @@ use axum::response::Response;
 use http::StatusCode;
 use serde::Serialize;
 
+use crate::base::server::ClientConnection;
 use crate::base::value::{Key, Value};
-use crate::hosts::tasks::http::reads::{INVALID_CONSISTENCY, query, reject_unless_confirmed};
+use crate::hosts::tasks::http::operation::Operation;
+use crate::hosts::tasks::http::reads::{INVALID_CONSISTENCY, query, read_linearizably};
 use crate::hosts::tasks::http::writes::reject_unless_leader;
 use crate::hosts::tasks::http::{Service, key, response};
 use crate::hosts::tasks::view::ReadView;
@@ -86,7 +88,11 @@ impl Listing {
     }
 }
 
-pub(super) async fn keys(service: &Service, request: Request) -> Response {
+pub(super) async fn keys(
+    service: &Service,
+    request: Request,
+    client: &ClientConnection,
+) -> Response {
     let listing = match Listing::parse(&request) {
         Ok(listing) => listing,
         Err(why) => return response::error(StatusCode::BAD_REQUEST, why),
@@ -97,17 +103,24 @@ pub(super) async fn keys(service: &Service, request: Request) -> Response {
         Ok(Consistency::Local) => None,
         Ok(Consistency::Leader) => reject_unless_complete_leader(service, &listing.prefix),
         Ok(Consistency::Linearizable) => {
-            reject_unless_confirmed(service, &listing.prefix, None).await
+            // It has no key, so the recording leaves it out. But it sends heartbeats, so the journal needs it.
+            let mut operation = Operation::begin(service, &request);
+            operation.level = Some(Consistency::Linearizable);
+            operation.take_turn().await;
+
+            let prefix = listing.prefix.clone();
+            let read = move |service: &Service, _: &mut Operation| page(service, &listing);
+            return read_linearizably(service, &prefix, read, &mut operation, client).await;
         }
         Err(()) => Some(response::error(
             StatusCode::BAD_REQUEST,
             INVALID_CONSISTENCY,
         )),
     };
-    if let Some(refusal) = refusal {
-        return refusal;
-    }
+    refusal.unwrap_or_else(|| page(service, &listing))
+}
 
+fn page(service: &Service, listing: &Listing) -> Response {
     // The copy shares its memory with the store, and the node goes on writing meanwhile.
     let store = service.view.read(|view| view.store.read_view());
     let matching = store.with_prefix(&listing.prefix, listing.after.as_ref());

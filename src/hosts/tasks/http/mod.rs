@@ -4,13 +4,13 @@ pub(crate) mod body;
 pub(crate) mod client_faults;
 mod internal;
 pub(crate) mod listing;
-mod no_wait;
 mod operation;
 pub mod preconditions;
 pub(crate) mod query;
 mod reads;
 pub(crate) mod response;
 pub(crate) mod triggers;
+mod waiting;
 mod writes;
 
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use std::sync::atomic::AtomicU64;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
-use http::Method;
+use http::{HeaderValue, Method, header};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -199,8 +199,10 @@ async fn with_triggers(service: &Service, request: Request, client: &ClientConne
 
 async fn answer(service: &Service, request: Request, client: &ClientConnection) -> Response {
     let path = request.uri().path();
+    let is_of_page =
+        service.context.net.journal().is_kept() && request.headers().contains_key(header::ORIGIN);
     if request.method() == Method::OPTIONS {
-        return response::preflight();
+        return closing_if(is_of_page, response::preflight());
     }
     if path.starts_with("/internal/") {
         return internal::respond(service, request, client).await;
@@ -209,7 +211,7 @@ async fn answer(service: &Service, request: Request, client: &ClientConnection) 
         Method::GET | Method::HEAD if path == "/status" => reads::status(service, &request),
         Method::GET | Method::HEAD if path == "/openapi.json" => response::openapi(),
         Method::GET | Method::HEAD if path == "/keys" => {
-            Box::pin(listing::keys(service, request)).await
+            Box::pin(listing::keys(service, request, client)).await
         }
         Method::GET | Method::HEAD | Method::PUT | Method::DELETE if path.starts_with("/key/") => {
             let meets_faults = request.extensions().get::<MeetsFaults>().is_some();
@@ -217,18 +219,28 @@ async fn answer(service: &Service, request: Request, client: &ClientConnection) 
             let mut response = match *request.method() {
                 Method::PUT => writes::put(service, request, client, &mut operation).await,
                 Method::DELETE => writes::delete(service, request, client, &mut operation).await,
-                _ => reads::get(service, request, &mut operation).await,
+                _ => reads::get(service, request, client, &mut operation).await,
             };
 
             if meets_faults {
                 operation.follow(&mut response);
             }
             operation.answer(&response);
-            response
+            closing_if(is_of_page, response)
         }
         _ => {
             body::discard(request, service.context.max_value, client).await;
             response::not_found()
         }
     }
+}
+
+/// If a connection that it has used before is reset, a browser repeats even a PUT. That would redo what `time back` has
+/// just undone. So in a repeatable run, a page gets a new connection for each request.
+fn closing_if(must_close: bool, mut response: Response) -> Response {
+    if must_close {
+        let close = HeaderValue::from_static("close");
+        response.headers_mut().insert(header::CONNECTION, close);
+    }
+    response
 }

@@ -1,4 +1,4 @@
-//! Records the operations of clients as this port sees them.
+//! Records the operations of clients as this port sees them, and adds them to the journal of a repeatable run.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -7,12 +7,15 @@ use axum::extract::Request;
 use axum::response::Response;
 use http::{Method, StatusCode};
 
-use crate::base::event::fact::ConditionKind;
 use crate::base::value::{Key, Value};
+use crate::hosts::cluster::journal::{Outcome, Turn};
 use crate::hosts::tasks::http::Service;
+use crate::model::journal::{Call, ClientRequest, Input};
 use crate::model::recording::fields::PortFacts;
 use crate::model::recording::{EndedOperation, OpenOperation, Recorder, ResponseInFlight};
 use crate::model::wire::data::{Consistency, LOAD_HEADER, NO_WAIT_HEADER};
+use crate::model::wire::replay::action_id;
+use crate::replica::kv::Preconditions;
 
 /// A request for a key. It is recorded when it is answered, or dropped because the client has left.
 pub(super) struct Operation<'a> {
@@ -25,16 +28,24 @@ pub(super) struct Operation<'a> {
     key: Option<Key>,
     /// The value that was written or read.
     pub(super) value: Option<Value>,
-    pub(super) condition: Option<ConditionKind>,
+    pub(super) preconditions: Option<Arc<Preconditions>>,
     pub(super) level: Option<Consistency>,
-    /// The client does not wait for the result of its write.
+    /// The client does not wait for the result.
     pub(super) is_detached: bool,
     is_load: bool,
     open: Option<Arc<OpenOperation>>,
+    action_id: Option<u64>,
+    turn: Option<Turn>,
+    /// The journal has it.
+    is_noted: bool,
+    /// Another task has taken it over.
+    is_suspended: bool,
 }
 
 impl<'a> Operation<'a> {
     pub(super) fn begin(service: &'a Service, request: &Request) -> Operation<'a> {
+        let stands_still = service.context.clock.stands_still();
+
         Operation {
             service,
             method: request.method().clone(),
@@ -46,13 +57,90 @@ impl<'a> Operation<'a> {
                 .and_then(Recorder::virtual_time),
             key: None,
             value: None,
-            condition: None,
+            preconditions: None,
             level: None,
-            is_detached: service.context.clock.stands_still()
-                && request.headers().contains_key(NO_WAIT_HEADER),
+            is_detached: stands_still && request.headers().contains_key(NO_WAIT_HEADER),
             is_load: request.headers().contains_key(LOAD_HEADER),
             open: None,
+            action_id: stands_still.then(|| action_id(request.headers())).flatten(),
+            turn: None,
+            is_noted: false,
+            is_suspended: false,
         }
+    }
+
+    pub(super) fn key(&self) -> Option<&Key> {
+        self.key.as_ref()
+    }
+
+    pub(super) fn is_write(&self) -> bool {
+        matches!(self.method, Method::PUT | Method::DELETE)
+    }
+
+    /// In a repeatable run, call it when the whole request has arrived, and before any look at the node.
+    pub(super) async fn take_turn(&mut self) {
+        let context = &self.service.context;
+        if !context.net.journal().is_kept() {
+            return;
+        }
+
+        // If the client leaves before its turn, neither the journal nor the recording gets the request.
+        let key = self.key.take();
+        // Boxed, so that the future of an ordinary request stays small.
+        self.turn = Box::pin(context.net.journal().take_turn(self.action_id)).await;
+        self.key = key;
+
+        self.began = Instant::now();
+        self.began_us = context.recorder.as_ref().and_then(Recorder::virtual_time);
+    }
+
+    pub(super) fn has_turn(&self) -> bool {
+        self.turn.is_some()
+    }
+
+    pub(super) fn end_turn(&mut self) {
+        self.turn = None;
+    }
+
+    /// Keeps a request that was never executed out of a repeatable run.
+    pub(super) fn forget(&mut self) {
+        if self.turn.take().is_some() {
+            self.key = None;
+        }
+    }
+
+    /// Adds the request to the journal. `is_detached`: a step reports its response.
+    pub(super) fn note(&mut self, outcome: Outcome, is_detached: bool) {
+        self.is_noted = true;
+        let Some(call) = self.call().filter(|_| self.has_turn()) else {
+            return;
+        };
+
+        let request = ClientRequest {
+            node: self.service.id.clone(),
+            call,
+            preconditions: self.preconditions.clone(),
+            is_detached,
+        };
+        self.service
+            .context
+            .net
+            .journal()
+            .add(Input::Request(request), outcome);
+    }
+
+    /// Returns `None` for an invalid request, which changes nothing and which no command can send.
+    fn call(&self) -> Option<Call> {
+        let key = self.key.clone();
+
+        Some(match self.method {
+            Method::PUT => Call::Put(key?, self.value.clone()?),
+            Method::DELETE => Call::Delete(key?),
+            _ => match (key, self.level?) {
+                (Some(key), level) => Call::Get(key, level),
+                (None, _) => Call::List,
+            },
+        })
     }
 
     pub(super) fn set_key(&mut self, key: &Key) {
@@ -81,19 +169,25 @@ impl<'a> Operation<'a> {
         self.open.clone()
     }
 
-    /// Takes a write out of its request. Another task resumes it with the returned function, and answers it.
+    /// Takes the operation out of its request. Another task resumes it with the returned function, and answers it.
     pub(super) fn suspend(&mut self) -> impl FnOnce(&Service) -> Operation<'_> + use<> {
+        self.is_suspended = true;
+
         let Operation {
             began,
             began_us,
-            condition,
+            level,
+            is_detached,
             is_load,
+            action_id,
             ..
         } = *self;
         let method = self.method.clone();
         let key = self.key.take();
         let value = self.value.take();
+        let preconditions = self.preconditions.take();
         let open = self.open.take();
+        let turn = self.turn.take();
 
         move |service| Operation {
             service,
@@ -102,11 +196,15 @@ impl<'a> Operation<'a> {
             began_us,
             key,
             value,
-            condition,
-            level: None,
-            is_detached: true,
+            preconditions,
+            level,
+            is_detached,
             is_load,
             open,
+            action_id,
+            turn,
+            is_noted: false,
+            is_suspended: false,
         }
     }
 
@@ -122,15 +220,22 @@ impl<'a> Operation<'a> {
     }
 
     pub(super) fn answer(mut self, response: &Response) {
-        // A suspended write counts when it has its result.
-        if response.status() != StatusCode::ACCEPTED {
+        if self.has_turn() && !self.is_noted {
+            let outcome = Outcome {
+                has_changed: false,
+                has_failed: !response.status().is_success(),
+            };
+            self.note(outcome, false);
+        }
+
+        if !self.is_suspended {
             self.count(response.status());
         }
         self.end(Some(response));
     }
 
     fn count(&self, status: StatusCode) {
-        if matches!(self.method, Method::PUT | Method::DELETE) {
+        if self.is_write() {
             self.service.writes.add(status, self.began.elapsed());
         }
     }
@@ -171,7 +276,10 @@ impl<'a> Operation<'a> {
         PortFacts {
             is_built_in: true,
             is_load: self.is_load,
-            condition: self.condition,
+            condition: self
+                .preconditions
+                .as_deref()
+                .and_then(Preconditions::condition_kind),
             level: self.level,
             entry: self.open.as_ref().and_then(|open| open.entry.get()),
             siblings: &[],

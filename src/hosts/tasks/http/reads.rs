@@ -9,11 +9,14 @@ use http::StatusCode;
 use tokio::sync::oneshot;
 
 use crate::base::event::Event;
+use crate::base::server::ClientConnection;
 use crate::base::sync::Mutex;
 use crate::base::task;
 use crate::base::types::{Members, NodeId, Role, index_of};
 use crate::base::value::Key;
+use crate::hosts::cluster::time::WaitingRequest;
 use crate::hosts::tasks::http::operation::Operation;
+use crate::hosts::tasks::http::waiting::{self, Respond, Submission};
 use crate::hosts::tasks::http::writes::{invalid_key_response, reject_unless_leader};
 use crate::hosts::tasks::http::{Service, key, response};
 use crate::hosts::tasks::node_task::TaskInput;
@@ -21,6 +24,7 @@ use crate::model::recording::OpenOperation;
 use crate::model::wire::data::{
     Consistency, MAX_LISTED_MEMBERS, MemberState, NodeDetail, NodeStatus, ReadResponse,
 };
+use crate::model::wire::waiting::{CallSummary, RequestSummary};
 use crate::replica::protocol::{Reply, Status};
 
 pub(super) const INVALID_CONSISTENCY: &str =
@@ -97,12 +101,14 @@ fn members(status: &Status) -> Vec<MemberState> {
 pub(super) async fn get(
     service: &Service,
     request: Request,
+    client: &ClientConnection,
     operation: &mut Operation<'_>,
 ) -> Response {
     let key = match key::decode(request.uri().path()) {
         Ok(key) => key,
         Err(invalid) => return invalid_key_response(invalid),
     };
+    operation.take_turn().await;
     operation.set_key(&key);
     let name = query(&request, "consistency").unwrap_or("local");
     let strongest = service.strongest_read();
@@ -120,7 +126,11 @@ pub(super) async fn get(
         Ok(Consistency::Local) => None,
         Ok(Consistency::Leader) => reject_unless_leader(service),
         Ok(Consistency::Linearizable) => {
-            reject_unless_confirmed(service, &key, operation.open(false)).await
+            let own_key = key.clone();
+            let read = move |service: &Service, operation: &mut Operation| {
+                read_response(service, &own_key, operation)
+            };
+            return read_linearizably(service, &key, read, operation, client).await;
         }
         Err(()) => Some(response::error(
             StatusCode::BAD_REQUEST,
@@ -130,25 +140,39 @@ pub(super) async fn get(
     refusal.unwrap_or_else(|| read_response(service, &key, operation))
 }
 
-/// Waits until the node may answer a linearizable read from its store. Returns a response if it must not.
-pub(super) async fn reject_unless_confirmed(
+/// Calls `read` once the node may answer a linearizable read from its store. A refusal names `key`.
+pub(super) async fn read_linearizably(
     service: &Service,
     key: &Key,
-    operation: Option<Arc<OpenOperation>>,
-) -> Option<Response> {
+    read: impl FnOnce(&Service, &mut Operation) -> Response + Send + 'static,
+    operation: &mut Operation<'_>,
+    client: &ClientConnection,
+) -> Response {
     // The answer depends only on the mode, so the node's task is not asked.
     if !service.mode.is_linearizable() {
         let promise = format!("{} cannot promise linearizable reads", service.mode);
-        return Some(response::consistency_unsupported(key, &promise));
+        return response::consistency_unsupported(key, &promise);
     }
-    match service.confirm_read(operation).await {
-        Reply::ReadReady => None,
-        Reply::Unavailable { reason } => Some(response::unavailable(key, &reason)),
-        _ => Some(response::unavailable(
-            key,
+
+    let key = key.clone();
+    let respond = move |service: &Service, operation: &mut Operation, reply| match reply {
+        Reply::ReadReady => read(service, operation),
+        Reply::Unavailable { reason } => response::unavailable(&key, &reason),
+        _ => response::unavailable(
+            &key,
             "this node does not take part in the cluster at the moment",
-        )),
+        ),
+    };
+
+    let open = operation.open(false);
+    if !service.context.clock.stands_still() {
+        let reply = service.confirm_read().await;
+        return respond(service, operation, reply);
     }
+
+    // In a batch, real time would decide when the read reaches the node, and when it ends.
+    let submission = service.read_submission(operation.key().cloned(), open, Box::new(respond));
+    Box::pin(waiting::submit(service, submission, operation, client)).await
 }
 
 fn read_response(service: &Service, key: &Key, operation: &mut Operation<'_>) -> Response {
@@ -216,18 +240,34 @@ impl Service {
         }
     }
 
-    /// Waits until this node has confirmed, after this call, that its state is recent enough for a linearizable read.
-    pub(super) async fn confirm_read(&self, operation: Option<Arc<OpenOperation>>) -> Reply {
-        // In a batch, real time would decide when the read reaches the node, and when it ends.
-        if self.context.clock.stands_still() {
-            return self
-                .ask(|reply_to| TaskInput::Read {
-                    operation,
-                    reply_to,
-                })
-                .await;
-        }
+    fn read_submission(
+        &self,
+        key: Option<Key>,
+        operation: Option<Arc<OpenOperation>>,
+        respond: Respond,
+    ) -> Box<Submission> {
+        let summary = RequestSummary {
+            node: self.id.clone(),
+            call: CallSummary::Read { key },
+        };
+        let shown = WaitingRequest::new(summary, operation.clone(), false);
 
+        let (reply_to, reply) = oneshot::channel();
+        let input = TaskInput::Read {
+            operation,
+            shown: Some(shown.clone()),
+            reply_to,
+        };
+        Box::new(Submission {
+            shown,
+            input,
+            reply,
+            respond,
+        })
+    }
+
+    /// Waits until this node has confirmed, after this call, that its state is recent enough for a linearizable read.
+    async fn confirm_read(&self) -> Reply {
         let (response, is_first) = self.read_batcher.join();
         if is_first {
             task::spawn(self.panic_guard.clone().run(confirm_batches(self.clone())));
@@ -245,6 +285,7 @@ async fn confirm_batches(service: Service) {
         let Some(reply) = service
             .try_ask(|reply_to| TaskInput::Read {
                 operation: None,
+                shown: None,
                 reply_to,
             })
             .await

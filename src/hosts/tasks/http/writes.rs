@@ -5,19 +5,24 @@ use std::sync::{Arc, PoisonError};
 use axum::extract::Request;
 use axum::response::Response;
 use http::StatusCode;
+use tokio::sync::oneshot;
 
 use crate::base::encoding::without_byte_order_mark;
 use crate::base::event::Event;
 use crate::base::server::ClientConnection;
 use crate::base::types::{NodeId, Role};
 use crate::base::value::{Key, Value};
+use crate::hosts::cluster::loss_causes::AcknowledgedWrite;
 use crate::hosts::cluster::requests::WatchedRequest;
+use crate::hosts::cluster::time::WaitingRequest;
 use crate::hosts::tasks::http::key::{self, InvalidKey};
 use crate::hosts::tasks::http::operation::Operation;
 use crate::hosts::tasks::http::preconditions::preconditions_or_response;
-use crate::hosts::tasks::http::{Service, body, no_wait, response};
+use crate::hosts::tasks::http::waiting::{self, Submission};
+use crate::hosts::tasks::http::{Service, body, response};
 use crate::hosts::tasks::node_task::{ClientWrite, TaskInput};
 use crate::model::wire::data::{NotLeaderResponse, Redirection, WriteResponse};
+use crate::model::wire::waiting::{CallSummary, RequestSummary};
 use crate::replica::kv::Preconditions;
 use crate::replica::protocol::{Reply, WriteOp};
 
@@ -34,60 +39,34 @@ pub(super) async fn put(
         Err(response) => return *response,
     };
     operation.set_key(&key);
-    operation.condition = preconditions
-        .as_deref()
-        .and_then(Preconditions::condition_kind);
+    operation.preconditions = preconditions;
     let watched = request.extensions().get().cloned();
+
+    let body = body::read(request, service.context.max_value, client).await;
+    if let Ok(body) = &body {
+        operation.value = Value::parse(without_byte_order_mark(body)).ok();
+    }
+    operation.take_turn().await;
 
     // As in the course chapter, a follower refuses the request whatever the body contains. The node's task checks this
     // again.
-    let limit = service.context.max_value;
     if let Some(response) = reject_unless_leader(service) {
-        if let Ok(body) = body::read(request, limit, client).await {
-            operation.value = Value::parse(without_byte_order_mark(&body)).ok();
-        }
         return response;
     }
-
-    let body = match body::read(request, limit, client).await {
+    let body = match body {
         Ok(body) => body,
         Err(response) => return response,
     };
-    let value = Value::parse(without_byte_order_mark(&body)).ok();
-    operation.value.clone_from(&value);
 
-    // Invalid JSON goes to the task, too, because only a node that still leads may answer 400.
-    let change = match &value {
+    // Invalid JSON goes to the task, too, because only a node that still leads may answer 400. In a turn, it still does.
+    let change = match &operation.value {
         Some(value) => WriteOp::Put(value.clone()),
+        None if operation.has_turn() => return response::invalid_json(&body),
         None => WriteOp::Invalid,
     };
-    let reply = service
-        .write(
-            key.clone(),
-            change,
-            preconditions,
-            watched,
-            client,
-            operation,
-        )
-        .await;
-    let reply = match reply {
-        Written::Replied(reply) => reply,
-        Written::Detached(response) => return *response,
-    };
-
-    let is_applied = matches!(reply, Reply::Applied { .. });
-    if service.context.log_requests
-        && is_applied
-        && let Some(value) = &value
-    {
-        service.report(Event::Set {
-            key: key.clone(),
-            value: value.as_str().to_owned(),
-        });
-    }
-
-    write_response(service, &key, value.as_ref(), &body, reply)
+    service
+        .write(key, change, &body, watched, client, operation)
+        .await
 }
 
 pub(super) async fn delete(
@@ -101,80 +80,118 @@ pub(super) async fn delete(
         Err(response) => return *response,
     };
     operation.set_key(&key);
-    operation.condition = preconditions
-        .as_deref()
-        .and_then(Preconditions::condition_kind);
+    operation.preconditions = preconditions;
     let watched = request.extensions().get().cloned();
+
     body::discard(request, service.context.max_value, client).await;
-    let change = WriteOp::Delete;
-    let reply = service
-        .write(
-            key.clone(),
-            change,
-            preconditions,
-            watched,
-            client,
-            operation,
-        )
-        .await;
-    let reply = match reply {
-        Written::Replied(reply) => reply,
-        Written::Detached(response) => return *response,
-    };
+    operation.take_turn().await;
 
-    let existed = matches!(reply, Reply::Applied { .. });
-    if service.context.log_requests && (existed || reply == Reply::NoSuchKey) {
-        service.report(Event::Delete {
-            key: key.clone(),
-            existed,
-        });
+    // Any input lets the timers of a node fire that are due, and a refused request must change nothing.
+    if service.context.clock.stands_still()
+        && let Some(response) = reject_unless_leader(service)
+    {
+        return response;
     }
-    write_response(service, &key, None, &[], reply)
-}
-
-enum Written {
-    Replied(Reply),
-    /// The response to a client that does not wait for the reply.
-    Detached(Box<Response>),
+    service
+        .write(key, WriteOp::Delete, &[], watched, client, operation)
+        .await
 }
 
 impl Service {
-    /// Passes a write to the node's task, and waits for its reply.
+    /// Passes a write to the node's task, and waits for its reply. `sent` is the body of the request.
     async fn write(
         &self,
         key: Key,
         change: WriteOp,
-        preconditions: Option<Arc<Preconditions>>,
+        sent: &[u8],
         watched: Option<Arc<WatchedRequest>>,
         client: &ClientConnection,
         operation: &mut Operation<'_>,
-    ) -> Written {
+    ) -> Response {
         // The client may have given up while this process was suspended.
         if client.has_left() {
+            operation.forget();
             let reason = "the client closed its connection before the request was executed";
-            return Written::Replied(Reply::Unavailable {
-                reason: reason.to_owned(),
-            });
+            return response::unavailable(&key, reason);
         }
 
+        // A trigger must be able to interrupt the request, so a client that waits keeps it.
+        let may_be_attended = operation.is_detached || watched.is_none();
+        let is_attended = self.context.clock.stands_still()
+            && may_be_attended
+            && !matches!(change, WriteOp::Invalid);
+
+        let preconditions = operation.preconditions.clone();
         let open = operation.open(preconditions.is_some());
-        let is_detached = operation.is_detached && !matches!(change, WriteOp::Invalid);
         let write = |reply_to| ClientWrite {
-            key,
+            key: key.clone(),
             change,
             preconditions,
             watched,
             operation: open,
-            is_detached,
+            shown: None,
             reply_to,
         };
 
-        if is_detached {
+        if is_attended {
             // Boxed, so that the future of an ordinary write stays small.
-            let response = Box::pin(no_wait::submit(self, write, operation)).await;
-            return Written::Detached(Box::new(response));
+            let submission = self.submission(write, operation);
+            return Box::pin(waiting::submit(self, submission, operation, client)).await;
         }
-        Written::Replied(self.ask(|reply_to| TaskInput::Write(write(reply_to))).await)
+        let reply = self.ask(|reply_to| TaskInput::Write(write(reply_to))).await;
+        write_response(self, &key, operation.value.as_ref(), sent, reply)
+    }
+
+    fn submission(
+        &self,
+        write: impl FnOnce(oneshot::Sender<Reply>) -> ClientWrite,
+        operation: &Operation,
+    ) -> Box<Submission> {
+        let (reply_to, reply) = oneshot::channel();
+        let mut write = write(reply_to);
+        let key = write.key.clone();
+
+        let call = CallSummary::Write {
+            key: key.clone(),
+            value: operation
+                .value
+                .as_ref()
+                .map(|value| AcknowledgedWrite::preview(value).into()),
+        };
+        let node = self.id.clone();
+        let shown = WaitingRequest::new(
+            RequestSummary { node, call },
+            write.operation.clone(),
+            operation.is_detached,
+        );
+        write.shown = Some(shown.clone());
+
+        Box::new(Submission {
+            shown,
+            input: TaskInput::Write(write),
+            reply,
+            respond: Box::new(move |service, operation, reply| {
+                write_response(service, &key, operation.value.as_ref(), &[], reply)
+            }),
+        })
+    }
+
+    /// Logs a write as the course chapter's programs do.
+    fn log_write(&self, key: &Key, value: Option<&Value>, reply: &Reply) {
+        let key = key.clone();
+
+        self.report(match (value, reply) {
+            (Some(value), Reply::Applied { .. }) => Event::Set {
+                key,
+                value: value.as_str().to_owned(),
+            },
+            (None, Reply::Applied { .. }) => Event::Delete { key, existed: true },
+            (None, Reply::NoSuchKey) => Event::Delete {
+                key,
+                existed: false,
+            },
+            _ => return,
+        });
     }
 
     pub(super) fn report(&self, event: Event) {
@@ -183,13 +200,17 @@ impl Service {
 }
 
 /// Turns the task's reply into HTTP. `value` is absent after a DELETE. `sent` is the body of the request.
-pub(super) fn write_response(
+fn write_response(
     service: &Service,
     key: &Key,
     value: Option<&Value>,
     sent: &[u8],
     reply: Reply,
 ) -> Response {
+    if service.context.log_requests {
+        service.log_write(key, value, &reply);
+    }
+
     match reply {
         Reply::Applied { leader, version } => {
             let body = WriteResponse {

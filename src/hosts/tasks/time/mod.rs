@@ -4,7 +4,9 @@
 //! each new state, because a client can send messages on their way at any moment.
 
 mod outlook;
+mod replace;
 mod report;
+mod selection;
 mod step;
 
 use std::sync::Weak;
@@ -18,14 +20,19 @@ use crate::base::order::{CollectMap, Sort};
 use crate::base::task;
 use crate::base::types::{Election, NodeId};
 use crate::hosts::cluster::host::StepCondition;
+use crate::hosts::cluster::journal::{Outcome, Unrepeatable};
 use crate::hosts::cluster::time::{ClusterTime, QueuedMessage, as_micros};
 use crate::hosts::tasks::Cluster;
 use crate::model::engine::{Caller, EngineError};
+use crate::model::journal::Input;
+use crate::model::wire::selection::{MessageChoice, RequestSelection};
 use crate::model::wire::time::{
-    NodeTimer, Period, StepDetail, TimePace, TimeReport, TimeRequest, TimeState, TravellingMessage,
+    MAX_STEP, NodeTimer, Period, StepDetail, TimePace, TimeReport, TimeRequest, TimeState,
+    TravellingMessage,
 };
 
 pub(super) use outlook::{NodeOutlook, Timers, await_idle};
+pub(super) use replace::Predecessor;
 use step::{Goal, TimeStep};
 
 /// How long a step waits in real time for one piece of work.
@@ -34,8 +41,6 @@ pub(super) const WORK_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_LISTED: usize = 200;
 
 const TRAVEL_TIME: Duration = Duration::from_millis(10);
-
-const MAX_STEP: Duration = Duration::from_secs(600);
 
 /// A step looks this many election timeouts ahead for a change.
 const HORIZON: u32 = 10;
@@ -98,6 +103,14 @@ impl Cluster {
         let (messages, omitted) = self.list_messages(scheduled);
         let (held, omitted_held) = self.list_messages(held);
 
+        let waiting = if time.stands_still() {
+            time.requests()
+        } else {
+            Vec::new()
+        };
+        let listed = waiting.iter().take(MAX_LISTED);
+        let requests = Vec::from_iter(listed.map(|request| request.summary.clone()));
+
         TimeState {
             pace: time.pace(),
             now_us: as_micros(now.elapsed()),
@@ -109,6 +122,9 @@ impl Cluster {
             omitted_held: Some(omitted_held),
             seed: self.extras.seed,
             periods,
+            omitted_requests: Some(waiting.len() - requests.len()),
+            requests,
+            can_go_back: self.core.net.journal().has_action(),
         }
     }
 
@@ -149,57 +165,125 @@ impl Cluster {
                 check_span(for_us)?;
                 self.set_pace(TimePace::Stopped);
             }
-            TimeRequest::Drop { .. } | TimeRequest::Deliver { .. } | TimeRequest::Expire { .. } => {
-            }
+            TimeRequest::Drop { .. }
+            | TimeRequest::Deliver { .. }
+            | TimeRequest::Abandon { .. }
+            | TimeRequest::Expire { .. } => {}
         }
         let _step_lock = caller.wait_for(self.step_lock.lock()).await?;
 
         let step = TimeStep::new(self, caller, request.detail().unwrap_or_default());
-        let mut report = match request {
+        let mut report = match &request {
             TimeRequest::Stop | TimeRequest::Slow | TimeRequest::Run => TimeReport::default(),
-            TimeRequest::Step { for_us, .. } => {
-                let goal = match (condition, for_us) {
-                    (Some(condition), _) => Goal::Until(condition),
-                    (None, Some(span)) => Goal::Span(Duration::from_micros(span)),
-                    (None, None) => Goal::NextChange(self.options().election_timeout * HORIZON),
-                };
-                step.go(goal).await
+            TimeRequest::Step { .. } => self.take_step(step, &request, condition).await,
+            TimeRequest::Drop { message, also } => self.drop_messages(message, also)?,
+            TimeRequest::Deliver { message, detail } => {
+                self.deliver(step, message, *detail).await?
             }
-            TimeRequest::Drop { message, also } => {
-                self.drop_messages(&[vec![message], also].concat())?
-            }
-            TimeRequest::Deliver { message, .. } => {
-                self.check_delivery(message)?;
-                step.go(Goal::Delivery(message)).await
-            }
+            TimeRequest::Abandon { request } => self.abandon(request)?,
             TimeRequest::Expire { node, .. } => {
-                self.check_timer(&node).await?;
-                step.go(Goal::Timeout(node)).await
+                self.check_timer(node).await?;
+                self.note(request.clone(), Outcome::CHANGED);
+                step.go(Goal::Timeout(node.clone())).await
             }
         };
+        if report.is_unfinished {
+            self.core.net.journal().end(Unrepeatable::RealTimeout);
+        }
 
         report.time = self.record_time().await;
         Ok(report)
     }
 
-    fn drop_messages(&self, numbers: &[u64]) -> Result<TimeReport, EngineError> {
-        let dropped = self.time().drop_messages(numbers);
-        let dropped = dropped.map_err(|number| self.no_such_message(number))?;
+    fn note(&self, request: TimeRequest, outcome: Outcome) {
+        self.core.net.journal().add(Input::Time(request), outcome);
+    }
 
-        let mut described = dropped.iter().map(|message| self.describe_message(message));
+    async fn take_step(
+        &self,
+        step: TimeStep<'_>,
+        request: &TimeRequest,
+        condition: Option<&dyn StepCondition>,
+    ) -> TimeReport {
+        let goal = match (condition, request.span_us()) {
+            (Some(condition), _) => Goal::Until(condition),
+            (None, Some(span)) => Goal::Span(Duration::from_micros(span)),
+            (None, None) => Goal::NextChange(self.options().election_timeout * HORIZON),
+        };
+        let report = step.go(goal).await;
+
+        let outcome = Outcome {
+            has_changed: report.passed_us > 0 || !report.changes.is_empty(),
+            has_failed: condition.is_some() && report.has_given_up && !report.equals_span,
+        };
+        if report.equals_span {
+            self.note(TimeRequest::quiet_step(Some(report.passed_us)), outcome);
+        } else {
+            self.note(request.clone(), outcome);
+        }
+        report
+    }
+
+    /// Drops all of the messages, or none.
+    fn drop_messages(
+        &self,
+        first: &MessageChoice,
+        also: &[u64],
+    ) -> Result<TimeReport, EngineError> {
+        let mut messages = vec![self.find_message(first)?];
+        for number in also {
+            messages.push(self.message_with_number(*number)?);
+        }
+
+        let mut dropped = Vec::new();
+        for message in messages {
+            // Each drop changes the positions of the others.
+            let selection = self.selection_of(&message);
+            if self.time().drop_message(message.number).is_none() {
+                continue;
+            }
+
+            dropped.push(self.describe_message(&message));
+            let drop = TimeRequest::Drop {
+                message: MessageChoice::Selection(selection),
+                also: Vec::new(),
+            };
+            self.note(drop, Outcome::CHANGED);
+        }
+
+        let mut dropped = dropped.into_iter();
         Ok(TimeReport {
-            dropped: described.next(),
-            also_dropped: described.collect(),
+            dropped: dropped.next(),
+            also_dropped: dropped.collect(),
             ..TimeReport::default()
         })
     }
 
-    fn check_delivery(&self, number: u64) -> Result<(), EngineError> {
-        let mut queued = self.time().messages().into_iter();
-        let message = queued.find(|message| message.number == number);
-        let message = message.ok_or_else(|| self.no_such_message(number))?;
+    async fn deliver(
+        &self,
+        step: TimeStep<'_>,
+        choice: &MessageChoice,
+        detail: StepDetail,
+    ) -> Result<TimeReport, EngineError> {
+        let chosen = self.find_message(choice)?;
+        self.check_can_step(&chosen.envelope.to)?;
 
-        self.check_can_step(&message.envelope.to)
+        let message = MessageChoice::Selection(self.selection_of(&chosen));
+        self.note(TimeRequest::Deliver { message, detail }, Outcome::CHANGED);
+        Ok(step.go(Goal::Delivery(chosen.number)).await)
+    }
+
+    fn abandon(&self, selection: &RequestSelection) -> Result<TimeReport, EngineError> {
+        let chosen = self.find_request(selection)?;
+
+        let request = self.time().selection_of(&chosen);
+        self.time().abandon_request(&chosen);
+        self.note(TimeRequest::Abandon { request }, Outcome::CHANGED);
+
+        Ok(TimeReport {
+            abandoned: Some(chosen.summary.clone()),
+            ..TimeReport::default()
+        })
     }
 
     fn check_can_step(&self, node: &NodeId) -> Result<(), EngineError> {
@@ -221,6 +305,10 @@ impl Cluster {
     }
 
     pub(super) fn set_pace(&self, pace: TimePace) {
+        if pace != TimePace::Stopped {
+            self.core.net.journal().end(Unrepeatable::TimeRan);
+        }
+
         let before = self.time().set_pace(pace, self.travel_time());
         if before == pace {
             return;
@@ -247,13 +335,6 @@ impl Cluster {
         Err(EngineError::Refused(format!(
             "the time is {pace}; first type: {run}"
         )))
-    }
-
-    fn no_such_message(&self, number: u64) -> EngineError {
-        let list = self.core.command("time");
-        EngineError::Refused(format!(
-            "message {number} is not on its way; list the messages with: {list}"
-        ))
     }
 
     async fn check_timer(&self, node: &NodeId) -> Result<(), EngineError> {

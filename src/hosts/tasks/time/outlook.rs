@@ -21,8 +21,8 @@ pub(in crate::hosts::tasks) enum Timers {
 /// What a node says when it has nothing left to do. Its times are on its own clock.
 pub(in crate::hosts::tasks) struct NodeOutlook {
     pub(in crate::hosts::tasks) deadline: Option<Time>,
-    /// Why it has rejected or ignored its last message.
-    pub(in crate::hosts::tasks) declined: Option<Reason>,
+    /// Why it has rejected or ignored its last message, or that this message has confirmed a read.
+    pub(in crate::hosts::tasks) reason: Option<Reason>,
     pub(super) timeout: Option<Time>,
     pub(super) visible: VisibleState,
 }
@@ -43,7 +43,7 @@ impl NodeOutlook {
     pub(in crate::hosts::tasks) fn of(node: &Node, waiting_clients: usize) -> NodeOutlook {
         NodeOutlook {
             deadline: node.next_deadline(),
-            declined: None,
+            reason: None,
             timeout: node.timeout(),
             visible: VisibleState {
                 role: node.role(),

@@ -1,4 +1,4 @@
-//! Builds the report of a step from the log of the cluster and from the journal of its time.
+//! Builds the report of a step from the log of the cluster and from the incidents of its time.
 //!
 //! The step calls it after each piece of work. So the report has the order of causes: the arrival of a message, what
 //! its receiver has logged, and then what has become of the messages that the receiver has sent.
@@ -64,16 +64,12 @@ impl<'a> ReportBuilder<'a> {
                 .push(self.cluster.describe_message(message));
         }
 
-        let incidents = self.take_incidents();
-        let failure = incidents.iter().find_map(|incident| match incident {
-            Incident::Message(failed, why) if failed.number == message.number => Some(why),
-            _ => None,
-        });
-        let has_failed = failure.is_some();
+        let mut incidents = self.take_incidents();
+        let failure = take_failure(&mut incidents, message);
 
-        // The journal has recorded a failure, unless it took the message for an idle one.
-        let is_recorded = failure.is_some_and(|why| !message.is_idle(why));
-        let outcome = failure.unwrap_or(&reason);
+        // The time has recorded a failure, unless it took the message for an idle one.
+        let is_recorded = failure.as_ref().is_some_and(|why| !message.is_idle(why));
+        let outcome = failure.as_ref().unwrap_or(&reason);
         if !is_recorded && !self.is_idle(message, outcome, has_changed) {
             self.cluster.time().record_outcome(message, outcome);
         }
@@ -81,7 +77,9 @@ impl<'a> ReportBuilder<'a> {
         let is_chosen = self.chosen_message == Some(message.number);
         let is_wanted =
             reason != Reason::Arrived || is_chosen || self.detail == StepDetail::Verbose;
-        if is_wanted && !has_failed {
+        if let Some(failure) = failure {
+            self.add_message(message, failure, false);
+        } else if is_wanted {
             self.add_message(message, reason, has_changed);
         }
         self.add_effects(incidents);
@@ -137,9 +135,9 @@ impl<'a> ReportBuilder<'a> {
     }
 
     fn take_incidents(&mut self) -> Vec<Incident> {
-        let journal = self.cluster.time().take_journal();
-        self.report.omitted_events += journal.omitted;
-        journal.incidents
+        let incidents = self.cluster.time().take_incidents();
+        self.report.omitted_events += incidents.omitted;
+        incidents.list
     }
 
     fn add_effects(&mut self, incidents: Vec<Incident>) {
@@ -153,7 +151,7 @@ impl<'a> ReportBuilder<'a> {
         for incident in incidents {
             match incident {
                 Incident::Message(message, reason) => self.add_message(&message, reason, false),
-                Incident::Answer(answer) => self.add_event(EventSubject::Answer(answer)),
+                Incident::Answer(answer) => self.add_event(answer),
             }
         }
     }
@@ -196,5 +194,15 @@ impl<'a> ReportBuilder<'a> {
 
     fn passed_us(&self) -> u64 {
         as_micros(self.cluster.time().now() - self.began)
+    }
+}
+
+/// Takes out why `message` has not arrived. That comes before its effects, such as an election that a refusal decides.
+fn take_failure(incidents: &mut Vec<Incident>, message: &QueuedMessage) -> Option<Reason> {
+    let is_failure = |incident: &Incident| matches!(incident, Incident::Message(failed, _) if failed.number == message.number);
+
+    match incidents.remove(incidents.iter().position(is_failure)?) {
+        Incident::Message(_, why) => Some(why),
+        Incident::Answer(_) => None,
     }
 }

@@ -5,6 +5,9 @@
 //! asks the nodes concerned for their [`NodeOutlook`], and so knows all that comes next. It never asks a paused node.
 //!
 //! Only one node works at a time, and no timer fires by itself. So the same commands give the same run.
+//!
+//! Real time decides when a user interrupts a step. In a repeatable run, such a step therefore completes its moment, and
+//! goes on to a whole microsecond. A step of that duration then repeats it.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -57,6 +60,10 @@ pub(super) struct TimeStep<'a> {
     report: ReportBuilder<'a>,
     /// The messages that have arrived since the recorder last collected them.
     uncollected: usize,
+    /// No command can ask for this step, because it passes all incidents.
+    is_quiet: bool,
+    /// It goes on to a whole microsecond, and nobody can interrupt that.
+    is_rounding: bool,
 }
 
 impl<'a> TimeStep<'a> {
@@ -73,19 +80,39 @@ impl<'a> TimeStep<'a> {
             outlooks: BTreeMap::new(),
             report: ReportBuilder::new(cluster, detail),
             uncollected: 0,
+            is_quiet: detail == StepDetail::Changes,
+            is_rounding: false,
         }
     }
 
     pub(super) async fn go(mut self, goal: Goal<'_>) -> TimeReport {
-        let reached = self.reach(goal).await;
+        let began = self.cluster.time().now();
+        let moves_time = goal.moves_time();
+
+        let mut reached = self.reach(goal).await;
         let is_interrupted = !self.is_wanted();
 
+        let equals_span = moves_time && (is_interrupted || self.is_quiet) && self.is_repeatable();
+        if equals_span && let Err(elapsed) = self.round_up(began).await {
+            reached = Err(elapsed);
+        }
+
         TimeReport {
+            equals_span,
             is_unfinished: reached.is_err(),
             is_interrupted,
             has_given_up: reached == Ok(false) && !is_interrupted,
             ..self.report.finish()
         }
+    }
+
+    async fn round_up(&mut self, began: Time) -> Result<(), Elapsed> {
+        let passed = self.cluster.time().now() - began;
+        let end = began + Duration::from_micros(passed.as_nanos().div_ceil(1000) as u64);
+
+        self.is_rounding = true;
+        while self.go_to_change(end).await? {}
+        Ok(())
     }
 
     /// Returns false if the step gives up.
@@ -192,8 +219,17 @@ impl<'a> TimeStep<'a> {
 
     fn is_wanted(&self) -> bool {
         let has_same_pace = self.cluster.pace_requests.load(Ordering::SeqCst) == self.pace_requests;
+        let is_interrupted = !has_same_pace || self.caller.has_left();
 
-        has_same_pace && self.cluster.time().stands_still() && !self.caller.has_left()
+        self.cluster.time().stands_still() && (self.is_rounding || !is_interrupted)
+    }
+
+    fn is_repeatable(&self) -> bool {
+        self.cluster.core.net.journal().is_kept()
+    }
+
+    fn must_complete_moment(&self) -> bool {
+        self.is_wanted() || self.is_repeatable()
     }
 
     /// Returns when the next timer of a node is due, in the time of the cluster.
@@ -220,7 +256,7 @@ impl<'a> TimeStep<'a> {
         time.give_up_on(&self.paused, self.cluster.options().election_timeout);
 
         // Messages come before timers, as they do in a node's own task.
-        while self.is_wanted()
+        while self.must_complete_moment()
             && let Some(work) = time.dispatch_next(&self.paused)
         {
             self.finish_work(work).await?;
@@ -272,7 +308,7 @@ impl<'a> TimeStep<'a> {
         if let Some(reason) = self
             .outlooks
             .get(to)
-            .and_then(|outlook| outlook.declined.clone())
+            .and_then(|outlook| outlook.reason.clone())
         {
             reason
         } else if self.cluster.core.net.is_cut(from, to) {
@@ -295,7 +331,7 @@ impl<'a> TimeStep<'a> {
         };
 
         let fired = self.cluster.core.timestamp();
-        while self.is_wanted() {
+        while self.must_complete_moment() {
             let deadline = self.outlooks.get(node).and_then(|outlook| outlook.deadline);
             slot.clock
                 .jump(deadline.unwrap_or(end).min(end) - slot.clock.now());
@@ -367,7 +403,7 @@ impl<'a> TimeStep<'a> {
         let inbox = slot.inbox().await?;
 
         let mut outlook = pin!(outlook::ask(&inbox, timers));
-        while self.is_wanted() && !self.cluster.core.is_paused(node) {
+        while self.must_complete_moment() && !self.cluster.core.is_paused(node) {
             if let Ok(answer) = timeout(POLL_INTERVAL, &mut outlook).await {
                 return answer;
             }
@@ -381,7 +417,7 @@ impl<'a> TimeStep<'a> {
         let time = self.cluster.time();
 
         let settling = async {
-            while self.is_wanted()
+            while self.must_complete_moment()
                 && timeout(POLL_INTERVAL, time.settled(&self.paused))
                     .await
                     .is_err()

@@ -1,10 +1,10 @@
-//! Collects what happens to messages and to the writes of `--no-wait` while the time is stopped. A step empties the
-//! journal after each piece of work, so it also reports what other commands have caused since the last step. The
-//! recording gets each outcome of a message at once.
+//! Collects what happens to messages and to waiting requests while the time is stopped. A step takes these incidents
+//! after each piece of work, so it also reports what other commands have caused since the last step. The recording gets
+//! each outcome of a message at once.
 
 use crate::base::event::message_outcome::Reason;
 use crate::hosts::cluster::time::{ClusterTime, QueuedMessage, Timetable};
-use crate::model::wire::time::{TimePace, WriteAnswer};
+use crate::model::wire::time::{EventSubject, TimePace};
 
 /// Further incidents are only counted.
 const MAX_INCIDENTS: usize = 1000;
@@ -12,12 +12,12 @@ const MAX_INCIDENTS: usize = 1000;
 #[derive(Debug)]
 pub(crate) enum Incident {
     Message(QueuedMessage, Reason),
-    Answer(WriteAnswer),
+    Answer(EventSubject),
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Journal {
-    pub(crate) incidents: Vec<Incident>,
+pub(crate) struct Incidents {
+    pub(crate) list: Vec<Incident>,
     pub(crate) omitted: usize,
 }
 
@@ -47,15 +47,15 @@ impl Timetable {
         recorder.add_outcome(timestamp, &described, reason);
     }
 
-    fn note(&mut self, incident: Incident) {
+    pub(super) fn note(&mut self, incident: Incident) {
         if self.pace != TimePace::Stopped {
             return;
         }
 
-        if self.journal.incidents.len() < MAX_INCIDENTS {
-            self.journal.incidents.push(incident);
+        if self.incidents.list.len() < MAX_INCIDENTS {
+            self.incidents.list.push(incident);
         } else {
-            self.journal.omitted += 1;
+            self.incidents.omitted += 1;
         }
     }
 }
@@ -65,11 +65,7 @@ impl ClusterTime {
         self.0.state.lock().record_outcome(message, reason);
     }
 
-    pub(crate) fn note_answer(&self, answer: WriteAnswer) {
-        self.0.state.lock().note(Incident::Answer(answer));
-    }
-
-    pub(crate) fn take_journal(&self) -> Journal {
-        std::mem::take(&mut self.0.state.lock().journal)
+    pub(crate) fn take_incidents(&self) -> Incidents {
+        std::mem::take(&mut self.0.state.lock().incidents)
     }
 }

@@ -1,0 +1,151 @@
+//! Writes an input as the command that causes it again.
+
+use std::time::Duration;
+
+use crate::base::shell::{CommandLine, quote_for_script};
+use crate::base::text::{format_duration, is_hidden};
+use crate::base::value::{InvalidValue, Value};
+use crate::model::faults::DiskDamage;
+use crate::model::journal::{Call, ClientRequest, Input, faults};
+use crate::model::wire::data::Consistency;
+use crate::model::wire::faults::HealRequest;
+use crate::model::wire::selection::MessageChoice;
+use crate::model::wire::time::{StepDetail, TimeRequest};
+use crate::replica::kv::Condition;
+
+/// Linux takes at most 128 KiB in one argument, so a longer value goes through a pipe.
+const MAX_ARGUMENT: usize = 64 << 10;
+
+impl Input {
+    /// Returns one line for a POSIX shell.
+    pub(crate) fn command(&self) -> String {
+        let command = match self {
+            Input::Time(request) => time(request),
+            Input::Kill(node, damage) => {
+                with_damage(CommandLine::for_script("kill").operand(node), *damage)
+            }
+            Input::Revive { node, force_voter } => CommandLine::for_script("revive")
+                .operand(node)
+                .flag("bootstrap", *force_voter),
+            Input::Inject(injection) => faults::command(injection),
+            Input::Heal {
+                resumed: Some(node),
+                ..
+            } => CommandLine::for_script("resume").operand(node),
+            Input::Heal { request, .. } => heal(request),
+            Input::LetPass(hold) => CommandLine::for_script("heal")
+                .operand(hold)
+                .flag("keep-held", true),
+            Input::Request(request) => return client_request(request),
+        };
+
+        command.to_string()
+    }
+}
+
+pub(super) fn with_damage(kill: CommandLine, damage: DiskDamage) -> CommandLine {
+    kill.flag("wipe", damage == DiskDamage::Wipe)
+        .flag("lose-unsynced", damage == DiskDamage::LoseUnsynced)
+}
+
+fn heal(request: &HealRequest) -> CommandLine {
+    let heal = CommandLine::for_script("heal");
+
+    match &request.between {
+        Some((one, other)) => heal.operands([one, other]),
+        None => heal.operands(request.names.iter().flatten()),
+    }
+}
+
+fn time(request: &TimeRequest) -> CommandLine {
+    let time = CommandLine::for_script("time");
+
+    let command = match request {
+        TimeRequest::Stop => time.arg("stop"),
+        TimeRequest::Slow => time.arg("slow"),
+        TimeRequest::Run => time.arg("run"),
+        TimeRequest::Step {
+            for_us: Some(span), ..
+        } => {
+            // The command refuses a duration of zero, and rounds down to microseconds.
+            let span = Duration::from_micros(*span).max(Duration::from_nanos(1));
+            time.arg("step").arg(format_duration(span))
+        }
+        TimeRequest::Step { until, .. } if until.is_empty() => time.arg("step"),
+        TimeRequest::Step { until, .. } => time.arg("step").option("until", until.join(",")),
+        TimeRequest::Drop { message, also } => {
+            with_message(time.arg("drop"), message).operands(also)
+        }
+        TimeRequest::Deliver { message, .. } => with_message(time.arg("deliver"), message),
+        TimeRequest::Abandon { request } => time.arg("drop").options(request.options()),
+        TimeRequest::Expire { node, .. } => time.arg("expire").operand(node),
+    };
+    command.flag("verbose", request.detail() == Some(StepDetail::Verbose))
+}
+
+fn with_message(command: CommandLine, message: &MessageChoice) -> CommandLine {
+    match message {
+        MessageChoice::Number(number) => command.operand(number),
+        MessageChoice::Selection(selection) => command.options(selection.options()),
+    }
+}
+
+fn client_request(request: &ClientRequest) -> String {
+    let read = |key: &str, consistency: Consistency| {
+        CommandLine::for_script("get")
+            .operand(key)
+            .option("from", &request.node)
+            .option_unless_default(
+                "consistency",
+                consistency.as_str(),
+                Consistency::Local.as_str(),
+            )
+    };
+    let write =
+        |command: CommandLine| with_preconditions(command.option("to", &request.node), request);
+
+    let mut pipe = String::new();
+    let command = match &request.call {
+        Call::Put(key, value) if value.as_str().len() > MAX_ARGUMENT => {
+            pipe = format!("printf %s {} | ", quote_for_script(value.as_str()));
+            write(CommandLine::for_script("put").operands([key.as_str(), "-"]))
+        }
+        Call::Put(key, value) => {
+            let text = plain_string(value).unwrap_or_else(|| value.as_str().to_owned());
+            write(CommandLine::for_script("put").operands([key.as_str(), &text]))
+        }
+        Call::Delete(key) => write(CommandLine::for_script("delete").operand(key.as_str())),
+        Call::Get(key, consistency) => read(key.as_str(), *consistency),
+        // The nodes do the same for any linearizable read, and `export` would wait for its response.
+        Call::List => read("", Consistency::Linearizable),
+    };
+
+    format!("{pipe}{}", command.flag("no-wait", request.is_detached))
+}
+
+/// Returns a JSON string without its quotes, if `put` makes the same value of that.
+fn plain_string(value: &Value) -> Option<String> {
+    let text: String = serde_json::from_str(value.as_str()).ok()?;
+
+    let is_no_json = matches!(Value::parse(text.as_bytes()), Err(InvalidValue::Syntax(_)));
+    let is_plain = !text.starts_with('-') && !text.contains(is_hidden);
+    (is_no_json && is_plain && Value::string(&text).as_str() == value.as_str()).then_some(text)
+}
+
+fn with_preconditions(write: CommandLine, request: &ClientRequest) -> CommandLine {
+    let write = match (request.condition(), request.condition_header()) {
+        (Some(Condition::Absent), _) if matches!(request.call, Call::Put(..)) => {
+            write.flag("if-absent", true)
+        }
+        (Some(Condition::VersionIn(versions)), _) if versions.len() == 1 => {
+            write.option("if-version", versions[0].etag())
+        }
+        (_, Some((name, value))) => write.option("header", format!("{name}: {value}")),
+        (_, None) => write,
+    };
+
+    match request.idempotency_key() {
+        Some(key) => write.option("idempotency-key", key),
+        None => write,
+    }
+}

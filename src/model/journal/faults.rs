@@ -1,0 +1,144 @@
+//! Writes an injected fault as the command that injects it again. It is the reverse of `cli/faults/inject.rs`.
+
+use std::time::Duration;
+
+use crate::base::shell::CommandLine;
+use crate::base::text::{format_duration, join, name_of};
+use crate::model::faults::target::Target;
+use crate::model::faults::{Direction, Fault, Hold, LinkExtras, LinkFault, Permille};
+use crate::model::journal::Injection;
+use crate::model::journal::commands::with_damage;
+
+pub(super) fn command(injection: &Injection) -> CommandLine {
+    let command = CommandLine::for_script;
+
+    let injecting = match &injection.resolved {
+        Fault::Links {
+            from,
+            to,
+            fault,
+            only,
+            one_way,
+        } => {
+            let is_plain = only.is_empty() && injection.extras == LinkExtras::default();
+
+            if *fault == LinkFault::CUT && is_plain {
+                let ends = [from, to].map(|nodes| list(nodes, injection));
+                command("cut").operands(ends).flag("one-way", *one_way)
+            } else {
+                let classes = join(only.iter().map(|class| class.as_str()), ",");
+                let link = link([from, to], *one_way, injection)
+                    .option_unless_default("only", &*classes, "");
+                with_effects(link, fault, injection)
+            }
+        }
+        Fault::Partition { groups, one_way } => {
+            let groups = groups.iter().map(|group| join(group, ","));
+            let words = groups.flat_map(|group| ["/".to_owned(), group]).skip(1);
+            command("partition")
+                .operands(words)
+                .flag("one-way", *one_way)
+        }
+        Fault::Split { one_way } => command("partition")
+            .flag("random", true)
+            .flag("one-way", *one_way),
+        Fault::Bridge { node } => {
+            command("partition").option("bridge", node.as_ref().unwrap_or(&Target::Random))
+        }
+        Fault::Ring => command("partition").flag("ring", true),
+        Fault::Isolate { nodes, direction } => command("isolate")
+            .operands(nodes)
+            .flag("mute", *direction == Direction::Out)
+            .flag("deaf", *direction == Direction::In),
+
+        Fault::Pause { nodes } => command("pause").operands(nodes),
+        Fault::ClockSkew { nodes, rate_ppm } => command("skew")
+            .operands(nodes)
+            .option("rate", f64::from(*rate_ppm) / 1e6),
+        Fault::ClockJump { nodes, by } => command("skew")
+            .operands(nodes)
+            .option("jump", format_duration(*by)),
+        Fault::Kill { nodes, disk } => with_damage(command("kill").operands(nodes), *disk),
+
+        Fault::Client { .. }
+        | Fault::SlowDisk { .. }
+        | Fault::FullDisk { .. }
+        | Fault::FailSync { .. }
+        | Fault::CorruptTail { .. } => unreachable!("faults of clients and disks end the journal"),
+    };
+
+    let duration = injection
+        .request
+        .for_ms
+        .filter(|_| injection.resolved.lasts());
+    with_duration(
+        injecting,
+        "for",
+        duration.map(Duration::from_millis).unwrap_or_default(),
+    )
+}
+
+fn list(nodes: &[Target], injection: &Injection) -> String {
+    if nodes.len() == injection.node_count {
+        return Target::All.to_string();
+    }
+    join(nodes, ",")
+}
+
+fn link(ends: [&Vec<Target>; 2], one_way: bool, injection: &Injection) -> CommandLine {
+    let link = CommandLine::for_script("link");
+    let [from, to] = ends.map(|nodes| list(nodes, injection));
+
+    match ends.map(|nodes| one_way && nodes.len() == injection.node_count) {
+        [true, true] => link.arg("all"),
+        [false, true] => link.arg("from").operand(from),
+        [true, false] => link.arg("to").operand(to),
+        [false, false] => link.operands([from, to]).flag("one-way", one_way),
+    }
+}
+
+fn with_effects(link: CommandLine, fault: &LinkFault, injection: &Injection) -> CommandLine {
+    let LinkExtras { grow, hold, .. } = injection.extras;
+
+    let mut link = link.flag("cut", fault.cut);
+    for (name, span) in [
+        ("delay", fault.delay),
+        ("jitter", fault.jitter),
+        ("grow", grow.unwrap_or_default()),
+    ] {
+        link = with_duration(link, name, span);
+    }
+
+    let chances = [
+        ("loss", fault.loss),
+        ("burst", fault.burst),
+        ("duplicate", fault.duplicate),
+        ("reorder", fault.reorder),
+    ];
+    for (name, chance) in chances {
+        link = link.option_unless_default(name, percent(chance), percent(0));
+    }
+
+    if fault.bandwidth > 0 {
+        link = link.option("bandwidth", format!("{}B/s", fault.bandwidth));
+    }
+    if let Some(seed) = injection.request.seed {
+        link = link.option("seed", seed);
+    }
+    match hold {
+        Some(Hold::All) => link.flag("hold", true),
+        Some(hold) => link.option("hold", name_of(hold)),
+        None => link,
+    }
+}
+
+fn with_duration(command: CommandLine, name: &str, span: Duration) -> CommandLine {
+    if span.is_zero() {
+        return command;
+    }
+    command.option(name, format_duration(span))
+}
+
+fn percent(chance: Permille) -> String {
+    format!("{}%", f64::from(chance) / 10.0)
+}
