@@ -29,6 +29,7 @@ use crate::model::recording::{Header, NodeEntry, Record};
 use crate::model::wire::control::NodeState;
 use crate::model::wire::faults::{FaultRequest, HealRequest};
 use crate::model::wire::log::{LogItem, LogPosition};
+use crate::model::wire::replay::BackRequest;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::time::{StepDetail, TimePace, TimeRequest};
 
@@ -257,6 +258,7 @@ enum Action {
     Heal,
     /// With its word after `cluster time`.
     Time(&'static str, TimeRequest),
+    Back,
 }
 
 impl Action {
@@ -278,6 +280,7 @@ impl Action {
                     detail: StepDetail::Usual,
                 },
             ),
+            'b' => Action::Back,
             'c' => Action::Time("run", TimeRequest::Run),
             _ => return None,
         })
@@ -293,6 +296,7 @@ impl Action {
             Action::Isolate(node) => CommandLine::new("isolate").operand(node),
             Action::Heal => CommandLine::new("heal"),
             Action::Time(word, _) => CommandLine::new("time").arg(*word),
+            Action::Back => CommandLine::new("time").arg("back"),
         }
     }
 
@@ -319,6 +323,11 @@ impl Action {
                         return Ok(pace_text(report.time.pace).to_owned());
                     }
                     return Ok(join(report.lines.iter().map(|line| line.trim()), "; "));
+                }
+                Action::Back => {
+                    let went_back = control.go_back(&BackRequest::default()).await?;
+                    let undone = format!("undone: {}", went_back.undone.join("; "));
+                    return Ok(went_back.divergence.unwrap_or(undone));
                 }
                 Action::Heal => {
                     let request = HealRequest {
@@ -395,8 +404,8 @@ async fn follow_log(running: &RunningCluster, inputs: &Sender<Input>) -> Option<
 /// Passes on the recording of a cluster. After the cluster has stopped, waits for its next run.
 async fn follow(mut running: Arc<RunningCluster>, inputs: Sender<Input>) {
     let mut last = None;
-    // The run to which `last` belongs. The clusters of an exercise share their address.
-    let mut nonce = running.state.nonce.clone();
+    // The start of the recording to which `last` belongs. A replay and the clusters of an exercise share their address.
+    let mut started_at = 0;
     loop {
         // Many nodes record more.
         let past = 300 / running.state.nodes.len().max(1) as u64;
@@ -408,12 +417,12 @@ async fn follow(mut running: Arc<RunningCluster>, inputs: Sender<Input>) {
             Ok::<_, CliError>((store.map(Box::new), recording))
         };
         let error = match connecting.await {
-            Ok((_, (header, _))) if header.cluster.nonce != nonce => {
-                nonce = header.cluster.nonce;
+            Ok((_, (header, _))) if header.started_at != started_at && last.is_some() => {
                 last = None;
                 continue;
             }
             Ok((store, (header, mut records))) => {
+                started_at = header.started_at;
                 let connected = Input::Connected(running.clone(), Box::new(header), store);
                 if inputs.send(connected).await.is_err() {
                     return;

@@ -3,6 +3,7 @@
 //! JSON, the lines of `--course` and the nodes of other programs have only events, which `mod.rs` prints.
 
 use crate::base::types::NodeId;
+use crate::cli::run::watch::replays::ReplayWatch;
 use crate::cli::run::watch::{Logs, exercise, follow_while_read, pause_unless_gone};
 use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, GlobalArgs, out};
@@ -15,6 +16,7 @@ pub(super) struct FactPrinter<'a> {
     /// Empty for all nodes.
     nodes: &'a [NodeId],
     position: LogPosition,
+    replays: ReplayWatch,
 }
 
 impl<'a> FactPrinter<'a> {
@@ -38,6 +40,7 @@ impl<'a> FactPrinter<'a> {
             style,
             nodes,
             position,
+            replays: ReplayWatch::default(),
         }))
     }
 
@@ -77,6 +80,10 @@ impl<'a> FactPrinter<'a> {
         };
         if exercise::is_replaced(self.running).await {
             return Ok(true);
+        }
+        if self.replays.has_gone_back(self.running).await {
+            self.position = LogPosition::default();
+            return Ok(false);
         }
 
         while let Some(page) = pages.next().await {

@@ -5,6 +5,7 @@ mod exercise;
 mod load;
 mod log;
 mod output;
+mod replays;
 mod screen;
 
 use std::cell::RefCell;
@@ -21,6 +22,7 @@ use crate::base::types::NodeId;
 use crate::cli::run::status::status_table;
 use crate::cli::run::watch::log::FactPrinter;
 pub(in crate::cli) use crate::cli::run::watch::output::OutputReader;
+use crate::cli::run::watch::replays::ReplayWatch;
 use crate::cli::shared::args::duration;
 use crate::cli::shared::target::{RunningCluster, resolve_node};
 use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
@@ -200,11 +202,18 @@ async fn follow(
     mut seq: u64,
     mut on_event: impl FnMut(&EventRecord) -> Result<(), CliError>,
 ) -> Result<(), CliError> {
+    let mut replays = ReplayWatch::default();
+
     loop {
         if let Ok(mut events) = running.control.events(seq, true).await {
             if exercise::is_replaced(running).await {
                 return Ok(());
             }
+            if replays.has_gone_back(running).await {
+                seq = 0;
+                continue;
+            }
+
             while let Some(record) = events.next().await {
                 seq = record.seq;
                 on_event(&record)?;

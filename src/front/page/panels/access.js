@@ -87,12 +87,17 @@ export function authorization() {
   return { authorization: `Bearer ${sessionStorage.getItem(TOKEN)}` };
 }
 
-/** Posts to the control server. */
-export async function post(path, body) {
+/** Returns the number with which several requests of one click become one action for `time back`. */
+export function newAction() {
+  return String(crypto.getRandomValues(new Uint32Array(1))[0] + 1);
+}
+
+/** Posts to the control server. @param {string} path @param {object} [body] @param {string} [action] */
+export async function post(path, body, action) {
   if (!mayChange()) {
     throw new Refusal(say("this page is read-only"), say("to change the cluster from here, open it with: cluster open"));
   }
-  const headers = authorization();
+  const headers = { ...authorization(), ...(action && { "x-cluster-action": action }) };
   const response = await fetch(path, { method: "POST", headers, body: body && JSON.stringify(body) }).catch(() => null);
   const answer = await response?.json().catch(() => null);
   if (!response || !answer) throw outcomeUnknown(say("the control server did not respond"));

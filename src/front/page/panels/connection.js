@@ -47,9 +47,11 @@ export class Connection {
       this.received = 0;
       if (stream.signal.aborted) continue;
 
+      // After `time back`, the next cluster is there at once.
+      const isSoonBack = this.isOpen || isAwaited();
       this.isOpen = false;
       this.offset = -Infinity;
-      await new Promise((resolve) => setTimeout(resolve, isAwaited() ? RETRY / 10 : RETRY));
+      await new Promise((resolve) => setTimeout(resolve, isSoonBack ? RETRY / 10 : RETRY));
     }
   }
 

@@ -5,7 +5,7 @@ import { ENGLISH_QUOTATION, labelled, say, sayReason } from "../base/words.js";
 import { distinctEnd } from "../picture/labels.js";
 import { timeLeft } from "../recording/cluster_time.js";
 import { store } from "../recording/store.js";
-import { post } from "./access.js";
+import { newAction, post } from "./access.js";
 
 /** @import { Recording, State } from "../recording/recording.js" */
 
@@ -49,9 +49,9 @@ function possibleRepairs({ cluster: { nodes, faults } }) {
 }
 
 /** Revives the nodes that are dead now. They may have been alive when the page drew the button. @param {Recording} recording */
-async function reviveAll(recording) {
+async function reviveAll(recording, action = newAction()) {
   for (const { id } of recording.latest.cluster.nodes.filter(needsRevival)) {
-    await post(`/api/nodes/${encodeURIComponent(id)}/revive`);
+    await post(`/api/nodes/${encodeURIComponent(id)}/revive`, undefined, action);
   }
 }
 
@@ -228,8 +228,9 @@ export class Controls {
   }
 
   async repair() {
-    await post("/api/heal", {});
-    await reviveAll(this.recording);
+    const action = newAction();
+    await post("/api/heal", {}, action);
+    await reviveAll(this.recording, action);
   }
 
   /** Carries out a request, and reports the answer or the error. */

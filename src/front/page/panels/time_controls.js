@@ -1,8 +1,9 @@
 // @ts-check
-// The buttons that stop the time of the cluster and step through it. The recording brings the lines of each step.
+// The buttons that stop the time of the cluster, step through it, and go back.
+// The recording brings the lines of each step.
 
 import { byId, set, setText } from "../base/dom.js";
-import { say } from "../base/words.js";
+import { say, sayReason } from "../base/words.js";
 import { store } from "../recording/store.js";
 import { describeTravelling } from "../story/travelling.js";
 import { post } from "./access.js";
@@ -29,19 +30,36 @@ export class TimeControls {
   /** The words of the command whose button has the pointer or the focus. @type {string[] | null} */
   previewed = null;
 
+  /** A click waits for the replay before it, because the cluster that is being replaced would refuse it. */
+  goingBack = Promise.resolve();
+
   /** @param {Recording} recording @param {() => void} showPresent */
   constructor(recording, showPresent) {
     this.recording = recording;
     this.showPresent = showPresent;
 
-    for (const verb of ["stop", "step", "slow", "run"]) this.connect(`time-${verb}`, [verb], { do: verb });
-    this.connect("time-short", ["step", `${SHORT_STEP_MS}ms`], { do: "step", forUs: SHORT_STEP_MS * 1000 });
+    for (const verb of ["stop", "step", "slow", "run"]) this.connect(`time-${verb}`, [verb], () => this.send({ do: verb }));
+    this.connect("time-short", ["step", `${SHORT_STEP_MS}ms`], () => this.send({ do: "step", forUs: SHORT_STEP_MS * 1000 }));
+    this.connect("time-back", ["back"], () => (this.goingBack = this.goingBack.then(() => this.goBack())));
   }
 
-  /** @param {string} id @param {string[]} words @param {{do: string, forUs?: number}} request */
-  connect(id, words, request) {
+  /** @param {string} id @param {string[]} words @param {() => unknown} click */
+  connect(id, words, click) {
     const preview = () => (this.previewed = words);
-    set(byId(id), { click: () => this.send(request), focus: preview, pointerenter: preview });
+    set(byId(id), { click, focus: preview, pointerenter: preview });
+  }
+
+  async goBack() {
+    this.showPresent();
+    report(`${say("Go back")} …`);
+
+    try {
+      const { undone, divergence } = await post("/api/time/back", {});
+      if (divergence) report(sayReason(divergence), true);
+      else report(say("undone: {commands}", { commands: undone.join("; ") }));
+    } catch (error) {
+      reportFailure(error);
+    }
   }
 
   /** @param {...string} words */
@@ -95,6 +113,8 @@ export class TimeControls {
     const { time } = this.recording.latest;
     byId("pace").hidden = !store.isBuiltIn;
     byId("time-hint").hidden = !time;
+    if (!time?.canGoBack && document.activeElement === byId("time-back")) byId("time-step").focus();
+    byId("time-back").hidden = !time?.canGoBack;
     if (!time && document.body.classList.contains("stepping")) this.endStepping();
     document.body.classList.toggle("stepping", time !== null);
 

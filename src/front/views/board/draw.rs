@@ -39,7 +39,7 @@ const KEYS: &str =
 const ATTACHED_KEYS: &str = " attached, so no faults  ↑↓ choose  l load  q quit";
 
 const STEPPING_KEYS: &str =
-    " s step  c run  ↑↓ choose  x kill  r revive  i isolate  h heal  ? help  q quit";
+    " s step  b back  c run  ↑↓ choose  x kill  r revive  h heal  ? help  q quit";
 
 const HELP: [&str; 19] = [
     "",
@@ -50,7 +50,7 @@ const HELP: [&str; 19] = [
     "  i         isolate it             cluster isolate NODE",
     "  h         heal all faults        cluster heal",
     "  l         start or stop a load   like cluster load",
-    "  t s c     stop, step, run time   cluster time",
+    "  t s b c   stop, step, back, run  cluster time",
     "  q         quit",
     "",
     "  ♛ leader    ? candidate    ✗ killed or down    ‖ paused",
