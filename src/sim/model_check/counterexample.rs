@@ -1,10 +1,10 @@
-//! Describes the path to a violation in sentences.
+//! Describes the path to a violation: in sentences, and as events that a live cluster can repeat.
 
 use crate::base::event::Event;
 use crate::base::text::join_names;
-use crate::base::types::NodeId;
+use crate::base::types::{NodeId, Time};
 use crate::model::wire::messages::describe_message;
-use crate::replica::protocol::Message;
+use crate::replica::protocol::{Message, Status};
 use crate::sim::model_check::bounds::{Bounds, Budget};
 use crate::sim::model_check::envelope::Envelope;
 use crate::sim::model_check::replica::StepResult;
@@ -12,14 +12,47 @@ use crate::sim::model_check::state::{ClusterState, Move, StateContext, Transitio
 use crate::sim::model_check::state_tables::{NodeEventKey, StateTables};
 use crate::sim::words::reported;
 
-/// Returns one sentence for each step of `path`, which begins at `state`.
+pub(crate) struct PathStep {
+    pub(crate) sentence: String,
+    pub(crate) event: PathEvent,
+    /// The nodes after the step; `None` for one that is down.
+    pub(crate) nodes: Vec<Option<Status>>,
+}
+
+pub(crate) enum PathEvent {
+    /// Of a follower or a candidate.
+    Timeout(NodeId),
+    Heartbeat(NodeId),
+    /// With the value of `x`.
+    Write(NodeId, u32),
+    /// The node crashes unless it is down, and starts again.
+    Restart(NodeId),
+    /// `is_late`: the receiver has not heard its leader for an election timeout.
+    Delivery {
+        message: PathMessage,
+        is_late: bool,
+    },
+    /// The receiver crashes unless it is down, and its port refuses the message.
+    Refusal(PathMessage),
+    Loss(PathMessage),
+    /// Something that no command causes, in words.
+    Other(&'static str),
+}
+
+pub(crate) struct PathMessage {
+    pub(crate) from: NodeId,
+    pub(crate) to: NodeId,
+    pub(crate) message: Message,
+}
+
+/// Describes each step of `path`, which begins at `state`.
 pub(super) fn describe_path(
     mut state: ClusterState,
     path: &[Move],
     tables: &mut StateTables,
     bounds: &Bounds,
-) -> Vec<String> {
-    let mut sentences = Vec::new();
+) -> Vec<PathStep> {
+    let mut steps = Vec::new();
     for moved in path {
         let mut context = StateContext {
             state: &state,
@@ -27,16 +60,65 @@ pub(super) fn describe_path(
             bounds,
         };
         let Some(transition) = context.step(*moved) else {
-            return sentences;
+            return steps;
         };
-        sentences.push(sentence(&state, *moved, transition, tables));
+        let sentence = sentence(&state, *moved, transition, tables);
+        let event = event(&state, *moved, tables);
+
         state.spent = transition.spent;
         state.replicas[transition.at] = transition.replica;
         if let Some((down, replica)) = transition.down {
             state.replicas[down] = replica;
         }
+
+        let status = |replica: &u32| Some(tables.replicas.get(*replica).node()?.status(Time::ZERO));
+        let nodes = state.replicas[..bounds.nodes].iter().map(status).collect();
+        steps.push(PathStep {
+            sentence,
+            event,
+            nodes,
+        });
     }
-    sentences
+    steps
+}
+
+fn event(state: &ClusterState, moved: Move, tables: &StateTables) -> PathEvent {
+    let node = |at: usize| NodeId::nth(at + 1);
+    let message = |number: u32| {
+        let Envelope { from, to, message } = tables.envelopes.get(number).clone();
+        PathMessage {
+            from: node(from),
+            to: node(to),
+            message,
+        }
+    };
+
+    match moved {
+        Move::Timeout(at) if tables.replicas.get(state.replicas[at]).leads() => {
+            PathEvent::Other("the timeout of a leader")
+        }
+        Move::Timeout(at) => PathEvent::Timeout(node(at)),
+        Move::Heartbeat(at) => PathEvent::Heartbeat(node(at)),
+        Move::Write(at) => PathEvent::Write(node(at), state.spent.of(Budget::Write) + 1),
+        Move::Restart(at) => PathEvent::Restart(node(at)),
+
+        Move::Deliver { again: true, .. } => {
+            PathEvent::Other("a message that arrives and stays in flight")
+        }
+        Move::Deliver {
+            message: number,
+            late,
+            ..
+        } => PathEvent::Delivery {
+            message: message(number),
+            is_late: late,
+        },
+        Move::Refuse(number) => PathEvent::Refusal(message(number)),
+        Move::Lose(number) => PathEvent::Loss(message(number)),
+        Move::Tear { .. } | Move::InterruptedWrite(_) => {
+            PathEvent::Other("a crash during a write to the disk")
+        }
+    }
 }
 
 fn name(at: usize) -> String {

@@ -97,6 +97,7 @@ mod state_tables;
 use std::ops::ControlFlow;
 
 pub use bounds::{Bounds, InjectedBug, MOST, MOST_NODES};
+pub(crate) use counterexample::{PathEvent, PathMessage, PathStep};
 
 use crate::base::types::Term;
 pub use crate::sim::safety::Invariant;
@@ -163,6 +164,15 @@ pub fn explore(
     bounds: &Bounds,
     progress: &mut dyn FnMut(&Explored) -> ControlFlow<()>,
 ) -> Explored {
+    let (explored, _) = explore_with_path(bounds, progress);
+    explored
+}
+
+/// Also returns the steps of the counterexample, if there is one.
+pub(crate) fn explore_with_path(
+    bounds: &Bounds,
+    progress: &mut dyn FnMut(&Explored) -> ControlFlow<()>,
+) -> (Explored, Vec<PathStep>) {
     let mut search =
         |drops_dead_messages| search::Search::new(bounds, drops_dead_messages).run(progress);
     // The first search returns `None` if a message that was taken for dead is not.

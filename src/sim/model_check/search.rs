@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use crate::sim::hasher::NumberHasherBuilder;
 use crate::sim::model_check::bounds::{Bounds, BudgetUsed};
-use crate::sim::model_check::counterexample::describe_path;
+use crate::sim::model_check::counterexample::{PathStep, describe_path};
 use crate::sim::model_check::dead_messages::proves_dead_messages;
 use crate::sim::model_check::invariant::check_step;
 use crate::sim::model_check::replica::Replica;
@@ -69,7 +69,7 @@ impl<'a> Search<'a> {
     }
 
     /// Returns `None` if messages were taken for dead that are not.
-    pub(super) fn run(mut self, progress: Progress<'_>) -> Option<Explored> {
+    pub(super) fn run(mut self, progress: Progress<'_>) -> Option<(Explored, Vec<PathStep>)> {
         let start = self.start();
         let stopped = self.levels(progress);
         // A search that ended early proves nothing anyway.
@@ -83,17 +83,18 @@ impl<'a> Search<'a> {
         {
             return None;
         }
+        let mut steps = Vec::new();
         match stopped {
             None => self.found.end = SearchEnd::Exhausted,
             Some(Stop::Early(end)) => self.found.end = end,
             Some(Stop::Broken(broken, origin)) => {
                 self.found.end = SearchEnd::Violated;
                 let path = self.path(origin);
-                let steps = describe_path(start, &path, &mut self.tables, self.bounds);
+                steps = describe_path(start, &path, &mut self.tables, self.bounds);
                 self.found.violation = Some(Counterexample {
                     invariant: broken.invariant,
                     why: broken.why,
-                    steps,
+                    steps: steps.iter().map(|step| step.sentence.clone()).collect(),
                 });
             }
         }
@@ -103,7 +104,7 @@ impl<'a> Search<'a> {
         self.found.dropped_dead_messages = self.drops_dead_messages;
         let terms = self.tables.summaries.iter().map(|summary| summary.term);
         self.found.term = terms.max().unwrap_or(0);
-        Some(self.found)
+        Some((self.found, steps))
     }
 
     fn start(&mut self) -> ClusterState {

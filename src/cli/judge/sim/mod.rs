@@ -1,6 +1,7 @@
 //! `sim`: runs the protocol in virtual time, under random faults or in every possible order.
 
 mod inspected_run;
+mod live_counterexample;
 mod model_check;
 mod report;
 mod resume;
@@ -100,6 +101,8 @@ pub(crate) struct Sim {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["seeds", "seed", "resume"], value_hint = clap::ValueHint::FilePath)]
     replay: Option<PathBuf>,
     /// Save the first failing run to this file, for --replay
+    ///
+    /// With --exhaustive, the file is a shell script that reproduces the counterexample in a live cluster.
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     keep: Option<PathBuf>,
     #[command(flatten)]

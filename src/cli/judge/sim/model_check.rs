@@ -2,20 +2,24 @@
 
 use std::io::Write;
 use std::ops::ControlFlow;
+use std::path::Path;
 use std::sync::atomic::Ordering;
 
 use clap::Args;
 use serde::Serialize;
 
+use crate::base::shell::quote_path;
 use crate::base::text::{format_count, format_number};
-use crate::cli::judge::sim::{Sim, stop_flag};
+use crate::cli::judge::sim::{Sim, live_counterexample, stop_flag, with_error};
 use crate::cli::shared::command_line::{CommandLine, name_of};
 use crate::cli::shared::ending::{Summary, Verdict};
 use crate::cli::shared::mode_args::ModeFlags;
 use crate::cli::shared::progress::ProgressLine;
 use crate::cli::shared::report::{BROKEN, repeat_line_with_version};
-use crate::cli::shared::{CliError, GlobalArgs};
-use crate::sim::model_check::{Bounds, Explored, Invariant, SearchEnd, explore};
+use crate::cli::shared::{CliError, GlobalArgs, out, runtime};
+use crate::sim::model_check::{
+    Bounds, Explored, Invariant, PathStep, SearchEnd, explore_with_path,
+};
 
 const DEFAULT_NODES: u8 = 3;
 
@@ -25,7 +29,7 @@ pub(super) struct ModelCheckArgs {
     /// Instead of random runs, check every interleaving of message deliveries, losses, crashes and timeouts within the
     /// limits below
     #[arg(long, conflicts_with_all = ["seeds", "seed", "time", "faults",
-        "clients", "ops", "expect", "jobs", "until_found", "trace", "shrink", "explain", "html", "stats", "resume", "replay", "keep"])]
+        "clients", "ops", "expect", "jobs", "until_found", "trace", "shrink", "explain", "html", "stats", "resume", "replay"])]
     exhaustive: bool,
     /// Maximum number of steps in a sequence [default: unlimited]
     #[arg(long, value_name = "N", requires = "exhaustive")]
@@ -69,7 +73,7 @@ pub(super) fn run(args: &Sim, global: &GlobalArgs) -> Result<Summary, CliError> 
     let bounds = bounds(args)?;
     let stop = stop_flag()?;
     let progress = ProgressLine::new(global);
-    let found = explore(&bounds, &mut |found| {
+    let (found, path) = explore_with_path(&bounds, &mut |found| {
         progress.show(|| {
             format!(
                 "{}, {} steps deep",
@@ -99,12 +103,20 @@ pub(super) fn run(args: &Sim, global: &GlobalArgs) -> Result<Summary, CliError> 
     let is_interrupted = matches!(found.end, SearchEnd::Stopped);
     let mut lines = Vec::new();
     report.describe(&mut lines);
+
+    let mut error = None;
+    match report.keep(args.keep.as_deref(), &path, global) {
+        Ok(line) => lines.extend(line),
+        Err(failure) => error = Some(failure),
+    }
+
     let summary = Summary::new(verdict, is_interrupted, lines.join("\n"), &report.summary());
-    Ok(Summary {
+    let summary = Summary {
         name: "exhaustive search".to_owned(),
         released_exit: matches!(found.end, SearchEnd::Full).then_some(BROKEN),
         ..summary
-    })
+    };
+    Ok(with_error(summary, error))
 }
 
 fn bounds(args: &Sim) -> Result<Bounds, CliError> {
@@ -318,6 +330,42 @@ impl ModelCheckReport<'_> {
             lines.push(format!("    {at:>2}. {step}"));
         }
         lines.push(repeat_line_with_version(&self.command()))
+    }
+
+    /// Writes the script of a counterexample. Returns the line of the report that mentions it.
+    fn keep(
+        &self,
+        file: Option<&Path>,
+        path: &[PathStep],
+        global: &GlobalArgs,
+    ) -> Result<Option<String>, CliError> {
+        let Some(violation) = &self.found.violation else {
+            return Ok(None);
+        };
+        let Some(file) = file else {
+            return Ok(Some(
+                "  to open it in a live cluster, add: --keep FILE.sh".to_owned(),
+            ));
+        };
+
+        let search = self.command();
+        let mut line = None;
+        runtime::serve(Box::pin(async {
+            match live_counterexample::translate(self.bounds, violation, path, &search, global)
+                .await?
+            {
+                Ok(script) => {
+                    out::write(file, &script)?;
+                    line = Some(format!(
+                        "  to open it in a live cluster: sh {}",
+                        quote_path(file)
+                    ));
+                }
+                Err(why) => out::warn(&format!("{} is not written, because {why}", file.display())),
+            }
+            Ok(())
+        }))?;
+        Ok(line)
     }
 
     fn summary(&self) -> ModelCheckSummary<'_> {
