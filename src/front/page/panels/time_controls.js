@@ -38,8 +38,11 @@ export class TimeControls {
     this.recording = recording;
     this.showPresent = showPresent;
 
-    for (const verb of ["stop", "step", "slow", "run"]) this.connect(`time-${verb}`, [verb], () => this.send({ do: verb }));
-    this.connect("time-short", ["step", `${SHORT_STEP_MS}ms`], () => this.send({ do: "step", forUs: SHORT_STEP_MS * 1000 }));
+    for (const verb of ["stop", "step", "slow", "run"])
+      this.connect(`time-${verb}`, [verb], () => this.send({ do: verb }));
+    this.connect("time-short", ["step", `${SHORT_STEP_MS}ms`], () =>
+      this.send({ do: "step", forUs: SHORT_STEP_MS * 1000 }),
+    );
     this.connect("time-back", ["back"], () => (this.goingBack = this.goingBack.then(() => this.goBack())));
   }
 
@@ -74,7 +77,8 @@ export class TimeControls {
 
   /** Drops or delivers a message. @param {number} message */
   actOn(message) {
-    const chosen = this.recording.latest.time?.messages.find(({ number }) => number === message);
+    const { messages = [], held = [] } = this.recording.latest.time ?? {};
+    const chosen = [...messages, ...held].find(({ number }) => number === message);
     if (!chosen) return;
 
     const values = { from: chosen.from, to: chosen.to, content: describeTravelling(chosen).label };
@@ -90,7 +94,7 @@ export class TimeControls {
     this.send({ do: "expire", node });
   }
 
-  /** @param {{do: string, message?: number, node?: string}} request @param {string} [done] Confirms the click. */
+  /** @param {{do: string, message?: number, node?: string, forUs?: number}} request @param {string} [done] Confirms the click. */
   async send(request, done) {
     this.showPresent();
     report("");

@@ -109,7 +109,9 @@ export class TimeLayer {
 
     const labels = new Labels(room.bounds, room.taken);
     const timers = time?.timers.filter(({ leftUs, isPaused }) => leftUs !== null && !isPaused) ?? [];
-    const news = time?.messages.filter(({ isIdle }) => !isIdle) ?? [];
+    // A held message does not move, so it is drawn only where a click can deliver it.
+    const held = (this.actions && time?.held) || [];
+    const news = [...(time?.messages ?? []), ...held].filter(({ isIdle }) => !isIdle);
     const idle = shownHeartbeats(time?.messages ?? [], selected);
 
     this.room = labels;
@@ -189,26 +191,23 @@ export class TimeLayer {
 
   /** @param {Travelling} message @param {string} label @param {Places} places @param {Labels} labels */
   drawMessage(message, label, places, labels) {
-    const { number, from, to, leftUs, takesUs, isIdle } = message;
+    const { number, from, to, leftUs, takesUs, isIdle, hold } = message;
     const way = wayBetween(places, from, to, LANE);
     if (!way) return null;
 
     const { actions } = this;
     const { label: content, tone } = describeTravelling(message);
-    const kind = `flight ${isIdle ? "idle" : tone}`;
+    const kind = `flight ${isIdle ? "idle" : tone}${hold ? " on-hold" : ""}`;
     const extent = label ? { width: textWidth(label, PILL_SIZE) + 16, height: 26 } : SMALL_PILL;
 
     // Near its sender, the links of a node are too close to each other to tell their messages apart.
-    const progress = 1 - leftUs / Math.max(1, takesUs);
+    const progress = hold ? 0 : 1 - leftUs / Math.max(1, takesUs);
     const centre = labels.place(way, way.length * (0.35 + 0.5 * progress), extent);
     this.drawWay(way, centre, kind);
 
-    const text = say("the message from {from} to {to}: {content}, {time} left", {
-      from,
-      to,
-      content,
-      time: duration(leftUs),
-    });
+    const text = hold
+      ? say("the message from {from} to {to}: {content}, held", { from, to, content })
+      : say("the message from {from} to {to}: {content}, {time} left", { from, to, content, time: duration(leftUs) });
     const offers = {
       drop: say("Drop {message}", { message: text }),
       deliver: say("Deliver {message}", { message: text }),

@@ -10,9 +10,11 @@ import { firstWhere } from "../base/lists.js";
 /** @import { Message, Operation } from "./traffic.js" */
 
 /**
- * @typedef {Message & {number: number, isIdle: boolean, takesUs: number, leftUs: number, entries?: Entry[]}} Travelling
+ * @typedef {{number: number, isIdle: boolean, takesUs: number, leftUs: number, hold?: string, entries?: Entry[]}} Flight
+ * @typedef {Message & Flight} Travelling
  * @typedef {{node: string, leftUs: number | null, isPaused: boolean}} NodeTimer
- * @typedef {{pace: string, nowUs: number, messages: Travelling[], omitted: number, timers: NodeTimer[]}} TimeState
+ * @typedef {{messages: Travelling[], held?: Travelling[], omitted: number}} Queue
+ * @typedef {Queue & {pace: string, nowUs: number, timers: NodeTimer[], canGoBack?: boolean}} TimeState
  */
 
 /** @param {TimeState | null} time @param {string} node */
