@@ -329,6 +329,9 @@ pub(crate) struct TimeReport {
     /// Whether the step has given up before a change, or before its conditions held.
     #[serde(default)]
     pub(crate) has_given_up: bool,
+    /// A message or a timer was due, even if no time has passed.
+    #[serde(skip)]
+    pub(crate) has_worked: bool,
     /// Only a step with `passed_us` as its duration repeats this one.
     #[serde(skip)]
     pub(crate) equals_span: bool,

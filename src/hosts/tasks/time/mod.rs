@@ -213,7 +213,7 @@ impl Cluster {
         let report = step.go(goal).await;
 
         let outcome = Outcome {
-            has_changed: report.passed_us > 0 || !report.changes.is_empty(),
+            has_changed: report.passed_us > 0 || report.has_worked,
             has_failed: condition.is_some() && report.has_given_up && !report.equals_span,
         };
         if report.equals_span {

@@ -60,6 +60,7 @@ pub(super) struct TimeStep<'a> {
     report: ReportBuilder<'a>,
     /// The messages that have arrived since the recorder last collected them.
     uncollected: usize,
+    has_worked: bool,
     /// No command can ask for this step, because it passes all incidents.
     is_quiet: bool,
     /// It goes on to a whole microsecond, and nobody can interrupt that.
@@ -80,6 +81,7 @@ impl<'a> TimeStep<'a> {
             outlooks: BTreeMap::new(),
             report: ReportBuilder::new(cluster, detail),
             uncollected: 0,
+            has_worked: false,
             is_quiet: detail == StepDetail::Changes,
             is_rounding: false,
         }
@@ -99,6 +101,7 @@ impl<'a> TimeStep<'a> {
 
         TimeReport {
             equals_span,
+            has_worked: self.has_worked,
             is_unfinished: reached.is_err(),
             is_interrupted,
             has_given_up: reached == Ok(false) && !is_interrupted,
@@ -253,6 +256,7 @@ impl<'a> TimeStep<'a> {
     async fn visit(&mut self, moment: Time) -> Result<bool, Elapsed> {
         let time = self.cluster.time();
         time.advance_to(moment);
+        self.has_worked = true;
         time.give_up_on(&self.paused, self.cluster.options().election_timeout);
 
         // Messages come before timers, as they do in a node's own task.
