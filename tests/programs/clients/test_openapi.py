@@ -158,6 +158,8 @@ def test_control():
     api.call("POST /api/time", body={"do": "expire", "node": follower})
     number = api.call("GET /api/time")["messages"][-1]["number"]
     assert api.call("POST /api/time", body={"do": "deliver", "message": number})["events"]
+    api.call("POST /api/time/back", 409, {"actions": 1})
+    api.call("GET /api/script", 409)
     api.call("POST /api/time", body={"do": "run"})
     api.call("POST /api/lesson", body={"do": "leave"})
     api.call("POST /api/lesson", 409, {"do": "again"})
