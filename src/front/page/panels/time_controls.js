@@ -113,12 +113,23 @@ export class TimeControls {
     if (byId("pace").contains(document.activeElement)) byId("time-stop").focus();
   }
 
+  /**
+   * "Go back" takes the place of "Stop time", so that "Step" stays under the pointer after its first click.
+   * @param {boolean} canGoBack
+   */
+  offerGoingBack(canGoBack) {
+    const [shown, hidden] = canGoBack ? ["time-back", "time-stop"] : ["time-stop", "time-back"];
+    if (document.activeElement === byId(hidden)) byId("time-step").focus();
+
+    byId(shown).hidden = false;
+    byId(hidden).hidden = true;
+  }
+
   draw() {
     const { time } = this.recording.latest;
     byId("pace").hidden = !store.isBuiltIn;
     byId("time-hint").hidden = !time;
-    if (!time?.canGoBack && document.activeElement === byId("time-back")) byId("time-step").focus();
-    byId("time-back").hidden = !time?.canGoBack;
+    this.offerGoingBack(time?.canGoBack ?? false);
     if (!time && document.body.classList.contains("stepping")) this.endStepping();
     document.body.classList.toggle("stepping", time !== null);
 
