@@ -71,7 +71,7 @@ enum TimeCommand {
     /// and replays the earlier actions, so its run must have begun with `up --time stopped`.
     Back {
         /// Number of actions
-        #[arg(value_name = "N", default_value = "1")]
+        #[arg(value_name = "N", default_value = "1", value_parser = action_count)]
         actions: NonZeroUsize,
     },
     /// Drop messages that are in flight or held
@@ -122,6 +122,10 @@ impl TimeArgs {
 pub(crate) async fn time(args: &TimeArgs, global: &GlobalArgs) -> Result<(), CliError> {
     let running = target::find_running(global)?;
 
+    if let Some(TimeCommand::Back { actions }) = args.command {
+        return go_back(actions, &running, global).await;
+    }
+
     // This also refuses an engine, before a role is looked up.
     let state = running.ask(running.control.time()).await?;
 
@@ -149,7 +153,7 @@ pub(crate) async fn time(args: &TimeArgs, global: &GlobalArgs) -> Result<(), Cli
             detail,
             for_us: span.map(|span| span.as_micros().try_into().unwrap_or(u64::MAX)),
         },
-        Some(TimeCommand::Back { actions }) => return go_back(*actions, &running, global).await,
+        Some(TimeCommand::Back { .. }) => unreachable!("it needs no state"),
         Some(TimeCommand::Drop {
             messages,
             selection,
@@ -198,14 +202,21 @@ pub(crate) async fn time(args: &TimeArgs, global: &GlobalArgs) -> Result<(), Cli
     }
 }
 
+fn action_count(text: &str) -> Result<NonZeroUsize, &'static str> {
+    text.parse()
+        .map_err(|_| "expected a number of actions, such as 2")
+}
+
 async fn go_back(
     actions: NonZeroUsize,
     running: &RunningCluster,
     global: &GlobalArgs,
 ) -> Result<(), CliError> {
+    let wait = out::note_wait(global, "the replay of the earlier actions");
     let went_back = running
         .ask(running.control.go_back(&BackRequest { actions }))
         .await?;
+    drop(wait);
 
     let lines = went_back
         .undone

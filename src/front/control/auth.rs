@@ -15,7 +15,7 @@ use crate::base::encoding::without_byte_order_mark;
 use crate::base::error_code::ErrorCode;
 use crate::base::server::{ClientConnection, READ_TIMEOUT};
 use crate::base::sync::Mutex;
-use crate::front::control::{ACTION_ID, Shared, error_response, json};
+use crate::front::control::{ACTION_ID, Shared, error_response, json, replay};
 use crate::model::engine::Engine;
 use crate::model::wire::control::{Session, Ticket};
 use crate::model::wire::replay::action_id;
@@ -152,13 +152,9 @@ pub(super) async fn authorize<E: Engine>(
     if changes && !has_token(&request, &shared.access.token) {
         return missing_token("a request that changes the cluster");
     }
-    // The client that has asked to go back pings this route meanwhile.
-    if let Some(host) = shared
-        .host
-        .as_ref()
-        .filter(|_| request.uri().path() != "/api/info")
+    if let Some(refusal) = replay::await_end(&shared, request.method(), request.uri().path()).await
     {
-        host.core().net.journal().await_end_of_replay().await;
+        return refusal;
     }
     if !changes {
         return next.run(request).await;

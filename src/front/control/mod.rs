@@ -627,14 +627,17 @@ fn await_turn(
     let action_id = ACTION_ID.try_with(|id| *id).ok().flatten();
 
     boxed(async move {
-        match &host {
-            Some(host) if host.core().net.journal().is_kept() => {
-                caller
-                    .wait_for(host.core().net.journal().take_turn(action_id))
-                    .await
-            }
-            _ => Ok(None),
+        let Some(journal) = host.as_ref().map(|host| host.core().net.journal()) else {
+            return Ok(None);
+        };
+
+        let mut turn = None;
+        if journal.is_kept() {
+            turn = caller.wait_for(journal.take_turn(action_id)).await?;
         }
+
+        journal.refuse_if_replaced()?;
+        Ok(turn)
     })
 }
 

@@ -14,12 +14,18 @@ use std::time::Duration;
 use axum::body::Bytes;
 use axum::extract::State;
 use axum::response::Response;
-use http::{Method, StatusCode};
+use http::{Method, Request, StatusCode};
+use http_body_util::{BodyExt, Full};
+use hyper_util::client::legacy::Client;
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::TokioExecutor;
 use tokio::sync::oneshot;
+use tokio::time::timeout;
 
 use crate::base::error_code::ErrorCode;
+use crate::base::shell::CommandLine;
 use crate::base::text::{cut, format_count};
-use crate::client::data::{DataClient, encode_key};
+use crate::client::data::encode_key;
 use crate::front::control::{
     ControlState, Shared, engine_error, error_response, json, run_change, time, unknown_route,
 };
@@ -37,6 +43,12 @@ const MAX_COMMAND: usize = 200;
 /// No request of a replay waits for a step.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// A command that only looks at the cluster gives up after five seconds, and would take it for hung.
+const MAX_WAIT_FOR_REPLAY: Duration = Duration::from_secs(3);
+
+/// Unlike `DataClient`, it leaves a path such as `/key/..` as it is.
+type HttpClient = Client<HttpConnector, Full<Bytes>>;
+
 /// A cluster that has yet to repeat the beginning of a run.
 pub(super) struct Replay {
     pub(super) host: Arc<dyn NodeHost>,
@@ -45,6 +57,49 @@ pub(super) struct Replay {
     /// How many of them remain.
     kept: usize,
     done: oneshot::Sender<WentBack>,
+}
+
+/// Keeps a request from seeing a replay. Returns its refusal if that takes too long.
+pub(super) async fn await_end<E>(
+    shared: &ControlState<E>,
+    method: &Method,
+    path: &str,
+) -> Option<Response> {
+    // The client that has asked to go back pings the first route meanwhile.
+    if matches!(path, "/api/info" | "/api/down") {
+        return None;
+    }
+
+    let end = shared
+        .host
+        .as_ref()?
+        .core()
+        .net
+        .journal()
+        .await_end_of_replay();
+    if method == Method::POST {
+        end.await;
+        return None;
+    }
+
+    timeout(MAX_WAIT_FOR_REPLAY, end).await.err()?;
+    let why = "the cluster is going back in time, and still replays the earlier actions; try again in a moment";
+    Some(error_response(
+        StatusCode::CONFLICT,
+        ErrorCode::Refused,
+        why.to_owned(),
+        None,
+    ))
+}
+
+async fn read_journal(host: &dyn NodeHost) -> Result<(CommandLine, Vec<Entry>), EngineError> {
+    if let Err(EngineError::Unsupported(_)) = host.time_state().await {
+        let why = "only the built-in store with one leader has repeatable runs; \
+                   start one with: cluster up --detach --time stopped";
+        return Err(EngineError::Unsupported(why.to_owned()));
+    }
+
+    host.core().net.journal().read()
 }
 
 pub(super) async fn script<E: Engine>(State(shared): Shared<E>) -> Response {
@@ -59,10 +114,7 @@ pub(super) async fn script<E: Engine>(State(shared): Shared<E>) -> Response {
 }
 
 async fn write_script(host: &dyn NodeHost) -> Result<String, EngineError> {
-    // Another store has no time that could stop, and its error says so.
-    host.time_state().await?;
-
-    let (up, entries) = host.core().net.journal().read()?;
+    let (up, entries) = read_journal(host).await?;
     if let Some(key) = unwritable_key(&entries) {
         let why = format!(
             "no command can name the key {key:?}, which a request has used; go back to before that request"
@@ -90,8 +142,7 @@ pub(super) async fn back<E: Engine>(State(shared): Shared<E>, body: Bytes) -> Re
     };
 
     run_change(&shared, "time back".to_owned(), |shared, _| async move {
-        host.time_state().await?;
-        let (_, entries) = host.core().net.journal().read()?;
+        let (_, entries) = read_journal(&*host).await?;
         let kept = start_of_last_actions(&entries, request.actions.get())?;
 
         // A cluster without nodes is of no use, so it ends.
@@ -177,9 +228,10 @@ async fn first_difference<E: Engine>(
     host: &dyn NodeHost,
     entries: &[Entry],
 ) -> Option<usize> {
-    let Ok(client) = DataClient::new(REQUEST_TIMEOUT) else {
-        return Some(0);
-    };
+    // A kill in the replay would break a pooled connection.
+    let client = Client::builder(TokioExecutor::new())
+        .pool_max_idle_per_host(0)
+        .build_http();
     let core = host.core();
 
     for (index, entry) in entries.iter().enumerate() {
@@ -209,7 +261,7 @@ async fn first_difference<E: Engine>(
 async fn perform<E: Engine>(
     shared: &ControlState<E>,
     host: &dyn NodeHost,
-    client: &DataClient,
+    client: &HttpClient,
     input: Input,
 ) -> Result<(), EngineError> {
     let engine = &shared.engine;
@@ -236,47 +288,52 @@ async fn perform<E: Engine>(
 /// Sends a request to the port of its node, so that it takes the same way as the first time.
 async fn send(
     host: &dyn NodeHost,
-    client: &DataClient,
+    client: &HttpClient,
     request: &ClientRequest,
 ) -> Result<(), EngineError> {
     let mut nodes = host.info().nodes.into_iter();
     let node = nodes.find(|node| node.id == request.node);
-    let url = node
-        .ok_or_else(|| EngineError::UnknownNode(request.node.to_string()))?
-        .url;
+    let node = node.ok_or_else(|| EngineError::UnknownNode(request.node.to_string()))?;
 
-    let path = request.call.key().map_or("/keys".to_owned(), |key| {
-        format!("/key/{}", encode_key(key))
-    });
-    let read = |consistency: &str| {
-        client.request(
-            Method::GET,
-            &url,
-            &format!("{path}?consistency={consistency}"),
-        )
-    };
-    let mut sending = match &request.call {
-        Call::Put(_, value) => client
-            .request(Method::PUT, &url, &path)
-            .body(value.as_str().to_owned()),
-        Call::Delete(_) => client.request(Method::DELETE, &url, &path),
-        Call::Get(_, consistency) => read(consistency.as_str()),
-        Call::List => read("linearizable"),
+    let exchange = async {
+        let response = client.request(http_request(&node.url, request).ok()?).await;
+        response.ok()?.into_body().collect().await.ok()
     };
 
-    sending = sending.header(ACTION_HEADER, REPLAY);
+    match timeout(REQUEST_TIMEOUT, exchange).await {
+        Ok(Some(_)) => Ok(()),
+        Ok(None) | Err(_) => Err(EngineError::OutcomeUnknown(format!(
+            "{} does not respond",
+            node.id
+        ))),
+    }
+}
+
+fn http_request(url: &str, request: &ClientRequest) -> http::Result<Request<Full<Bytes>>> {
+    let key_url = |key| format!("{url}/key/{}", encode_key(key));
+    let (mut head, body) = match &request.call {
+        Call::Put(key, value) => (Request::put(key_url(key)), value.as_str()),
+        Call::Delete(key) => (Request::delete(key_url(key)), ""),
+        Call::Get(key, level) => {
+            let address = format!("{}?consistency={}", key_url(key), level.as_str());
+            (Request::get(address), "")
+        }
+        Call::List => (
+            Request::get(format!("{url}/keys?consistency=linearizable")),
+            "",
+        ),
+    };
+
+    head = head.header(ACTION_HEADER, REPLAY);
     if request.is_detached {
-        sending = sending.header(NO_WAIT_HEADER, "yes");
+        head = head.header(NO_WAIT_HEADER, "yes");
     }
     if let Some((name, value)) = request.condition_header() {
-        sending = sending.header(name, value);
+        head = head.header(name, value);
     }
-    if let Some(key) = request.idempotency_key() {
-        sending = sending.header("idempotency-key", key);
+    if let Some(key) = request.idempotency_header() {
+        head = head.header("idempotency-key", key);
     }
 
-    let sent = async { sending.send().await?.bytes().await };
-    sent.await
-        .map(drop)
-        .map_err(|error| EngineError::OutcomeUnknown(error.to_string()))
+    head.body(Full::from(body.to_owned()))
 }

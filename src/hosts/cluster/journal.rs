@@ -40,7 +40,6 @@ pub(crate) enum Unrepeatable {
     Trigger,
     RealTimeout,
     TooLong,
-    Replaced,
 }
 
 impl Unrepeatable {
@@ -68,7 +67,9 @@ impl Unrepeatable {
             Unrepeatable::NotOfUp => "`cluster up` has not started it",
             Unrepeatable::BeganRunning => "it began with running time",
             Unrepeatable::DataDirectory => "it keeps its data in a directory (--data-dir)",
-            Unrepeatable::TimeRan => "its time has run (`time run` or `time slow`)",
+            Unrepeatable::TimeRan => {
+                "its time has run (`time run`, `time slow`, or a restart of all nodes)"
+            }
             Unrepeatable::ClientFault => "it has had a client fault",
             Unrepeatable::DiskFault => "it has had a disk fault",
             Unrepeatable::Trigger => "it has had a trigger",
@@ -76,7 +77,6 @@ impl Unrepeatable {
             Unrepeatable::TooLong => {
                 "it has exceeded the limit of the journal (10,000 inputs, or 16 MiB of keys and values)"
             }
-            Unrepeatable::Replaced => "another `time back` has just replaced it",
         }
     }
 }
@@ -105,6 +105,7 @@ struct State {
     last_action_id: Option<u64>,
     turn: Option<TurnState>,
     is_replaying: bool,
+    is_replaced: bool,
 }
 
 #[derive(Debug)]
@@ -175,6 +176,24 @@ impl Journal {
                 state.entries = Vec::new();
             }
         });
+    }
+
+    /// Ends the journal of a cluster that `time back` has replaced.
+    pub(in crate::hosts) fn retire(&self) {
+        self.change(|state| {
+            state.is_replaced = true;
+            self.0.is_kept.store(false, Ordering::SeqCst);
+        });
+    }
+
+    /// A request may have waited for its turn behind `time back`. The old cluster must not pretend to perform it.
+    pub(crate) fn refuse_if_replaced(&self) -> Result<(), EngineError> {
+        if !self.0.state.lock().is_replaced {
+            return Ok(());
+        }
+
+        let why = "the cluster has just gone back in time, so this command did nothing; type it again if it still fits";
+        Err(EngineError::Refused(why.to_owned()))
     }
 
     fn change(&self, change: impl FnOnce(&mut State)) {
@@ -284,6 +303,7 @@ impl Journal {
 
     /// Returns the `up` and the inputs of the run, or says why it is not repeatable.
     pub(crate) fn read(&self) -> Result<(CommandLine, Vec<Entry>), EngineError> {
+        self.refuse_if_replaced()?;
         let state = self.0.state.lock();
 
         let plain_up = || CommandLine::new("up").args("--detach --time stopped");
@@ -294,7 +314,7 @@ impl Journal {
 
         let why = state.why_not_kept.describe();
         Err(EngineError::Refused(format!(
-            "the run of this cluster is not repeatable, because {why}; for a repeatable run, end the cluster and type: {up}"
+            "the run of this cluster is not repeatable, because {why}; for a repeatable run, end the cluster with `down` and type: {up}"
         )))
     }
 

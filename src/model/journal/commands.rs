@@ -144,7 +144,7 @@ fn with_preconditions(write: CommandLine, request: &ClientRequest) -> CommandLin
         (_, None) => write,
     };
 
-    match request.idempotency_key() {
+    match request.idempotency_header() {
         Some(key) => write.option("idempotency-key", key),
         None => write,
     }

@@ -122,9 +122,15 @@ impl ClientRequest {
         self.preconditions.as_ref()?.condition.as_ref()
     }
 
-    pub(crate) fn idempotency_key(&self) -> Option<&str> {
+    /// Returns the idempotency key as the value of its header, where only quotes keep spaces at its ends.
+    pub(crate) fn idempotency_header(&self) -> Option<String> {
         let key = self.preconditions.as_ref()?.idempotency_key.as_ref()?;
-        Some(key.as_str())
+
+        let key = key.as_str();
+        if key == key.trim() {
+            return Some(key.to_owned());
+        }
+        Some(format!("\"{key}\""))
     }
 
     /// Returns the name and the value of the header with the condition.

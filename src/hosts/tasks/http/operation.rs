@@ -1,14 +1,15 @@
 //! Records the operations of clients as this port sees them, and adds them to the journal of a repeatable run.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use axum::extract::Request;
 use axum::response::Response;
 use http::{Method, StatusCode};
+use tokio::time::timeout;
 
 use crate::base::value::{Key, Value};
-use crate::hosts::cluster::journal::{Outcome, Turn};
+use crate::hosts::cluster::journal::{Outcome, REPLAY, Turn};
 use crate::hosts::tasks::http::Service;
 use crate::model::journal::{Call, ClientRequest, Input};
 use crate::model::recording::fields::PortFacts;
@@ -16,6 +17,8 @@ use crate::model::recording::{EndedOperation, OpenOperation, Recorder, ResponseI
 use crate::model::wire::data::{Consistency, LOAD_HEADER, NO_WAIT_HEADER};
 use crate::model::wire::replay::action_id;
 use crate::replica::kv::Preconditions;
+
+const MAX_WAIT_OF_READ: Duration = Duration::from_secs(1);
 
 /// A request for a key. It is recorded when it is answered, or dropped because the client has left.
 pub(super) struct Operation<'a> {
@@ -90,8 +93,33 @@ impl<'a> Operation<'a> {
         self.turn = Box::pin(context.net.journal().take_turn(self.action_id)).await;
         self.key = key;
 
+        self.begin_again();
+    }
+
+    /// For a read that changes nothing. During a long step, it goes on without a turn, and the journal omits it.
+    pub(super) async fn take_turn_if_soon(&mut self) {
+        let journal = self.service.context.net.journal();
+        if !journal.is_kept() {
+            return;
+        }
+
+        let action_id = self.action_id;
+        let taking = async {
+            if action_id != Some(REPLAY) {
+                journal.await_end_of_replay().await;
+            }
+            timeout(MAX_WAIT_OF_READ, journal.take_turn(action_id)).await
+        };
+        self.turn = Box::pin(taking).await.ok().flatten();
+
+        self.begin_again();
+    }
+
+    fn begin_again(&mut self) {
+        let recorder = self.service.context.recorder.as_ref();
+
         self.began = Instant::now();
-        self.began_us = context.recorder.as_ref().and_then(Recorder::virtual_time);
+        self.began_us = recorder.and_then(Recorder::virtual_time);
     }
 
     pub(super) fn has_turn(&self) -> bool {

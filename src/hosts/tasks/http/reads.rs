@@ -108,11 +108,16 @@ pub(super) async fn get(
         Ok(key) => key,
         Err(invalid) => return invalid_key_response(invalid),
     };
-    operation.take_turn().await;
-    operation.set_key(&key);
     let name = query(&request, "consistency").unwrap_or("local");
     let strongest = service.strongest_read();
     let level = Consistency::of_query(name, strongest);
+
+    if level == Ok(Consistency::Linearizable) {
+        operation.take_turn().await;
+    } else {
+        operation.take_turn_if_soon().await;
+    }
+    operation.set_key(&key);
     operation.level = level.ok();
 
     let refusal = match level {

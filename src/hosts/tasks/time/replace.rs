@@ -10,7 +10,6 @@ use std::sync::Arc;
 
 use crate::base::types::NodeId;
 use crate::hosts::cluster::boot::{BootExtras, ClusterOptions};
-use crate::hosts::cluster::journal::Unrepeatable;
 use crate::hosts::cluster::sockets::{ReservedPort, port_taken};
 use crate::hosts::tasks::Cluster;
 use crate::hosts::tasks::slot::{Slot, SlotState};
@@ -32,7 +31,7 @@ impl Cluster {
             ports.insert(id, (port, slot.address));
         }
         self.time().clear();
-        self.core.net.journal().end(Unrepeatable::Replaced);
+        self.core.net.journal().retire();
 
         let predecessor = Predecessor {
             nonce: self.info.nonce.clone(),
