@@ -1,5 +1,6 @@
 //! What every cluster has, whatever runs its nodes: faults, events, links and the recorder.
 
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, MutexGuard, Weak};
 use std::time::Duration;
 
@@ -26,6 +27,8 @@ pub(crate) struct ClusterCore {
     pub(crate) recorder: Option<Recorder>,
     pub(in crate::hosts) fault_registry: FaultRegistry,
     seeds: Mutex<Rng>,
+    /// How many kills were injected as faults.
+    pub(super) injected_kills: AtomicU64,
 }
 
 impl ClusterCore {
@@ -56,6 +59,7 @@ impl ClusterCore {
             recorder,
             fault_registry: FaultRegistry::default(),
             seeds: Mutex::new(seeds),
+            injected_kills: AtomicU64::new(0),
         })
     }
 

@@ -4,6 +4,10 @@ use crate::base::shell::{CommandLine, NEWLINE, NEWLINE_DEFINITION};
 use crate::model::journal::{Call, Entry, Input};
 use crate::model::wire::time::{MAX_STEP, TimeRequest};
 
+/// Follows a write or a step that has failed. If it succeeds instead, the run differs.
+const MUST_FAIL: &str = " && stop_if_it_succeeds";
+const MUST_FAIL_DEFINITION: &str = "stop_if_it_succeeds() { echo \"$0: the last command failed in the saved run, but not in this one\" >&2; exit 1; }";
+
 /// The lines after `up`.
 #[derive(Default)]
 pub(crate) struct Script(Vec<String>);
@@ -19,16 +23,7 @@ impl Script {
 
     pub(crate) fn add_entries(&mut self, entries: &[Entry]) {
         for entry in with_merged_steps(entries) {
-            let mut line = entry.input.command();
-            if entry.has_failed {
-                line += " || true";
-            }
-            if matches!(&entry.input, Input::Request(request) if matches!(request.call, Call::List))
-            {
-                line += "  # in place of a list of keys";
-            }
-
-            self.0.push(line);
+            self.0.push(entry.input.command() + ending(&entry));
         }
     }
 
@@ -48,10 +43,34 @@ impl Script {
             lines.push(NEWLINE_DEFINITION.to_owned());
         }
 
+        if self.0.iter().any(|line| line.ends_with(MUST_FAIL)) {
+            lines.push(MUST_FAIL_DEFINITION.to_owned());
+        }
+
         lines.push(String::new());
         lines.push(up.clone().flag("port-fallback", true).to_string());
         lines.extend_from_slice(&self.0);
+
+        // A script exits with the code of its last line.
+        if lines.last().is_some_and(|line| line.ends_with(MUST_FAIL)) {
+            lines.push("true".to_owned());
+        }
         lines.join("\n") + "\n"
+    }
+}
+
+/// Returns what lets the script go on after a command that is to fail. A read changes nothing either way.
+fn ending(entry: &Entry) -> &'static str {
+    let call = match &entry.input {
+        Input::Request(request) => Some(&request.call),
+        _ => None,
+    };
+
+    match call {
+        Some(Call::List) => " || true  # in place of a list of keys",
+        _ if !entry.has_failed => "",
+        Some(Call::Get(..)) => " || true",
+        _ => MUST_FAIL,
     }
 }
 

@@ -5,6 +5,7 @@ pub(in crate::hosts) mod nodes;
 mod triggers;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use crate::base::event::Event;
@@ -371,7 +372,9 @@ impl ClusterCore {
                 (fault.cut, fault.loss) = (false, 1000);
             }
         }
-        let seed = request.seed.unwrap_or_else(|| self.next_seed());
+        let seed = request
+            .seed
+            .unwrap_or_else(|| self.seed_for(&request.fault));
         let as_requested = request.clone();
         // The search for the leader asks all nodes, while a trigger may hold up a message.
         let is_named = |target: &&mut Target| matches!(target, Target::Node(_) | Target::All);
@@ -431,16 +434,21 @@ impl ClusterCore {
         self.seeds().clone().draw()
     }
 
+    /// A script repeats a kill with `cluster kill`, which uses up no seed. So a kill of a random node must not either.
+    fn seed_for(&self, fault: &Fault) -> u64 {
+        if !fault.kills() {
+            return self.next_seed();
+        }
+
+        let kills = self.injected_kills.load(Ordering::Relaxed);
+        self.next_seed().wrapping_add(kills)
+    }
+
     /// Uses up the seed of an injected fault, and adds the fault to the journal.
-    fn note_injection(&self, mut injection: Injection) {
-        // A script repeats a kill with `cluster kill`, which takes no seed.
-        let has_drawn = injection
-            .request
-            .fault
-            .targets_mut()
-            .iter()
-            .any(|target| target.is_drawn());
-        if has_drawn || !injection.resolved.kills() {
+    fn note_injection(&self, injection: Injection) {
+        if injection.resolved.kills() {
+            self.injected_kills.fetch_add(1, Ordering::Relaxed);
+        } else {
             self.seeds().draw();
         }
 
