@@ -100,6 +100,12 @@ fn for_command(
 /// Shows no example either, because the plainest one changes the most.
 fn without_line(command: &Command, Dropped(word): &Dropped) -> Vec<String> {
     let name = command.get_name();
+    if command.find_subcommand(word).is_some() {
+        return vec![format!(
+            "nothing was changed; for all options: cluster {name} {word} --help"
+        )];
+    }
+
     // The value of a flag may be a secret.
     let word = mask_passwords(word.split('=').next().unwrap_or_default());
 

@@ -68,6 +68,7 @@ pub(crate) fn in_words(message: &Message, lang: Lang) -> String {
             "une demande de l'index validé"
         ),
         Body::ReadIndexResponse { commit } => commit_text(lang, commit.as_ref()),
+        Body::LegacyAck { .. } => say!(lang, "an empty response", "une réponse vide"),
         _ => describe_message(message),
     }
 }

@@ -340,6 +340,12 @@ impl ModelCheckReport<'_> {
         global: &GlobalArgs,
     ) -> Result<Option<String>, CliError> {
         let Some(violation) = &self.found.violation else {
+            if let Some(file) = file {
+                out::warn(&format!(
+                    "{} is not written, because the search has found no violation",
+                    file.display()
+                ));
+            }
             return Ok(None);
         };
         let Some(file) = file else {

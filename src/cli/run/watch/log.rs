@@ -40,7 +40,7 @@ impl<'a> FactPrinter<'a> {
             style,
             nodes,
             position,
-            replays: ReplayWatch::default(),
+            replays: ReplayWatch::since(info.started_at),
         }))
     }
 

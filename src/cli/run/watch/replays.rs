@@ -10,6 +10,12 @@ pub(super) struct ReplayWatch {
 }
 
 impl ReplayWatch {
+    pub(super) fn since(started_at: String) -> ReplayWatch {
+        ReplayWatch {
+            started_at: Some(started_at),
+        }
+    }
+
     /// Call it after each connection. If it returns true, the reader must begin again at the start of the log.
     pub(super) async fn has_gone_back(&mut self, running: &RunningCluster) -> bool {
         let info = running.control.info().await.ok();
