@@ -6,6 +6,7 @@ mod controls;
 mod diagrams;
 mod engines;
 mod french;
+mod going_back;
 mod layout;
 mod lesson_replay;
 mod lessons;

@@ -328,3 +328,20 @@ fn keys_stop_step_and_run_the_time() {
     terminal.types("c");
     terminal.shows("the time runs");
 }
+
+#[test]
+fn key_goes_back_and_the_board_follows() {
+    let up = Up::stopped(&[]);
+    let mut terminal = Terminal::watch(up.home.path());
+    up.play("kill 3");
+    terminal.shows("was killed");
+
+    terminal.types("b");
+    terminal.shows("undone: cluster kill node-3");
+    await_that("a board without the kill", || {
+        !terminal.contents().contains("was killed")
+    });
+
+    up.play("kill 2");
+    terminal.shows("was killed");
+}

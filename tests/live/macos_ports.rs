@@ -132,3 +132,26 @@ fn node_returns_beside_its_old_connections_but_not_beside_another_program() {
     support::await_closed(&url);
     mac.run("revive node-1 --wait").success();
 }
+
+/// Under WSL's mirrored networking, a closed port is silent. Here, a listener that never answers stands for that.
+#[test]
+#[cfg_attr(target_env = "musl", ignore = "a static program preloads nothing")]
+fn step_does_not_connect_to_a_killed_node() {
+    let mac = Mac::new(&["address-is-shared", "bound-port-is-silent"]);
+    let port = free_ports(3);
+    mac.run(&format!(
+        "up -d --time stopped --port {port} --control-port 0"
+    ))
+    .success();
+    mac.run("time step --until leader equal").success();
+    mac.run("kill 3").success();
+    mac.run("put name Alice").success();
+
+    let silent = other_program(port + 2);
+    mac.run("time step 100ms")
+        .success()
+        .stdout(contains("node-3 went down"));
+
+    silent.set_nonblocking(true).unwrap();
+    assert_eq!(silent.accept().unwrap_err().kind(), ErrorKind::WouldBlock);
+}

@@ -1,8 +1,12 @@
 //! `cluster time`. No test here waits for a time: each stops the time, and steps.
 
+mod back;
 mod determinism;
 mod messages;
 mod mixed;
+mod reads;
+mod saved_scripts;
+mod selections;
 mod staged;
 mod steps;
 
@@ -23,6 +27,31 @@ fn stopped(options: &[&str]) -> Up {
 
 fn seeded(flags: &str, seed: u64) -> Up {
     Up::seeded(&Vec::from_iter(flags.split_whitespace()), seed)
+}
+
+/// Runs a command that must fail with exit code 1, and returns its error.
+#[track_caller]
+fn refusal(up: &Up, command: &str) -> String {
+    let words = Vec::from_iter(command.split_whitespace());
+    let assertion = up.run(&words).assert().code(1);
+
+    String::from_utf8_lossy(&assertion.get_output().stderr).into_owned()
+}
+
+/// Returns the messages, the timers and the logs.
+fn state(up: &Up) -> String {
+    let status = up.run(&["status", "--entries"]).output();
+    let status = String::from_utf8(status.expect("the binary").stdout).expect("text");
+    let (_, logs) = status.split_once("\nindex").expect("the logs");
+
+    up.play("time -v") + logs
+}
+
+fn await_waiting(up: &Up, count: usize) {
+    await_that(format!("{count} waiting requests"), || {
+        let state = up.json(&["time", "--json"]);
+        state["requests"].as_array().map_or(0, Vec::len) == count
+    });
 }
 
 fn step_until(up: &Up, text: &str) {

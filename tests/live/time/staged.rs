@@ -2,7 +2,7 @@
 
 use std::thread;
 
-use super::{assert_has, drop_message, next_term, step_until, stopped};
+use super::{assert_has, drop_message, next_term, seeded, step_until, stopped};
 use crate::support::await_that;
 
 #[test]
@@ -101,4 +101,32 @@ fn replaced_leader_takes_a_write_and_never_commits_it() {
     for node in ["node-1", "node-2", "node-3"] {
         assert_eq!(up.says(&["get", "name", "--from", node]), "Alice");
     }
+}
+
+#[test]
+fn vote_response_with_a_higher_term_deposes_a_leader() {
+    let up = seeded("--raft --no-pre-vote --no-check-quorum", 1);
+    up.play("isolate 3; time expire 3; time expire 3; time expire 3; heal; time expire 1");
+
+    up.play("time deliver --to 2; time deliver --to 3 --kind vote");
+    assert_has(&up.play("time deliver --from 2"), "node-1 👑 leads term 1");
+    up.play("time deliver --from 3");
+
+    let status = up.run(&["status", "--json"]).output().expect("the binary");
+    let status: serde_json::Value = serde_json::from_slice(&status.stdout).expect("JSON");
+    let node = &status["nodes"][0]["answer"];
+    assert_eq!(
+        (&node["role"], &node["term"]),
+        (&"follower".into(), &3.into())
+    );
+}
+
+#[test]
+fn snapshot_of_one_key_is_no_plural() {
+    let up = stopped(&["--raft", "--snapshot-every=2"]);
+    up.play("kill 3");
+    up.play(&["put name Bob --no-wait; time step 30ms"; 6].join(";"));
+
+    let steps = up.play("revive 3; time step --until equal");
+    assert_has(&steps, "installs a snapshot from node-1: 1 key,");
 }
