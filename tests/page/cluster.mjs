@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { isDeepStrictEqual, promisify } from "node:util";
@@ -75,9 +75,13 @@ export class Cluster {
     rmSync(this.home, { recursive: true });
   }
 
+  get env() {
+    const PATH = `${dirname(BINARY)}:${process.env.PATH}`;
+    return { HOME: this.home, XDG_RUNTIME_DIR: this.home, TMPDIR: this.home, PATH };
+  }
+
   async run(...words) {
-    const env = { HOME: this.home, XDG_RUNTIME_DIR: this.home, TMPDIR: this.home };
-    const { stdout } = await promisify(execFile)(BINARY, words, { env });
+    const { stdout } = await promisify(execFile)(BINARY, words, { env: this.env });
     return stdout;
   }
 

@@ -7,8 +7,8 @@ import { Cluster } from "./cluster.mjs";
 
 const ELECTIONS = ["lowest-id", "bully", "raft"];
 const REPLICATIONS = ["async", "quorum", "sync"];
-const NODES = ["node-1", "node-2", "node-3"];
-const KEYS = ["x", "y"];
+export const NODES = ["node-1", "node-2", "node-3"];
+export const KEYS = ["x", "y"];
 const ACTIONS = 36;
 
 const LINK_FAULTS = [
@@ -29,7 +29,7 @@ function generator(seed) {
   };
 }
 
-class Script {
+export class Script {
   /** What the steps have printed, each line with its virtual time. */
   lines = [];
   commands = [];
@@ -108,11 +108,16 @@ class Script {
 }
 
 /** The seed also chooses one of the nine modes. */
-export async function playScript(test, seed) {
+export function modeOf(seed) {
   const election = ELECTIONS[seed % 3];
   const replication = REPLICATIONS[Math.floor(seed / 3) % 3];
   const options = [`--election=${election}`, `--replication=${replication}`, "--time=stopped", `--seed=${seed}`];
 
+  return { replication, options };
+}
+
+export async function playScript(test, seed) {
+  const { replication, options } = modeOf(seed);
   const cluster = await Cluster.start(test, ...options);
   const script = new Script(cluster, seed);
   await script.time("step", "--until", "leader");
