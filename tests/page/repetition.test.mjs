@@ -1,5 +1,5 @@
-// A saved script and `time back` both repeat a run exactly. The runs are seeded, and mix commands with requests of curl.
-// SCRIPTS=200 plays more of them than one for each mode.
+// A saved script and `time back` both repeat a run exactly. The runs are seeded, and mix commands with requests of
+// curl. SCRIPTS=200 plays more of them than one for each mode.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";

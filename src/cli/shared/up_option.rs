@@ -123,14 +123,17 @@ pub(crate) fn repeating_command(given: &ArgMatches) -> CommandLine {
     for arg in Flags::command().get_arguments() {
         let id = arg.get_id().as_str();
         let is_given = given.value_source(id) == Some(ValueSource::CommandLine);
-        let Some(name) = arg.get_long().filter(|_| is_given && shapes_run(id)) else {
+        if !is_given || !shapes_run(id) {
+            continue;
+        }
+        let Some(name) = arg.get_long() else {
             continue;
         };
 
-        let value = given.get_raw(id).and_then(Iterator::last);
-        up = match value.filter(|_| arg.get_action().takes_values()) {
-            Some(value) => up.option(name, value.to_string_lossy()),
-            None => up.flag(name, true),
+        let takes_value = arg.get_action().takes_values();
+        up = match given.get_raw(id).and_then(Iterator::last) {
+            Some(value) if takes_value => up.option(name, value.to_string_lossy()),
+            _ => up.flag(name, true),
         };
     }
     up

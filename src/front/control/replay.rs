@@ -6,7 +6,8 @@
 //! 2. `serve_host` serves the new cluster on the same listener. The old server ends after its response.
 //! 3. [`replay`] gives the remaining inputs to the new cluster. Other requests wait for its end.
 //!
-//! Before each input and at the end, the replay compares the state with that of the first run. At a difference it stops.
+//! Before each input and at the end, the replay compares the state with that of the first run. At a difference it
+//! stops.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,9 +53,8 @@ type HttpClient = Client<HttpConnector, Full<Bytes>>;
 /// A cluster that has yet to repeat the beginning of a run.
 pub(super) struct Replay {
     pub(super) host: Arc<dyn NodeHost>,
-    /// The whole run.
     entries: Vec<Entry>,
-    /// How many of them remain.
+    /// How many entries the replay repeats. The later ones are undone.
     kept: usize,
     done: oneshot::Sender<WentBack>,
 }
@@ -221,8 +221,8 @@ fn describe(entry: &Entry) -> String {
     cut(&entry.input.command(), MAX_COMMAND)
 }
 
-/// Performs all entries but the last, of which it only checks the fingerprint. Returns the index of the first that does
-/// not fit.
+/// Returns the index of the first entry whose fingerprint differs, or whose input fails. The last entry is only
+/// compared, and not performed.
 async fn first_difference<E: Engine>(
     shared: &ControlState<E>,
     host: &dyn NodeHost,

@@ -4,7 +4,7 @@
 //! the end of that step. A request has its turn until its node is idle again, and waits for its response without one.
 //!
 //! A cluster keeps the journal from its boot until something happens that no replay can repeat. After that, and in all
-//! other clusters, nobody takes turns.
+//! other clusters, inputs take no turns.
 
 use std::hash::{DefaultHasher, Hasher};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -261,8 +261,11 @@ impl Journal {
     /// Adds an input of the present turn.
     pub(crate) fn add(&self, input: Input, outcome: Outcome) {
         let mut state = self.0.state.lock();
-        let is_recorded = self.is_kept() && !state.is_replaying;
-        let Some(turn) = state.turn.as_mut().filter(|_| is_recorded) else {
+        if !self.is_kept() || state.is_replaying {
+            return;
+        }
+
+        let Some(turn) = &mut state.turn else {
             return;
         };
         let action_id = turn.action_id;

@@ -4,7 +4,8 @@
 //! triggers that wait for [`requests`] or [`terms`]. Messages wait in [`holds`], or for their [`time`].
 //! It carries out faults of links itself, and passes those of nodes to its
 //! [`NodeHost`](host::NodeHost). [`acknowledged`] and [`loss_causes`] find and explain lost writes.
-//! [`descriptors`] decides how many connections clients and nodes get. The [`journal`] has the inputs of a repeatable run.
+//! [`descriptors`] decides how many connections clients and nodes get. The [`journal`] has the inputs of a repeatable
+//! run.
 
 pub mod acknowledged;
 pub mod boot;

@@ -227,7 +227,8 @@ impl Node {
         self.end_round_if_answered(now);
     }
 
-    /// Returns the last message before the oldest read that waits at this leader. Responses to later ones can confirm it.
+    /// Returns the last message before the oldest read that waits at this leader. Responses to later ones can confirm
+    /// it.
     pub(crate) fn last_seq_before_reads(&self) -> Option<u64> {
         let RoleState::Leader(leader) = &self.state else {
             return None;

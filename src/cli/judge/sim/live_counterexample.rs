@@ -1,7 +1,8 @@
 //! `sim --exhaustive --keep FILE.sh`: turns a counterexample of the model into a script for a live cluster.
 //!
-//! It plays each step on a temporary cluster whose time is stopped, and compares the nodes with those of the model after
-//! it. The journal of that cluster then has the commands. So a script is written only if it has reached the violation.
+//! It plays each step on a temporary cluster whose time is stopped, and compares the nodes with those of the model
+//! after it. The journal of that cluster then has the commands. So a script is written only if it has reached the
+//! violation.
 //!
 //! The time of the cluster never moves. Each message stays in flight until a step delivers it, and a timeout moves only
 //! the clock of its own node, as in the model.

@@ -1,8 +1,8 @@
 //! Passes a write or a linearizable read to the node's task while the time stands still.
 //!
-//! A task of its own attends to the request. It returns the turn of the journal once the node is idle, and then waits for
-//! the reply. A client with `--no-wait` gets 202 meanwhile. So such a request takes the same course as any other: it
-//! counts as acknowledged, and enters the recording.
+//! A task of its own attends to the request. It returns the turn of the journal once the node is idle, and then waits
+//! for the reply. A client with `--no-wait` gets 202 meanwhile. So such a request takes the same course as any other:
+//! it counts as acknowledged, and enters the recording.
 
 use std::future::pending;
 use std::sync::Arc;

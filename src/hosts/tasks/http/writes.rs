@@ -58,7 +58,8 @@ pub(super) async fn put(
         Err(response) => return response,
     };
 
-    // Invalid JSON goes to the task, too, because only a node that still leads may answer 400. In a turn, it still does.
+    // Invalid JSON goes to the task, too, because only a node that still leads may answer 400. In a turn, it still
+    // does.
     let change = match &operation.value {
         Some(value) => WriteOp::Put(value.clone()),
         None if operation.has_turn() => return response::invalid_json(&body),

@@ -6,8 +6,8 @@
 //!
 //! Only one node works at a time, and no timer fires by itself. So the same commands give the same run.
 //!
-//! Real time decides when a user interrupts a step. In a repeatable run, such a step therefore completes its moment, and
-//! goes on to a whole microsecond. A step of that duration then repeats it.
+//! Real time decides when a user interrupts a step. In a repeatable run, such a step therefore completes its moment,
+//! and goes on to a whole microsecond. A step of that duration then repeats it.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -63,7 +63,7 @@ pub(super) struct TimeStep<'a> {
     has_worked: bool,
     /// No command can ask for this step, because it passes all incidents.
     is_quiet: bool,
-    /// It goes on to a whole microsecond, and nobody can interrupt that.
+    /// The step advances to a whole microsecond, and cannot be interrupted meanwhile.
     is_rounding: bool,
 }
 
