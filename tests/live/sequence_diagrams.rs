@@ -170,14 +170,20 @@ fn running_time_has_requests_and_replication_without_numbers() {
     let up = Up::steady(&["--nodes", "2", "--replication", "sync"]);
     up.play("put name Alice");
 
+    // The response to a heartbeat can overtake the acknowledgement, and commit the entry first.
+    let diagram = || save(&up, "run.mmd", &["--key", "name"]);
+    await_that("the acknowledgement", || {
+        diagram().contains("N2-->>N1: acknowledge")
+    });
+
     let parts = [
         "C->>N1: PUT",
         "N1->>N2: replicate name",
-        "N2-->>N1: acknowledge",
+        "node-2 stores",
         "commits",
         "N1-->>C: OK",
     ];
-    assert_shows(&save(&up, "run.mmd", &["--key", "name"]), &parts);
+    assert_shows(&diagram(), &parts);
 }
 
 #[test]
