@@ -258,6 +258,22 @@ impl Journal {
         hasher.finish()
     }
 
+    /// Returns whether the state differs from that at the start of the present turn.
+    pub(crate) async fn has_turn_changed_state(&self) -> bool {
+        let before = self
+            .0
+            .state
+            .lock()
+            .turn
+            .as_ref()
+            .and_then(|turn| turn.fingerprint);
+
+        match before {
+            Some(before) => before != self.fingerprint().await,
+            None => false,
+        }
+    }
+
     /// Adds an input of the present turn.
     pub(crate) fn add(&self, input: Input, outcome: Outcome) {
         let mut state = self.0.state.lock();

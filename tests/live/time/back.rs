@@ -54,6 +54,19 @@ fn only_a_command_that_changes_something_is_an_action() {
 }
 
 #[test]
+fn refused_request_that_wakes_a_timer_is_an_action() {
+    let up = stopped(&[]);
+    up.play("skew 1 --jump 3s");
+    let before = state(&up);
+
+    refusal(&up, "delete missing");
+    assert_ne!(state(&up), before);
+
+    assert_has(&up.play("time back"), "undone: cluster delete missing");
+    assert_eq!(state(&up), before);
+}
+
+#[test]
 fn connections_are_reset_and_an_earlier_request_waits_again() {
     let up = stopped(&["--raft"]);
     let url = up.url(1);

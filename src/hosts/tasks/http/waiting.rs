@@ -86,8 +86,12 @@ async fn attend(
         Ok(reply) => {
             let response = respond(service, &mut operation, reply);
             let is_detached = operation.is_detached && operation.is_write();
+
+            // Even a refused request wakes the node, which then notices a timer that a clock jump has made due.
+            let journal = service.context.net.journal();
+            let has_changed = last_entry() != last_before || journal.has_turn_changed_state().await;
             let outcome = Outcome {
-                has_changed: last_entry() != last_before,
+                has_changed,
                 has_failed: !is_detached && !response.status().is_success(),
             };
             operation.note(outcome, is_detached);
