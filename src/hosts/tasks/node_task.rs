@@ -1,51 +1,44 @@
 //! The task of a node. Its loop waits for inputs, steps the [`Node`] with a limited number of them, persists the
 //! records of all these steps in one write, and only then sends messages and replies. [`driver`] has the exception.
+//!
+//! The log, the recording and the triggers only watch these steps. They are behind `Observers`.
 
 use std::collections::BTreeSet;
-use std::future::Future;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::sync::Arc;
 
 use tokio::sync::{mpsc, oneshot};
-use tokio::task::JoinHandle;
 use tokio::time::sleep_until;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::base::event::message_outcome::Reason;
-use crate::base::event::{EntryRange, Event, Loss};
+use crate::base::event::{Event, Loss};
 use crate::base::rng::Rng;
 use crate::base::task;
-use crate::base::types::{ClusterId, DiskId, Election, Index, Members, NodeId, Role, Time, sooner};
-use crate::base::value::Key;
-use crate::hosts::cluster::acknowledged::LogChange;
-use crate::hosts::cluster::clock::Clock;
+use crate::base::types::{ClusterId, DiskId, Election, Index, NodeId, Time, sooner};
 use crate::hosts::cluster::events::EventLog;
 use crate::hosts::cluster::loss_causes::AcknowledgedWrite;
-use crate::hosts::cluster::requests::WatchedRequest;
-use crate::hosts::cluster::time::WaitingRequest;
 use crate::hosts::tasks::crash::PanicGuard;
 use crate::hosts::tasks::disk_writer::{DiskRetry, DiskWriter};
 use crate::hosts::tasks::group_commit::WriteGroup;
 use crate::hosts::tasks::http;
-use crate::hosts::tasks::pause::NodePause;
+use crate::hosts::tasks::observers::Observers;
 use crate::hosts::tasks::pending::{Awaited, PendingRequests};
 use crate::hosts::tasks::setup::{NodeContext, NodeSetup};
-use crate::hosts::tasks::time::{NodeOutlook, Timers, await_idle};
+use crate::hosts::tasks::task_input::{ClientWrite, PeerReply, TaskInput, reject};
+use crate::hosts::tasks::time::NodeOutlook;
 use crate::hosts::tasks::transport::Transport;
 use crate::hosts::tasks::view::{ReadView, SharedView};
-use crate::model::engine::Caller;
-use crate::model::recording::{NodeRecorder, OpenOperation, WriteCounters};
-use crate::model::wire::triggers::Moment;
-use crate::replica::disk::{Disk, DiskError};
-use crate::replica::driver::{self, Host};
-use crate::replica::kv::Preconditions;
-use crate::replica::protocol::notes::Note;
+use crate::model::recording::WriteCounters;
+use crate::replica::disk::DiskError;
+use crate::replica::driver::{self, Effects, Host};
 use crate::replica::protocol::{
-    Body, DurableState, Input, MemberChange, Message, MessageKind, Node, Output, Reply, RequestId,
-    Snapshot, WalOp, WriteOp, find_lost_writes,
+    DurableState, Input, Message, Node, Output, Reply, RequestId, Snapshot, WalOp, WriteOp,
+    find_lost_writes,
 };
+
+pub use crate::hosts::tasks::running_node::RunningNode;
 
 /// The most inputs that the task takes at once, so that a flood of requests does not delay heartbeats.
 const MAX_BATCH: usize = 256;
@@ -99,8 +92,12 @@ pub(super) fn start_reporting(
         inbox.clone(),
         stop.child_token(),
     );
-    let recorder = setup.context.recorder.clone();
-    let recorder = recorder.map(|recorder| NodeRecorder::new(recorder, writes, &node));
+    let mut observers = Observers::new(&node, setup.context.clone(), log, writes);
+
+    // The disk may have been replaced while the node was dead.
+    observers.record_log(&node);
+    observers.report_start(first_events);
+
     let mut task = NodeTask {
         node,
         disk_id,
@@ -113,22 +110,11 @@ pub(super) fn start_reporting(
         view: view.clone(),
         transport,
         pending: PendingRequests::default(),
-        log,
+        observers,
         rejected_peers: BTreeSet::new(),
-        acknowledged: Vec::new(),
-        lost: Vec::new(),
         spare_output: Output::default(),
-        recorder,
         waiting_steps: Vec::new(),
-        last_reason: None,
     };
-
-    // The disk may have been replaced while the node was dead.
-    let log_change = task.record_log();
-    for event in first_events {
-        task.emit(event);
-    }
-    task.report_log_change(log_change);
 
     let pause_gate = pause.task.clone();
     let stop_task = stop.clone();
@@ -150,271 +136,6 @@ pub(super) fn start_reporting(
     }
 }
 
-/// A running node, as the [`Cluster`](crate::hosts::tasks::Cluster) holds it.
-pub struct RunningNode {
-    pub(super) inbox: mpsc::Sender<TaskInput>,
-    pub(super) view: SharedView,
-    pub(super) pause_control: NodePause,
-    clock: Clock,
-    pub(super) stop: CancellationToken,
-    pub(super) tasks: TaskTracker,
-    pub(super) task: JoinHandle<Option<Box<dyn Disk>>>,
-    /// Receives the message of the first panic in one of the node's tasks.
-    pub(super) panic_message: Option<oneshot::Receiver<String>>,
-}
-
-impl RunningNode {
-    /// Lets the node take part in the cluster. `new_cluster`: as in [`Input::Start`].
-    pub async fn start(&self, new_cluster: bool) {
-        // Sending fails only if the node has stopped.
-        let _ = self.inbox.send(TaskInput::Start { new_cluster }).await;
-        self.settle().await;
-    }
-
-    /// While the time stands still, the next command must find the node done with this one.
-    async fn settle(&self) {
-        if self.clock.stands_still() {
-            await_idle(&self.inbox).await;
-        }
-    }
-
-    pub fn view(&self) -> &SharedView {
-        &self.view
-    }
-
-    /// Waits for the end of the node. Returns the reason if it crashed. Only the first call gets an answer.
-    pub fn crash(&mut self) -> impl Future<Output = Option<String>> + Send + use<> {
-        let panic_message = self.panic_message.take();
-        async move { panic_message?.await.ok() }
-    }
-
-    pub(super) fn has_crashed(&self) -> bool {
-        self.stop.is_cancelled()
-    }
-
-    pub fn pause(&self) {
-        self.pause_control.begin();
-    }
-
-    /// Resumes the node. It receives the messages that waited before its timers expire.
-    pub async fn resume(&self) {
-        self.pause_control.end().await;
-        self.settle().await;
-    }
-
-    /// Makes a node vote whose disk was lost. Completes once the node's view shows this, and returns whether its disk
-    /// has stored it. `members` are the latest that any node knows.
-    pub fn force_voter(&self, members: Arc<Members>) -> impl Future<Output = bool> + use<> {
-        self.force(Input::ForceVoter { members })
-    }
-
-    /// Replaces the members without a majority. Completes like [`RunningNode::force_voter`].
-    pub fn force_members(&self, members: Members) -> impl Future<Output = bool> + use<> {
-        self.force(Input::ForceMembers { members })
-    }
-
-    fn force(&self, input: Input) -> impl Future<Output = bool> + use<> {
-        let inbox = self.inbox();
-        async move {
-            let (reply_to, done) = oneshot::channel();
-            // Sending fails only if the node has stopped.
-            let _ = inbox.send(TaskInput::Force { input, reply_to }).await;
-            matches!(done.await, Ok(PeerReply::Success(_)))
-        }
-    }
-
-    pub fn change_members(
-        &self,
-        caller: Caller,
-        change: MemberChange,
-    ) -> impl Future<Output = Reply> + use<> {
-        ask(self.inbox(), |reply_to| TaskInput::ChangeMembership {
-            caller,
-            change,
-            reply_to,
-        })
-    }
-
-    /// Confirms that this node leads: a majority has to answer it first (§6.4 of the Raft dissertation).
-    pub fn confirm_leadership(&self) -> impl Future<Output = Reply> + use<> {
-        ask(self.inbox(), |reply_to| TaskInput::Read {
-            operation: None,
-            shown: None,
-            reply_to,
-        })
-    }
-
-    /// Asks the leader to transfer its leadership.
-    pub fn transfer(
-        &self,
-        caller: Caller,
-        to: Option<NodeId>,
-    ) -> impl Future<Output = Reply> + use<> {
-        ask(self.inbox(), |reply_to| TaskInput::Transfer {
-            caller,
-            to,
-            reply_to,
-        })
-    }
-
-    fn inbox(&self) -> mpsc::Sender<TaskInput> {
-        self.inbox.clone()
-    }
-
-    /// Ends the node's tasks, closes its port and resets its connections. Returns its disk, or `None` if its task
-    /// panicked.
-    pub async fn kill(self) -> Option<Box<dyn Disk>> {
-        // A paused task must run again to notice the stop.
-        self.stop.cancel();
-        self.pause_control.end_immediately();
-        self.tasks.close();
-
-        // The node's task returns the disk. The other tasks hold the port and the connections until they end.
-        let disk = self.task.await.ok().flatten();
-        self.tasks.wait().await;
-        disk
-    }
-}
-
-/// Sends a request to the node's task. The future does not borrow the node, which may be killed while it waits.
-async fn ask(
-    inbox: mpsc::Sender<TaskInput>,
-    call: impl FnOnce(oneshot::Sender<Reply>) -> TaskInput,
-) -> Reply {
-    let (reply_to, response) = oneshot::channel();
-    let sent = inbox.send(call(reply_to)).await;
-    match (sent, response.await) {
-        (Ok(()), Ok(reply)) => reply,
-        _ => Reply::Unknown {
-            reason: "the node stopped before it answered".to_owned(),
-        },
-    }
-}
-
-pub(super) enum TaskInput {
-    Start {
-        new_cluster: bool,
-    },
-    Write(ClientWrite),
-    /// A client's linearizable read.
-    Read {
-        operation: Option<Arc<OpenOperation>>,
-        shown: Option<Arc<WaitingRequest>>,
-        reply_to: oneshot::Sender<Reply>,
-    },
-    ChangeMembership {
-        caller: Caller,
-        change: MemberChange,
-        reply_to: oneshot::Sender<Reply>,
-    },
-    Transfer {
-        caller: Caller,
-        to: Option<NodeId>,
-        reply_to: oneshot::Sender<Reply>,
-    },
-    /// An operator's decision after the loss of disks. The reply says that it is stored.
-    Force {
-        input: Input,
-        reply_to: oneshot::Sender<PeerReply>,
-    },
-    /// A message that a peer posted.
-    PeerRequest {
-        from: NodeId,
-        message: Message,
-        reply_to: oneshot::Sender<PeerReply>,
-    },
-    /// A peer's response to a message of this node.
-    PeerResponse {
-        from: NodeId,
-        message: Message,
-    },
-    /// The port of a peer refused the connection for this message.
-    ConnectionRefused {
-        peer: NodeId,
-        message: MessageKind,
-    },
-    /// A peer that was configured by URL has reported its id.
-    PeerIdLearned {
-        address: NodeId,
-        id: NodeId,
-    },
-    /// A node that runs in another mode sent a message.
-    ModeMismatch {
-        peer: NodeId,
-        mode: String,
-    },
-    /// A node with the id of this node sent a message.
-    DuplicateId,
-    /// A step of the time asks what comes next. The reply waits until the node has handled all earlier inputs.
-    Outlook {
-        timers: Timers,
-        reply_to: oneshot::Sender<NodeOutlook>,
-    },
-}
-
-impl TaskInput {
-    /// While the time stands still, only these inputs let due timers fire. So a look at a node changes nothing, and its
-    /// first election belongs to a step.
-    fn fires_timers(&self) -> bool {
-        match self {
-            TaskInput::Outlook { timers, .. } => *timers == Timers::Fire,
-            TaskInput::Start { .. } => false,
-            _ => true,
-        }
-    }
-}
-
-/// A client's PUT or DELETE.
-pub(super) struct ClientWrite {
-    pub(super) key: Key,
-    pub(super) change: WriteOp,
-    pub(super) preconditions: Option<Arc<Preconditions>>,
-    /// Present if a trigger may inject a fault during this request.
-    pub(super) watched: Option<Arc<WatchedRequest>>,
-    pub(super) operation: Option<Arc<OpenOperation>>,
-    /// Present while the time stands still.
-    pub(super) shown: Option<Arc<WaitingRequest>>,
-    pub(super) reply_to: oneshot::Sender<Reply>,
-}
-
-/// The response to a peer's message.
-pub(super) enum PeerReply {
-    /// The message was processed. Some messages are answered by another one.
-    Success(Option<Message>),
-    /// The message contradicts the protocol.
-    Invalid,
-    /// The sender has the data of another cluster.
-    OtherCluster,
-    /// The disk of this node failed.
-    DiskFailed,
-}
-
-/// Answers a request to a node whose disk failed.
-fn reject(input: TaskInput) {
-    match input {
-        TaskInput::Write(write) => drop(write.reply_to.send(Reply::NotLeader {
-            role: Role::Follower,
-            leader: None,
-        })),
-        TaskInput::Read { reply_to, .. }
-        | TaskInput::ChangeMembership { reply_to, .. }
-        | TaskInput::Transfer { reply_to, .. } => {
-            let reason = "the disk of this node failed".to_owned();
-            drop(reply_to.send(Reply::Unavailable { reason }));
-        }
-        TaskInput::PeerRequest { reply_to, .. } | TaskInput::Force { reply_to, .. } => {
-            drop(reply_to.send(PeerReply::DiskFailed))
-        }
-        TaskInput::Start { .. }
-        | TaskInput::PeerResponse { .. }
-        | TaskInput::ConnectionRefused { .. }
-        | TaskInput::PeerIdLearned { .. }
-        | TaskInput::ModeMismatch { .. }
-        | TaskInput::DuplicateId
-        | TaskInput::Outlook { .. } => {}
-    }
-}
-
 struct NodeTask {
     node: Node,
     disk_id: DiskId,
@@ -428,23 +149,14 @@ struct NodeTask {
     view: SharedView,
     transport: Transport,
     pending: PendingRequests,
-    /// Takes the facts of this node.
-    log: Option<Arc<EventLog>>,
+    observers: Observers,
     /// Where the disk of this node is, if it has files.
     directory: Option<PathBuf>,
     rejected_peers: BTreeSet<NodeId>,
-    /// The writes of this batch that were acknowledged to clients.
-    acknowledged: Vec<AcknowledgedWrite>,
-    /// Reports of lost writes. They wait until the disk has discarded the writes and this batch is acknowledged: the
-    /// cluster then knows what was acknowledged, and whether another node holds it. If the node crashes in between, the
-    /// cluster still notices the loss, because it compares the logs before and after.
-    lost: Vec<Event>,
     /// The emptied output of the last batch, whose lists the next one uses again.
     spare_output: Output,
-    recorder: Option<NodeRecorder>,
+    /// The steps of the time that wait for an outlook.
     waiting_steps: Vec<oneshot::Sender<NodeOutlook>>,
-    /// What the next outlook says of the last message.
-    last_reason: Option<Reason>,
 }
 
 /// Returns all writes that `node` held up to `last`, to report them after its disk was lost.
@@ -454,24 +166,13 @@ fn all_writes(node: &Node, last: Index) -> Loss {
 }
 
 /// The output of all steps of one batch.
-#[derive(Default)]
 struct Batch {
     output: Output,
-    /// Responses to peers. They leave together with the messages of `output`.
-    responses: Vec<(oneshot::Sender<PeerReply>, PeerReply)>,
-    /// The watched writes that this batch adds to the log.
-    logged: Vec<Arc<WatchedRequest>>,
-    news: News,
+    /// They leave together with the messages of `output`.
+    responses: PeerResponses,
 }
 
-/// What a batch has to report.
-#[derive(Default)]
-struct News {
-    events: Vec<Event>,
-    notes: Vec<Note>,
-    /// Whether the batch acknowledges a write. A report of discarded entries must then wait for that.
-    acknowledges: bool,
-}
+type PeerResponses = Vec<(oneshot::Sender<PeerReply>, PeerReply)>;
 
 impl Batch {
     /// Removes the first answer among the messages from position `first` on, so that the transport does not post it.
@@ -557,9 +258,7 @@ impl NodeTask {
             }
         }
 
-        if let Some(recorder) = &mut self.recorder {
-            recorder.finish(&self.node);
-        }
+        self.observers.after_stop(&self.node);
         self.transport.abort();
         self.pending
             .report_failure("the node went down", &self.node, self.context.net.time());
@@ -568,7 +267,7 @@ impl NodeTask {
     fn answer_step(&mut self) {
         for step in self.waiting_steps.drain(..) {
             let mut outlook = NodeOutlook::of(&self.node, self.pending.clients.len());
-            outlook.reason = self.last_reason.take();
+            outlook.reason = self.observers.take_last_reason();
             if self.has_failed {
                 outlook.deadline = Some(self.retry.due());
             }
@@ -599,7 +298,7 @@ impl NodeTask {
             return Some(self.retry.due());
         }
 
-        let record = self.recorder.as_ref().and_then(NodeRecorder::due);
+        let record = self.observers.due();
         let timer = self
             .node
             .next_deadline()
@@ -612,87 +311,36 @@ impl NodeTask {
     /// large writes.
     async fn process_batch(&mut self, inputs: &mut Vec<TaskInput>, stop: &CancellationToken) {
         let now = self.context.clock.now();
-        let mut batch = self.step_batch(now, inputs);
-        let (records, mut effects) = driver::begin(batch.output, self);
+        let Batch { output, responses } = self.step_batch(now, inputs);
+        let (records, mut effects) = driver::begin(output, self);
 
-        // A `raft` leader sends new writes while it persists them. A watched write must wait: a trigger may kill the
-        // node when the write is in its log and in no other.
-        let has_watched_write = !batch.logged.is_empty();
-        if !has_watched_write {
-            for (to, append) in effects.take_appends(self.node.config().mode, &records) {
-                self.report_news(&mut batch.news);
-                self.send(to, append);
-            }
-        }
-
-        // Persist the records. Everything else that leaves the node may rely on them.
-        let is_commit = |record: &WalOp| matches!(record, WalOp::Commit { .. });
-        let may_change_log = !records.iter().all(is_commit);
+        // Persist. Everything that leaves the node may rely on the records, except the appends of a `raft` leader.
+        self.send_early_appends(&mut effects, &records);
         if let Err(error) = self.persist(records).await {
-            return self.handle_disk_failure(&error, batch.responses);
+            return self.handle_disk_failure(&error, responses);
         }
 
-        // A write must be in the cluster's log before a client can read it. Other events wait for the new state, because
-        // their readers look at it.
-        let is_copy = |event: &Event| matches!(event, Event::Replicated { .. });
-        if batch.news.events.iter().all(is_copy) {
-            self.report_news(&mut batch.news);
-        }
-
-        // Let the triggers of watched writes fire. The handler of the request deals with an interruption. After a kill,
-        // nothing of this batch may leave.
-        for write in batch.logged {
-            stop.run_until_cancelled(write.reach(Moment::Logged)).await;
-            if stop.is_cancelled() {
-                // The disk has the batch, so the last view shows it.
-                if let Some(recorder) = &mut self.recorder {
-                    recorder.observe(&self.node, now);
-                }
-                return;
-            }
+        // A trigger may kill the node here. Nothing of this batch may leave it then.
+        let triggers = self.observers.after_persist(&self.node, now, stop).await;
+        if triggers.is_break() {
+            return;
         }
 
         // Publish the new state before the replies leave, so that a client can read its own write.
         self.view.publish(&self.node, now, self.disk.syncs());
-        if let Some(recorder) = &mut self.recorder {
-            recorder.observe(&self.node, now);
-        }
-        let log_change = if may_change_log {
-            self.record_log()
-        } else {
-            LogChange::default()
-        };
+        self.observers.after_publish(&self.node, now);
 
-        // Other nodes react to what leaves this one, so it reports first.
-        self.report_news(&mut batch.news);
-        if let Some(recorder) = &mut self.recorder {
-            recorder.record_facts(&self.node, now);
-        }
-
-        // Send the messages, reply to the clients, and respond to the peers. A peer enqueues its response itself, so
-        // only this order numbers and records the messages of a step without a race.
-        self.spare_output = effects.release(self);
-        self.report_batch(log_change);
-        if self.context.clock.stands_still() {
-            self.pending
-                .list_waiting(&self.node.config().id, self.context.net.time());
-        }
-        for (peer, response) in batch.responses {
-            // Sending fails only if the peer has closed its connection.
-            let _ = peer.send(response);
-        }
+        // Send the messages, reply to the clients, and respond to the peers.
+        self.send_batch(effects, responses);
     }
 
     /// Steps the node with each input and with its timers. Nothing leaves the node yet.
     fn step_batch(&mut self, now: Time, inputs: &mut Vec<TaskInput>) -> Batch {
         let mut batch = Batch {
             output: std::mem::take(&mut self.spare_output),
-            ..Batch::default()
+            responses: Vec::new(),
         };
-
-        if self.log.is_some() {
-            self.node.begin_notes();
-        }
+        self.observers.before_steps(&mut self.node);
 
         let is_stepped = self.context.clock.stands_still();
         let fires_timers = !is_stepped || inputs.iter().any(TaskInput::fires_timers);
@@ -707,94 +355,39 @@ impl NodeTask {
             }
         }
 
-        let mut replies = batch.output.replies.iter();
-        batch.news = News {
-            acknowledges: replies.any(|(_, reply)| matches!(reply, Reply::Applied { .. })),
-            events: std::mem::take(&mut batch.output.events),
-            notes: self.node.take_notes(),
-        };
-        if is_stepped {
-            self.tell_debugger(&batch);
-        }
-
-        if let Some(recorder) = &mut self.recorder {
-            let timeout = self.node.timeout();
-            // While the time stands still, no instant is right. The record of the time then has the timeouts.
-            let deadline = timeout.and_then(|time| self.context.clock.alarm(time));
-            let deadline = deadline.map(|instant| instant.into_std());
-            recorder.end_batch(&self.node, deadline);
-            recorder.time_stands_still = self.context.clock.stands_still();
-        }
+        self.observers
+            .after_steps(&mut self.node, &mut batch.output, is_stepped);
         batch
     }
 
-    /// Says what has become of the last message, and which heartbeats a read waits for.
-    fn tell_debugger(&mut self, batch: &Batch) {
-        let Output {
-            replies, messages, ..
-        } = &batch.output;
-        let answers_client = replies.iter().any(|(_, reply)| *reply == Reply::ReadReady);
-        let answers_follower = messages
-            .iter()
-            .any(|(_, message)| matches!(message.body, Body::ReadIndexResponse { .. }));
-        if answers_client || answers_follower {
-            self.last_reason = Some(Reason::ConfirmsRead);
-        } else {
-            for note in &batch.news.notes {
-                if let Note::Declined(reason) = note {
-                    self.last_reason = Some(reason.clone());
-                }
-            }
-        }
-
-        let last_seq = self.node.last_seq_before_reads();
-        self.context
-            .net
-            .time()
-            .set_last_seq_before_reads(&self.node.config().id, last_seq);
-    }
-
-    /// Reports events and facts in the order in which they happened, and leaves `news` empty.
-    fn report_news(&mut self, news: &mut News) {
-        let mut notes = news.notes.drain(..);
-
-        for event in news.events.drain(..) {
-            let earlier = notes
-                .by_ref()
-                .take_while(|note| !matches!(note, Note::Event));
-            self.report_notes(earlier);
-
-            match event {
-                Event::TailTruncated { .. } if !news.acknowledges => self.emit(event),
-                event => self.report(event),
-            }
-        }
-
-        // Most batches are heartbeats, which should not take the lock of the log.
-        if notes.len() > 0 {
-            self.report_notes(notes);
-        }
-    }
-
-    fn report_notes(&mut self, notes: impl Iterator<Item = Note>) {
-        let Some(log) = &self.log else {
+    /// Lets a `raft` leader send new writes while it persists them.
+    fn send_early_appends(&mut self, effects: &mut Effects, records: &[WalOp]) {
+        // A trigger may kill the node when a watched write is in its log and in no other.
+        if self.observers.watches_write() {
             return;
-        };
+        }
 
-        let facts = log.add_notes(&self.node.config().id, notes);
-        if let Some(recorder) = &mut self.recorder {
-            recorder.add_facts(facts);
+        for (to, append) in effects.take_appends(self.node.config().mode, records) {
+            self.observers.before_send();
+            self.send(to, append);
         }
     }
 
-    /// Tells the cluster which writes a batch has acknowledged or lost.
-    fn report_batch(&mut self, log_change: LogChange) {
-        // The cluster must know what was acknowledged before it hears of a loss.
-        self.flush_acknowledged();
-        for event in std::mem::take(&mut self.lost) {
-            self.emit(event);
+    fn send_batch(&mut self, effects: Effects, responses: PeerResponses) {
+        self.spare_output = effects.release(self);
+        self.observers.after_send();
+
+        if self.context.clock.stands_still() {
+            self.pending
+                .list_waiting(&self.node.config().id, self.context.net.time());
         }
-        self.report_log_change(log_change);
+
+        // The responses come last. A peer enqueues its response itself, so only this order numbers and records the
+        // messages of a step without a race.
+        for (peer, response) in responses {
+            // Sending fails only if the peer has closed its connection.
+            let _ = peer.send(response);
+        }
     }
 
     /// Turns an input of the task into an input of the protocol, and adds the output of that step to `batch`.
@@ -906,7 +499,9 @@ impl NodeTask {
             return;
         }
 
-        batch.logged.extend(write.watched);
+        if let Some(watched) = write.watched {
+            self.observers.add_watched_write(watched);
+        }
         if let Some(operation) = write.operation
             && let Some(entry) = self.node.log().last()
         {
@@ -945,7 +540,7 @@ impl NodeTask {
     /// Reports that this node rejects the messages of `peer`, once for each peer.
     fn reject_peer(&mut self, peer: NodeId, why: String) {
         if self.rejected_peers.len() < MAX_BATCH && self.rejected_peers.insert(peer.clone()) {
-            self.emit(Event::PeerRejected { peer, why });
+            self.observers.emit(Event::PeerRejected { peer, why });
         }
     }
 
@@ -974,18 +569,9 @@ impl NodeTask {
         reply_to: Option<oneshot::Sender<PeerReply>>,
         batch: &mut Batch,
     ) {
-        if let Some(recorder) = &mut self.recorder {
-            recorder.add_input(now, &input);
-        }
-
         let first_new = batch.output.messages.len();
-        match &self.context.observer {
-            None => self.node.step_into(now, input, &mut batch.output),
-            Some(observer) => {
-                let mut output = observer.step(&mut self.node, now, input);
-                batch.output.append(&mut output);
-            }
-        }
+        self.observers
+            .step(&mut self.node, now, input, &mut batch.output);
 
         if let Some(reply_to) = reply_to {
             let answer = batch.take_answer(first_new);
@@ -1030,36 +616,6 @@ impl NodeTask {
         write.await
     }
 
-    /// Records which entries the disk holds now.
-    fn record_log(&self) -> LogChange {
-        let (log, id) = (self.node.log(), &self.node.config().id);
-        let acknowledged = &self.context.acknowledged;
-        acknowledged.record_log(id, log.history(), log.last_index())
-    }
-
-    fn flush_acknowledged(&mut self) {
-        if !self.acknowledged.is_empty() {
-            self.context.acknowledged.add(self.acknowledged.drain(..));
-        }
-    }
-
-    /// Reports discarded entries as lost, unless the protocol has already reported them with their keys. Reports
-    /// entries as found that counted as lost.
-    fn report_log_change(&self, change: LogChange) {
-        let LogChange { discarded, found } = change;
-        if !found.is_empty() {
-            self.emit(Event::Found {
-                count: found.iter().map(EntryRange::count).sum(),
-                // The event log knows their keys.
-                writes: Vec::new(),
-                entries: found,
-            });
-        }
-        if !discarded.is_empty() {
-            self.emit(Event::Lost(Loss::unnamed(discarded)));
-        }
-    }
-
     fn end_operation(&mut self, request: RequestId) {
         if let Some(operation) = self.pending.operations.remove(&request)
             && let Some(recorder) = &self.context.recorder
@@ -1068,22 +624,14 @@ impl NodeTask {
         }
     }
 
-    fn emit(&self, event: Event) {
-        (self.context.events)(&self.node.config().id, event);
-    }
-
     /// Drops all messages and replies of the batch, because they rely on records that are not on the disk. The node
     /// takes no part until the disk works again.
-    fn handle_disk_failure(
-        &mut self,
-        error: &DiskError,
-        responses: Vec<(oneshot::Sender<PeerReply>, PeerReply)>,
-    ) {
+    fn handle_disk_failure(&mut self, error: &DiskError, responses: PeerResponses) {
         let why = error.to_string();
         self.view.set_disk_error(why.clone());
         let reason = format!("the disk of this node failed: {why}");
         let cannot_start = false;
-        self.emit(Event::DiskFailed { why, cannot_start });
+        self.observers.emit(Event::DiskFailed { why, cannot_start });
 
         self.pending
             .report_failure(&reason, &self.node, self.context.net.time());
@@ -1097,7 +645,7 @@ impl NodeTask {
             let _ = client.send(unknown.clone());
         }
 
-        self.lost.clear();
+        self.observers.discard_batch();
         self.transport.abort();
         self.has_failed = true;
         self.retry.record_failure(self.context.clock.now());
@@ -1114,47 +662,62 @@ impl NodeTask {
         for input in batch.drain(..) {
             self.reject_unless_step(input);
         }
-        if self.context.clock.now() < self.retry.due() {
+
+        let Some(recovered) = self.retry_disk().await else {
             return false;
-        }
-        if !self.transport.has_ended() {
-            self.retry.postpone(self.context.clock.now());
-            return false;
-        }
-        let recovered = match self.disk.recover().await {
-            Ok(recovered) => recovered,
-            Err(error) => {
-                self.retry.record_failure(self.context.clock.now());
-                self.view.set_disk_error(error.to_string());
-                return false;
-            }
         };
+
         // Responses to messages that were sent before the disk failed do not concern the restarted node.
         while let Ok(input) = inputs.try_recv() {
             self.reject_unless_step(input);
         }
-        let (config, seed) = (self.node.config().clone(), self.seeds.draw());
+
+        self.restart(recovered, stop);
+        batch.push(TaskInput::Start { new_cluster: false });
+        true
+    }
+
+    /// Returns the content of the disk, if another attempt is due and succeeds.
+    async fn retry_disk(&mut self) -> Option<DurableState> {
+        if self.context.clock.now() < self.retry.due() {
+            return None;
+        }
+        if !self.transport.has_ended() {
+            self.retry.postpone(self.context.clock.now());
+            return None;
+        }
+
+        match self.disk.recover().await {
+            Ok(recovered) => Some(recovered),
+            Err(error) => {
+                self.retry.record_failure(self.context.clock.now());
+                self.view.set_disk_error(error.to_string());
+                None
+            }
+        }
+    }
+
+    fn restart(&mut self, recovered: DurableState, stop: &CancellationToken) {
+        // A disk with another id has replaced the failed one, so the node has lost all its writes.
         let last = self
             .context
             .acknowledged
             .last_maybe_acknowledged(&self.node);
-        let lost = (recovered.disk_id != self.disk_id).then(|| all_writes(&self.node, last));
-        self.disk_id = recovered.disk_id;
-        self.node = Node::new(config, recovered, seed);
-        if let Some(recorder) = &self.recorder {
-            recorder.restart(&self.node);
+        let mut events = vec![Event::DiskRecovered];
+        if recovered.disk_id != self.disk_id {
+            events.push(Event::Lost(all_writes(&self.node, last)));
         }
-        let log_change = self.record_log();
+
+        self.disk_id = recovered.disk_id;
+        self.node = Node::new(self.node.config().clone(), recovered, self.seeds.draw());
+        self.observers.record_restart(&self.node);
+
         self.transport.restart(stop.child_token());
         self.has_failed = false;
         let view = ReadView::of(&self.node, self.context.clock.now());
         self.view.replace(view);
-        self.emit(Event::DiskRecovered);
-        lost.into_iter()
-            .for_each(|lost| self.emit(Event::Lost(lost)));
-        self.report_log_change(log_change);
-        batch.push(TaskInput::Start { new_cluster: false });
-        true
+
+        self.observers.report_start(events);
     }
 }
 
@@ -1185,16 +748,12 @@ impl Host for NodeTask {
 
         // A write counts as acknowledged only if its client still waits for the reply.
         let client_waits = !is_abandoned && client.send(reply).is_ok();
-        if client_waits {
-            self.acknowledged.extend(applied);
+        if client_waits && let Some(write) = applied {
+            self.observers.add_acknowledged(write);
         }
     }
 
     fn report(&mut self, event: Event) {
-        match event {
-            // Losses wait for the end of the batch: see `NodeTask::lost`.
-            Event::Lost(_) | Event::TailTruncated { .. } => self.lost.push(event),
-            event => self.emit(event),
-        }
+        self.observers.report(event);
     }
 }

@@ -14,7 +14,7 @@ use crate::base::types::{Index, NodeId, Time, index_of};
 use crate::hosts::cluster::clock::{Clock, timestamp};
 use crate::hosts::cluster::sockets::ReservedPort;
 use crate::hosts::tasks::node_task::RunningNode;
-use crate::hosts::tasks::node_task::TaskInput;
+use crate::hosts::tasks::task_input::TaskInput;
 use crate::hosts::tasks::time::WORK_TIMEOUT;
 use crate::model::engine::DesiredState;
 use crate::replica::disk::{Disk, DiskError};

@@ -18,9 +18,9 @@ use crate::base::order::CollectMap;
 use crate::base::task;
 use crate::base::types::{Config, Index, NodeId, Term, index_of};
 use crate::hosts::cluster::peer_connection::PeerConnection;
-use crate::hosts::tasks::node_task::TaskInput;
 use crate::hosts::tasks::peer_sender::{Departure, PeerSender, SenderContext};
 use crate::hosts::tasks::setup::{NodeContext, PeerUrls};
+use crate::hosts::tasks::task_input::TaskInput;
 use crate::replica::protocol::{Body, Message, MessageKind};
 
 /// The most small messages that wait for a peer. More would only be repetitions of the same heartbeat.

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use crate::base::server::ClientConnection;
 use crate::hosts::tasks::http::{Service, body, response};
-use crate::hosts::tasks::node_task::{PeerReply, TaskInput};
+use crate::hosts::tasks::task_input::{PeerReply, TaskInput};
 use crate::model::wire::peer::{self, InvalidMessage, MAX_BODY, Received};
 use crate::replica::protocol::{Body, Message};
 

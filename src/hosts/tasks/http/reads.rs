@@ -19,7 +19,7 @@ use crate::hosts::tasks::http::operation::Operation;
 use crate::hosts::tasks::http::waiting::{self, Respond, Submission};
 use crate::hosts::tasks::http::writes::{invalid_key_response, reject_unless_leader};
 use crate::hosts::tasks::http::{Service, key, response};
-use crate::hosts::tasks::node_task::TaskInput;
+use crate::hosts::tasks::task_input::TaskInput;
 use crate::model::recording::OpenOperation;
 use crate::model::wire::data::{
     Consistency, MAX_LISTED_MEMBERS, MemberState, NodeDetail, NodeStatus, ReadResponse,

@@ -18,7 +18,7 @@ use crate::hosts::cluster::journal::Outcome;
 use crate::hosts::cluster::time::WaitingRequest;
 use crate::hosts::tasks::http::operation::Operation;
 use crate::hosts::tasks::http::{Service, response};
-use crate::hosts::tasks::node_task::TaskInput;
+use crate::hosts::tasks::task_input::TaskInput;
 use crate::hosts::tasks::time::await_idle;
 use crate::model::journal::Input;
 use crate::model::wire::time::TimeRequest;

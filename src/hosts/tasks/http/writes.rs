@@ -20,7 +20,7 @@ use crate::hosts::tasks::http::operation::Operation;
 use crate::hosts::tasks::http::preconditions::preconditions_or_response;
 use crate::hosts::tasks::http::waiting::{self, Submission};
 use crate::hosts::tasks::http::{Service, body, response};
-use crate::hosts::tasks::node_task::{ClientWrite, TaskInput};
+use crate::hosts::tasks::task_input::{ClientWrite, TaskInput};
 use crate::model::wire::data::{NotLeaderResponse, Redirection, WriteResponse};
 use crate::model::wire::waiting::{CallSummary, RequestSummary};
 use crate::replica::kv::Preconditions;

@@ -7,7 +7,7 @@ use tracing::debug;
 
 use crate::base::event::message_outcome::Reason;
 use crate::base::types::{EntryId, Index, NodeId, Role, Term, Time};
-use crate::hosts::tasks::node_task::TaskInput;
+use crate::hosts::tasks::task_input::TaskInput;
 use crate::hosts::tasks::time::WORK_TIMEOUT;
 use crate::replica::protocol::Node;
 
