@@ -1,4 +1,5 @@
-//! What the control server needs from a cluster. `hosts/hosted.rs` implements it for every host of nodes.
+//! A cluster as users of the library see it, and the types of its changes. Our own code uses the trait `NodeHost`, and
+//! `hosts/engine.rs` adapts each trait to the other.
 
 use std::future::Future;
 

@@ -16,7 +16,6 @@ use crate::base::error_code::ErrorCode;
 use crate::base::server::{ClientConnection, READ_TIMEOUT};
 use crate::base::sync::Mutex;
 use crate::front::control::{ACTION_ID, Shared, error_response, json, replay};
-use crate::model::engine::Engine;
 use crate::model::wire::control::{Session, Ticket};
 use crate::model::wire::replay::action_id;
 
@@ -60,7 +59,7 @@ impl Tickets {
     }
 }
 
-pub(super) async fn create_ticket<E: Engine>(State(shared): Shared<E>) -> Response {
+pub(super) async fn create_ticket(State(shared): Shared) -> Response {
     match shared.tickets.create() {
         Ok(ticket) => json(StatusCode::OK, &Ticket { ticket }),
         Err(error) => {
@@ -75,7 +74,7 @@ pub(super) async fn create_ticket<E: Engine>(State(shared): Shared<E>) -> Respon
     }
 }
 
-pub(super) async fn redeem_ticket<E: Engine>(State(shared): Shared<E>, ticket: String) -> Response {
+pub(super) async fn redeem_ticket(State(shared): Shared, ticket: String) -> Response {
     if shared.tickets.redeem(&ticket) {
         let token = shared.access.token.clone();
         return json(StatusCode::OK, &Session { token });
@@ -130,11 +129,7 @@ impl AllowedHosts {
     }
 }
 
-pub(super) async fn authorize<E: Engine>(
-    State(shared): Shared<E>,
-    request: Request,
-    next: Next,
-) -> Response {
+pub(super) async fn authorize(State(shared): Shared, request: Request, next: Next) -> Response {
     let host = request
         .headers()
         .get(header::HOST)

@@ -13,20 +13,19 @@ use crate::base::types::NodeId;
 use crate::client::cluster_status::why_unobserved;
 use crate::front::control::{Shared, error_response, gateway, json};
 use crate::hosts::cluster::host::NodeHost;
-use crate::model::engine::Engine;
 use crate::stores::digest::are_equal;
 
 /// The answer must arrive before the timeout of a command's request.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(3);
 
-pub(super) async fn unchecked<E: Engine>(State(shared): Shared<E>) -> Response {
+pub(super) async fn unchecked(State(shared): Shared) -> Response {
     json(
         StatusCode::OK,
         &shared.other_store().and_then(NodeHost::unchecked_writes),
     )
 }
 
-pub(super) async fn equal<E: Engine>(State(shared): Shared<E>) -> Response {
+pub(super) async fn equal(State(shared): Shared) -> Response {
     let is_equal = async { has_equal_data(shared.other_store()?).await };
     match is_equal.await.transpose() {
         Ok(is_equal) => json(StatusCode::OK, &is_equal),

@@ -13,27 +13,26 @@ use crate::client::data::RequestError;
 use crate::front::control::gateway::{REQUEST_TIMEOUT, failure, not_offered, within};
 use crate::front::control::{Shared, auth, error_response, json, query_text, unknown_node};
 use crate::hosts::tasks::http::key;
-use crate::model::engine::Engine;
 use crate::model::wire::dump::{Content, Entry, EntryPage, MAX_ENTRY_BYTES, as_text, too_large};
 use crate::stores::bytes::{from_stored, to_stored};
 use crate::stores::{RawEntry, Scan, StoreClient};
 
 const MAX_BODY: usize = 2 * MAX_ENTRY_BYTES;
 
-pub(super) async fn serve<E: Engine>(
-    State(shared): Shared<E>,
+pub(super) async fn serve(
+    State(shared): Shared,
     Path(name): Path<String>,
     request: Request,
 ) -> Response {
     if !auth::has_token(&request, &shared.access.token) {
         return auth::missing_token("a request for the data of an external store");
     }
-    let mut ids = shared.engine.info().nodes.into_iter().map(|node| node.id);
+    let mut ids = shared.host.info().nodes.into_iter().map(|node| node.id);
     let Some(node) = ids.find(|id| id.as_str() == name) else {
         return unknown_node(&shared, &name);
     };
     let no_key = Key::new("");
-    let Some(clients) = shared.host.as_ref().and_then(|host| host.store_clients()) else {
+    let Some(clients) = shared.host.store_clients() else {
         return not_offered(&no_key, shared.operation_refusal());
     };
     if let Some(connection) = request.extensions().get::<ClientConnection>() {

@@ -12,68 +12,48 @@ use crate::base::types::NodeId;
 use crate::front::control::{
     ControlState, Shared, change_node, error_response, json, roles, run_change,
 };
-use crate::model::engine::{Caller, Engine, EngineError};
+use crate::hosts::cluster::actions;
+use crate::hosts::cluster::host::{NodeHost, no_holds};
+use crate::model::engine::{Caller, EngineError};
 use crate::model::faults::target::Target;
 use crate::model::faults::{Fault, LinkExtras};
 use crate::model::wire::control::{NodeChanged, NodeState};
-use crate::model::wire::faults::{
-    FaultList, FaultRequest, HealRequest, HoldList, InjectedFaults, NO_PATHS,
-};
+use crate::model::wire::faults::{FaultList, FaultRequest, HealRequest, HoldList, InjectedFaults};
 
-pub(super) async fn list<E: Engine>(State(shared): Shared<E>) -> Response {
-    let faults = shared.engine.faults();
+pub(super) async fn list(State(shared): Shared) -> Response {
+    let faults = shared.host.faults();
     json(StatusCode::OK, &FaultList { faults })
 }
 
-pub(super) async fn inject<E: Engine>(State(shared): Shared<E>, body: Bytes) -> Response {
+pub(super) async fn inject(State(shared): Shared, body: Bytes) -> Response {
     let (request, extras) = match FaultRequest::parse_with_extras(&body) {
         Ok(parsed) => parsed,
         Err(error) => return invalid_json(&error),
     };
     run_change(&shared, "a fault".to_owned(), |shared, caller| async move {
-        let injected = match &shared.host {
-            _ if extras == LinkExtras::default() => shared.engine.inject(&caller, request).await?,
-            Some(host) => host.core().inject_faults(&caller, request, extras).await?,
-            None if !extras.paths.is_empty() => {
-                return Err(EngineError::InvalidRequest(NO_PATHS.to_owned()));
-            }
-            None => return Err(no_holds()),
-        };
+        let injected = shared.host.inject(&caller, request, extras).await?;
         Ok(InjectedFaults { set: injected })
     })
     .await
 }
 
-fn no_holds() -> EngineError {
-    EngineError::Unsupported("this cluster has no holds and no growing delays".to_owned())
-}
-
-pub(super) async fn holds<E: Engine>(State(shared): Shared<E>) -> Response {
-    let holds = shared
-        .host
-        .iter()
-        .flat_map(|host| host.core().holds())
-        .collect();
+pub(super) async fn holds(State(shared): Shared) -> Response {
+    let holds = shared.host.core().holds();
     json(StatusCode::OK, &HoldList { holds })
 }
 
-pub(super) async fn let_pass<E: Engine>(
-    State(shared): Shared<E>,
-    Path(name): Path<String>,
-) -> Response {
+pub(super) async fn let_pass(State(shared): Shared, Path(name): Path<String>) -> Response {
     run_change(&shared, "pass".to_owned(), |shared, _| async move {
-        shared
-            .host
-            .as_ref()
-            .ok_or_else(no_holds)?
-            .core()
-            .let_pass(&name)
-            .await
+        if !shared.host.uses_core() {
+            return Err(no_holds());
+        }
+
+        shared.host.core().let_pass(&name).await
     })
     .await
 }
 
-pub(super) async fn heal<E: Engine>(State(shared): Shared<E>, body: Bytes) -> Response {
+pub(super) async fn heal(State(shared): Shared, body: Bytes) -> Response {
     // No body means the same as an empty object: heal everything.
     let body = if body.is_empty() { b"{}" } else { &body[..] };
     let request: HealRequest = match serde_json::from_slice(body) {
@@ -81,7 +61,7 @@ pub(super) async fn heal<E: Engine>(State(shared): Shared<E>, body: Bytes) -> Re
         Err(error) => return invalid_json(&error),
     };
     run_change(&shared, "heal".to_owned(), |shared, caller| async move {
-        shared.engine.heal(&caller, request).await
+        actions::heal(&*shared.host, &caller, request).await
     })
     .await
 }
@@ -97,34 +77,34 @@ pub(super) fn invalid_json(error: &serde_json::Error) -> Response {
     )
 }
 
-pub(super) async fn pause<E: Engine>(
-    State(shared): Shared<E>,
-    Path(name): Path<String>,
-) -> Response {
+pub(super) async fn pause(State(shared): Shared, Path(name): Path<String>) -> Response {
     if let Some(role) = Target::role(&name).filter(|role| !role.is_group()) {
         return pause_role(&shared, role).await;
     }
-    let pause = |engine: Arc<E>, caller, id: NodeId| async move {
-        if pause_of(&*engine, &id).is_some() {
+    let pause = |host: Arc<dyn NodeHost>, caller, id: NodeId| async move {
+        if pause_of(&*host, &id).is_some() {
             return Ok((false, None));
         }
         let nodes = vec![id.into()];
         let request = FaultRequest::new(Fault::Pause { nodes }, "");
-        engine.inject(&caller, request).await?;
+        host.inject(&caller, request, LinkExtras::default()).await?;
         Ok((true, None))
     };
     let node = roles::running(&shared, &name).await;
     change_node(&shared, "pause", node, NodeState::Paused, pause).await
 }
 
-/// Leaves the role to the engine. The fault then records it, and `resume` finds the node by it.
-async fn pause_role<E: Engine>(shared: &Arc<ControlState<E>>, role: Target) -> Response {
+/// Leaves the role to the host. The fault then records it, and `resume` finds the node by it.
+async fn pause_role(shared: &Arc<ControlState>, role: Target) -> Response {
     run_change(
         shared,
         format!("pause {role}"),
         |shared, caller| async move {
             let request = FaultRequest::new(Fault::Pause { nodes: vec![role] }, "");
-            let faults = shared.engine.inject(&caller, request).await?;
+            let faults = shared
+                .host
+                .inject(&caller, request, LinkExtras::default())
+                .await?;
             let node = faults
                 .into_iter()
                 .flat_map(|fault| fault.affected_nodes)
@@ -140,21 +120,18 @@ async fn pause_role<E: Engine>(shared: &Arc<ControlState<E>>, role: Target) -> R
     .await
 }
 
-pub(super) async fn resume<E: Engine>(
-    State(shared): Shared<E>,
-    Path(name): Path<String>,
-) -> Response {
+pub(super) async fn resume(State(shared): Shared, Path(name): Path<String>) -> Response {
     let services = shared.services();
-    let resume = |engine: Arc<E>, caller, id: NodeId| async move {
-        let is_node = engine.desired_states().iter().any(|node| node.id == id);
+    let resume = |host: Arc<dyn NodeHost>, caller, id: NodeId| async move {
+        let is_node = host.desired_states().iter().any(|node| node.id == id);
         if !is_node && services.iter().all(|service| service.id != id) {
             return Err(EngineError::UnknownNode(id.to_string()));
         }
-        Ok((end_pause(&*engine, &caller, &id).await?, None))
+        Ok((end_pause(&*host, &caller, &id).await?, None))
     };
-    let node = roles::paused(&*shared.engine, &name);
+    let node = roles::paused(&*shared.host, &name);
     let state = match &node {
-        Ok(id) => state_without_pause(&*shared.engine, id),
+        Ok(id) => state_without_pause(&*shared.host, id),
         Err(_) => NodeState::Up,
     };
 
@@ -162,12 +139,12 @@ pub(super) async fn resume<E: Engine>(
 }
 
 /// Returns whether `id` was paused.
-pub(super) async fn end_pause<E: Engine>(
-    engine: &E,
+pub(super) async fn end_pause(
+    host: &dyn NodeHost,
     caller: &Caller,
     id: &NodeId,
 ) -> Result<bool, EngineError> {
-    let Some(fault) = pause_of(engine, id) else {
+    let Some(fault) = pause_of(host, id) else {
         return Ok(false);
     };
 
@@ -175,13 +152,13 @@ pub(super) async fn end_pause<E: Engine>(
         names: Some(vec![fault]),
         ..HealRequest::default()
     };
-    engine.heal(caller, request).await?;
+    actions::heal(host, caller, request).await?;
     Ok(true)
 }
 
 /// Returns the state of `id` once no fault pauses it. A node that does not run stays as it is.
-fn state_without_pause<E: Engine>(engine: &E, id: &NodeId) -> NodeState {
-    let nodes = engine.desired_states();
+fn state_without_pause(host: &dyn NodeHost, id: &NodeId) -> NodeState {
+    let nodes = host.desired_states();
 
     match nodes.iter().find(|node| node.id == *id) {
         Some(node) if !node.alive => NodeState::Killed,
@@ -191,8 +168,8 @@ fn state_without_pause<E: Engine>(engine: &E, id: &NodeId) -> NodeState {
 }
 
 /// Returns the name of the fault that pauses `id`, if there is one.
-fn pause_of<E: Engine>(engine: &E, id: &NodeId) -> Option<String> {
-    let mut faults = engine.faults().into_iter();
+fn pause_of(host: &dyn NodeHost, id: &NodeId) -> Option<String> {
+    let mut faults = host.faults().into_iter();
     let pauses = faults.find(|fault| {
         matches!(fault.fault, Fault::Pause { .. }) && fault.affected_nodes.contains(id)
     });

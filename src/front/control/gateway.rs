@@ -23,7 +23,7 @@ use crate::front::control::{
 };
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::tasks::http::{key, response};
-use crate::model::engine::{DesiredState, Engine};
+use crate::model::engine::DesiredState;
 use crate::model::wire::control::{NodeRow, NodeState};
 use crate::model::wire::data::{Consistency, LOAD_HEADER, OBSERVER_HEADER};
 use crate::model::wire::siblings::{
@@ -32,7 +32,7 @@ use crate::model::wire::siblings::{
 use crate::model::wire::store::{NO_CLIENT, REFUSED_HEADER};
 use crate::stores::{Scan, StoreClient};
 
-impl<E: Engine> ControlState<E> {
+impl ControlState {
     /// Says why a cluster without a store client takes no operations.
     pub(super) fn operation_refusal(&self) -> &'static str {
         self.subject().operation_refusal().unwrap_or(NO_CLIENT)
@@ -44,11 +44,8 @@ const MAX_ATTEMPTS: usize = 20;
 /// Clients have shorter timeouts of their own. This one frees the connection of a client that has none.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) async fn store<E: Engine>(State(shared): Shared<E>) -> Response {
-    json(
-        StatusCode::OK,
-        &shared.host.as_ref().and_then(|host| host.store()),
-    )
+pub(super) async fn store(State(shared): Shared) -> Response {
+    json(StatusCode::OK, &shared.host.store())
 }
 
 /// Probes all nodes of another store.
@@ -84,7 +81,7 @@ pub(super) async fn within<T>(
 }
 
 /// Serves `/api/nodes/{id}/status` and `/api/nodes/{id}/key/{key}`.
-pub(super) async fn serve<E: Engine>(State(shared): Shared<E>, request: Request) -> Response {
+pub(super) async fn serve(State(shared): Shared, request: Request) -> Response {
     if !auth::has_token(&request, &shared.access.token) {
         return auth::missing_token("a request for the data of an external store");
     }
@@ -92,7 +89,7 @@ pub(super) async fn serve<E: Engine>(State(shared): Shared<E>, request: Request)
     let uri = request.uri().clone();
     let rest = uri.path().strip_prefix("/api/nodes/").unwrap_or_default();
     let (name, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-    let mut ids = shared.engine.info().nodes.into_iter().map(|node| node.id);
+    let mut ids = shared.host.info().nodes.into_iter().map(|node| node.id);
     let Some(node) = ids.find(|id| id.as_str() == name) else {
         return unknown_node(&shared, name);
     };
@@ -100,7 +97,7 @@ pub(super) async fn serve<E: Engine>(State(shared): Shared<E>, request: Request)
         Ok(key) => key,
         Err(why) => return invalid_key(why),
     };
-    let Some(clients) = shared.host.as_ref().and_then(|host| host.store_clients()) else {
+    let Some(clients) = shared.host.store_clients() else {
         return not_offered(&key, shared.operation_refusal());
     };
     let observes = request.headers().contains_key(OBSERVER_HEADER);

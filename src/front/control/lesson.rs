@@ -13,9 +13,8 @@ use crate::base::server::reachable;
 use crate::client::control::ControlClient;
 use crate::front::control::{ControlState, Shared, auth, error_response, json};
 use crate::front::lessons::tours;
-use crate::model::engine::Engine;
 
-pub(super) async fn state<E: Engine>(State(shared): Shared<E>, request: Request) -> Response {
+pub(super) async fn state(State(shared): Shared, request: Request) -> Response {
     if !auth::has_token(&request, &shared.access.token) {
         return auth::missing_token("a request for the lesson");
     }
@@ -23,7 +22,7 @@ pub(super) async fn state<E: Engine>(State(shared): Shared<E>, request: Request)
     json(StatusCode::OK, &shared.desk.state())
 }
 
-pub(super) async fn request<E: Engine>(State(shared): Shared<E>, body: Bytes) -> Response {
+pub(super) async fn request(State(shared): Shared, body: Bytes) -> Response {
     let request = match serde_json::from_slice(&body) {
         Ok(request) => request,
         Err(error) => {
@@ -44,17 +43,15 @@ pub(super) async fn request<E: Engine>(State(shared): Shared<E>, body: Bytes) ->
 }
 
 /// Starts the player of the tours once the page begins the first one. Most clusters never need it.
-pub(super) async fn offer_tours<E: Engine>(shared: &ControlState<E>, address: SocketAddr) {
+pub(super) async fn offer_tours(shared: &ControlState, address: SocketAddr) {
     shared.desk.await_first_lesson().await;
 
     let url = format!("http://{}", reachable(address));
-    if let (Some(host), Ok(control)) =
-        (&shared.host, ControlClient::new(&url, &shared.access.token))
-    {
+    if let Ok(control) = ControlClient::new(&url, &shared.access.token) {
         // Without a thread, the page offers only to leave the lesson.
         let _ = tours::serve_in_thread(
             shared.desk.clone(),
-            host.clone(),
+            shared.host.clone(),
             control,
             shared.stop.clone(),
         );

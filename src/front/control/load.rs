@@ -15,7 +15,6 @@ use crate::base::error_code::ErrorCode;
 use crate::base::server::reachable;
 use crate::client::control::ControlClient;
 use crate::front::control::{ControlState, Shared, error_response, json, query_status};
-use crate::model::engine::Engine;
 use crate::model::wire::load::{LoadRequest, LoadState};
 use crate::trials::load::{Destination, Rate, Traffic};
 
@@ -27,11 +26,11 @@ const REMOVAL_PATIENCE: Duration = Duration::from_secs(3);
 
 const ATTACHED: &str = "this cluster holds your data; type `cluster load` in a terminal, which removes its keys at the end";
 
-pub(super) async fn state<E: Engine>(State(shared): Shared<E>) -> Response {
+pub(super) async fn state(State(shared): Shared) -> Response {
     json(StatusCode::OK, &describe(&shared))
 }
 
-pub(super) async fn switch<E: Engine>(State(shared): Shared<E>, body: Bytes) -> Response {
+pub(super) async fn switch(State(shared): Shared, body: Bytes) -> Response {
     let request: LoadRequest = match serde_json::from_slice(&body) {
         Ok(request) => request,
         Err(error) => {
@@ -47,15 +46,15 @@ pub(super) async fn switch<E: Engine>(State(shared): Shared<E>, body: Bytes) -> 
     json(StatusCode::OK, &describe(&shared))
 }
 
-fn describe<E: Engine>(shared: &ControlState<E>) -> LoadState {
+fn describe(shared: &ControlState) -> LoadState {
     LoadState {
         running: *shared.is_load_wanted.borrow(),
         refusal: refusal(shared),
     }
 }
 
-fn refusal<E: Engine>(shared: &ControlState<E>) -> Option<String> {
-    let store = shared.host.as_ref()?.store()?;
+fn refusal(shared: &ControlState) -> Option<String> {
+    let store = shared.host.store()?;
     if store.subject().has_operator() {
         return Some(ATTACHED.to_owned());
     }
@@ -65,7 +64,7 @@ fn refusal<E: Engine>(shared: &ControlState<E>) -> Option<String> {
 }
 
 /// Sends the traffic whenever it is wanted.
-pub(super) async fn run<E: Engine>(shared: &ControlState<E>, address: SocketAddr) -> Infallible {
+pub(super) async fn run(shared: &ControlState, address: SocketAddr) -> Infallible {
     let mut wanted = shared.is_load_wanted.subscribe();
 
     loop {
@@ -78,8 +77,8 @@ pub(super) async fn run<E: Engine>(shared: &ControlState<E>, address: SocketAddr
     }
 }
 
-async fn send_while_wanted<E: Engine>(
-    shared: &ControlState<E>,
+async fn send_while_wanted(
+    shared: &ControlState,
     address: SocketAddr,
 ) -> Result<(), reqwest::Error> {
     let url = format!("http://{}", reachable(address));
@@ -110,10 +109,10 @@ async fn send_while_wanted<E: Engine>(
     Ok(())
 }
 
-fn destination<E: Engine>(shared: &ControlState<E>, control: &ControlClient) -> Destination {
+fn destination(shared: &ControlState, control: &ControlClient) -> Destination {
     let store = shared.other_store().and_then(|host| host.store());
 
-    let mut nodes = shared.engine.info().nodes;
+    let mut nodes = shared.host.info().nodes;
     if store.is_some() {
         for node in &mut nodes {
             node.url = control.gateway_url(&node.id);

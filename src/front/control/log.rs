@@ -14,7 +14,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::front::control::{Shared, query_number, query_text, unknown_route};
 use crate::hosts::cluster::events::EventLog;
-use crate::model::engine::Engine;
 use crate::model::wire::control::VERSION_HEADER;
 use crate::model::wire::log::{LogPage, LogPosition, gathering_time};
 
@@ -30,14 +29,12 @@ struct LogReader {
     is_at_end: bool,
 }
 
-pub(super) async fn pages<E: Engine>(
-    State(shared): Shared<E>,
-    RawQuery(query): RawQuery,
-) -> Response {
-    // An engine that a user of the library has brought has only its events.
-    let Some(host) = &shared.host else {
+pub(super) async fn pages(State(shared): Shared, RawQuery(query): RawQuery) -> Response {
+    // A user's `Engine` has only its events.
+    if !shared.host.uses_core() {
         return unknown_route().await;
-    };
+    }
+    let host = &shared.host;
 
     let query = query.as_deref();
     let reader = LogReader {

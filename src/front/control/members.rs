@@ -4,12 +4,11 @@ use axum::extract::{Path, RawQuery, State};
 use axum::response::Response;
 
 use crate::front::control::{Shared, engine_error, query_text, roles, run_change};
-use crate::model::engine::Engine;
 use crate::model::wire::control::{LeadershipTransferred, NodeRemoved};
 
-pub(super) async fn add<E: Engine>(State(shared): Shared<E>) -> Response {
+pub(super) async fn add(State(shared): Shared) -> Response {
     run_change(&shared, "add".to_owned(), |shared, caller| async move {
-        let added = shared.engine.add(&caller).await;
+        let added = shared.host.add(&caller).await;
         // The new node runs even if it is unknown whether it has become a member.
         (shared.access.members_changed)();
         added
@@ -17,10 +16,7 @@ pub(super) async fn add<E: Engine>(State(shared): Shared<E>) -> Response {
     .await
 }
 
-pub(super) async fn remove<E: Engine>(
-    State(shared): Shared<E>,
-    Path(name): Path<String>,
-) -> Response {
+pub(super) async fn remove(State(shared): Shared, Path(name): Path<String>) -> Response {
     let node = match roles::running(&shared, &name).await {
         Ok(node) => node,
         Err(error) => return engine_error(&shared, &error),
@@ -29,7 +25,7 @@ pub(super) async fn remove<E: Engine>(
         &shared,
         format!("remove {node}"),
         |shared, caller| async move {
-            shared.engine.remove(&caller, &node).await?;
+            shared.host.remove(&caller, &node).await?;
             (shared.access.members_changed)();
             Ok(NodeRemoved { node })
         },
@@ -37,10 +33,7 @@ pub(super) async fn remove<E: Engine>(
     .await
 }
 
-pub(super) async fn transfer<E: Engine>(
-    State(shared): Shared<E>,
-    RawQuery(query): RawQuery,
-) -> Response {
+pub(super) async fn transfer(State(shared): Shared, RawQuery(query): RawQuery) -> Response {
     let to = match query_text(query.as_deref(), "to") {
         None => None,
         Some(name) => match roles::running(&shared, name).await {
@@ -53,7 +46,7 @@ pub(super) async fn transfer<E: Engine>(
         &shared,
         format!("transfer{target}"),
         |shared, caller| async move {
-            let leader = shared.engine.transfer(&caller, to).await?;
+            let leader = shared.host.transfer(&caller, to).await?;
             Ok(LeadershipTransferred { leader })
         },
     )

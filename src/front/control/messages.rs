@@ -12,7 +12,6 @@ use crate::base::sync::Mutex;
 use crate::base::task;
 use crate::front::control::recording::no_recording;
 use crate::front::control::{ControlState, Shared, error_response, json, panicked, query_number};
-use crate::model::engine::Engine;
 use crate::model::recording::message_list::{MessageList, Origin};
 use crate::model::wire::messages::{MessageCounts, Traffic};
 
@@ -31,8 +30,6 @@ struct Window {
     until: Option<Instant>,
 }
 
-impl Listing {}
-
 /// The answer to `GET /api/messages`.
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -47,10 +44,7 @@ pub(super) struct Messages {
     list: MessageList,
 }
 
-pub(super) async fn list<E: Engine>(
-    State(shared): Shared<E>,
-    RawQuery(query): RawQuery,
-) -> Response {
+pub(super) async fn list(State(shared): Shared, RawQuery(query): RawQuery) -> Response {
     let from = query_number(query.as_deref(), "from");
     // Nodes run on the same threads, and must not wait until all messages are in words.
     let response = task::run_blocking(move || json(StatusCode::OK, &read(&shared, from)));
@@ -59,25 +53,26 @@ pub(super) async fn list<E: Engine>(
         .unwrap_or_else(|_| panicked("the list of messages"))
 }
 
-fn read<E: Engine>(shared: &ControlState<E>, from: Option<u64>) -> Messages {
+fn read(shared: &ControlState, from: Option<u64>) -> Messages {
     let Window { origin, until } = *shared.listing.0.lock();
     let is_open = until.is_none_or(|until| Instant::now() < until);
     let (from, limit) = from.map_or((0, 0), |from| (from, MAX_LISTED));
-    let list = match shared.engine.recorder() {
+    let list = match shared.host.recorder() {
         Some(recorder) if is_open => recorder.list_messages(origin, from, limit),
         _ => MessageList::default(),
     };
-    let counts = shared.engine.message_counts();
+    let host = &shared.host;
+    let counts = host.message_counts();
     Messages {
         counts,
         counted: counts,
-        traffic: shared.host.as_ref().map(|host| host.core().net.traffic()),
+        traffic: host.uses_core().then(|| host.core().net.traffic()),
         list,
     }
 }
 
-pub(super) async fn http<E: Engine>(State(shared): Shared<E>) -> Response {
-    let Some(recorder) = shared.engine.recorder().cloned() else {
+pub(super) async fn http(State(shared): Shared) -> Response {
+    let Some(recorder) = shared.host.recorder().cloned() else {
         return no_recording();
     };
     let list = move || json(StatusCode::OK, &recorder.http_messages(MAX_LISTED));
@@ -93,16 +88,13 @@ pub(super) struct ListRestarted {
     seconds: u64,
 }
 
-pub(super) async fn restart<E: Engine>(
-    State(shared): Shared<E>,
-    RawQuery(query): RawQuery,
-) -> Response {
+pub(super) async fn restart(State(shared): Shared, RawQuery(query): RawQuery) -> Response {
     let Some(seconds @ ..=MAX_SECONDS) = query_number(query.as_deref(), "seconds") else {
         let message = format!("seconds must be a number from 0 to {MAX_SECONDS}");
         let hint = Some("add ?seconds=60, or ?seconds=0 to end the list".to_owned());
         return error_response(StatusCode::BAD_REQUEST, ErrorCode::Usage, message, hint);
     };
-    let Some(recorder) = shared.engine.recorder() else {
+    let Some(recorder) = shared.host.recorder() else {
         return no_recording();
     };
     *shared.listing.0.lock() = Window {

@@ -7,7 +7,6 @@ use http::StatusCode;
 use crate::base::types::Role;
 use crate::front::control::{Shared, query_status, respond};
 use crate::hosts::cluster::host::NodeHost;
-use crate::model::engine::Engine;
 use crate::model::wire::control::{NodeRow, NodeState};
 use crate::model::wire::store::LinkControl;
 use crate::model::wire::visible::Visible;
@@ -41,7 +40,7 @@ fn label(name: &str, value: &str) -> String {
     )
 }
 
-pub(super) async fn serve<E: Engine>(State(shared): Shared<E>) -> Response {
+pub(super) async fn serve(State(shared): Shared) -> Response {
     let status = query_status(&shared).await;
     let store = shared.other_store().and_then(NodeHost::store);
     let visible = Visible::of(store.as_ref());
@@ -120,7 +119,7 @@ pub(super) async fn serve<E: Engine>(State(shared): Shared<E>) -> Response {
         single(status.last_event),
     );
     if store.is_none_or(|store| store.capabilities.links == LinkControl::Messages) {
-        let counts = shared.engine.message_counts();
+        let counts = shared.host.message_counts();
         let samples = [
             (label("kind", "heartbeat"), counts.heartbeats),
             (label("kind", "other"), counts.others),

@@ -40,6 +40,7 @@ use axum::extract::{Path, RawQuery, State};
 use axum::response::Response;
 use axum::routing::{get, post};
 use axum::{Router, middleware};
+use futures_util::future::OptionFuture;
 use http::{Method, StatusCode, header};
 use serde::Serialize;
 use tokio::net::TcpListener;
@@ -61,16 +62,17 @@ use crate::front::control::recording::Feed;
 use crate::front::control::replay::Replay;
 use crate::front::lessons::desk::Desk;
 use crate::front::lessons::tours;
+use crate::hosts::cluster::actions;
 use crate::hosts::cluster::descriptors::CONTROL_CLIENTS;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::journal::Turn;
 use crate::hosts::cluster::process_control::ServiceControl;
-use crate::hosts::hosted::HostedCluster;
+use crate::hosts::engine::EngineHost;
 use crate::model::engine::{Caller, Engine, EngineError};
 use crate::model::faults::DiskDamage;
 use crate::model::recording::Recorder;
 use crate::model::wire::control::{
-    ClusterInfoBrief, ClusterStatus, ErrorBody, ErrorDetail, KeptData, NodeChanged, NodeState, Tip,
+    ClusterInfoBrief, ClusterStatus, ErrorBody, ErrorDetail, NodeChanged, NodeState, Tip,
     VERSION_HEADER, parse_damage_query,
 };
 use crate::model::wire::pace::WithTime;
@@ -98,10 +100,8 @@ pub struct Access {
 }
 
 /// What the request handlers share.
-pub(crate) struct ControlState<E> {
-    engine: Arc<E>,
-    /// The host behind `engine`, unless a user of the library brought the engine.
-    host: Option<Arc<dyn NodeHost>>,
+pub(crate) struct ControlState {
+    host: Arc<dyn NodeHost>,
     nodes: DataClient,
     access: Arc<Access>,
     hosts: AllowedHosts,
@@ -148,18 +148,17 @@ impl Server {
 }
 
 /// The first argument of a request handler.
-type Shared<E> = State<Arc<ControlState<E>>>;
+type Shared = State<Arc<ControlState>>;
 
-impl<E> ControlState<E> {
+impl ControlState {
     /// Returns the host if its store is not the built-in one.
     fn other_store(&self) -> Option<&dyn NodeHost> {
-        self.host
-            .as_deref()
-            .filter(|host| host.subject().is_behind_gateway())
+        let is_other = self.host.subject().is_behind_gateway();
+        is_other.then_some(&*self.host)
     }
 
     fn service_control(&self) -> Option<&dyn ServiceControl> {
-        self.host.as_ref()?.service_control()
+        self.host.service_control()
     }
 
     fn services(&self) -> Vec<ServiceRow> {
@@ -168,7 +167,7 @@ impl<E> ControlState<E> {
     }
 
     fn subject(&self) -> Subject {
-        Subject::of(self.host.as_ref().and_then(|host| host.store()).as_ref())
+        self.host.subject()
     }
 }
 
@@ -181,7 +180,9 @@ pub async fn serve<E: Engine>(
     stop: CancellationToken,
 ) -> io::Result<()> {
     let server = Server::new(listener, access, down, stop);
-    serve_with(&server, engine, None, None).await.map(drop)
+    serve_with(&server, EngineHost::new(engine), None)
+        .await
+        .map(drop)
 }
 
 /// Like [`serve`], for any host of nodes. The page shows the lessons of `classroom`, or else the tours. `present` has
@@ -202,8 +203,7 @@ pub(crate) async fn serve_host(
     let mut replay = None;
 
     loop {
-        let engine = Arc::new(HostedCluster(host.clone()));
-        let Some(next) = serve_with(&server, engine, Some(host), replay).await? else {
+        let Some(next) = serve_with(&server, host, replay).await? else {
             return Ok(());
         };
 
@@ -213,10 +213,9 @@ pub(crate) async fn serve_host(
 }
 
 /// Serves one cluster, which begins with `replay`. Returns the cluster that replaces it, or `None` after `stop`.
-async fn serve_with<E: Engine>(
+async fn serve_with(
     server: &Server,
-    engine: Arc<E>,
-    host: Option<Arc<dyn NodeHost>>,
+    host: Arc<dyn NodeHost>,
     replay: Option<(Replay, &watch::Sender<PresentHost>)>,
 ) -> io::Result<Option<Replay>> {
     let Server { listener, stop, .. } = server;
@@ -227,14 +226,13 @@ async fn serve_with<E: Engine>(
     let desk = server
         .classroom
         .clone()
-        .unwrap_or_else(|| Arc::new(tours::desk_for(host.as_deref())));
+        .unwrap_or_else(|| Arc::new(tours::desk_for(&*host)));
     let (replays, mut next_replay) = mpsc::unbounded_channel();
     let connections = Connections::new(CONTROL_CLIENTS as usize);
     // A caller may drop this future, and the connections must end then, too.
     let closing = CancellationToken::new();
     let close_on_drop = closing.clone().drop_guard();
     let shared = Arc::new(ControlState {
-        engine,
         host,
         nodes,
         access: server.access.clone(),
@@ -266,9 +264,7 @@ async fn serve_with<E: Engine>(
     };
     let stopped = async {
         stop.cancelled().await;
-        if let Some(host) = &shared.host {
-            shared.followers.catch_up(&**host).await;
-        }
+        shared.followers.catch_up(&*shared.host).await;
     };
 
     let replaced = async {
@@ -311,82 +307,67 @@ async fn serve_connection(client: ClientConnection, router: Router, stop: Cancel
     }
 }
 
-fn router<E: Engine>(shared: Arc<ControlState<E>>) -> Router {
-    let key = get(gateway::serve::<E>)
-        .put(gateway::serve::<E>)
-        .delete(gateway::serve::<E>);
+fn router(shared: Arc<ControlState>) -> Router {
+    let key = get(gateway::serve)
+        .put(gateway::serve)
+        .delete(gateway::serve);
     Router::new()
-        .route("/", get(recording::page::<E>))
-        .route("/api/recording", get(recording::stream::<E>))
-        .route("/api/diagram", get(recording::diagram::<E>))
-        .route("/api/tickets", post(auth::create_ticket::<E>))
-        .route(auth::SESSION, post(auth::redeem_ticket::<E>))
-        .route("/api/info", get(info::<E>))
-        .route("/api/status", get(status::<E>))
-        .route("/api/store", get(gateway::store::<E>))
-        .route("/api/log", get(log::pages::<E>))
-        .route("/api/output", get(output::lines::<E>))
-        .route("/api/nodes/{id}/status", get(gateway::serve::<E>))
+        .route("/", get(recording::page))
+        .route("/api/recording", get(recording::stream))
+        .route("/api/diagram", get(recording::diagram))
+        .route("/api/tickets", post(auth::create_ticket))
+        .route(auth::SESSION, post(auth::redeem_ticket))
+        .route("/api/info", get(info))
+        .route("/api/status", get(status))
+        .route("/api/store", get(gateway::store))
+        .route("/api/log", get(log::pages))
+        .route("/api/output", get(output::lines))
+        .route("/api/nodes/{id}/status", get(gateway::serve))
         .route("/api/nodes/{id}/key/", key.clone())
         .route("/api/nodes/{id}/key/{*key}", key)
-        .route(
-            "/api/nodes/{id}/keys",
-            get(dump::serve::<E>).put(dump::serve::<E>),
-        )
-        .route("/api/unchecked", get(checks::unchecked::<E>))
-        .route("/api/equal", post(checks::equal::<E>))
-        .route("/api/lost", get(lost::<E>))
-        .route("/api/lost/{key}", get(lost_writes_of_key::<E>))
-        .route("/api/events", get(stream::events::<E>))
-        .route("/api/nodes/{id}/kill", post(kill::<E>))
-        .route("/api/nodes/{id}/stop", post(stop::<E>))
-        .route("/api/nodes/{id}/revive", post(revive::<E>))
-        .route("/api/nodes/{id}/pause", post(faults::pause::<E>))
-        .route("/api/nodes/{id}/resume", post(faults::resume::<E>))
-        .route(
-            "/api/faults",
-            get(faults::list::<E>).post(faults::inject::<E>),
-        )
-        .route(
-            "/api/triggers",
-            get(triggers::list::<E>).post(triggers::arm::<E>),
-        )
-        .route("/api/holds", get(faults::holds::<E>))
-        .route("/api/holds/{name}/pass", post(faults::let_pass::<E>))
-        .route("/api/wait", get(wait::wait::<E>))
-        .route("/metrics", get(metrics::serve::<E>))
+        .route("/api/nodes/{id}/keys", get(dump::serve).put(dump::serve))
+        .route("/api/unchecked", get(checks::unchecked))
+        .route("/api/equal", post(checks::equal))
+        .route("/api/lost", get(lost))
+        .route("/api/lost/{key}", get(lost_writes_of_key))
+        .route("/api/events", get(stream::events))
+        .route("/api/nodes/{id}/kill", post(kill))
+        .route("/api/nodes/{id}/stop", post(stop))
+        .route("/api/nodes/{id}/revive", post(revive))
+        .route("/api/nodes/{id}/pause", post(faults::pause))
+        .route("/api/nodes/{id}/resume", post(faults::resume))
+        .route("/api/faults", get(faults::list).post(faults::inject))
+        .route("/api/triggers", get(triggers::list).post(triggers::arm))
+        .route("/api/holds", get(faults::holds))
+        .route("/api/holds/{name}/pass", post(faults::let_pass))
+        .route("/api/wait", get(wait::wait))
+        .route("/metrics", get(metrics::serve))
         .route("/openapi.json", get(openapi))
-        .route("/api/heal", post(faults::heal::<E>))
-        .route("/api/members", post(members::add::<E>))
-        .route("/api/members/{id}/remove", post(members::remove::<E>))
-        .route(
-            "/api/messages",
-            get(messages::list::<E>).post(messages::restart::<E>),
-        )
-        .route("/api/messages/http", get(messages::http::<E>))
-        .route("/api/transfer", post(members::transfer::<E>))
-        .route(
-            "/api/lesson",
-            get(lesson::state::<E>).post(lesson::request::<E>),
-        )
-        .route("/api/services", get(services::list::<E>))
-        .route("/api/services/exits", get(services::exits::<E>))
-        .route("/api/services/replace", post(services::replace::<E>))
-        .route("/api/services/{id}/entrance", post(services::entrance::<E>))
-        .route("/api/services/{id}/signal", post(services::signal::<E>))
-        .route("/api/load", get(load::state::<E>).post(load::switch::<E>))
-        .route("/api/time", get(time::state::<E>).post(time::change::<E>))
-        .route("/api/time/back", post(replay::back::<E>))
-        .route("/api/script", get(replay::script::<E>))
-        .route("/api/entries", get(time::entries::<E>))
-        .route("/api/tips/wipe", post(take_wipe_tip::<E>))
-        .route("/api/keep", post(keep::<E>))
-        .route("/api/down", post(down::<E>))
+        .route("/api/heal", post(faults::heal))
+        .route("/api/members", post(members::add))
+        .route("/api/members/{id}/remove", post(members::remove))
+        .route("/api/messages", get(messages::list).post(messages::restart))
+        .route("/api/messages/http", get(messages::http))
+        .route("/api/transfer", post(members::transfer))
+        .route("/api/lesson", get(lesson::state).post(lesson::request))
+        .route("/api/services", get(services::list))
+        .route("/api/services/exits", get(services::exits))
+        .route("/api/services/replace", post(services::replace))
+        .route("/api/services/{id}/entrance", post(services::entrance))
+        .route("/api/services/{id}/signal", post(services::signal))
+        .route("/api/load", get(load::state).post(load::switch))
+        .route("/api/time", get(time::state).post(time::change))
+        .route("/api/time/back", post(replay::back))
+        .route("/api/script", get(replay::script))
+        .route("/api/entries", get(time::entries))
+        .route("/api/tips/wipe", post(take_wipe_tip))
+        .route("/api/keep", post(keep))
+        .route("/api/down", post(down))
         .fallback(unknown_route)
         .method_not_allowed_fallback(wrong_method)
         .layer(middleware::from_fn_with_state(
             shared.clone(),
-            auth::authorize::<E>,
+            auth::authorize,
         ))
         .with_state(shared)
 }
@@ -399,42 +380,40 @@ async fn openapi() -> Response {
     )
 }
 
-async fn info<E: Engine>(State(shared): Shared<E>) -> Response {
-    json(StatusCode::OK, &shared.engine.info())
+async fn info(State(shared): Shared) -> Response {
+    json(StatusCode::OK, &shared.host.info())
 }
 
-async fn status<E: Engine>(State(shared): Shared<E>) -> Response {
+async fn status(State(shared): Shared) -> Response {
     let object = query_status(&shared).await;
     let time = time_or_running(&shared).await;
 
     json(StatusCode::OK, &WithTime { object, time })
 }
 
-fn is_stepped<E>(shared: &ControlState<E>) -> bool {
-    shared
-        .host
-        .as_ref()
-        .is_some_and(|host| host.core().net.time().stands_still())
+fn is_stepped(shared: &ControlState) -> bool {
+    shared.host.core().net.time().stands_still()
 }
 
-async fn time_or_running<E: Engine>(shared: &ControlState<E>) -> TimeState {
-    match &shared.host {
-        Some(host) if is_stepped(shared) => host.time_state().await.unwrap_or_default(),
-        _ => TimeState::default(),
+async fn time_or_running(shared: &ControlState) -> TimeState {
+    if !is_stepped(shared) {
+        return TimeState::default();
     }
+
+    shared.host.time_state().await.unwrap_or_default()
 }
 
-async fn query_status<E: Engine>(shared: &ControlState<E>) -> ClusterStatus {
-    let info = shared.engine.info();
+async fn query_status(shared: &ControlState) -> ClusterStatus {
+    let info = shared.host.info();
     // Read before the rows, so that a client that follows events from this number misses no change.
-    let last_event = shared.engine.last_event();
+    let last_event = shared.host.last_event();
     let other_store = shared.other_store();
     let rows = match other_store {
         Some(host) => gateway::rows(host).await,
         None if is_stepped(shared) => {
-            cluster_status::query_living_nodes(&shared.nodes, shared.engine.desired_states()).await
+            cluster_status::query_living_nodes(&shared.nodes, shared.host.desired_states()).await
         }
-        None => cluster_status::query_nodes(&shared.nodes, shared.engine.desired_states()).await,
+        None => cluster_status::query_nodes(&shared.nodes, shared.host.desired_states()).await,
     };
     let brief = ClusterInfoBrief {
         program: info.program.clone(),
@@ -448,27 +427,24 @@ async fn query_status<E: Engine>(shared: &ControlState<E>) -> ClusterStatus {
         brief,
         other_store.and_then(NodeHost::store).as_ref(),
         rows,
-        shared.engine.lost_writes(),
+        shared.host.lost_writes(),
         last_event,
     );
-    status.faults = shared.engine.faults();
-    status.recording = shared.engine.recorder().map(Recorder::reach);
+    status.faults = shared.host.faults();
+    status.recording = shared.host.recorder().map(Recorder::reach);
     status
 }
 
-async fn lost<E: Engine>(State(shared): Shared<E>) -> Response {
-    json(StatusCode::OK, &shared.engine.explain_losses(None))
+async fn lost(State(shared): Shared) -> Response {
+    json(StatusCode::OK, &shared.host.explain_losses(None))
 }
 
-async fn lost_writes_of_key<E: Engine>(
-    State(shared): Shared<E>,
-    Path(key): Path<String>,
-) -> Response {
-    json(StatusCode::OK, &shared.engine.explain_losses(Some(&key)))
+async fn lost_writes_of_key(State(shared): Shared, Path(key): Path<String>) -> Response {
+    json(StatusCode::OK, &shared.host.explain_losses(Some(&key)))
 }
 
-async fn kill<E: Engine>(
-    State(shared): Shared<E>,
+async fn kill(
+    State(shared): Shared,
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
 ) -> Response {
@@ -484,28 +460,27 @@ async fn kill<E: Engine>(
         "kill",
         roles::running(&shared, &name).await,
         NodeState::Killed,
-        move |engine, caller, id| async move {
-            let changed = engine.kill(&caller, &id, damage).await?;
+        move |host, caller, id| async move {
+            let changed = actions::kill(&*host, &caller, &id, damage).await?;
             Ok((changed, crate::os::process::left_behind()))
         },
     )
     .await
 }
 
-async fn stop<E: Engine>(
-    State(shared): Shared<E>,
+async fn stop(
+    State(shared): Shared,
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
 ) -> Response {
     let grace = query_number(query.as_deref(), "grace").map(Duration::from_millis);
-    let host = shared.host.clone();
     change_node(
         &shared,
         "stop",
         roles::running(&shared, &name).await,
         NodeState::Killed,
-        move |engine, caller, id| async move {
-            let terminated = match host.as_ref().and_then(|host| host.process_control()) {
+        move |host, caller, id| async move {
+            let terminated = match host.process_control() {
                 Some(processes) => {
                     let grace = grace.or(processes.stop_grace(&id));
                     let grace = grace.unwrap_or(DEFAULT_STOP_GRACE);
@@ -513,15 +488,15 @@ async fn stop<E: Engine>(
                 }
                 None => false,
             };
-            let killed = engine.kill(&caller, &id, DiskDamage::None).await?;
+            let killed = actions::kill(&*host, &caller, &id, DiskDamage::None).await?;
             Ok((terminated || killed, crate::os::process::left_behind()))
         },
     )
     .await
 }
 
-async fn revive<E: Engine>(
-    State(shared): Shared<E>,
+async fn revive(
+    State(shared): Shared,
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
 ) -> Response {
@@ -531,8 +506,8 @@ async fn revive<E: Engine>(
         "revive",
         roles::dead(&shared, &name).await,
         NodeState::Up,
-        move |engine, caller, id| async move {
-            let revived = engine.revive(&caller, &id, force_voter).await?;
+        move |host, caller, id| async move {
+            let revived = actions::revive(&*host, &caller, &id, force_voter).await?;
             Ok((revived.changed, revived.untrusted))
         },
     )
@@ -540,12 +515,12 @@ async fn revive<E: Engine>(
 }
 
 /// Changes `node`, if the request selects one. `perform` returns whether anything changed, and a note for the client.
-async fn change_node<E: Engine, F>(
-    shared: &Arc<ControlState<E>>,
+async fn change_node<F>(
+    shared: &Arc<ControlState>,
     verb: &str,
     node: Result<NodeId, EngineError>,
     state: NodeState,
-    perform: impl FnOnce(Arc<E>, Caller, NodeId) -> F,
+    perform: impl FnOnce(Arc<dyn NodeHost>, Caller, NodeId) -> F,
 ) -> Response
 where
     F: Future<Output = Result<(bool, Option<String>), EngineError>> + Send + 'static,
@@ -555,7 +530,7 @@ where
         Err(error) => return engine_error(shared, &error),
     };
     run_change(shared, format!("{verb} {node}"), |shared, caller| {
-        let changing = perform(shared.engine.clone(), caller, node.clone());
+        let changing = perform(shared.host.clone(), caller, node.clone());
         async move {
             let (changed, note) = changing.await?;
             Ok(NodeChanged {
@@ -570,10 +545,10 @@ where
 }
 
 /// Performs a change when it has its turn in the journal.
-fn run_change<E: Engine, T: Serialize + Send + 'static, F>(
-    shared: &Arc<ControlState<E>>,
+fn run_change<T: Serialize + Send + 'static, F>(
+    shared: &Arc<ControlState>,
     request: String,
-    change: impl FnOnce(Arc<ControlState<E>>, Caller) -> F,
+    change: impl FnOnce(Arc<ControlState>, Caller) -> F,
 ) -> impl Future<Output = Response>
 where
     F: Future<Output = Result<T, EngineError>> + Send + 'static,
@@ -584,11 +559,11 @@ where
 
 /// Performs a change in a separate task, so that it is completed even if the client leaves. Its result then goes to the
 /// event log, together with `request`.
-async fn spawn_change<E: Engine, T: Serialize + Send + 'static, F>(
-    shared: &Arc<ControlState<E>>,
+async fn spawn_change<T: Serialize + Send + 'static, F>(
+    shared: &Arc<ControlState>,
     request: String,
     takes_turn: bool,
-    change: impl FnOnce(Arc<ControlState<E>>, Caller) -> F,
+    change: impl FnOnce(Arc<ControlState>, Caller) -> F,
 ) -> Response
 where
     F: Future<Output = Result<T, EngineError>> + Send + 'static,
@@ -597,16 +572,18 @@ where
     // Dropped with this future when the client leaves.
     let _stays = caller.stays_while_held();
     let change = change(shared.clone(), caller.clone());
-    let (engine, what) = (shared.engine.clone(), request.clone());
-    let turn = await_turn(shared.host.clone().filter(|_| takes_turn), caller.clone());
+    let turn = takes_turn.then(|| await_turn(shared.host.clone(), caller.clone()));
+    let host = shared.host.clone();
+    let what = request.clone();
+
     let result = task::spawn(async move {
-        let result = match turn.await {
+        let result = match OptionFuture::from(turn).await.transpose() {
             Ok(_turn) => change.await,
             Err(error) => Err(error),
         };
         if caller.has_left() {
             let error = result.as_ref().err().map(EngineError::to_string);
-            engine.report(None, Event::ClientLeft { request, error });
+            host.report(None, Event::ClientLeft { request, error });
         }
 
         result.map(|changed| json(StatusCode::OK, &changed))
@@ -621,15 +598,13 @@ where
 
 /// Call it in the task of the request.
 fn await_turn(
-    host: Option<Arc<dyn NodeHost>>,
+    host: Arc<dyn NodeHost>,
     caller: Caller,
 ) -> BoxFuture<'static, Result<Option<Turn>, EngineError>> {
     let action_id = ACTION_ID.try_with(|id| *id).ok().flatten();
 
     boxed(async move {
-        let Some(journal) = host.as_ref().map(|host| host.core().net.journal()) else {
-            return Ok(None);
-        };
+        let journal = host.core().net.journal();
 
         let mut turn = None;
         if journal.is_kept() {
@@ -641,8 +616,8 @@ fn await_turn(
     })
 }
 
-/// Returns the response for an error of the engine.
-fn engine_error<E: Engine>(shared: &ControlState<E>, error: &EngineError) -> Response {
+/// Returns the response for an error of the host.
+fn engine_error(shared: &ControlState, error: &EngineError) -> Response {
     let (status, code) = match error {
         EngineError::UnknownNode(name) => return unknown_node(shared, name),
         EngineError::UnknownFaults { .. } => (StatusCode::NOT_FOUND, ErrorCode::UnknownFault),
@@ -679,21 +654,18 @@ fn panicked(what: &str) -> Response {
 }
 
 /// Only the cluster lives long enough to know whether a user has seen the tip.
-async fn take_wipe_tip<E: Engine>(State(shared): Shared<E>) -> Response {
-    let is_in_memory = shared.subject().is_in_process() && shared.engine.info().storage == "memory";
+async fn take_wipe_tip(State(shared): Shared) -> Response {
+    let is_in_memory = shared.subject().is_in_process() && shared.host.info().storage == "memory";
     let is_due = is_in_memory && !shared.is_wipe_tip_taken.swap(true, Ordering::Relaxed);
 
     json(StatusCode::OK, &Tip { is_due })
 }
 
-async fn keep<E: Engine>(State(shared): Shared<E>) -> Response {
+async fn keep(State(shared): Shared) -> Response {
     let request = "keep the data".to_owned();
 
     run_change(&shared, request, |shared, caller| async move {
-        match &shared.host {
-            Some(host) => host.keep_data(&caller).await,
-            None => Ok(KeptData::default()),
-        }
+        shared.host.keep_data(&caller).await
     })
     .await
 }
@@ -705,7 +677,7 @@ struct Stopping {
     stopping: bool,
 }
 
-async fn down<E: Engine>(State(shared): Shared<E>) -> Response {
+async fn down(State(shared): Shared) -> Response {
     shared.down.cancel();
     json(StatusCode::OK, &Stopping { stopping: true })
 }
@@ -742,9 +714,9 @@ async fn unknown_route() -> Response {
     )
 }
 
-fn unknown_node<E: Engine>(shared: &ControlState<E>, name: &str) -> Response {
+fn unknown_node(shared: &ControlState, name: &str) -> Response {
     let ids: Vec<String> = shared
-        .engine
+        .host
         .desired_states()
         .into_iter()
         .map(|w| w.id.to_string())
@@ -803,13 +775,12 @@ mod tests {
 
     #[tokio::test]
     async fn result_of_a_change_is_logged_if_its_client_left() {
-        let engine = Cluster::boot(ClusterOptions::default())
+        let cluster = Cluster::boot(ClusterOptions::default())
             .await
             .expect("a cluster");
         let shared = Arc::new(ControlState {
             highest_sent_event: AtomicU64::new(0),
-            engine: engine.clone(),
-            host: None,
+            host: cluster.clone(),
             nodes: DataClient::observer(NODE_TIMEOUT).expect("a client"),
             access: Arc::new(Access {
                 token: String::new(),
@@ -818,7 +789,7 @@ mod tests {
             hosts: AllowedHosts::of(([127, 0, 0, 1], 0).into()),
             tickets: Tickets::default(),
             feed: Feed::default(),
-            desk: Arc::new(tours::desk_for(None)),
+            desk: Arc::new(tours::desk_for(&*cluster)),
             listing: messages::Listing::default(),
             followers: output::Followers::default(),
             is_load_wanted: watch::Sender::new(false),
@@ -827,7 +798,7 @@ mod tests {
             down: CancellationToken::new(),
             stop: CancellationToken::new(),
         });
-        let before = engine.last_event();
+        let before = cluster.last_event();
         let response = run_change(
             &shared,
             "remove node-1".to_owned(),
@@ -840,10 +811,10 @@ mod tests {
         let expected = Event::ClientLeft { request, error };
         let is_expected = |record: &EventRecord| record.event == expected;
         let mut seen = before;
-        while !engine.events_after(before, 1000).iter().any(is_expected) {
-            engine.wait_for_event(seen).await;
-            seen = engine.last_event();
+        while !cluster.events_after(before, 1000).iter().any(is_expected) {
+            cluster.wait_for_event(seen).await;
+            seen = cluster.last_event();
         }
-        engine.stop().await;
+        cluster.stop().await;
     }
 }

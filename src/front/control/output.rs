@@ -14,7 +14,6 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::front::control::{Shared, json, query_number};
 use crate::hosts::cluster::host::NodeHost;
-use crate::model::engine::Engine;
 
 /// The most lines in one answer.
 const PAGE: usize = 1000;
@@ -67,12 +66,9 @@ impl Followers {
     }
 }
 
-pub(super) async fn lines<E: Engine>(
-    State(shared): Shared<E>,
-    RawQuery(query): RawQuery,
-) -> Response {
+pub(super) async fn lines(State(shared): Shared, RawQuery(query): RawQuery) -> Response {
     let seq = query_number(query.as_deref(), "from").unwrap_or(0);
-    let processes = shared.host.as_deref().and_then(NodeHost::process_control);
+    let processes = shared.host.process_control();
     let lines = processes.map(|processes| processes.output_after(seq, PAGE));
     let lines = lines.unwrap_or_default();
 

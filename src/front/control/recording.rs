@@ -23,7 +23,8 @@ use crate::base::types::NodeId;
 use crate::front::control::{ControlState, Shared, error_response, query_number, query_text};
 use crate::front::page;
 use crate::front::sequence::{self, DiagramOptions};
-use crate::model::engine::{DesiredState, Engine};
+use crate::hosts::cluster::host::NodeHost;
+use crate::model::engine::DesiredState;
 use crate::model::recording::{
     COLLECTION_INTERVAL, ClusterView, French, NodeEntry, Recorder, Recording, Records,
 };
@@ -115,8 +116,8 @@ impl Feed {
 }
 
 /// Records the cluster and updates the open pages, until the cluster stops.
-pub(super) async fn run<E: Engine>(shared: &ControlState<E>) {
-    if let Some(recorder) = shared.engine.recorder() {
+pub(super) async fn run(shared: &ControlState) {
+    if let Some(recorder) = shared.host.recorder() {
         tokio::join!(
             record(shared, recorder),
             collect(recorder),
@@ -127,7 +128,7 @@ pub(super) async fn run<E: Engine>(shared: &ControlState<E>) {
 }
 
 /// Returns the translator, if the recording is French.
-fn french<E: Engine>(shared: &ControlState<E>, recorder: &Recorder) -> Option<French> {
+fn french(shared: &ControlState, recorder: &Recorder) -> Option<French> {
     if recorder.lang() != Lang::Fr {
         return None;
     }
@@ -147,10 +148,10 @@ async fn collect(recorder: &Recorder) {
 }
 
 /// Records the events and the state of a cluster until it stops.
-async fn record<E: Engine>(shared: &ControlState<E>, recorder: &Recorder) {
-    let engine = &*shared.engine;
+async fn record(shared: &ControlState, recorder: &Recorder) {
+    let host = &*shared.host;
     let french = french(shared, recorder);
-    let timing_of = |seq| shared.host.as_ref()?.core().events.timing_of(seq);
+    let timing_of = |seq| host.core().events.timing_of(seq);
     let set_cluster = |cluster: &ClusterView| {
         let mut cluster = cluster.clone();
         if let Some(french) = french {
@@ -164,12 +165,12 @@ async fn record<E: Engine>(shared: &ControlState<E>, recorder: &Recorder) {
     let mut french_faults = BTreeMap::new();
     let mut cluster = ClusterView::default();
     loop {
-        cluster = view(engine, &failed_disks, cluster);
+        cluster = view(host, &failed_disks, cluster);
         set_cluster(&cluster);
         let poll = Instant::now() + POLL_INTERVAL;
         let mut has_changed = false;
-        while !has_changed && timeout_at(poll, engine.wait_for_event(seq)).await.is_ok() {
-            for mut record in engine.events_after(seq, MAX_EVENTS) {
+        while !has_changed && timeout_at(poll, host.wait_for_event(seq)).await.is_ok() {
+            for mut record in host.events_after(seq, MAX_EVENTS) {
                 seq = record.seq;
                 if let Some(node) = &record.node {
                     match &record.event {
@@ -185,12 +186,12 @@ async fn record<E: Engine>(shared: &ControlState<E>, recorder: &Recorder) {
                 // A page that jumps to a loss must show it as counted.
                 let mut explained = Vec::new();
                 if let Event::Lost(loss) = &record.event {
-                    explained = explain(engine, loss);
-                    cluster = view(engine, &failed_disks, cluster);
+                    explained = explain(host, loss);
+                    cluster = view(host, &failed_disks, cluster);
                     set_cluster(&cluster);
                 }
                 if let Some(french) = french {
-                    let present = || view(engine, &failed_disks, cluster.clone());
+                    let present = || view(host, &failed_disks, cluster.clone());
                     french.translate_fault(&mut record.event, &mut french_faults, present);
                     french.translate_loss(&mut record.event, &mut explained);
                 }
@@ -210,10 +211,10 @@ async fn record<E: Engine>(shared: &ControlState<E>, recorder: &Recorder) {
 }
 
 /// Returns the stories of the first writes of a loss, so that a saved page can tell them, too.
-fn explain(engine: &impl Engine, loss: &Loss) -> Vec<ExplainedLoss> {
+fn explain(host: &dyn NodeHost, loss: &Loss) -> Vec<ExplainedLoss> {
     let writes = loss.writes.iter().take(MAX_EXPLAINED);
     let stories = writes.filter_map(|write| {
-        let mut of_key = engine
+        let mut of_key = host
             .explain_losses(Some(write.key.as_str()))
             .writes
             .into_iter();
@@ -224,25 +225,25 @@ fn explain(engine: &impl Engine, loss: &Loss) -> Vec<ExplainedLoss> {
 
 /// `failed_disks` says why the disks of nodes failed. Such a node runs, but takes no part.
 fn view(
-    engine: &impl Engine,
+    host: &dyn NodeHost,
     failed_disks: &BTreeMap<NodeId, String>,
     before: ClusterView,
 ) -> ClusterView {
-    let lost = engine.lost_writes();
+    let lost = host.lost_writes();
     // An explanation reads thousands of writes, so it is made only after a loss.
     let mut causes = match lost.count == before.lost {
         true => before.causes,
-        false => engine.explain_losses(None).causes,
+        false => host.explain_losses(None).causes,
     };
     causes.truncate(MAX_CAUSES);
-    let nodes = engine.desired_states().into_iter();
+    let nodes = host.desired_states().into_iter();
     let node_entry = |desired: DesiredState| {
         let failed_disk = failed_disks.get(&desired.id).cloned();
         node_entry(desired, failed_disk)
     };
     ClusterView {
         nodes: nodes.map(node_entry).collect(),
-        faults: engine.faults(),
+        faults: host.faults(),
         lost: lost.count,
         missing: lost.missing.map_or(0, |missing| missing.count),
         causes,
@@ -265,12 +266,12 @@ fn node_entry(desired: DesiredState, failed_disk: Option<String>) -> NodeEntry {
     }
 }
 
-pub(super) async fn page<E: Engine>(State(shared): Shared<E>) -> Response {
+pub(super) async fn page(State(shared): Shared) -> Response {
     // The page reaches the nodes of an engine only through this server.
     let nodes = shared
         .other_store()
         .is_none()
-        .then(|| shared.engine.info().nodes);
+        .then(|| shared.host.info().nodes);
     let policy = page::policy(&nodes.unwrap_or_default());
     Response::builder()
         .header(header::CONTENT_TYPE, "text/html; charset=utf-8")
@@ -283,14 +284,12 @@ pub(super) async fn page<E: Engine>(State(shared): Shared<E>) -> Response {
 }
 
 /// Lets a reader see all that has happened before its request, although other tasks record it.
-async fn catch_up<E: Engine>(shared: &ControlState<E>, recorder: &Recorder) {
-    let last_event = shared.engine.last_event();
+async fn catch_up(shared: &ControlState, recorder: &Recorder) {
+    let last_event = shared.host.last_event();
     let mut recorded = shared.feed.last_event.subscribe();
 
     let caught_up = async {
-        if let Some(host) = &shared.host {
-            host.core().await_responses().await;
-        }
+        shared.host.core().await_responses().await;
         recorded.wait_for(|seq| *seq >= last_event).await.is_ok()
     };
     if timeout(CATCH_UP_TIMEOUT, caught_up).await.is_err() {
@@ -300,11 +299,8 @@ async fn catch_up<E: Engine>(shared: &ControlState<E>, recorder: &Recorder) {
 }
 
 /// Sends the diagram of `cluster save`, up to the moment that a page shows.
-pub(super) async fn diagram<E: Engine>(
-    State(shared): Shared<E>,
-    RawQuery(query): RawQuery,
-) -> Response {
-    let Some(recorder) = shared.engine.recorder() else {
+pub(super) async fn diagram(State(shared): Shared, RawQuery(query): RawQuery) -> Response {
+    let Some(recorder) = shared.host.recorder() else {
         return no_recording();
     };
     catch_up(&shared, recorder).await;
@@ -314,7 +310,7 @@ pub(super) async fn diagram<E: Engine>(
         period: until.map(|until| 0..until.saturating_add(1)),
         ..DiagramOptions::default()
     };
-    let text = sequence::draw(recorder, &shared.engine.info(), options).await;
+    let text = sequence::draw(recorder, &shared.host.info(), options).await;
 
     Response::builder()
         .header(header::CONTENT_TYPE, "text/plain; charset=utf-8")
@@ -324,11 +320,8 @@ pub(super) async fn diagram<E: Engine>(
 }
 
 /// Sends the recording as lines of JSON, and then what follows.
-pub(super) async fn stream<E: Engine>(
-    State(shared): Shared<E>,
-    RawQuery(query): RawQuery,
-) -> Response {
-    let Some(recorder) = shared.engine.recorder() else {
+pub(super) async fn stream(State(shared): Shared, RawQuery(query): RawQuery) -> Response {
+    let Some(recorder) = shared.host.recorder() else {
         return no_recording();
     };
     catch_up(&shared, recorder).await;
@@ -352,7 +345,7 @@ pub(super) async fn stream<E: Engine>(
     let lines = task::run_blocking(|| lines.into_lines()).await;
     let store = shared.other_store().and_then(|host| host.store());
     let present = [
-        recorder.header_with(&shared.engine.info(), store.as_ref()),
+        recorder.header_with(&shared.host.info(), store.as_ref()),
         lines.unwrap_or_default(),
     ];
     let present = stream::iter(present).map(Bytes::from);

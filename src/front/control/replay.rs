@@ -30,9 +30,10 @@ use crate::client::data::encode_key;
 use crate::front::control::{
     ControlState, Shared, engine_error, error_response, json, run_change, time, unknown_route,
 };
+use crate::hosts::cluster::actions;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::journal::REPLAY;
-use crate::model::engine::{Caller, Engine, EngineError};
+use crate::model::engine::{Caller, EngineError};
 use crate::model::journal::script::{Script, unwritable_key};
 use crate::model::journal::{Call, ClientRequest, Effect, Entry, Input};
 use crate::model::wire::data::NO_WAIT_HEADER;
@@ -60,8 +61,8 @@ pub(super) struct Replay {
 }
 
 /// Keeps a request from seeing a replay. Returns its refusal if that takes too long.
-pub(super) async fn await_end<E>(
-    shared: &ControlState<E>,
+pub(super) async fn await_end(
+    shared: &ControlState,
     method: &Method,
     path: &str,
 ) -> Option<Response> {
@@ -70,13 +71,7 @@ pub(super) async fn await_end<E>(
         return None;
     }
 
-    let end = shared
-        .host
-        .as_ref()?
-        .core()
-        .net
-        .journal()
-        .await_end_of_replay();
+    let end = shared.host.core().net.journal().await_end_of_replay();
     if method == Method::POST {
         end.await;
         return None;
@@ -102,10 +97,11 @@ async fn read_journal(host: &dyn NodeHost) -> Result<(CommandLine, Vec<Entry>), 
     host.core().net.journal().read()
 }
 
-pub(super) async fn script<E: Engine>(State(shared): Shared<E>) -> Response {
-    let Some(host) = &shared.host else {
+pub(super) async fn script(State(shared): Shared) -> Response {
+    if !shared.host.uses_core() {
         return unknown_route().await;
-    };
+    }
+    let host = &shared.host;
 
     match write_script(&**host).await {
         Ok(script) => json(StatusCode::OK, &SavedScript { script }),
@@ -127,10 +123,11 @@ async fn write_script(host: &dyn NodeHost) -> Result<String, EngineError> {
     Ok(script.text(&up, &[]))
 }
 
-pub(super) async fn back<E: Engine>(State(shared): Shared<E>, body: Bytes) -> Response {
-    let Some(host) = shared.host.clone() else {
+pub(super) async fn back(State(shared): Shared, body: Bytes) -> Response {
+    if !shared.host.uses_core() {
         return unknown_route().await;
-    };
+    }
+    let host = shared.host.clone();
 
     let body = if body.is_empty() { b"{}" } else { &body[..] };
     let request: BackRequest = match serde_json::from_slice(body) {
@@ -182,11 +179,7 @@ fn start_of_last_actions(entries: &[Entry], count: usize) -> Result<usize, Engin
 }
 
 /// Calls `announce` before any other request reaches the cluster.
-pub(super) async fn replay<E: Engine>(
-    shared: &ControlState<E>,
-    replay: Replay,
-    announce: impl FnOnce(),
-) {
+pub(super) async fn replay(shared: &ControlState, replay: Replay, announce: impl FnOnce()) {
     let Replay {
         host,
         mut entries,
@@ -223,8 +216,8 @@ fn describe(entry: &Entry) -> String {
 
 /// Returns the index of the first entry whose fingerprint differs, or whose input fails. The last entry is only
 /// compared, and not performed.
-async fn first_difference<E: Engine>(
-    shared: &ControlState<E>,
+async fn first_difference(
+    shared: &ControlState,
     host: &dyn NodeHost,
     entries: &[Entry],
 ) -> Option<usize> {
@@ -258,28 +251,25 @@ async fn first_difference<E: Engine>(
     None
 }
 
-async fn perform<E: Engine>(
-    shared: &ControlState<E>,
+async fn perform(
+    shared: &ControlState,
     host: &dyn NodeHost,
     client: &HttpClient,
     input: Input,
 ) -> Result<(), EngineError> {
-    let engine = &shared.engine;
     let caller = &Caller::default();
 
     match input {
         Input::Time(request) => time::perform(shared, host, caller, request).await.map(drop),
-        Input::Kill(node, damage) => engine.kill(caller, &node, damage).await.map(drop),
-        Input::Revive { node, force_voter } => {
-            engine.revive(caller, &node, force_voter).await.map(drop)
-        }
+        Input::Kill(node, damage) => actions::kill(host, caller, &node, damage).await.map(drop),
+        Input::Revive { node, force_voter } => actions::revive(host, caller, &node, force_voter)
+            .await
+            .map(drop),
         Input::Inject(injection) => {
-            let injecting = host
-                .core()
-                .inject_faults(caller, injection.request, injection.extras);
+            let injecting = host.inject(caller, injection.request, injection.extras);
             injecting.await.map(drop)
         }
-        Input::Heal { request, .. } => engine.heal(caller, request).await.map(drop),
+        Input::Heal { request, .. } => actions::heal(host, caller, request).await.map(drop),
         Input::LetPass(hold) => host.core().let_pass(&hold).await.map(drop),
         Input::Request(request) => send(host, client, &request).await,
     }

@@ -2,15 +2,13 @@
 
 use crate::base::types::NodeId;
 use crate::front::control::{ControlState, query_status};
-use crate::model::engine::{Engine, EngineError};
+use crate::hosts::cluster::host::NodeHost;
+use crate::model::engine::EngineError;
 use crate::model::faults::target::Target;
 use crate::model::wire::roles::check_single;
 
 /// Returns the node `name`, or the running node with this role.
-pub(super) async fn running<E: Engine>(
-    shared: &ControlState<E>,
-    name: &str,
-) -> Result<NodeId, EngineError> {
+pub(super) async fn running(shared: &ControlState, name: &str) -> Result<NodeId, EngineError> {
     match parse(name)? {
         Target::Node(id) => Ok(id),
         role => Ok(query_status(shared)
@@ -20,10 +18,7 @@ pub(super) async fn running<E: Engine>(
 }
 
 /// Returns the node `name`, or a dead node for `random`.
-pub(super) async fn dead<E: Engine>(
-    shared: &ControlState<E>,
-    name: &str,
-) -> Result<NodeId, EngineError> {
+pub(super) async fn dead(shared: &ControlState, name: &str) -> Result<NodeId, EngineError> {
     match parse(name)? {
         Target::Node(id) => Ok(id),
         role => Ok(query_status(shared)
@@ -33,13 +28,13 @@ pub(super) async fn dead<E: Engine>(
 }
 
 /// Returns the node `name`, or the first node that was paused by this role.
-pub(super) fn paused(engine: &impl Engine, name: &str) -> Result<NodeId, EngineError> {
+pub(super) fn paused(host: &dyn NodeHost, name: &str) -> Result<NodeId, EngineError> {
     let role = match parse(name)? {
         Target::Node(id) => return Ok(id),
         role => role,
     };
     check_single(&role)?;
-    let pause = engine
+    let pause = host
         .faults()
         .into_iter()
         .find(|fault| fault.pauses_as(&role));
@@ -52,6 +47,6 @@ fn parse(name: &str) -> Result<Target, EngineError> {
         .map_err(|_| EngineError::UnknownNode(name.to_owned()))
 }
 
-async fn seed<E: Engine>(shared: &ControlState<E>) -> u64 {
+async fn seed(shared: &ControlState) -> u64 {
     super::time_or_running(shared).await.role_seed()
 }

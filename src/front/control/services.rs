@@ -12,18 +12,15 @@ use tokio::time::timeout;
 use crate::base::types::NodeId;
 use crate::front::control::faults::{end_pause, invalid_json};
 use crate::front::control::{Shared, json, query_number, run_change};
-use crate::model::engine::{Engine, EngineError};
+use crate::model::engine::EngineError;
 use crate::model::wire::services::{ExitList, Replacement, ServiceList, SignalRequest};
 
-pub(super) async fn list<E: Engine>(State(shared): Shared<E>) -> Response {
+pub(super) async fn list(State(shared): Shared) -> Response {
     let services = shared.services();
     json(StatusCode::OK, &ServiceList { services })
 }
 
-pub(super) async fn exits<E: Engine>(
-    State(shared): Shared<E>,
-    RawQuery(query): RawQuery,
-) -> Response {
+pub(super) async fn exits(State(shared): Shared, RawQuery(query): RawQuery) -> Response {
     let seq = query_number(query.as_deref(), "from").unwrap_or(0);
     let wait = query_number(query.as_deref(), "timeoutMs").unwrap_or(0);
 
@@ -35,7 +32,7 @@ pub(super) async fn exits<E: Engine>(
     json(StatusCode::OK, &ExitList { exits })
 }
 
-pub(super) async fn replace<E: Engine>(State(shared): Shared<E>, body: Bytes) -> Response {
+pub(super) async fn replace(State(shared): Shared, body: Bytes) -> Response {
     let request: Replacement = match serde_json::from_slice(&body) {
         Ok(request) => request,
         Err(error) => return invalid_json(&error),
@@ -53,10 +50,7 @@ pub(super) async fn replace<E: Engine>(State(shared): Shared<E>, body: Bytes) ->
 }
 
 /// This is a POST, and so needs the token, because the variables may hold secrets.
-pub(super) async fn entrance<E: Engine>(
-    State(shared): Shared<E>,
-    Path(name): Path<String>,
-) -> Response {
+pub(super) async fn entrance(State(shared): Shared, Path(name): Path<String>) -> Response {
     run_change(&shared, "exec".to_owned(), |shared, _| async move {
         let id = NodeId::new(&name).map_err(|_| EngineError::UnknownNode(name))?;
         let control = shared.service_control().ok_or_else(no_services)?;
@@ -65,8 +59,8 @@ pub(super) async fn entrance<E: Engine>(
     .await
 }
 
-pub(super) async fn signal<E: Engine>(
-    State(shared): Shared<E>,
+pub(super) async fn signal(
+    State(shared): Shared,
     Path(name): Path<String>,
     body: Bytes,
 ) -> Response {
@@ -93,7 +87,7 @@ pub(super) async fn signal<E: Engine>(
 
         // As in Docker, a paused service wakes up to handle such a signal.
         if is_stop {
-            end_pause(&*shared.engine, &caller, &id).await?;
+            end_pause(&*shared.host, &caller, &id).await?;
         }
         Ok(ServiceList { services })
     })

@@ -14,7 +14,6 @@ use http::{HeaderMap, HeaderValue, Uri};
 
 use crate::base::event::Event;
 use crate::front::control::{ControlState, Shared};
-use crate::model::engine::Engine;
 use crate::model::wire::control::{EventRecord, VERSION_HEADER};
 
 /// The most events that are read from the log at once.
@@ -23,19 +22,15 @@ const PAGE: usize = 500;
 /// The interval of keep-alive comments while there are no events.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 
-struct EventReader<E> {
-    shared: Arc<ControlState<E>>,
+struct EventReader {
+    shared: Arc<ControlState>,
     seq: u64,
     page: VecDeque<EventRecord>,
     follow: bool,
     has_ended: bool,
 }
 
-pub(super) async fn events<E: Engine>(
-    State(shared): Shared<E>,
-    uri: Uri,
-    headers: HeaderMap,
-) -> Response {
+pub(super) async fn events(State(shared): Shared, uri: Uri, headers: HeaderMap) -> Response {
     let query = uri.query().unwrap_or_default();
     let value = |name: &str| {
         query
@@ -70,9 +65,7 @@ pub(super) async fn events<E: Engine>(
     response
 }
 
-fn records<E: Engine>(
-    reader: EventReader<E>,
-) -> impl Stream<Item = Result<sse::Event, Infallible>> + use<E> {
+fn records(reader: EventReader) -> impl Stream<Item = Result<sse::Event, Infallible>> + use<> {
     stream::unfold(reader, |mut reader| async move {
         let record = reader.next().await?;
         let json = serde_json::to_string(&record).expect("events are always JSON");
@@ -81,13 +74,13 @@ fn records<E: Engine>(
     })
 }
 
-impl<E: Engine> EventReader<E> {
+impl EventReader {
     async fn next(&mut self) -> Option<EventRecord> {
         while self.page.is_empty() {
             if self.has_ended {
                 return None;
             }
-            self.page = self.shared.engine.events_after(self.seq, PAGE).into();
+            self.page = self.shared.host.events_after(self.seq, PAGE).into();
             if self.page.is_empty() {
                 if !self.follow {
                     return None;
@@ -95,7 +88,7 @@ impl<E: Engine> EventReader<E> {
                 tokio::select! {
                     // A cluster may stop at once after its last event.
                     biased;
-                    () = self.shared.engine.wait_for_event(self.seq) => {}
+                    () = self.shared.host.wait_for_event(self.seq) => {}
                     () = self.shared.stop.cancelled() => return None,
                 }
             }

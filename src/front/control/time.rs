@@ -14,17 +14,18 @@ use crate::front::control::{
 use crate::front::views::log_lines::LogStyle;
 use crate::front::views::step::{step_lines, step_sentences};
 use crate::hosts::cluster::host::{NodeHost, StepCondition};
-use crate::model::engine::{Caller, Engine, EngineError};
+use crate::model::engine::{Caller, EngineError};
 use crate::model::wire::control::NodeState;
 use crate::model::wire::time::{TimeReport, TimeRequest};
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::condition::{Condition, POLL_INTERVAL};
 
-pub(super) async fn state<E: Engine>(State(shared): Shared<E>) -> Response {
-    // An engine that a user of the library has brought keeps its own time.
-    let Some(host) = &shared.host else {
+pub(super) async fn state(State(shared): Shared) -> Response {
+    // A user's `Engine` keeps its own time.
+    if !shared.host.uses_core() {
         return unknown_route().await;
-    };
+    }
+    let host = &shared.host;
 
     match host.time_state().await {
         Ok(state) => json(StatusCode::OK, &state),
@@ -32,10 +33,11 @@ pub(super) async fn state<E: Engine>(State(shared): Shared<E>) -> Response {
     }
 }
 
-pub(super) async fn entries<E: Engine>(State(shared): Shared<E>) -> Response {
-    let Some(host) = &shared.host else {
+pub(super) async fn entries(State(shared): Shared) -> Response {
+    if !shared.host.uses_core() {
         return unknown_route().await;
-    };
+    }
+    let host = &shared.host;
 
     match host.log_tails().await {
         Ok(logs) => json(StatusCode::OK, &logs),
@@ -43,10 +45,11 @@ pub(super) async fn entries<E: Engine>(State(shared): Shared<E>) -> Response {
     }
 }
 
-pub(super) async fn change<E: Engine>(State(shared): Shared<E>, body: Bytes) -> Response {
-    let Some(host) = shared.host.clone() else {
+pub(super) async fn change(State(shared): Shared, body: Bytes) -> Response {
+    if !shared.host.uses_core() {
         return unknown_route().await;
-    };
+    }
+    let host = shared.host.clone();
 
     let request: TimeRequest = match serde_json::from_slice(&body) {
         Ok(request) => request,
@@ -78,8 +81,8 @@ pub(super) async fn change<E: Engine>(State(shared): Shared<E>, body: Bytes) -> 
     .await
 }
 
-pub(super) async fn perform<E: Engine>(
-    shared: &ControlState<E>,
+pub(super) async fn perform(
+    shared: &ControlState,
     host: &dyn NodeHost,
     caller: &Caller,
     request: TimeRequest,
@@ -90,15 +93,15 @@ pub(super) async fn perform<E: Engine>(
     host.change_time(caller, request, condition).await
 }
 
-struct Until<'a, E> {
-    shared: &'a ControlState<E>,
+struct Until<'a> {
+    shared: &'a ControlState,
     conditions: Vec<Condition>,
 }
 
-impl<'a, E: Engine> Until<'a, E> {
+impl<'a> Until<'a> {
     async fn of(
         request: &TimeRequest,
-        shared: &'a ControlState<E>,
+        shared: &'a ControlState,
     ) -> Result<Option<Self>, EngineError> {
         let TimeRequest::Step { for_us, until, .. } = request else {
             return Ok(None);
@@ -121,7 +124,7 @@ impl<'a, E: Engine> Until<'a, E> {
     }
 }
 
-impl<E: Engine> StepCondition for Until<'_, E> {
+impl StepCondition for Until<'_> {
     fn unmet(&self) -> BoxFuture<'_, Option<String>> {
         boxed(async move {
             // Only a busy machine makes a node silent. That must not let the step go further than it would on an idle one.

@@ -16,7 +16,7 @@ use crate::front::control::{
 };
 use crate::front::views::pace::pace_notice;
 use crate::hosts::cluster::host::NodeHost;
-use crate::model::engine::{Engine, EngineError};
+use crate::model::engine::EngineError;
 use crate::model::wire::key::decode_parameter;
 use crate::model::wire::time::TimePace;
 use crate::model::wire::visible::Visible;
@@ -27,10 +27,7 @@ use crate::trials::harness::condition::{
 
 const MAX_TIMEOUT_MS: u64 = 86_400_000;
 
-pub(super) async fn wait<E: Engine>(
-    State(shared): Shared<E>,
-    RawQuery(query): RawQuery,
-) -> Response {
+pub(super) async fn wait(State(shared): Shared, RawQuery(query): RawQuery) -> Response {
     match poll(&shared, &query.unwrap_or_default()).await {
         Ok(response) => response,
         Err(error) => engine_error(&shared, &error),
@@ -43,8 +40,8 @@ pub(super) fn parse_condition(text: &str) -> Result<Condition, String> {
 }
 
 /// Checks the names of the nodes, and replaces each role by the node that has it now.
-pub(super) async fn resolve_nodes<E: Engine>(
-    shared: &ControlState<E>,
+pub(super) async fn resolve_nodes(
+    shared: &ControlState,
     conditions: &mut [Condition],
 ) -> Result<(), EngineError> {
     for condition in conditions {
@@ -53,7 +50,7 @@ pub(super) async fn resolve_nodes<E: Engine>(
         };
 
         let node = roles::running(shared, name).await?;
-        let known = shared.engine.desired_states();
+        let known = shared.host.desired_states();
         if known.iter().all(|known| known.id != node) {
             return Err(EngineError::UnknownNode(node.to_string()));
         }
@@ -93,10 +90,7 @@ fn parse(query: &str) -> Result<(Vec<Condition>, Option<Duration>), String> {
 }
 
 /// Answers with the status in which all conditions hold, or with a sentence that names the unmet ones.
-async fn poll<E: Engine>(
-    shared: &Arc<ControlState<E>>,
-    query: &str,
-) -> Result<Response, EngineError> {
+async fn poll(shared: &Arc<ControlState>, query: &str) -> Result<Response, EngineError> {
     let (mut conditions, limit) = parse(query).map_err(EngineError::InvalidRequest)?;
     let store = shared.other_store().and_then(NodeHost::store);
     if !Visible::of(store.as_ref()).roles && conditions.iter().any(Condition::needs_roles) {

@@ -22,16 +22,17 @@ use crate::model::wire::faults::HealRequest;
 const MIN_NODES: usize = 3;
 
 /// Returns a desk with the tours that work on `host`, which may be none.
-pub(in crate::front) fn desk_for(host: Option<&dyn NodeHost>) -> Desk {
-    let has_tours = host.is_some_and(|host| {
-        let info = host.info();
-        let is_known_mode = [Mode::default(), Mode::RAFT].contains(&info.mode.mode());
+pub(in crate::front) fn desk_for(host: &dyn NodeHost) -> Desk {
+    if !host.uses_core() {
+        return Desk::new(Vec::new(), false, Lang::En);
+    }
 
-        host.store().is_none() && is_known_mode && info.nodes.len() >= MIN_NODES
-    });
+    let info = host.info();
+    let is_known_mode = [Mode::default(), Mode::RAFT].contains(&info.mode.mode());
+    let has_tours = host.store().is_none() && is_known_mode && info.nodes.len() >= MIN_NODES;
     let tours: &[_] = if has_tours { &TOURS } else { &[] };
 
-    let lang = host.map_or(Lang::En, |host| Lang::named(&host.info().lang));
+    let lang = Lang::named(&info.lang);
     Desk::new(MenuItem::list(tours, lang), false, lang)
 }
 

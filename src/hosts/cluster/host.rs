@@ -2,16 +2,20 @@
 
 use std::sync::Arc;
 
+use crate::base::event::Event;
 use crate::base::task::{BoxFuture, boxed};
 use crate::base::types::{NodeId, Term};
 use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::process_control::{ProcessControl, ServiceControl};
 use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::prediction::Baseline;
-use crate::model::faults::{DiskDamage, Fault};
-use crate::model::wire::control::{ClusterInfo, KeptData, LostTotals, NodeAddress};
+use crate::model::faults::{DiskDamage, Fault, LinkExtras};
+use crate::model::recording::Recorder;
+use crate::model::wire::control::{ClusterInfo, EventRecord, KeptData, LostTotals, NodeAddress};
 use crate::model::wire::entries::LogTails;
+use crate::model::wire::faults::{ActiveFault, FaultRequest, HealRequest, Healed};
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
+use crate::model::wire::messages::MessageCounts;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
 use crate::model::wire::time::{TimeReport, TimeRequest, TimeState};
@@ -182,6 +186,58 @@ pub(crate) trait NodeHost: Send + Sync + 'static {
 
     /// Reports that the cluster stops, ends all nodes and frees their ports.
     fn stop(&self) -> BoxFuture<'_, ()>;
+
+    // The core answers the rest. Only the adapter of a user's `Engine` overrides these methods.
+
+    /// Whether the core has the faults, the log, the time and the traffic of this cluster.
+    fn uses_core(&self) -> bool {
+        true
+    }
+
+    fn faults(&self) -> Vec<ActiveFault> {
+        self.core().faults()
+    }
+
+    fn inject<'a>(
+        &'a self,
+        caller: &'a Caller,
+        request: FaultRequest,
+        extras: LinkExtras,
+    ) -> BoxFuture<'a, Result<Vec<ActiveFault>, EngineError>> {
+        boxed(self.core().inject_faults(caller, request, extras))
+    }
+
+    fn heal<'a>(
+        &'a self,
+        caller: &'a Caller,
+        request: HealRequest,
+    ) -> BoxFuture<'a, Result<Healed, EngineError>> {
+        boxed(self.core().heal_faults(caller, request))
+    }
+
+    fn events_after(&self, seq: u64, limit: usize) -> Vec<EventRecord> {
+        self.core().events.after(seq, limit)
+    }
+
+    fn wait_for_event(&self, seq: u64) -> BoxFuture<'_, ()> {
+        boxed(self.core().events.wait_after(seq))
+    }
+
+    fn last_event(&self) -> u64 {
+        self.core().events.last()
+    }
+
+    fn message_counts(&self) -> MessageCounts {
+        self.core().net.message_counts()
+    }
+
+    fn report(&self, node: Option<NodeId>, event: Event) {
+        self.core().report(node, event);
+    }
+
+    fn recorder(&self) -> Option<&Recorder> {
+        self.core().recorder.as_ref()
+    }
 }
 
 impl dyn NodeHost {
@@ -200,6 +256,10 @@ impl dyn NodeHost {
             None => self.stop().await,
         }
     }
+}
+
+pub(crate) fn no_holds() -> EngineError {
+    EngineError::Unsupported("this cluster has no holds and no growing delays".to_owned())
 }
 
 fn fixed_members() -> EngineError {

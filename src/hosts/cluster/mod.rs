@@ -5,9 +5,10 @@
 //! It carries out faults of links itself, and passes those of nodes to its
 //! [`NodeHost`](host::NodeHost). [`acknowledged`] and [`loss_causes`] find and explain lost writes.
 //! [`descriptors`] decides how many connections clients and nodes get. The [`journal`] has the inputs of a repeatable
-//! run.
+//! run, and [`actions`] adds those that change nodes.
 
 pub mod acknowledged;
+pub(crate) mod actions;
 pub mod boot;
 mod carried;
 pub mod clock;

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use crate::base::event::Event;
 use crate::base::task;
 use crate::base::types::{Election, EntryId, Index, Members, NodeId, Term};
+use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::sockets::{ReservedPort, port_taken};
 use crate::hosts::tasks::cluster::Cluster;
 use crate::hosts::tasks::node_task::RunningNode;
 use crate::hosts::tasks::slot::{Slot, SlotState, recover_disk};
-use crate::model::engine::{Caller, Engine, EngineError, Revived};
+use crate::model::engine::{Caller, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault};
 use crate::model::recording::EventTiming;
 use crate::replica::disk::DiskError;
@@ -665,7 +666,7 @@ mod tests {
         let nodes = vec![Target::All];
         let pause = FaultRequest::new(Fault::Pause { nodes }, "a test");
         let paused = cluster
-            .inject(&waiting_caller(), pause.clone())
+            .inject(&waiting_caller(), pause.clone(), Default::default())
             .await
             .expect("two are paused");
         let paused: Vec<NodeId> = paused
@@ -674,7 +675,7 @@ mod tests {
             .collect();
         assert_eq!(paused, [NodeId::nth(1), NodeId::nth(2)]);
         let error = cluster
-            .inject(&waiting_caller(), pause)
+            .inject(&waiting_caller(), pause, Default::default())
             .await
             .expect_err("no running node is left");
         assert!(error.to_string().contains("no node is up"), "{error}");
