@@ -15,7 +15,9 @@ use crate::base::encoding::without_byte_order_mark;
 use crate::base::error_code::ErrorCode;
 use crate::base::server::{ClientConnection, READ_TIMEOUT};
 use crate::base::sync::Mutex;
-use crate::front::control::{ACTION_ID, Shared, error_response, json, replay};
+use crate::front::control::change::ACTION_ID;
+use crate::front::control::response::{error_response, json};
+use crate::front::control::{Shared, replay};
 use crate::model::wire::control::{Session, Ticket};
 use crate::model::wire::replay::action_id;
 

@@ -11,7 +11,8 @@ use tokio::time::timeout;
 use crate::base::error_code::ErrorCode;
 use crate::base::types::NodeId;
 use crate::client::cluster_status::why_unobserved;
-use crate::front::control::{Shared, error_response, gateway, json};
+use crate::front::control::response::{error_response, json};
+use crate::front::control::{Shared, gateway};
 use crate::hosts::cluster::host::NodeHost;
 use crate::stores::digest::are_equal;
 

@@ -9,9 +9,10 @@ use http::StatusCode;
 
 use crate::base::error_code::ErrorCode;
 use crate::base::types::NodeId;
-use crate::front::control::{
-    ControlState, Shared, change_node, error_response, json, roles, run_change,
-};
+use crate::front::control::change::run_change;
+use crate::front::control::nodes::change_node;
+use crate::front::control::response::{error_response, json};
+use crate::front::control::{ControlState, Shared, roles};
 use crate::hosts::cluster::actions;
 use crate::hosts::cluster::host::{NodeHost, no_holds};
 use crate::model::engine::{Caller, EngineError};

@@ -18,9 +18,8 @@ use crate::base::value::{Key, MAX_KEY, MAX_VALUE, Value};
 use crate::client::cluster_status;
 use crate::client::data::{RequestError, WriteOptions, WriteOutcome, with_load_mark};
 use crate::front::control::if_match::AllowedVersions;
-use crate::front::control::{
-    ControlState, NODE_TIMEOUT, Shared, auth, json, query_text, unknown_node,
-};
+use crate::front::control::response::{json, unknown_node};
+use crate::front::control::{ControlState, NODE_TIMEOUT, Shared, auth, query_text};
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::tasks::http::{key, response};
 use crate::model::engine::DesiredState;

@@ -11,7 +11,8 @@ use http::StatusCode;
 use crate::base::error_code::ErrorCode;
 use crate::base::server::reachable;
 use crate::client::control::ControlClient;
-use crate::front::control::{ControlState, Shared, auth, error_response, json};
+use crate::front::control::response::{error_response, json};
+use crate::front::control::{ControlState, Shared, auth};
 use crate::front::lessons::tours;
 
 pub(super) async fn state(State(shared): Shared, request: Request) -> Response {

@@ -14,7 +14,9 @@ use tracing::debug;
 use crate::base::error_code::ErrorCode;
 use crate::base::server::reachable;
 use crate::client::control::ControlClient;
-use crate::front::control::{ControlState, Shared, error_response, json, query_status};
+use crate::front::control::response::{error_response, json};
+use crate::front::control::status::query_status;
+use crate::front::control::{ControlState, Shared};
 use crate::model::wire::load::{LoadRequest, LoadState};
 use crate::trials::load::{Destination, Rate, Traffic};
 

@@ -12,7 +12,8 @@ use http::header;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use crate::front::control::{Shared, query_number, query_text, unknown_route};
+use crate::front::control::response::unknown_route;
+use crate::front::control::{Shared, query_number, query_text};
 use crate::hosts::cluster::events::EventLog;
 use crate::model::wire::control::VERSION_HEADER;
 use crate::model::wire::log::{LogPage, LogPosition, gathering_time};

@@ -3,7 +3,9 @@
 use axum::extract::{Path, RawQuery, State};
 use axum::response::Response;
 
-use crate::front::control::{Shared, engine_error, query_text, roles, run_change};
+use crate::front::control::change::run_change;
+use crate::front::control::response::engine_error;
+use crate::front::control::{Shared, query_text, roles};
 use crate::model::wire::control::{LeadershipTransferred, NodeRemoved};
 
 pub(super) async fn add(State(shared): Shared) -> Response {

@@ -11,7 +11,8 @@ use crate::base::error_code::ErrorCode;
 use crate::base::sync::Mutex;
 use crate::base::task;
 use crate::front::control::recording::no_recording;
-use crate::front::control::{ControlState, Shared, error_response, json, panicked, query_number};
+use crate::front::control::response::{error_response, json, panicked};
+use crate::front::control::{ControlState, Shared, query_number};
 use crate::model::recording::message_list::{MessageList, Origin};
 use crate::model::wire::messages::{MessageCounts, Traffic};
 

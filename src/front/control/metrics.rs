@@ -5,7 +5,9 @@ use axum::response::Response;
 use http::StatusCode;
 
 use crate::base::types::Role;
-use crate::front::control::{Shared, query_status, respond};
+use crate::front::control::Shared;
+use crate::front::control::response::respond;
+use crate::front::control::status::query_status;
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::wire::control::{NodeRow, NodeState};
 use crate::model::wire::store::LinkControl;

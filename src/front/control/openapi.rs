@@ -6,7 +6,7 @@ use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Map, Value as Json, json};
 
 use crate::base::value::Value;
-use crate::front::control::Stopping;
+use crate::front::control::lifetime::Stopping;
 use crate::front::control::messages::{ListRestarted, Messages};
 use crate::front::lessons::desk::{DeskState, LessonRequest};
 use crate::hosts::tasks::http::listing::Listed;
@@ -1008,7 +1008,7 @@ fn documents_are_those_of_the_types() {
 #[test]
 fn each_route_of_the_control_server_is_described() {
     let document: Json = serde_json::from_str(&control_document()).expect("JSON");
-    let routes = include_str!("mod.rs").split(".route(").skip(1);
+    let routes = include_str!("routes.rs").split(".route(").skip(1);
     let paths: Vec<&str> = routes
         .filter_map(|rest| rest.trim_start().strip_prefix('"')?.split('"').next())
         .collect();

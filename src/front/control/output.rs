@@ -12,7 +12,8 @@ use http::StatusCode;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-use crate::front::control::{Shared, json, query_number};
+use crate::front::control::response::json;
+use crate::front::control::{Shared, query_number};
 use crate::hosts::cluster::host::NodeHost;
 
 /// The most lines in one answer.

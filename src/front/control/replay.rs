@@ -27,9 +27,9 @@ use crate::base::error_code::ErrorCode;
 use crate::base::shell::CommandLine;
 use crate::base::text::{cut, format_count};
 use crate::client::data::encode_key;
-use crate::front::control::{
-    ControlState, Shared, engine_error, error_response, json, run_change, time, unknown_route,
-};
+use crate::front::control::change::run_change;
+use crate::front::control::response::{engine_error, error_response, json, unknown_route};
+use crate::front::control::{ControlState, Shared, time};
 use crate::hosts::cluster::actions;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::journal::REPLAY;

@@ -1,7 +1,8 @@
 //! Finds the node that a route names, by its name or by a role.
 
 use crate::base::types::NodeId;
-use crate::front::control::{ControlState, query_status};
+use crate::front::control::ControlState;
+use crate::front::control::status::{query_status, time_or_running};
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::engine::EngineError;
 use crate::model::faults::target::Target;
@@ -48,5 +49,5 @@ fn parse(name: &str) -> Result<Target, EngineError> {
 }
 
 async fn seed(shared: &ControlState) -> u64 {
-    super::time_or_running(shared).await.role_seed()
+    time_or_running(shared).await.role_seed()
 }

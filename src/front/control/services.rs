@@ -10,8 +10,10 @@ use rustix::process::Signal;
 use tokio::time::timeout;
 
 use crate::base::types::NodeId;
+use crate::front::control::change::run_change;
 use crate::front::control::faults::{end_pause, invalid_json};
-use crate::front::control::{Shared, json, query_number, run_change};
+use crate::front::control::response::json;
+use crate::front::control::{Shared, query_number};
 use crate::model::engine::EngineError;
 use crate::model::wire::services::{ExitList, Replacement, ServiceList, SignalRequest};
 

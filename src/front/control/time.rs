@@ -7,10 +7,10 @@ use http::StatusCode;
 
 use crate::base::error_code::ErrorCode;
 use crate::base::task::{BoxFuture, boxed};
-use crate::front::control::{
-    ControlState, Shared, engine_error, error_response, json, query_status, spawn_change,
-    unknown_route, wait,
-};
+use crate::front::control::change::spawn_change;
+use crate::front::control::response::{engine_error, error_response, json, unknown_route};
+use crate::front::control::status::query_status;
+use crate::front::control::{ControlState, Shared, wait};
 use crate::front::views::log_lines::LogStyle;
 use crate::front::views::step::{step_lines, step_sentences};
 use crate::hosts::cluster::host::{NodeHost, StepCondition};

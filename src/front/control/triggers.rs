@@ -5,8 +5,9 @@ use axum::extract::State;
 use axum::response::Response;
 use http::StatusCode;
 
+use crate::front::control::Shared;
 use crate::front::control::faults::invalid_json;
-use crate::front::control::{Shared, engine_error, json};
+use crate::front::control::response::{engine_error, json};
 use crate::model::engine::EngineError;
 use crate::model::wire::triggers::TriggerList;
 

@@ -10,10 +10,9 @@ use tokio::time::{Instant, sleep};
 
 use crate::base::error_code::ErrorCode;
 use crate::base::shell::unless_default;
-use crate::front::control::{
-    ControlState, Shared, checks, engine_error, error_response, json, query_status, roles,
-    time_or_running,
-};
+use crate::front::control::response::{engine_error, error_response, json};
+use crate::front::control::status::{query_status, time_or_running};
+use crate::front::control::{ControlState, Shared, checks, roles};
 use crate::front::views::pace::pace_notice;
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::engine::EngineError;

@@ -1,0 +1,122 @@
+//! Routes that kill, stop and revive one node.
+
+use std::future::Future;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::{Path, RawQuery, State};
+use axum::response::Response;
+use http::StatusCode;
+
+use crate::base::error_code::ErrorCode;
+use crate::base::types::NodeId;
+use crate::front::control::change::run_change;
+use crate::front::control::response::{engine_error, error_response};
+use crate::front::control::{ControlState, Shared, query_number, roles};
+use crate::hosts::cluster::actions;
+use crate::hosts::cluster::host::NodeHost;
+use crate::model::engine::{Caller, EngineError};
+use crate::model::faults::DiskDamage;
+use crate::model::wire::control::{NodeChanged, NodeState, parse_damage_query};
+use crate::model::wire::services::DEFAULT_STOP_GRACE;
+
+pub(super) async fn kill(
+    State(shared): Shared,
+    Path(name): Path<String>,
+    RawQuery(query): RawQuery,
+) -> Response {
+    let query = query.unwrap_or_default();
+    let Some(damage) = parse_damage_query(&query) else {
+        let message = format!(
+            "unknown disk damage {query:?}: use disk=lose-unsynced, disk=tear-tail or disk=wipe"
+        );
+        return error_response(StatusCode::BAD_REQUEST, ErrorCode::Usage, message, None);
+    };
+    change_node(
+        &shared,
+        "kill",
+        roles::running(&shared, &name).await,
+        NodeState::Killed,
+        move |host, caller, id| async move {
+            let changed = actions::kill(&*host, &caller, &id, damage).await?;
+            Ok((changed, crate::os::process::left_behind()))
+        },
+    )
+    .await
+}
+
+pub(super) async fn stop(
+    State(shared): Shared,
+    Path(name): Path<String>,
+    RawQuery(query): RawQuery,
+) -> Response {
+    let grace = query_number(query.as_deref(), "grace").map(Duration::from_millis);
+    change_node(
+        &shared,
+        "stop",
+        roles::running(&shared, &name).await,
+        NodeState::Killed,
+        move |host, caller, id| async move {
+            let terminated = match host.process_control() {
+                Some(processes) => {
+                    let grace = grace.or(processes.stop_grace(&id));
+                    let grace = grace.unwrap_or(DEFAULT_STOP_GRACE);
+                    processes.terminate(&caller, &id, grace).await?
+                }
+                None => false,
+            };
+            let killed = actions::kill(&*host, &caller, &id, DiskDamage::None).await?;
+            Ok((terminated || killed, crate::os::process::left_behind()))
+        },
+    )
+    .await
+}
+
+pub(super) async fn revive(
+    State(shared): Shared,
+    Path(name): Path<String>,
+    RawQuery(query): RawQuery,
+) -> Response {
+    let force_voter = query.as_deref() == Some("bootstrap=yes");
+    change_node(
+        &shared,
+        "revive",
+        roles::dead(&shared, &name).await,
+        NodeState::Up,
+        move |host, caller, id| async move {
+            let revived = actions::revive(&*host, &caller, &id, force_voter).await?;
+            Ok((revived.changed, revived.untrusted))
+        },
+    )
+    .await
+}
+
+/// Changes `node`, if the request selects one. `perform` returns whether anything changed, and a note for the client.
+pub(super) async fn change_node<F>(
+    shared: &Arc<ControlState>,
+    verb: &str,
+    node: Result<NodeId, EngineError>,
+    state: NodeState,
+    perform: impl FnOnce(Arc<dyn NodeHost>, Caller, NodeId) -> F,
+) -> Response
+where
+    F: Future<Output = Result<(bool, Option<String>), EngineError>> + Send + 'static,
+{
+    let node = match node {
+        Ok(node) => node,
+        Err(error) => return engine_error(shared, &error),
+    };
+    run_change(shared, format!("{verb} {node}"), |shared, caller| {
+        let changing = perform(shared.host.clone(), caller, node.clone());
+        async move {
+            let (changed, note) = changing.await?;
+            Ok(NodeChanged {
+                node,
+                changed,
+                state,
+                note,
+            })
+        }
+    })
+    .await
+}

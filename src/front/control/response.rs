@@ -1,0 +1,124 @@
+//! Builds the responses of the control server. Each names the version of the program, and each error has a code.
+
+use axum::body::Body;
+use axum::response::Response;
+use http::{Method, StatusCode, header};
+use serde::Serialize;
+
+use crate::base::error_code::ErrorCode;
+use crate::base::text::{MAX_ERROR_LINE, abridge_lines};
+use crate::front::control::ControlState;
+use crate::model::engine::EngineError;
+use crate::model::wire::control::{ErrorBody, ErrorDetail, VERSION_HEADER};
+
+/// Returns the response for an error of the host.
+pub(super) fn engine_error(shared: &ControlState, error: &EngineError) -> Response {
+    let (status, code) = match error {
+        EngineError::UnknownNode(name) => return unknown_node(shared, name),
+        EngineError::UnknownFaults { .. } => (StatusCode::NOT_FOUND, ErrorCode::UnknownFault),
+        EngineError::InvalidRequest(_) => (StatusCode::BAD_REQUEST, ErrorCode::Usage),
+        EngineError::System { .. } | EngineError::PartlyHealed { .. } => {
+            (StatusCode::INTERNAL_SERVER_ERROR, ErrorCode::System)
+        }
+        EngineError::Stopping => (StatusCode::CONFLICT, ErrorCode::Stopping),
+        EngineError::Abandoned => (StatusCode::REQUEST_TIMEOUT, ErrorCode::ClientLeft),
+        EngineError::Refused(_) => (StatusCode::CONFLICT, ErrorCode::Refused),
+        EngineError::OutcomeUnknown(_) => (StatusCode::GATEWAY_TIMEOUT, ErrorCode::OutcomeUnknown),
+        EngineError::Unsupported(_) => (StatusCode::NOT_IMPLEMENTED, ErrorCode::Unsupported),
+    };
+    let hint = match error {
+        EngineError::Unsupported(_) if shared.other_store().is_none() => {
+            Some("use a cluster that was started with `cluster up --raft`".to_owned())
+        }
+        EngineError::UnknownFaults { .. } => {
+            Some("list the active faults: cluster faults".to_owned())
+        }
+        _ => None,
+    };
+    error_response(status, code, error.to_string(), hint)
+}
+
+pub(super) fn panicked(what: &str) -> Response {
+    let message = format!("{what} failed because of a bug: see the log of the program");
+    error_response(
+        StatusCode::INTERNAL_SERVER_ERROR,
+        ErrorCode::Internal,
+        message,
+        None,
+    )
+}
+
+/// The router adds the `Allow` header.
+pub(super) async fn wrong_method(method: Method) -> Response {
+    let message = format!("this route does not take {method}");
+    let hint = Some("use a method that the Allow header lists".to_owned());
+    error_response(
+        StatusCode::METHOD_NOT_ALLOWED,
+        ErrorCode::WrongMethod,
+        message,
+        hint,
+    )
+}
+
+pub(super) async fn unknown_route() -> Response {
+    let message = "unknown route".to_owned();
+    let hint = "for the routes: cluster manual --schema control-api".to_owned();
+    error_response(
+        StatusCode::NOT_FOUND,
+        ErrorCode::UnknownRoute,
+        message,
+        Some(hint),
+    )
+}
+
+pub(super) fn unknown_node(shared: &ControlState, name: &str) -> Response {
+    let ids: Vec<String> = shared
+        .host
+        .desired_states()
+        .into_iter()
+        .map(|w| w.id.to_string())
+        .collect();
+    let ids = match ids.as_slice() {
+        [first, .., last] if ids.len() > 12 => format!("{first} to {last}"),
+        few => few.join(", "),
+    };
+    let name: String = name.chars().take(80).collect();
+    let message = format!("unknown node {name:?} (nodes: {ids})");
+    error_response(StatusCode::NOT_FOUND, ErrorCode::UnknownNode, message, None)
+}
+
+pub(super) fn error_response(
+    status: StatusCode,
+    code: ErrorCode,
+    message: String,
+    hint: Option<String>,
+) -> Response {
+    json(
+        status,
+        &ErrorBody {
+            error: ErrorDetail {
+                code: code.to_string(),
+                message: abridge_lines(&message, MAX_ERROR_LINE),
+                hint,
+            },
+        },
+    )
+}
+
+pub(super) fn json(status: StatusCode, body: &impl Serialize) -> Response {
+    let body = serde_json::to_vec(body).expect("answers are always JSON");
+    respond(status, "application/json", body)
+}
+
+pub(super) fn respond(
+    status: StatusCode,
+    content_type: &'static str,
+    body: impl Into<Body>,
+) -> Response {
+    Response::builder()
+        .status(status)
+        .header(header::CONTENT_TYPE, content_type)
+        .header(VERSION_HEADER, env!("CARGO_PKG_VERSION"))
+        .body(body.into())
+        .expect("constant headers are valid")
+}

@@ -1,0 +1,88 @@
+//! The routes of the control server. `openapi.json` describes each of them.
+
+use std::sync::Arc;
+
+use axum::response::Response;
+use axum::routing::{get, post};
+use axum::{Router, middleware};
+use http::StatusCode;
+
+use crate::front::control::response::{respond, unknown_route, wrong_method};
+use crate::front::control::{
+    ControlState, auth, checks, dump, faults, gateway, lesson, lifetime, load, log, members,
+    messages, metrics, nodes, output, recording, replay, services, status, stream, time, triggers,
+    wait,
+};
+
+pub(super) fn router(shared: Arc<ControlState>) -> Router {
+    let key = get(gateway::serve)
+        .put(gateway::serve)
+        .delete(gateway::serve);
+    Router::new()
+        .route("/", get(recording::page))
+        .route("/api/recording", get(recording::stream))
+        .route("/api/diagram", get(recording::diagram))
+        .route("/api/tickets", post(auth::create_ticket))
+        .route(auth::SESSION, post(auth::redeem_ticket))
+        .route("/api/info", get(status::info))
+        .route("/api/status", get(status::status))
+        .route("/api/store", get(gateway::store))
+        .route("/api/log", get(log::pages))
+        .route("/api/output", get(output::lines))
+        .route("/api/nodes/{id}/status", get(gateway::serve))
+        .route("/api/nodes/{id}/key/", key.clone())
+        .route("/api/nodes/{id}/key/{*key}", key)
+        .route("/api/nodes/{id}/keys", get(dump::serve).put(dump::serve))
+        .route("/api/unchecked", get(checks::unchecked))
+        .route("/api/equal", post(checks::equal))
+        .route("/api/lost", get(status::lost))
+        .route("/api/lost/{key}", get(status::lost_writes_of_key))
+        .route("/api/events", get(stream::events))
+        .route("/api/nodes/{id}/kill", post(nodes::kill))
+        .route("/api/nodes/{id}/stop", post(nodes::stop))
+        .route("/api/nodes/{id}/revive", post(nodes::revive))
+        .route("/api/nodes/{id}/pause", post(faults::pause))
+        .route("/api/nodes/{id}/resume", post(faults::resume))
+        .route("/api/faults", get(faults::list).post(faults::inject))
+        .route("/api/triggers", get(triggers::list).post(triggers::arm))
+        .route("/api/holds", get(faults::holds))
+        .route("/api/holds/{name}/pass", post(faults::let_pass))
+        .route("/api/wait", get(wait::wait))
+        .route("/metrics", get(metrics::serve))
+        .route("/openapi.json", get(openapi))
+        .route("/api/heal", post(faults::heal))
+        .route("/api/members", post(members::add))
+        .route("/api/members/{id}/remove", post(members::remove))
+        .route("/api/messages", get(messages::list).post(messages::restart))
+        .route("/api/messages/http", get(messages::http))
+        .route("/api/transfer", post(members::transfer))
+        .route("/api/lesson", get(lesson::state).post(lesson::request))
+        .route("/api/services", get(services::list))
+        .route("/api/services/exits", get(services::exits))
+        .route("/api/services/replace", post(services::replace))
+        .route("/api/services/{id}/entrance", post(services::entrance))
+        .route("/api/services/{id}/signal", post(services::signal))
+        .route("/api/load", get(load::state).post(load::switch))
+        .route("/api/time", get(time::state).post(time::change))
+        .route("/api/time/back", post(replay::back))
+        .route("/api/script", get(replay::script))
+        .route("/api/entries", get(time::entries))
+        .route("/api/tips/wipe", post(lifetime::take_wipe_tip))
+        .route("/api/keep", post(lifetime::keep))
+        .route("/api/down", post(lifetime::down))
+        .fallback(unknown_route)
+        .method_not_allowed_fallback(wrong_method)
+        .layer(middleware::from_fn_with_state(
+            shared.clone(),
+            auth::authorize,
+        ))
+        .with_state(shared)
+}
+
+async fn openapi() -> Response {
+    respond(
+        StatusCode::OK,
+        "application/json",
+        include_str!("openapi.json"),
+    )
+}

@@ -1,0 +1,77 @@
+//! Routes that describe the cluster. The status asks each node, because only a node knows its actual state.
+
+use axum::extract::{Path, State};
+use axum::response::Response;
+use http::StatusCode;
+
+use crate::client::cluster_status;
+use crate::front::control::response::json;
+use crate::front::control::{ControlState, Shared, gateway};
+use crate::hosts::cluster::host::NodeHost;
+use crate::model::recording::Recorder;
+use crate::model::wire::control::{ClusterInfoBrief, ClusterStatus};
+use crate::model::wire::pace::WithTime;
+use crate::model::wire::time::TimeState;
+
+pub(super) async fn info(State(shared): Shared) -> Response {
+    json(StatusCode::OK, &shared.host.info())
+}
+
+pub(super) async fn status(State(shared): Shared) -> Response {
+    let object = query_status(&shared).await;
+    let time = time_or_running(&shared).await;
+
+    json(StatusCode::OK, &WithTime { object, time })
+}
+
+fn is_stepped(shared: &ControlState) -> bool {
+    shared.host.core().net.time().stands_still()
+}
+
+pub(super) async fn time_or_running(shared: &ControlState) -> TimeState {
+    if !is_stepped(shared) {
+        return TimeState::default();
+    }
+
+    shared.host.time_state().await.unwrap_or_default()
+}
+
+pub(super) async fn query_status(shared: &ControlState) -> ClusterStatus {
+    let info = shared.host.info();
+    // Read before the rows, so that a client that follows events from this number misses no change.
+    let last_event = shared.host.last_event();
+    let other_store = shared.other_store();
+    let rows = match other_store {
+        Some(host) => gateway::rows(host).await,
+        None if is_stepped(shared) => {
+            cluster_status::query_living_nodes(&shared.nodes, shared.host.desired_states()).await
+        }
+        None => cluster_status::query_nodes(&shared.nodes, shared.host.desired_states()).await,
+    };
+    let brief = ClusterInfoBrief {
+        program: info.program.clone(),
+        name: info.name.clone(),
+        pid: Some(info.pid),
+        started_at: Some(info.started_at.clone()),
+        mode: other_store.is_none().then(|| info.mode.clone()),
+        storage: Some(info.storage.clone()),
+    };
+    let mut status = cluster_status::summarize_store(
+        brief,
+        other_store.and_then(NodeHost::store).as_ref(),
+        rows,
+        shared.host.lost_writes(),
+        last_event,
+    );
+    status.faults = shared.host.faults();
+    status.recording = shared.host.recorder().map(Recorder::reach);
+    status
+}
+
+pub(super) async fn lost(State(shared): Shared) -> Response {
+    json(StatusCode::OK, &shared.host.explain_losses(None))
+}
+
+pub(super) async fn lost_writes_of_key(State(shared): Shared, Path(key): Path<String>) -> Response {
+    json(StatusCode::OK, &shared.host.explain_losses(Some(&key)))
+}
