@@ -14,6 +14,7 @@
 //! | `secrets` | masks passwords |
 //! | `waiting` | says what a slow command waits for |
 //! | `notes` | prints notes, or holds them for an error in JSON |
+//! | `query` | reads query strings |
 //! | `glob` | matches names against patterns with `*` |
 //! | `template` | fills in variables |
 //! | `text` | escapes text for terminals; formats numbers and lists |
@@ -36,6 +37,7 @@ pub mod mutants;
 pub(crate) mod notes;
 pub(crate) mod order;
 pub(crate) mod own_connections;
+pub(crate) mod query;
 pub mod rng;
 pub(crate) mod secrets;
 pub mod server;

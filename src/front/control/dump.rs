@@ -6,13 +6,14 @@ use axum::response::Response;
 use http::{Method, StatusCode};
 
 use crate::base::error_code::ErrorCode;
+use crate::base::query;
 use crate::base::server::ClientConnection;
 use crate::base::types::NodeId;
 use crate::base::value::Key;
 use crate::client::data::RequestError;
 use crate::front::control::gateway::{REQUEST_TIMEOUT, failure, not_offered, within};
 use crate::front::control::response::{error_response, json, unknown_node};
-use crate::front::control::{Shared, auth, query_text};
+use crate::front::control::{Shared, auth};
 use crate::hosts::tasks::http::key;
 use crate::model::wire::dump::{Content, Entry, EntryPage, MAX_ENTRY_BYTES, as_text, too_large};
 use crate::stores::bytes::{from_stored, to_stored};
@@ -57,7 +58,7 @@ async fn read(
     query: Option<&str>,
 ) -> Result<Response, RequestError> {
     let parameter = |name| {
-        query_text(query, name)
+        query::encoded(query, name)
             .map(key::decode_parameter)
             .transpose()
     };

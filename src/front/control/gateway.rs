@@ -11,6 +11,7 @@ use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use serde_json::json as object;
 
 use crate::base::encoding::without_byte_order_mark;
+use crate::base::query;
 use crate::base::server::{ClientConnection, READ_TIMEOUT};
 use crate::base::task::join_few;
 use crate::base::types::NodeId;
@@ -19,7 +20,7 @@ use crate::client::cluster_status;
 use crate::client::data::{RequestError, WriteOptions, WriteOutcome, with_load_mark};
 use crate::front::control::if_match::AllowedVersions;
 use crate::front::control::response::{json, unknown_node};
-use crate::front::control::{ControlState, NODE_TIMEOUT, Shared, auth, query_text};
+use crate::front::control::{ControlState, NODE_TIMEOUT, Shared, auth};
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::tasks::http::{key, response};
 use crate::model::engine::DesiredState;
@@ -138,8 +139,11 @@ struct Call {
 impl Call {
     async fn status(&self, query: Option<&str>) -> Result<Response, RequestError> {
         let mut status = self.client.probe(&self.node).await?;
-        if query_text(query, "keys") != Some("no") {
-            let prefix = format!("/key/{}", query_text(query, "prefix").unwrap_or_default());
+        if !query::says_no(query, "keys") {
+            let prefix = format!(
+                "/key/{}",
+                query::encoded(query, "prefix").unwrap_or_default()
+            );
             let prefix = match key::decode(&prefix) {
                 Ok(prefix) => prefix,
                 Err(why) => return Ok(invalid_key(why)),
@@ -179,7 +183,7 @@ impl Call {
 
     async fn read(&self, query: Option<&str>) -> Result<Response, RequestError> {
         let offered = self.client.capabilities().reads;
-        let wanted = query_text(query, "consistency").unwrap_or("local");
+        let wanted = query::encoded(query, "consistency").unwrap_or("local");
         // A stronger read keeps the promise of a weaker one.
         let strongest = match offered.last() {
             Some(Consistency::Linearizable) => Consistency::Linearizable,

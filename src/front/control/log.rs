@@ -12,8 +12,9 @@ use http::header;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
+use crate::base::query;
+use crate::front::control::Shared;
 use crate::front::control::response::unknown_route;
-use crate::front::control::{Shared, query_number, query_text};
 use crate::hosts::cluster::events::EventLog;
 use crate::model::wire::control::VERSION_HEADER;
 use crate::model::wire::log::{LogPage, LogPosition, gathering_time};
@@ -41,10 +42,10 @@ pub(super) async fn pages(State(shared): Shared, RawQuery(query): RawQuery) -> R
     let reader = LogReader {
         log: host.core().events.clone(),
         position: LogPosition {
-            events: query_number(query, "events").unwrap_or(0),
-            facts: query_number(query, "facts").unwrap_or(0),
+            events: query::number(query, "events").unwrap_or(0),
+            facts: query::number(query, "facts").unwrap_or(0),
         },
-        follows: query_text(query, "follow") != Some("no"),
+        follows: !query::says_no(query, "follow"),
         gathering_time: gathering_time(host.info().nodes.len()),
         stop: shared.stop.clone(),
         is_at_end: false,

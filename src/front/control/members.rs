@@ -3,9 +3,10 @@
 use axum::extract::{Path, RawQuery, State};
 use axum::response::Response;
 
+use crate::base::query;
 use crate::front::control::change::run_change;
 use crate::front::control::response::engine_error;
-use crate::front::control::{Shared, query_text, roles};
+use crate::front::control::{Shared, roles};
 use crate::model::wire::control::{LeadershipTransferred, NodeRemoved};
 
 pub(super) async fn add(State(shared): Shared) -> Response {
@@ -36,7 +37,7 @@ pub(super) async fn remove(State(shared): Shared, Path(name): Path<String>) -> R
 }
 
 pub(super) async fn transfer(State(shared): Shared, RawQuery(query): RawQuery) -> Response {
-    let to = match query_text(query.as_deref(), "to") {
+    let to = match query::encoded(query.as_deref(), "to") {
         None => None,
         Some(name) => match roles::running(&shared, name).await {
             Ok(node) => Some(node),

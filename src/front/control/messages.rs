@@ -8,11 +8,12 @@ use http::StatusCode;
 use serde::Serialize;
 
 use crate::base::error_code::ErrorCode;
+use crate::base::query;
 use crate::base::sync::Mutex;
 use crate::base::task;
 use crate::front::control::recording::no_recording;
 use crate::front::control::response::{error_response, json, panicked};
-use crate::front::control::{ControlState, Shared, query_number};
+use crate::front::control::{ControlState, Shared};
 use crate::model::recording::message_list::{MessageList, Origin};
 use crate::model::wire::messages::{MessageCounts, Traffic};
 
@@ -46,7 +47,7 @@ pub(super) struct Messages {
 }
 
 pub(super) async fn list(State(shared): Shared, RawQuery(query): RawQuery) -> Response {
-    let from = query_number(query.as_deref(), "from");
+    let from = query::number(query.as_deref(), "from");
     // Nodes run on the same threads, and must not wait until all messages are in words.
     let response = task::run_blocking(move || json(StatusCode::OK, &read(&shared, from)));
     response
@@ -90,7 +91,7 @@ pub(super) struct ListRestarted {
 }
 
 pub(super) async fn restart(State(shared): Shared, RawQuery(query): RawQuery) -> Response {
-    let Some(seconds @ ..=MAX_SECONDS) = query_number(query.as_deref(), "seconds") else {
+    let Some(seconds @ ..=MAX_SECONDS) = query::number(query.as_deref(), "seconds") else {
         let message = format!("seconds must be a number from 0 to {MAX_SECONDS}");
         let hint = Some("add ?seconds=60, or ?seconds=0 to end the list".to_owned());
         return error_response(StatusCode::BAD_REQUEST, ErrorCode::Usage, message, hint);

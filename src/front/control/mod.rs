@@ -288,12 +288,3 @@ async fn serve_connection(client: ClientConnection, router: Router, stop: Cancel
         () = connection => {}
     }
 }
-
-fn query_text<'a>(query: Option<&'a str>, name: &str) -> Option<&'a str> {
-    let mut pairs = query?.split('&').filter_map(|pair| pair.split_once('='));
-    Some(pairs.find(|(key, _)| *key == name)?.1)
-}
-
-fn query_number(query: Option<&str>, name: &str) -> Option<u64> {
-    query_text(query, name)?.parse().ok()
-}

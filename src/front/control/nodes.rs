@@ -9,10 +9,11 @@ use axum::response::Response;
 use http::StatusCode;
 
 use crate::base::error_code::ErrorCode;
+use crate::base::query;
 use crate::base::types::NodeId;
 use crate::front::control::change::run_change;
 use crate::front::control::response::{engine_error, error_response};
-use crate::front::control::{ControlState, Shared, query_number, roles};
+use crate::front::control::{ControlState, Shared, roles};
 use crate::hosts::cluster::actions;
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::engine::{Caller, EngineError};
@@ -50,7 +51,7 @@ pub(super) async fn stop(
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
 ) -> Response {
-    let grace = query_number(query.as_deref(), "grace").map(Duration::from_millis);
+    let grace = query::number(query.as_deref(), "grace").map(Duration::from_millis);
     change_node(
         &shared,
         "stop",

@@ -12,8 +12,9 @@ use http::StatusCode;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
+use crate::base::query;
+use crate::front::control::Shared;
 use crate::front::control::response::json;
-use crate::front::control::{Shared, query_number};
 use crate::hosts::cluster::host::NodeHost;
 
 /// The most lines in one answer.
@@ -68,12 +69,12 @@ impl Followers {
 }
 
 pub(super) async fn lines(State(shared): Shared, RawQuery(query): RawQuery) -> Response {
-    let seq = query_number(query.as_deref(), "from").unwrap_or(0);
+    let seq = query::number(query.as_deref(), "from").unwrap_or(0);
     let processes = shared.host.process_control();
     let lines = processes.map(|processes| processes.output_after(seq, PAGE));
     let lines = lines.unwrap_or_default();
 
-    if let Some(follower) = query_number(query.as_deref(), "follower") {
+    if let Some(follower) = query::number(query.as_deref(), "follower") {
         let sent = lines.last().map_or(seq, |line| line.seq);
         shared.followers.note(follower, sent);
     }

@@ -17,11 +17,12 @@ use tracing::debug;
 use crate::base::error_code::ErrorCode;
 use crate::base::event::event_text::Lang;
 use crate::base::event::{Event, Loss};
+use crate::base::query;
 use crate::base::sync::Mutex;
 use crate::base::task;
 use crate::base::types::NodeId;
 use crate::front::control::response::error_response;
-use crate::front::control::{ControlState, Shared, query_number, query_text};
+use crate::front::control::{ControlState, Shared};
 use crate::front::page;
 use crate::front::sequence::{self, DiagramOptions};
 use crate::hosts::cluster::host::NodeHost;
@@ -306,7 +307,7 @@ pub(super) async fn diagram(State(shared): Shared, RawQuery(query): RawQuery) ->
     };
     catch_up(&shared, recorder).await;
 
-    let until = query_number(query.as_deref(), "until");
+    let until = query::number(query.as_deref(), "until");
     let options = DiagramOptions {
         period: until.map(|until| 0..until.saturating_add(1)),
         ..DiagramOptions::default()
@@ -327,7 +328,7 @@ pub(super) async fn stream(State(shared): Shared, RawQuery(query): RawQuery) -> 
     };
     catch_up(&shared, recorder).await;
     let query = query.as_deref();
-    let number = |name| query_number(query, name);
+    let number = |name| query::number(query, name);
     let (lines, updates) = shared.feed.open(recorder, |recording| {
         match (number("after"), number("last"), number("from")) {
             (Some(known), _, _) => recording.after(known),
@@ -338,9 +339,10 @@ pub(super) async fn stream(State(shared): Shared, RawQuery(query): RawQuery) -> 
             (_, _, from) => recording.from(from.unwrap_or(0)),
         }
     });
-    let lines = match query_text(query, "traffic") {
-        Some("no") => lines.without_traffic(),
-        _ => lines,
+    let lines = if query::says_no(query, "traffic") {
+        lines.without_traffic()
+    } else {
+        lines
     };
     // Nodes run on the same threads, and must not wait until all messages are in words.
     let lines = task::run_blocking(|| lines.into_lines()).await;
@@ -350,7 +352,7 @@ pub(super) async fn stream(State(shared): Shared, RawQuery(query): RawQuery) -> 
         lines.unwrap_or_default(),
     ];
     let present = stream::iter(present).map(Bytes::from);
-    let is_followed = !query.is_some_and(|query| query.split('&').any(|one| one == "follow=no"));
+    let is_followed = !query::says_no(query, "follow");
     let stop = shared.stop.clone();
     let later = stream::unfold(updates, |mut updates| async move {
         // A page that is too slow, or the end of the cluster, ends the stream.

@@ -9,11 +9,12 @@ use http::StatusCode;
 use rustix::process::Signal;
 use tokio::time::timeout;
 
+use crate::base::query;
 use crate::base::types::NodeId;
+use crate::front::control::Shared;
 use crate::front::control::change::run_change;
 use crate::front::control::faults::{end_pause, invalid_json};
 use crate::front::control::response::json;
-use crate::front::control::{Shared, query_number};
 use crate::model::engine::EngineError;
 use crate::model::wire::services::{ExitList, Replacement, ServiceList, SignalRequest};
 
@@ -23,8 +24,8 @@ pub(super) async fn list(State(shared): Shared) -> Response {
 }
 
 pub(super) async fn exits(State(shared): Shared, RawQuery(query): RawQuery) -> Response {
-    let seq = query_number(query.as_deref(), "from").unwrap_or(0);
-    let wait = query_number(query.as_deref(), "timeoutMs").unwrap_or(0);
+    let seq = query::number(query.as_deref(), "from").unwrap_or(0);
+    let wait = query::number(query.as_deref(), "timeoutMs").unwrap_or(0);
 
     let mut exits = Vec::new();
     if let Some(control) = shared.service_control() {

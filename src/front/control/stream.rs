@@ -13,6 +13,7 @@ use futures_util::stream::{self, Stream};
 use http::{HeaderMap, HeaderValue, Uri};
 
 use crate::base::event::Event;
+use crate::base::query;
 use crate::front::control::{ControlState, Shared};
 use crate::model::wire::control::{EventRecord, VERSION_HEADER};
 
@@ -31,17 +32,11 @@ struct EventReader {
 }
 
 pub(super) async fn events(State(shared): Shared, uri: Uri, headers: HeaderMap) -> Response {
-    let query = uri.query().unwrap_or_default();
-    let value = |name: &str| {
-        query
-            .split('&')
-            .find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
-    };
     // A browser that reconnects sends the number of the last event it has received.
     let resumed: Option<u64> = headers
         .get("last-event-id")
         .and_then(|id| id.to_str().ok()?.parse().ok());
-    let from = value("from").and_then(|from| from.parse().ok());
+    let from = query::number(uri.query(), "from");
     let seq = match resumed {
         // Each process counts from 1. An id that this one has never sent comes from an earlier one.
         Some(id) if id > shared.highest_sent_event.load(Ordering::Relaxed) => 0,
@@ -49,7 +44,7 @@ pub(super) async fn events(State(shared): Shared, uri: Uri, headers: HeaderMap) 
         None => from.unwrap_or(0),
     };
 
-    let follow = value("follow") != Some("no");
+    let follow = !query::says_no(uri.query(), "follow");
     let reader = EventReader {
         shared,
         seq,

@@ -9,6 +9,7 @@ use http::StatusCode;
 use tokio::time::{Instant, sleep};
 
 use crate::base::error_code::ErrorCode;
+use crate::base::query;
 use crate::base::shell::unless_default;
 use crate::front::control::response::{engine_error, error_response, json};
 use crate::front::control::status::{query_status, time_or_running};
@@ -59,29 +60,30 @@ pub(super) async fn resolve_nodes(
 }
 
 fn parse(query: &str) -> Result<(Vec<Condition>, Option<Duration>), String> {
-    let (mut conditions, mut limit) = (Vec::new(), None);
-    for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
-        match parameter.split_once('=') {
-            Some(("for", list)) => {
+    let mut conditions = Vec::new();
+    let mut limit = None;
+
+    for parameter in query::parameters(query) {
+        match (&*parameter.name, parameter.encoded_value()) {
+            ("for", Some(list)) => {
                 let list =
                     decode_parameter(list).map_err(|_| "for is not percent-encoded UTF-8")?;
                 for text in list.split(',') {
                     conditions.push(parse_condition(text)?);
                 }
             }
-            Some(("timeoutMs", number)) => {
+            ("timeoutMs", Some(number)) => {
                 let time = number.parse().ok().filter(|time| *time <= MAX_TIMEOUT_MS);
-                limit = Some(Duration::from_millis(
-                    time.ok_or(format!("timeoutMs is a number up to {MAX_TIMEOUT_MS}"))?,
-                ));
+                let time = time.ok_or(format!("timeoutMs is a number up to {MAX_TIMEOUT_MS}"))?;
+                limit = Some(Duration::from_millis(time));
             }
             _ => {
-                return Err(format!(
-                    "unknown parameter {parameter:?}: use for and timeoutMs"
-                ));
+                let text = parameter.text;
+                return Err(format!("unknown parameter {text:?}: use for and timeoutMs"));
             }
         }
     }
+
     if conditions.is_empty() {
         conditions.push(Condition::Leader);
     }

@@ -14,6 +14,7 @@ use tokio::time::timeout;
 
 use crate::base::encoding::without_byte_order_mark;
 use crate::base::event::Event;
+use crate::base::query::says_no;
 use crate::base::server::{ClientConnection, WRITE_TIMEOUT};
 use crate::base::task;
 use crate::base::types::EntryId;
@@ -23,7 +24,7 @@ use crate::hosts::sites::node::{Node, role};
 use crate::hosts::sites::node_id;
 use crate::hosts::tasks::http::listing::Listing;
 use crate::hosts::tasks::http::{
-    body, client_faults, invalid_key_response, key, note_client, parameter, query, response,
+    body, client_faults, consistency, invalid_key_response, key, note_client, query, response,
     triggers,
 };
 use crate::model::recording::EndedOperation;
@@ -150,7 +151,7 @@ fn preflight() -> Response {
 
 fn status(node: &Node, request: &Request) -> Response {
     let mut status = node.status();
-    if parameter(request, "keys") != Some("no") {
+    if !says_no(request.uri().query(), "keys") {
         let live = node
             .saved()
             .into_iter()
@@ -165,9 +166,7 @@ fn keys(node: &Node, request: &Request) -> Response {
         Ok(listing) => listing,
         Err(why) => return response::error(StatusCode::BAD_REQUEST, why),
     };
-    if parameter(request, "consistency")
-        .is_some_and(|level| !["local", "eventual"].contains(&level))
-    {
+    if !["local", "eventual"].contains(&&*consistency(request)) {
         let why = "with several leaders, a node can list only its own keys";
         return response::failed(
             StatusCode::NOT_IMPLEMENTED,
@@ -290,22 +289,21 @@ impl<'a> Operation<'a> {
     fn read(&mut self, request: &Request) -> Result<Response, Refused> {
         let (node, key) = (self.node, &self.key);
         let state = node.state();
-        let read = |name| Consistency::of_query(name, Consistency::Leader);
-        let level = parameter(request, "consistency").map(read);
-        self.level = level.map_or(Some(Consistency::Local), Result::ok);
+        let level = Consistency::of_query(&consistency(request), Consistency::Leader);
+        self.level = level.ok();
 
         match level {
-            Some(Err(())) => {
+            Err(()) => {
                 return Err(self.failed(
                     StatusCode::BAD_REQUEST,
                     "Invalid consistency",
                     "write local or leader",
                 ));
             }
-            Some(Ok(Consistency::Linearizable)) => {
+            Ok(Consistency::Linearizable) => {
                 return Err(self.not_offered(NO_LINEARIZABLE_READS));
             }
-            Some(Ok(Consistency::Leader)) if !state.replica.leads() => {
+            Ok(Consistency::Leader) if !state.replica.leads() => {
                 return Err(self.not_the_leader(&state.replica));
             }
             _ => {}

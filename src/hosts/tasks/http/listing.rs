@@ -7,10 +7,11 @@ use axum::response::Response;
 use http::StatusCode;
 use serde::Serialize;
 
+use crate::base::query;
 use crate::base::server::ClientConnection;
 use crate::base::value::{Key, Value};
 use crate::hosts::tasks::http::operation::Operation;
-use crate::hosts::tasks::http::reads::{INVALID_CONSISTENCY, query, read_linearizably};
+use crate::hosts::tasks::http::reads::{INVALID_CONSISTENCY, consistency, read_linearizably};
 use crate::hosts::tasks::http::writes::reject_unless_leader;
 use crate::hosts::tasks::http::{Service, key, response};
 use crate::hosts::tasks::view::ReadView;
@@ -41,8 +42,9 @@ pub(crate) struct Listing {
 
 impl Listing {
     pub(crate) fn parse(request: &Request) -> Result<Listing, &'static str> {
+        let query = request.uri().query();
         let key = |name| {
-            query(request, name)
+            query::encoded(query, name)
                 .map(key::decode_parameter)
                 .transpose()
                 .map_err(|_| "Invalid key")
@@ -50,12 +52,12 @@ impl Listing {
         Ok(Listing {
             prefix: Key::new(&key("prefix")?.unwrap_or_default()),
             after: key("after")?.as_deref().map(Key::new),
-            limit: match query(request, "limit").map(str::parse::<usize>) {
+            limit: match query::encoded(query, "limit").map(str::parse::<usize>) {
                 None => DEFAULT_LIMIT,
                 Some(Ok(limit @ 1..)) => limit.min(MAX_LIMIT),
                 Some(_) => return Err("Invalid limit: it is a whole number above 0"),
             },
-            with_values: match query(request, "values") {
+            with_values: match query::word(query, "values").as_deref() {
                 None | Some("no") => false,
                 Some("yes") => true,
                 Some(_) => return Err("Invalid values: it is yes or no"),
@@ -98,8 +100,8 @@ pub(super) async fn keys(
         Err(why) => return response::error(StatusCode::BAD_REQUEST, why),
     };
 
-    let level = query(&request, "consistency").unwrap_or("local");
-    let refusal = match Consistency::of_query(level, service.strongest_read()) {
+    let level = Consistency::of_query(&consistency(&request), service.strongest_read());
+    let refusal = match level {
         Ok(Consistency::Local) => None,
         Ok(Consistency::Leader) => reject_unless_complete_leader(service, &listing.prefix),
         Ok(Consistency::Linearizable) => {

@@ -40,7 +40,7 @@ use crate::model::recording::{ResponseInFlight, WriteCounters};
 use crate::model::wire::data::OBSERVER_HEADER;
 
 pub use crate::model::wire::key;
-pub(crate) use reads::query as parameter;
+pub(crate) use reads::consistency;
 pub(crate) use writes::invalid_key_response;
 
 /// What the request handlers share.

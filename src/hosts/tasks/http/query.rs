@@ -6,6 +6,8 @@ use axum::extract::Request;
 use axum::response::Response;
 use http::{HeaderValue, Method};
 
+use crate::base::query;
+
 const WARNING_HEADER: &str = "x-cluster-warning";
 
 /// The longest quoted part of a parameter, in characters.
@@ -15,13 +17,13 @@ const MAX_QUOTED: usize = 80;
 pub(crate) fn warning(request: &Request) -> Option<String> {
     let (query, path) = (request.uri().query()?, request.uri().path());
     let (known, advice): (&[&str], _) = match *request.method() {
-        Method::GET | Method::HEAD if path == "/status" => (&["keys="], "this route takes keys=no"),
+        Method::GET | Method::HEAD if path == "/status" => (&["keys"], "this route takes keys=no"),
         Method::GET | Method::HEAD if path.starts_with("/key/") => (
-            &["consistency="],
+            &["consistency"],
             "a read takes one consistency=local (the default), leader or linearizable",
         ),
         Method::GET | Method::HEAD if path == "/keys" => (
-            &["prefix=", "after=", "limit=", "values=", "consistency="],
+            &["prefix", "after", "limit", "values", "consistency"],
             "this route takes prefix, after, limit, values and consistency",
         ),
         Method::PUT | Method::DELETE if path.starts_with("/key/") => {
@@ -29,15 +31,20 @@ pub(crate) fn warning(request: &Request) -> Option<String> {
         }
         _ => return None,
     };
-    let mut pairs = query.split('&').filter(|pair| !pair.is_empty());
+
+    // Each known name may occur once.
     let mut unused = known.to_vec();
-    let ignored = pairs.find(|pair| {
-        unused
-            .extract_if(.., |name| pair.starts_with(*name))
-            .count()
-            == 0
+    let ignored = query::parameters(query).find(|parameter| {
+        let position = unused.iter().position(|name| *name == parameter.name);
+        let (Some(position), Some(_)) = (position, parameter.encoded_value()) else {
+            return true;
+        };
+
+        unused.remove(position);
+        false
     })?;
-    let ignored: String = ignored.escape_default().take(MAX_QUOTED).collect();
+
+    let ignored: String = ignored.text.escape_default().take(MAX_QUOTED).collect();
     Some(format!("the parameter '{ignored}' is ignored: {advice}"))
 }
 

@@ -1,5 +1,6 @@
 //! Reads of clients: the status of the node, and keys with the requested consistency.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -9,6 +10,7 @@ use http::StatusCode;
 use tokio::sync::oneshot;
 
 use crate::base::event::Event;
+use crate::base::query;
 use crate::base::server::ClientConnection;
 use crate::base::sync::Mutex;
 use crate::base::task;
@@ -30,14 +32,13 @@ use crate::replica::protocol::{Reply, Status};
 pub(super) const INVALID_CONSISTENCY: &str =
     "Invalid consistency: it is local, leader or linearizable";
 
-pub(crate) fn query<'a>(request: &'a Request, name: &str) -> Option<&'a str> {
-    let query = request.uri().query().unwrap_or_default();
-    let mut pairs = query.split('&').filter_map(|pair| pair.split_once('='));
-    pairs.find(|(key, _)| *key == name).map(|(_, value)| value)
+/// Returns the read level that a request names, which may be invalid.
+pub(crate) fn consistency(request: &Request) -> Cow<'_, str> {
+    query::word(request.uri().query(), "consistency").unwrap_or("local".into())
 }
 
 pub(super) fn status(service: &Service, request: &Request) -> Response {
-    let with_keys = query(request, "keys") != Some("no");
+    let with_keys = !query::says_no(request.uri().query(), "keys");
     let view = service.view.read(Clone::clone);
     let since = service.context.clock.now() - view.at;
     let status = view.status;
@@ -108,9 +109,9 @@ pub(super) async fn get(
         Ok(key) => key,
         Err(invalid) => return invalid_key_response(invalid),
     };
-    let name = query(&request, "consistency").unwrap_or("local");
+    let name = consistency(&request);
     let strongest = service.strongest_read();
-    let level = Consistency::of_query(name, strongest);
+    let level = Consistency::of_query(&name, strongest);
 
     if level == Ok(Consistency::Linearizable) {
         operation.take_turn().await;
