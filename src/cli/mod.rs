@@ -443,8 +443,8 @@ fn run(cli: &Cli) -> Result<(), CliError> {
         Command::Load(load) => serve(Box::pin(load::run(load, global))),
         Command::Export(export) => block_on(Box::pin(dump::export::run(export, global))),
         Command::Import(import) => block_on(Box::pin(dump::import::run(import, global))),
-        Command::Kill(kill) => block_on(Box::pin(kill::kill(kill, global))),
-        Command::Revive(revive) => block_on(Box::pin(docker::revive(revive, global))),
+        Command::Kill(kill) => block_on(Box::pin(change_nodes(kill.request(), global))),
+        Command::Revive(revive) => block_on(Box::pin(change_nodes(revive.request(), global))),
         Command::Partition(args) => block_on(Box::pin(inject::partition(args, global))),
         Command::Isolate(args) => block_on(Box::pin(inject::isolate(args, global))),
         Command::Cut(args) => block_on(Box::pin(inject::cut(args, global))),
@@ -482,4 +482,13 @@ fn run(cli: &Cli) -> Result<(), CliError> {
         Command::Manual(args) => manual::run(args, global),
         Command::Completions(completions) => completions::run(completions),
     }
+}
+
+/// The nodes of a Compose project are services, which need more steps.
+async fn change_nodes(request: kill::ChangeRequest, global: &GlobalArgs) -> Result<(), CliError> {
+    if docker::services::is_project(global).await? {
+        return Box::pin(docker::services::change(&request, global)).await;
+    }
+
+    kill::run(&request, global).await
 }

@@ -8,7 +8,7 @@
 //!
 //! `containers` gives the services their names in Docker. `ps`, `network`, `logs` and `exec` are the commands that
 //! `cluster` has under no other name, and `listing` prints their tables. `refusals` answers all other commands,
-//! with `build_advice` for `docker build`. `signal` is `kill -s`.
+//! with `build_advice` for `docker build`. `signal` is `kill -s`, and `services` stops and starts services.
 
 mod build_advice;
 mod compose;
@@ -20,6 +20,7 @@ mod network;
 mod program;
 mod ps;
 mod refusals;
+pub(super) mod services;
 mod shell;
 mod signal;
 
@@ -30,7 +31,7 @@ use clap_complete::engine::ArgValueCandidates;
 use signal_hook::consts::SIGKILL;
 
 use crate::cli::faults::inject;
-use crate::cli::faults::kill::{self, NodeChange};
+use crate::cli::faults::kill::{self, ChangeRequest, NodeChange};
 use crate::cli::run::down::Down;
 use crate::cli::run::{restart, start, stop};
 use crate::cli::shared::runtime::block_on;
@@ -160,12 +161,6 @@ async fn is_member(name: &str, global: &GlobalArgs) -> bool {
     Target::role(name).is_some() || running.find_member(name).await.is_ok()
 }
 
-/// `cluster revive` may be the first start of a service.
-pub(super) async fn revive(args: &kill::Revive, global: &GlobalArgs) -> Result<(), CliError> {
-    compose::build_deferred(args.names(), global).await?;
-    kill::revive(args, global).await
-}
-
 impl Nodes {
     fn names_or_all(&self) -> Vec<String> {
         if self.names.is_empty() {
@@ -190,11 +185,13 @@ impl Nodes {
     }
 
     async fn change(&self, change: NodeChange, global: &GlobalArgs) -> Result<(), CliError> {
-        if change == REVIVE {
-            Box::pin(compose::build_deferred(&self.names_or_all(), global)).await?;
-        }
+        let request = ChangeRequest {
+            names: self.names_or_all(),
+            change,
+            wait: self.wait.then_some(kill::DEFAULT_TIMEOUT),
+        };
 
-        kill::change_nodes(self.names_or_all(), self.wait, change, global).await
+        services::change(&request, global).await
     }
 
     async fn restart(&self, grace: Grace, global: &GlobalArgs) -> Result<(), CliError> {

@@ -6,6 +6,7 @@ use super::Nodes;
 use crate::base::error_code::ErrorCode;
 use crate::base::types::NodeId;
 use crate::cli::faults::kill;
+use crate::cli::faults::settle::wait_until_settled;
 use crate::cli::run::wait::Deadline;
 use crate::cli::shared::target::{self, RunningCluster};
 use crate::cli::shared::{CliError, GlobalArgs, out};
@@ -58,7 +59,7 @@ pub(super) async fn send_to_all(
 
     if nodes.wait {
         let limit = Deadline::new(kill::DEFAULT_TIMEOUT);
-        kill::wait_until_settled(&cluster, global, limit, false).await?;
+        wait_until_settled(&cluster, global, limit, false).await?;
     }
     Ok(())
 }

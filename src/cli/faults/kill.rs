@@ -1,6 +1,6 @@
 //! `kill` and `revive`: stop nodes and start them again, chosen by name or by role.
 //!
-//! Both commands take the same steps, in `run`. They choose the nodes, ask the control server to change each one, and
+//! Both commands take the same steps, in [`run`]. They choose the nodes, ask the control server to change each one, and
 //! print its answers. With `--wait`, they then poll the status until the cluster has settled.
 
 use std::time::Duration;
@@ -13,30 +13,19 @@ use serde::Serialize;
 use tokio::time::timeout_at;
 
 use crate::base::error_code::ErrorCode;
-use crate::base::text::join;
-use crate::base::types::{NodeId, Term};
-use crate::cli::faults::catch_up;
-use crate::cli::run::down::END_OF_PROCESSES;
-use crate::cli::run::wait::{self, Deadline};
+use crate::base::types::NodeId;
+use crate::cli::faults::settle::wait_until_settled;
+use crate::cli::faults::{catch_up, node_choice};
+use crate::cli::run::wait::Deadline;
 use crate::cli::shared::args::duration;
 use crate::cli::shared::command_line::CommandLine;
-use crate::cli::shared::target::{Peers, RunningCluster};
+use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
-use crate::client::{cluster_status, takeover};
-use crate::front::views::table;
-use crate::model::faults::target::{Resolver, Target, parse_targets};
 use crate::model::faults::{DiskDamage, Fault};
-use crate::model::wire::control::{ClusterStatus, NodeChanged, NodeRow, NodeState};
-use crate::model::wire::services::start_order;
-use crate::model::wire::store::StoreInfo;
-use crate::model::wire::subject::Subject;
-use crate::model::wire::visible::Visible;
-use crate::trials::harness::cluster_observation::ClusterObservation;
-use crate::trials::harness::condition;
+use crate::model::wire::control::{NodeChanged, NodeState};
 
 /// That of `--timeout`.
 pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
-const NO_MINORITY_LEADER: &str = "no node leads without a majority";
 
 /// Kill nodes, closing their ports and resetting their connections
 ///
@@ -80,12 +69,6 @@ pub(crate) struct Revive {
     force_voter: bool,
 }
 
-impl Revive {
-    pub(crate) fn names(&self) -> &[String] {
-        &self.nodes.names
-    }
-}
-
 #[derive(Args)]
 struct Nodes {
     /// Node names, or one of: leader, follower, minority, majority, random, all
@@ -110,12 +93,12 @@ pub(crate) enum NodeChange {
 }
 
 impl NodeChange {
-    fn kills(self) -> bool {
+    pub(crate) fn kills(self) -> bool {
         matches!(self, NodeChange::Kill(_) | NodeChange::Stop(_))
     }
 
     /// Whether roles such as `random` may select a node in this state.
-    fn is_possible(self, state: NodeState) -> bool {
+    pub(super) fn is_possible(self, state: NodeState) -> bool {
         let is_up = matches!(state, NodeState::Up | NodeState::Silent);
         match self {
             NodeChange::Kill(_) | NodeChange::Stop(_) => is_up,
@@ -126,177 +109,86 @@ impl NodeChange {
     }
 }
 
-pub(crate) async fn kill(args: &Kill, global: &GlobalArgs) -> Result<(), CliError> {
-    let damage = match (args.wipe, args.lose_unsynced) {
-        (true, _) => DiskDamage::Wipe,
-        (false, true) => DiskDamage::LoseUnsynced,
-        (false, false) => DiskDamage::None,
-    };
-    let change = match args.grace {
-        Some(grace) => NodeChange::Stop(Some(grace)),
-        None => NodeChange::Kill(damage),
-    };
-    run(&args.nodes, global, change).await?;
+/// What a command wants done, and to which nodes.
+pub(crate) struct ChangeRequest {
+    /// Names and roles.
+    pub(crate) names: Vec<String>,
+    pub(crate) change: NodeChange,
+    /// The timeout, if the command waits until the cluster has settled.
+    pub(crate) wait: Option<Duration>,
+}
 
-    if !args.wipe {
-        explain_simulated_disk(global).await;
+impl Nodes {
+    fn request(&self, change: NodeChange) -> ChangeRequest {
+        ChangeRequest {
+            names: self.names.clone(),
+            change,
+            wait: self.wait.then_some(self.timeout),
+        }
+    }
+}
+
+impl Kill {
+    pub(crate) fn request(&self) -> ChangeRequest {
+        let change = if let Some(grace) = self.grace {
+            NodeChange::Stop(Some(grace))
+        } else if self.wipe {
+            NodeChange::Kill(DiskDamage::Wipe)
+        } else if self.lose_unsynced {
+            NodeChange::Kill(DiskDamage::LoseUnsynced)
+        } else {
+            NodeChange::Kill(DiskDamage::None)
+        };
+
+        self.nodes.request(change)
+    }
+}
+
+impl Revive {
+    pub(crate) fn request(&self) -> ChangeRequest {
+        let force_voter = self.force_voter;
+        self.nodes.request(NodeChange::Revive { force_voter })
+    }
+}
+
+pub(crate) async fn run(request: &ChangeRequest, global: &GlobalArgs) -> Result<(), CliError> {
+    let running = target::find_running(global)?;
+    let changer = NodeChanger::choose(request, &running, global).await?;
+
+    let mut done = Vec::new();
+    for group in changer.groups() {
+        done.extend(changer.change_group(&group).await?);
+    }
+    changer.finish(&done).await?;
+
+    let keeps_data = request.change != NodeChange::Kill(DiskDamage::Wipe);
+    if request.change.kills() && keeps_data {
+        explain_simulated_disk(&running, global).await;
     }
     Ok(())
 }
 
 /// The course chapter says that a failed node loses what it has in memory, and `status` says "in memory".
-async fn explain_simulated_disk(global: &GlobalArgs) {
+async fn explain_simulated_disk(running: &RunningCluster, global: &GlobalArgs) {
     if global.quiet || global.json {
         return;
     }
 
-    // The kill has already printed the notes of this search.
-    let quiet = GlobalArgs {
-        quiet: true,
-        ..global.clone()
-    };
-    if let Ok(running) = target::find_running(&quiet)
-        && running.control.take_wipe_tip().await
-    {
+    if running.control.take_wipe_tip().await {
         out::warn(
-            "note: each node's disk is simulated in memory, so its data survives a kill; to lose it, use `cluster kill` with --wipe",
+            "note: each node's disk is simulated in memory, so its data survives a kill; to lose it, \
+             use `cluster kill` with --wipe",
         );
     }
 }
 
-pub(crate) async fn revive(args: &Revive, global: &GlobalArgs) -> Result<(), CliError> {
-    let force_voter = args.force_voter;
-    run(&args.nodes, global, NodeChange::Revive { force_voter }).await
-}
-
-/// Does the work of `kill` or `revive` for the commands of Docker.
-pub(crate) async fn change_nodes(
-    names: Vec<String>,
-    wait: bool,
-    change: NodeChange,
-    global: &GlobalArgs,
-) -> Result<(), CliError> {
-    let nodes = Nodes {
-        names,
-        wait,
-        timeout: DEFAULT_TIMEOUT,
-    };
-    run(&nodes, global, change).await
-}
-
-async fn run(args: &Nodes, global: &GlobalArgs, change: NodeChange) -> Result<(), CliError> {
-    let running = target::find_running(global)?;
-    let chosen = choose(args, &running, change).await?;
-
-    // The changes and the wait after them share one timeout.
-    let limit = Deadline::new(args.timeout);
-    let changer = NodeChanger::new(&running, global, change, args.wait.then_some(limit)).await?;
-
-    let awaited = if target::runs_compose(&running.state) {
-        awaited_of_services(change)
-    } else {
-        None
-    };
-
-    let known_warnings = warnings_of_start(&running, change).await;
-    let mut done = Vec::new();
-    for group in groups(&chosen, &running, change).await? {
-        let _wait = awaited.map(|awaited| out::note_wait(global, awaited));
-        done.extend(changer.change_group(&group).await?);
-    }
-
-    for warning in warnings_of_start(&running, change).await {
-        if !known_warnings.contains(&warning) {
-            out::note(global, &format!("warning: {warning}"));
-        }
-    }
-
-    // Say what the line of each node leaves out.
-    let wipes = change == NodeChange::Kill(DiskDamage::Wipe);
-    if wipes && target::runs_compose(&running.state) {
-        name_wiped_volumes(&done, &running).await?;
-    }
-    if !global.json {
-        changer.print_notes(&done)?;
-    }
-
-    // Revived nodes must also catch up, so `revive` waits for equal data.
-    let settled = if args.wait {
-        let needs_equal_data = !change.kills();
-        wait_until_settled(&running, global, limit, needs_equal_data).await
-    } else {
-        changer.await_revived(&done).await;
-        Ok(None)
-    };
-
-    // The nodes have changed even if the wait failed, so the JSON comes before that error.
-    if global.json {
-        let leader = match &settled {
-            Ok(leader) if args.wait => Some(leader),
-            _ => None,
-        };
-        let results: Vec<_> = done
-            .iter()
-            .map(|changed| Settled { changed, leader })
-            .collect();
-        out::print_json(&results)?;
-    }
-    settled.map(drop)
-}
-
-/// Says why the services of a Compose file may take long. Docker's `start` does not wait for a port.
-fn awaited_of_services(change: NodeChange) -> Option<&'static str> {
-    match change {
-        NodeChange::Revive { .. } => Some("the services to start and open their ports"),
-        NodeChange::Stop(_) => Some(END_OF_PROCESSES),
-        NodeChange::Kill(_) => None,
-    }
-}
-
-/// The start of a service can add a warning, such as that about a file which the user has changed too.
-async fn warnings_of_start(running: &RunningCluster, change: NodeChange) -> Vec<String> {
-    if change.kills() || !target::runs_compose(&running.state) {
-        return Vec::new();
-    }
-
-    let store = running.store().await.unwrap_or_default();
-    let programs = store.and_then(|store| store.programs).unwrap_or_default();
-    programs.start_warnings.unwrap_or(programs.warnings)
-}
-
-/// Returns `chosen` in the groups that change one after the other.
-async fn groups(
-    chosen: &[NodeId],
-    running: &RunningCluster,
-    change: NodeChange,
-) -> Result<Vec<Vec<NodeId>>, CliError> {
-    // The built-in nodes change one by one.
-    let store = running.store().await?;
-    if Subject::of(store.as_ref()).is_in_process() {
-        return Ok(chosen.iter().map(|node| vec![node.clone()]).collect());
-    }
-
-    // Other nodes change together, because the processes of one node may wait for those of another.
-    let only_runs = store.is_some_and(|store| store.only_runs());
-    let keeps_start_order = only_runs && !matches!(change, NodeChange::Kill(_));
-    if !keeps_start_order {
-        return Ok(vec![chosen.to_vec()]);
-    }
-
-    // A service starts after the services that it depends on, and stops before them.
-    let mut groups = start_order(chosen, &running.services().await?);
-    if change.kills() {
-        groups.reverse();
-    }
-    Ok(groups)
-}
-
 /// Asks the control server to kill or revive nodes, and prints its answers.
-struct NodeChanger<'a> {
+pub(crate) struct NodeChanger<'a> {
     running: &'a RunningCluster,
     global: &'a GlobalArgs,
     change: NodeChange,
-    /// Only with `--wait`.
+    pub(crate) chosen: Vec<NodeId>,
+    /// Only with `--wait`. The changes and the wait after them share it.
     limit: Option<Deadline>,
     /// Whether the nodes are processes, and not the built-in nodes.
     is_engine: bool,
@@ -305,12 +197,15 @@ struct NodeChanger<'a> {
 }
 
 impl<'a> NodeChanger<'a> {
-    async fn new(
+    pub(crate) async fn choose(
+        request: &ChangeRequest,
         running: &'a RunningCluster,
         global: &'a GlobalArgs,
-        change: NodeChange,
-        limit: Option<Deadline>,
     ) -> Result<NodeChanger<'a>, CliError> {
+        let change = request.change;
+        let chosen = node_choice::choose(&request.names, running, change).await?;
+        let limit = request.wait.map(Deadline::new);
+
         let is_engine = !running.subject().await?.is_in_process();
         let paused = if change.kills() {
             Vec::new()
@@ -322,14 +217,28 @@ impl<'a> NodeChanger<'a> {
             running,
             global,
             change,
+            chosen,
             limit,
             is_engine,
             paused,
         })
     }
 
+    /// Returns the chosen nodes in the groups that change one after the other. The built-in nodes change one by one.
+    /// Others change together, because the processes of one node may wait for those of another.
+    pub(crate) fn groups(&self) -> Vec<Vec<NodeId>> {
+        if self.is_engine {
+            return vec![self.chosen.clone()];
+        }
+
+        self.chosen.iter().map(|node| vec![node.clone()]).collect()
+    }
+
     /// Changes all `nodes` at the same time, and prints the answers in the order of `nodes`.
-    async fn change_group(&self, nodes: &[NodeId]) -> Result<Vec<NodeChanged>, CliError> {
+    pub(crate) async fn change_group(
+        &self,
+        nodes: &[NodeId],
+    ) -> Result<Vec<NodeChanged>, CliError> {
         let mut answers = FuturesOrdered::new();
         for node in nodes {
             answers.push_back(self.change_node(node));
@@ -374,6 +283,39 @@ impl<'a> NodeChanger<'a> {
         }
     }
 
+    /// Says what the line of each node leaves out, and waits if the command asks for that.
+    pub(crate) async fn finish(&self, done: &[NodeChanged]) -> Result<(), CliError> {
+        if !self.global.json {
+            self.print_notes(done)?;
+        }
+
+        let Some(limit) = self.limit else {
+            self.await_revived(done).await;
+            return self.print_json(done, None);
+        };
+
+        // Revived nodes must also catch up, so `revive` waits for equal data.
+        let needs_equal_data = !self.change.kills();
+        let settled = wait_until_settled(self.running, self.global, limit, needs_equal_data).await;
+
+        // The nodes have changed even if the wait failed, so the JSON comes before that error.
+        self.print_json(done, settled.as_ref().ok())?;
+        settled.map(drop)
+    }
+
+    fn print_json(
+        &self,
+        done: &[NodeChanged],
+        leader: Option<&Option<NodeId>>,
+    ) -> Result<(), CliError> {
+        if !self.global.json {
+            return Ok(());
+        }
+
+        let results = Vec::from_iter(done.iter().map(|changed| Settled { changed, leader }));
+        out::print_json(&results)
+    }
+
     /// Gives the built-in nodes that were revived a moment to catch up.
     async fn await_revived(&self, done: &[NodeChanged]) {
         let changed = done.iter().filter(|answer| answer.changed);
@@ -397,7 +339,7 @@ impl<'a> NodeChanger<'a> {
             .suggest("a fault may slow its disk, see", CommandLine::new("faults"))
     }
 
-    /// Prints the line of one node. With `--json`, `run` prints all nodes at the end instead.
+    /// Prints the line of one node. With `--json`, `finish` prints all nodes at the end instead.
     fn print_change(&self, changed: &NodeChanged) -> Result<(), CliError> {
         if self.global.json {
             return Ok(());
@@ -448,19 +390,6 @@ async fn paused_nodes(running: &RunningCluster) -> Result<Vec<NodeId>, CliError>
     Ok(paused.collect())
 }
 
-async fn name_wiped_volumes(
-    wiped: &[NodeChanged],
-    running: &RunningCluster,
-) -> Result<(), CliError> {
-    let mut services = running.services().await?;
-    services.retain(|row| wiped.iter().any(|changed| changed.node == row.id));
-
-    for volume in services.iter().flat_map(|row| &row.wiped_volumes) {
-        out::warn(&format!("removed: {volume}"));
-    }
-    Ok(())
-}
-
 #[derive(Serialize)]
 struct Settled<'a> {
     #[serde(flatten)]
@@ -490,254 +419,6 @@ fn describe(changed: &NodeChanged, change: NodeChange, is_engine: bool) -> Strin
         Some(note) => format!("{text}, but it may not vote: {note}"),
         None => text,
     }
-}
-
-/// Returns the nodes that the targets select, each of them once. An unknown name fails here, before any node is
-/// changed.
-async fn choose(
-    args: &Nodes,
-    running: &RunningCluster,
-    change: NodeChange,
-) -> Result<Vec<NodeId>, CliError> {
-    let targets = parse_targets(&args.names.join(","));
-    let mut targets = targets.map_err(|error| CliError::usage(error.to_string()))?;
-    check_targets(&targets, running, change).await?;
-
-    // Only roles need the status of the cluster.
-    let are_all_names = targets.iter().all(|target| target.node().is_some());
-    if are_all_names {
-        targets.sort();
-        targets.dedup();
-        return Ok(targets.iter().filter_map(Target::node).cloned().collect());
-    }
-
-    let status = running.status().await?;
-    if targets.contains(&Target::Leader) {
-        check_leader_exists(&status, running).await?;
-    }
-    if targets.contains(&Target::All) {
-        return Ok(select_all(&status, change));
-    }
-    resolve_roles(&targets, &status, running, change).await
-}
-
-/// Fails on an unknown name, and on a role that `revive` cannot find among dead nodes.
-async fn check_targets(
-    targets: &[Target],
-    running: &RunningCluster,
-    change: NodeChange,
-) -> Result<(), CliError> {
-    let hint = if change.kills() {
-        "or write leader, follower, random, minority, majority or all"
-    } else {
-        "or write random or all"
-    };
-    for id in targets.iter().filter_map(Target::node) {
-        let found = running.find_member(id.as_str()).await;
-        found.map_err(|error| error.hint(hint))?;
-    }
-
-    let is_role = |target: &&Target| matches!(target, Target::Leader | Target::Follower);
-    if !change.kills()
-        && let Some(role) = targets.iter().find(is_role)
-    {
-        let message = format!("dead nodes have no role, so none of them is the {role}");
-        let revive_all = CommandLine::new("revive").arg("all");
-        return Err(CliError::new(ErrorCode::NoSuchNode, message)
-            .suggest("give the node's name, or", revive_all));
-    }
-    Ok(())
-}
-
-async fn check_leader_exists(
-    status: &ClusterStatus,
-    running: &RunningCluster,
-) -> Result<(), CliError> {
-    if status.leader.is_some() {
-        return Ok(());
-    }
-
-    // If the nodes never show a role, waiting for a leader would not help.
-    running.check_api().await?;
-    let shows_roles = Visible::of(running.store().await?.as_ref()).roles;
-    if !shows_roles {
-        let nodes = join(status.nodes.iter().map(|row| &row.id), ", ");
-        let hint = format!("name a node ({nodes}), or write random");
-        return Err(CliError::new(ErrorCode::Unsupported, condition::NO_ROLES).hint(hint));
-    }
-
-    let wait = CommandLine::new("wait").arg("leader");
-    Err(CliError::new(ErrorCode::NoLeader, "there is no leader").suggest("wait for one", wait))
-}
-
-/// Returns the nodes that the target `all` selects.
-fn select_all(status: &ClusterStatus, change: NodeChange) -> Vec<NodeId> {
-    match change {
-        // This includes paused nodes and nodes that could not start.
-        NodeChange::Kill(DiskDamage::None) | NodeChange::Stop(_) => {
-            nodes_where(status, |state| state != NodeState::Killed)
-        }
-        // The disks of dead nodes are damaged, too.
-        NodeChange::Kill(_) => nodes_where(status, |_| true),
-        NodeChange::Revive { .. } => nodes_where(status, |state| change.is_possible(state)),
-    }
-}
-
-/// Returns the nodes that `targets` select, with a random choice for roles such as `follower` and `minority`.
-async fn resolve_roles(
-    targets: &[Target],
-    status: &ClusterStatus,
-    running: &RunningCluster,
-    change: NodeChange,
-) -> Result<Vec<NodeId>, CliError> {
-    let all = nodes_where(status, |_| true);
-    let candidates = nodes_where(status, |state| change.is_possible(state));
-    let seed = running.control.time_or_running().await.role_seed();
-    let services = running.store().await?.map(|store| store.beside().to_vec());
-
-    let mut resolver = Resolver::new(all, candidates, status.leader.clone(), seed)
-        .with_services(services.unwrap_or_default());
-
-    resolver.nodes(targets).map_err(|error| {
-        let message = if change.kills() {
-            error.to_string()
-        } else {
-            "no node is dead".to_owned()
-        };
-        CliError::new(ErrorCode::NoSuchNode, message)
-    })
-}
-
-fn nodes_where(status: &ClusterStatus, fits: impl Fn(NodeState) -> bool) -> Vec<NodeId> {
-    let rows = status.nodes.iter().filter(|row| fits(row.state));
-    rows.map(|row| row.id.clone()).collect()
-}
-
-/// Waits until all running nodes follow one leader that stays; with `equal`, also until they have the same data. If the
-/// running nodes are no majority and the mode needs one, waits until none of them leads. Returns the leader.
-pub(crate) async fn wait_until_settled(
-    running: &RunningCluster,
-    global: &GlobalArgs,
-    limit: Deadline,
-    equal: bool,
-) -> Result<Option<NodeId>, CliError> {
-    let first = running.status().await?;
-    let store = running.store().await?;
-    let store = store.as_ref();
-
-    let unmet = async |status: &ClusterStatus| {
-        let unmet = match store {
-            Some(store) => unmet_engine_condition(status, store, equal, global).await?,
-            None => unmet_condition(status, equal),
-        };
-        Ok(unmet.map(str::to_owned))
-    };
-    let status = match wait::poll_until(first, global, &Peers::default(), limit, unmet).await {
-        Err(error) if error.is_time_stopped() => {
-            return Err(error.context("the change was made, but --wait has failed"));
-        }
-        polled => polled?,
-    };
-
-    let observed = ClusterObservation::of(&status, store);
-    let leader = observed.settled_leader();
-
-    if !global.json {
-        if let Some(gone) = &status.lost.gone {
-            let note = table::gone_entries_with(gone, &|command| global.format(command));
-            out::note(global, &note);
-        }
-
-        let leader = leader.map(|leader| (&leader.id, leader.term));
-        out::print(&describe_settled(&status, leader, Visible::of(store)))?;
-    }
-    Ok(leader.map(|leader| leader.id.clone()))
-}
-
-/// Says which node leads a settled cluster, or why none does.
-fn describe_settled(
-    status: &ClusterStatus,
-    leader: Option<(&NodeId, Term)>,
-    visible: Visible,
-) -> String {
-    let ClusterStatus { up, total, .. } = status;
-    match leader {
-        Some(_) if visible.sites => table::site_leaders(status),
-        Some((leader, term)) => visible.leads(leader, term),
-        None if *up == 0 => "no node is up".to_owned(),
-        None if !visible.roles || status.leader.is_some() => {
-            format!("{up} of {total} nodes are up")
-        }
-        None => format!("no leader: only {up} of {total} nodes are up, which is no majority"),
-    }
-}
-
-/// Returns the first condition of a settled cluster that does not hold.
-fn unmet_condition(status: &ClusterStatus, equal: bool) -> Option<&'static str> {
-    if status.up == 0 {
-        return None;
-    }
-
-    // A minority elects no leader, so it has settled once its old leader has stepped down.
-    let has_majority = 2 * status.up > status.total;
-    if cluster_status::needs_majority_to_lead(status) && !has_majority {
-        return status.leader.is_some().then_some(NO_MINORITY_LEADER);
-    }
-
-    let observed = ClusterObservation::from(status);
-    if observed.settled_leader().is_none() {
-        Some(condition::ONE_LEADER)
-    } else if takeover::successor(status).is_some() {
-        Some(condition::HIGHEST_ID_LEADS)
-    } else if equal && !observed.has_equal_logs() {
-        Some(condition::EQUAL_DATA)
-    } else if equal && cluster_status::is_any_catching_up(status) {
-        Some("all nodes that lost their disks have caught up")
-    } else {
-        None
-    }
-}
-
-/// The same for an engine, whose processes take a while to answer after their start.
-async fn unmet_engine_condition(
-    status: &ClusterStatus,
-    store: &StoreInfo,
-    equal: bool,
-    global: &GlobalArgs,
-) -> Result<Option<&'static str>, CliError> {
-    let is_starting = |row: &NodeRow| {
-        let has_ended = row.crash.is_some() || row.cannot_start.is_some();
-        matches!(row.state, NodeState::Down | NodeState::Silent) && !has_ended
-    };
-    if status.nodes.iter().any(is_starting) {
-        return Ok(Some("all running nodes answer"));
-    }
-
-    // Without a majority, do not wait for a new leader. In a linearizable store, wait until the old one steps down.
-    let has_sites = store.subject().has_sites();
-    let has_majority = 2 * status.up > status.total;
-    if status.up == 0 || (!has_majority && !has_sites) {
-        let steps_down = store.promise.linearizable && status.leader.is_some();
-        return Ok(steps_down.then_some(NO_MINORITY_LEADER));
-    }
-
-    if !ClusterObservation::of(status, Some(store)).agrees_on_leader() {
-        return Ok(Some(if has_sites {
-            condition::SITE_LEADERS
-        } else {
-            condition::ONE_LEADER
-        }));
-    }
-
-    // Comparing the data requires a client for the store.
-    if !equal || store.client().is_none() {
-        return Ok(None);
-    }
-    let is_equal = wait::has_equal_data(status, Some(store), global).await?;
-    if is_equal.is_none() {
-        out::note(global, &format!("note: {}", condition::NOT_COMPARED));
-    }
-    Ok((is_equal == Some(false)).then_some(condition::EQUAL_DATA))
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use crate::base::text::join;
 use crate::base::types::NodeId;
 use crate::cli::docker::{Change, Nodes, ps};
 use crate::cli::faults::kill;
+use crate::cli::faults::settle::wait_until_settled;
 use crate::cli::run::wait::Deadline;
 use crate::cli::run::{turn, watch};
 use crate::cli::shared::target::RunningCluster;
@@ -344,7 +345,7 @@ impl Project {
     ) -> Result<(), CliError> {
         if is_wanted {
             let limit = Deadline::new(kill::DEFAULT_TIMEOUT);
-            kill::wait_until_settled(cluster, &self.global, limit, true).await?;
+            wait_until_settled(cluster, &self.global, limit, true).await?;
         }
         Ok(())
     }
