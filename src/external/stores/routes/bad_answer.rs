@@ -12,10 +12,16 @@ use crate::stores::{BadAnswer, Badness};
 impl RoutesClient {
     /// Returns `None` for a status such as 500 or 429, which may or may not pass with time.
     fn badness(&self, answer: &Answer, key: &Key) -> Option<Badness> {
+        if self.routes.is_not_done(answer, key) {
+            return Some(Badness::Temporary);
+        }
+
         match answer.status.as_u16() {
-            _ if self.routes.is_not_done(answer, key) => Some(Badness::Temporary),
+            // The node redirects the client, or is unavailable.
             301 | 302 | 307 | 308 | 503 => Some(Badness::Temporary),
+            // The request is pending, has timed out, conflicts with another, or has come too early or too often.
             202 | 408 | 409 | 421 | 423 | 425 | 429 => None,
+            // The chapter's contract forbids the rest. With a user's routes, the mistake may also be in the file.
             200..=299 | 400..=499 | 501 if self.routes.is_chapter => Some(Badness::Wrong),
             200..=299 | 400..=499 | 501 => Some(Badness::Suspect),
             _ => None,

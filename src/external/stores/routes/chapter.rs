@@ -1,6 +1,6 @@
 //! What the chapter's contract offers beyond its routes: a node lists its keys, and need not decode a path.
 
-use reqwest::{Method, StatusCode};
+use reqwest::StatusCode;
 
 use super::RoutesClient;
 use super::answer::Answer;
@@ -14,67 +14,92 @@ use crate::stores::bytes::to_stored;
 use crate::stores::{Page, RawEntry, Scan, StoreClient};
 
 /// A page of a scan ends after this many values or bytes.
-const PAGE: (usize, usize) = (500, 4 << 20);
+const PAGE_VALUES: usize = 500;
+const PAGE_BYTES: usize = 4 << 20;
+
+/// `curl` sends these characters of a path as they are.
+const PLAIN_CHARACTERS: &str = "/.:@,=+!$&'()*";
 
 impl RoutesClient {
     /// Returns the leader that `answer` names by its id or by an address.
     pub(super) fn chapter_leader(&self, answer: &Answer) -> Option<NodeId> {
         let name = answer.leader()?;
+
         // A program may know its machine by any name, so the port decides.
-        let at_address = name.rsplit_once(':').and_then(|(_, port)| {
-            let named = |name: &str| self.transport.named(name);
-            named(&format!(":{port}")).or_else(|| named(&name))
-        });
-        at_address.or_else(|| name.parse().ok())
+        if let Some((_, port)) = name.rsplit_once(':') {
+            let by_port = self.transport.named(&format!(":{port}"));
+            if let Some(node) = by_port.or_else(|| self.transport.named(&name)) {
+                return Some(node);
+            }
+        }
+        name.parse().ok()
     }
 
-    /// A program that does not decode paths lists `a b` as `a%20b`, and repeats that spelling when asked for it.
+    /// Returns the key that a client has written, for one that `node` lists.
+    ///
+    /// A program that does not decode paths lists `a b` as `a%20b`. But a client may also have written `a%20b`. A read
+    /// of the path `/key/a%20b` tells the two apart: only a program that does not decode finds it, and repeats that
+    /// spelling.
     async fn written_as(&self, node: &NodeId, listed: Key) -> Result<Key, RequestError> {
         let path = format!("/key/{}", listed.as_str());
-        let Some(decoded) = decode(&path).ok().filter(|key| *key != listed) else {
-            return Ok(listed);
+        let decoded = match decode(&path) {
+            Ok(decoded) if decoded != listed => decoded,
+            _ => return Ok(listed),
         };
-        let request = Request {
-            method: Method::GET,
-            path,
-            body: None,
-        };
-        let answer = self.transport.send(node, &request).await?;
-        let is_raw =
+
+        let answer = self.transport.send(node, &Request::get(path)).await?;
+        let is_undecoded =
             answer.status == StatusCode::OK && answer.field("key") != Some(decoded.clone());
-        Ok(if is_raw { decoded } else { listed })
+        Ok(if is_undecoded { decoded } else { listed })
     }
 
+    /// Returns the keys that `scan` has yet to visit, sorted.
     async fn keys(&self, node: &NodeId, scan: &Scan) -> Result<Vec<Key>, RequestError> {
-        let unlisted = || RequestError::Unavailable("its status has no list `keys`".to_owned());
+        let Some(listed_keys) = self.status(node).await?.keys else {
+            let why = "its status has no list `keys`".to_owned();
+            return Err(RequestError::Unavailable(why));
+        };
+
         let mut keys = Vec::new();
-        for listed in self.status(node).await?.keys.ok_or_else(unlisted)? {
-            keys.push(self.written_as(node, listed).await?);
+        for listed in listed_keys {
+            let key = self.written_as(node, listed).await?;
+
+            let cursor = scan.cursor.as_deref();
+            let is_unvisited = cursor.is_none_or(|last| key.as_str() > last);
+            if is_unvisited && key.as_str().as_bytes().starts_with(&scan.prefix) {
+                keys.push(key);
+            }
         }
-        keys.retain(|key| {
-            key.as_str().as_bytes().starts_with(&scan.prefix)
-                && Some(key.as_str()) > scan.cursor.as_deref()
-        });
+
         keys.sort();
         Ok(keys)
     }
 
     pub(super) async fn page(&self, node: &NodeId, scan: &Scan) -> Result<Page, RequestError> {
-        let (mut page, mut bytes) = (Page::default(), 0);
-        for key in self.keys(node, scan).await? {
-            let value = if scan.keys_only {
-                Vec::new()
-            } else if let Some((value, _)) = self.get(node, &key, Consistency::Local).await? {
-                to_stored(&value)
-            } else {
+        let keys = self.keys(node, scan).await?;
+        let entry = |key: &Key, value| RawEntry {
+            key: key.as_str().into(),
+            value,
+        };
+
+        let mut page = Page::default();
+        if scan.keys_only {
+            page.entries = keys.iter().map(|key| entry(key, Vec::new())).collect();
+            return Ok(page);
+        }
+
+        let mut bytes = 0;
+        for key in keys {
+            // A client may have deleted the key meanwhile.
+            let Some((value, _)) = self.get(node, &key, Consistency::Local).await? else {
                 continue;
             };
+
+            let value = to_stored(&value);
             bytes += value.len();
-            page.entries.push(RawEntry {
-                key: key.as_str().into(),
-                value,
-            });
-            if !scan.keys_only && (page.entries.len() == PAGE.0 || bytes > PAGE.1) {
+            page.entries.push(entry(&key, value));
+
+            if page.entries.len() == PAGE_VALUES || bytes > PAGE_BYTES {
                 page.next = Some(key.as_str().to_owned());
                 break;
             }
@@ -85,16 +110,15 @@ impl RoutesClient {
 
 /// Encodes only what `curl` users must encode too, because the chapter's programs do not decode.
 pub(super) fn key_path(key: &Key) -> String {
+    // The HTTP client would resolve `a/../b` to `b`, so the slashes of such a key stay encoded.
+    let mut segments = key.as_str().split('/');
+    let has_dot_segment = segments.any(|segment| matches!(segment, "." | ".."));
+
     let mut path = encode_key(key);
-    let has_dot_segment = key
-        .as_str()
-        .split('/')
-        .any(|segment| matches!(segment, "." | ".."));
-    for plain in "/.:@,=+!$&'()*"
-        .chars()
-        .filter(|plain| *plain != '/' || !has_dot_segment)
-    {
-        path = path.replace(&format!("%{:02X}", plain as u8), &plain.to_string());
+    for plain in PLAIN_CHARACTERS.chars() {
+        if plain != '/' || !has_dot_segment {
+            path = path.replace(&format!("%{:02X}", plain as u8), &plain.to_string());
+        }
     }
     format!("/key/{path}")
 }

@@ -1,72 +1,178 @@
-//! Decides by a user's routes what the answer to a read or a write means. In doubt, it means nothing.
+//! Decides by a user's routes what the answer to a read or a write means. In doubt, a read has failed, and the outcome
+//! of a write is unknown. Neither can make the checker report a bug that the store does not have.
+//!
+//! An absent key needs extra care. Under faults, a store may answer `404 leader not found`, which fits `absent = [404]`
+//! as well as `404 key not found` does. So the trial records the [`Wording`] of answers for keys that are known to be
+//! absent, and afterwards only such a wording counts.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
+use reqwest::StatusCode;
 use serde_json::json;
 
 use super::answer::Answer;
-use super::description::{Lined, Routes};
-use super::pattern::Pattern;
+use super::description::{Pointer, Routes, Wording};
 use super::request::Values;
 use crate::base::text::without_line_ending;
 use crate::base::value::{Key, Value};
 use crate::client::data::{RequestError, WriteOutcome};
+use crate::stores::WriteResult;
 
-/// A 2xx with one of these is no success, unless `done` says so.
-const FAILURES: [(&str, &str); 5] = [
+/// Pairs of a pointer and a word. A 2xx that has the word there is no success, unless `done` says so.
+const SIGNS_OF_FAILURE: [(&str, &str); 5] = [
     ("/success", "false"),
     ("/ok", "false"),
     ("/status", "error"),
     ("/status", "fail"),
     ("/status", "timeout"),
 ];
+/// What programs put at `/error` if there is none.
+const NO_ERROR: [&str; 4] = ["null", "false", "\"\"", "0"];
 /// Where JSON explains a failure.
-const COMPLAINTS: [&str; 4] = ["/error", "/message", "/detail", "/reason"];
+const EXPLANATIONS: [&str; 4] = ["/error", "/message", "/detail", "/reason"];
 
+/// These statuses alone mark an absent key well enough.
+const ABSENCE_STATUSES: [u16; 3] = [204, 404, 410];
 /// A longer answer is a page, which may differ from request to request.
 const MAX_SUGGESTED_BYTES: usize = 80;
 
-/// Returns `None` if the file has no such list.
-fn matches(list: &Option<Lined<Vec<Pattern>>>, answer: &Answer, key: &Key) -> Option<bool> {
-    let mut patterns = list.as_ref()?.it.iter();
-    Some(patterns.any(|pattern| pattern.matches(answer, key.as_str())))
-}
-
-fn looks_successful(answer: &Answer) -> bool {
-    let at = |pointer| answer.at(pointer, "");
-    let has_error =
-        at("/error").is_some_and(|it| !["null", "false", "\"\"", "0"].contains(&it.as_str()));
-    let has =
-        |(pointer, word)| at(pointer).is_some_and(|it| it.as_str().to_lowercase().contains(word));
-    // A 202 promises only that the store will try.
-    answer.status.is_success()
-        && answer.status != 202
-        && !has_error
-        && !FAILURES.into_iter().any(has)
-}
-
-fn words(text: &str) -> BTreeSet<String> {
-    let all = text.split(|c: char| !c.is_alphanumeric());
-    // A word with a digit is an id, a time or a key.
-    let plain = all.filter(|word| !word.is_empty() && word.chars().all(char::is_alphabetic));
-    plain.map(str::to_lowercase).collect()
-}
-
-/// Returns the words in which an answer reports a failure.
-fn complaint(answer: &Answer) -> BTreeSet<String> {
-    if answer.at("", "").is_none() {
-        return words(&answer.text);
-    }
-    let texts = COMPLAINTS.iter().filter_map(|it| answer.at(it, ""));
-    let mut all = BTreeSet::from_iter(texts.flat_map(|it| words(it.as_str())));
-    all.extend((!looks_successful(answer)).then(|| answer.status.as_str().to_owned()));
-    all
-}
-
 impl Routes {
+    pub(super) fn write_outcome(&self, answer: &Answer, key: &Key) -> WriteResult {
+        if self.is_not_done(answer, key) {
+            return Err(RequestError::Unavailable(answer.summary()));
+        }
+
+        let is_done = match &self.done {
+            Some(done) => done.matches(answer, key),
+            None => looks_successful(answer),
+        };
+        if !is_done {
+            return Err(RequestError::OutcomeUnknown(answer.summary()));
+        }
+
+        Ok(WriteOutcome::Applied {
+            body: String::new(),
+            version: None,
+        })
+    }
+
+    /// Like [`write_outcome`](Self::write_outcome), but an error may also say that the key does not exist.
+    pub(super) fn delete_outcome(&self, answer: &Answer, key: &Key) -> WriteResult {
+        match self.write_outcome(answer, key) {
+            Err(RequestError::OutcomeUnknown(_))
+                if !answer.status.is_success() && self.is_absent(answer, key) =>
+            {
+                Ok(WriteOutcome::NoSuchKey)
+            }
+            outcome => outcome,
+        }
+    }
+
+    pub(super) fn is_not_done(&self, answer: &Answer, key: &Key) -> bool {
+        let not_done = self.not_done.as_ref();
+        not_done.is_some_and(|list| list.matches(answer, key))
+    }
+
+    /// Reads the answer to a read. `Ok(None)` is an absent key.
+    pub(super) fn value(&self, answer: &Answer, key: &Key) -> Result<Option<Value>, RequestError> {
+        if self.refuses_read(answer, key) {
+            return Err(failed_read(answer, ""));
+        }
+
+        if self.is_absent(answer, key) {
+            return Ok(None);
+        }
+        if self.looks_absent(answer, key) {
+            let defect = ", in other words than for an absent key at its start";
+            return Err(failed_read(answer, defect));
+        }
+
+        if !answer.status.is_success() {
+            return Err(failed_read(answer, ""));
+        }
+        if !looks_successful(answer) {
+            return Err(failed_read(answer, ", which looks like a failure"));
+        }
+
+        self.extract_value(answer, key).map(Some)
+    }
+
+    /// `not-done` also applies to reads, except for a bare 404. That means a follower that has no route for writes.
+    fn refuses_read(&self, answer: &Answer, key: &Key) -> bool {
+        let mut patterns = self.not_done.iter().flat_map(|list| &list.patterns);
+        patterns.any(|pattern| {
+            !pattern.is_only(StatusCode::NOT_FOUND) && pattern.matches(answer, key.as_str())
+        })
+    }
+
+    fn extract_value(&self, answer: &Answer, key: &Key) -> Result<Value, RequestError> {
+        let Some(pointer) = &self.value else {
+            return self.decode_text(without_line_ending(&answer.text), answer, key);
+        };
+
+        let json = answer
+            .at_key(&pointer.path, key.as_str())
+            .filter(|json| json.as_str() != "null")
+            .ok_or_else(|| failed_read(answer, &format!(", with nothing at {}", pointer.path)))?;
+
+        // A store that gets the number 7 inside a text returns the string "7". One that gets JSON returns the same
+        // JSON.
+        let stores_json =
+            self.values == Values::Json && self.around.is_none() && self.put.sends_json();
+        match serde_json::from_str::<String>(json.as_str()) {
+            Ok(text) if !stores_json => self.decode_text(&text, answer, key),
+            _ => Ok(json),
+        }
+    }
+
+    /// Undoes `around` and `values` in a `text` of the answer.
+    fn decode_text(&self, text: &str, answer: &Answer, key: &Key) -> Result<Value, RequestError> {
+        let inner = match &self.around {
+            Some(around) => around
+                .strip(text, key)
+                .ok_or_else(|| failed_read(answer, ", which does not fit `around`"))?,
+            None => text,
+        };
+
+        let value = self.values.value(inner);
+        value.ok_or_else(|| failed_read(answer, ", whose value is no text in base64"))
+    }
+
+    /// Whether the answer fits `absent`, whatever its wording.
     pub(super) fn looks_absent(&self, answer: &Answer, key: &Key) -> bool {
-        matches(&self.absent, answer, key).unwrap_or(answer.status == 404)
+        match &self.absent {
+            Some(absent) => absent.matches(answer, key),
+            None => answer.status == StatusCode::NOT_FOUND,
+        }
+    }
+
+    /// Records the wording of an answer for a key that is known to be absent.
+    pub(super) fn learn_absence(&self, answer: &Answer) {
+        self.absences.lock().insert(wording(answer));
+    }
+
+    fn is_absent(&self, answer: &Answer, key: &Key) -> bool {
+        if !self.looks_absent(answer, key) {
+            return false;
+        }
+
+        // The trial runs without faults, and has yet to learn the wordings.
+        !self.is_tried.load(Ordering::Relaxed) || self.is_worded_like_absence(answer, key)
+    }
+
+    fn is_worded_like_absence(&self, answer: &Answer, key: &Key) -> bool {
+        let wording = wording(answer);
+        if wording.is_empty() {
+            return true;
+        }
+
+        // An answer may quote the key, so the words of the key may differ.
+        let key_words = words(key.as_str());
+        self.absences.lock().iter().any(|known| {
+            let mut differences = known.symmetric_difference(&wording);
+            differences.all(|word| key_words.contains(word))
+        })
     }
 
     /// Returns an entry for `absent` that fits `answer`, unless the file has one, or nothing in it marks an absence.
@@ -76,125 +182,86 @@ impl Routes {
         }
 
         let status = answer.status.as_u16();
-        if [204, 404, 410].contains(&status) {
+        if ABSENCE_STATUSES.contains(&status) {
             return Some(status.to_string());
         }
 
-        // A string in JSON is also one in TOML.
-        let is_json = answer.at("", "").is_some();
-        if let Some(pointer) = &self.value
-            && is_json
-            && answer.status.is_success()
-        {
-            let place = json!(pointer.it);
-            let found = answer.at(&pointer.it, key.as_str());
-            return match found.as_ref().map(Value::as_str) {
-                None | Some("null") => Some(format!("{{ status = {status}, missing = {place} }}")),
-                Some(other) if other.starts_with('{') || other.contains(key.as_str()) => None,
-                Some(other) => Some(format!("{{ status = {status}, {place} = {other} }}")),
-            };
-        }
-
-        // The entry must fit each key.
-        let parts = answer.text.split(key.as_str()).map(str::trim);
-        let text = parts.max_by_key(|part| part.len())?;
-        let is_usable = (1..=MAX_SUGGESTED_BYTES).contains(&text.len());
-        is_usable.then(|| format!("{{ status = {status}, contains = {} }}", json!(text)))
-    }
-
-    /// Notes how the store speaks of a key that is known to be absent.
-    pub(super) fn learn_absence(&self, answer: &Answer) {
-        self.absences.lock().insert(complaint(answer));
-    }
-
-    /// Under faults, a failure such as "leader not found" may look like an absent key, but it has other words.
-    fn is_absent(&self, answer: &Answer, key: &Key) -> bool {
-        let is_known = || {
-            let (said, of_key) = (complaint(answer), words(key.as_str()));
-            let is_same = |known: &BTreeSet<_>| {
-                known
-                    .symmetric_difference(&said)
-                    .all(|it| of_key.contains(it))
-            };
-            said.is_empty() || self.absences.lock().iter().any(is_same)
-        };
-        self.looks_absent(answer, key) && (!self.is_tried.load(Ordering::Relaxed) || is_known())
-    }
-
-    pub(super) fn is_not_done(&self, answer: &Answer, key: &Key) -> bool {
-        matches(&self.not_done, answer, key) == Some(true)
-    }
-
-    pub(super) fn outcome(
-        &self,
-        answer: &Answer,
-        key: &Key,
-        is_delete: bool,
-    ) -> Result<WriteOutcome, RequestError> {
-        let why = || answer.answered(&answer.quoted());
-        if self.is_not_done(answer, key) {
-            Err(RequestError::Unavailable(why()))
-        } else if matches(&self.done, answer, key).unwrap_or_else(|| looks_successful(answer)) {
-            Ok(WriteOutcome::Applied {
-                body: String::new(),
-                version: None,
-            })
-        } else if is_delete && !answer.status.is_success() && self.is_absent(answer, key) {
-            Ok(WriteOutcome::NoSuchKey)
-        } else {
-            Err(RequestError::OutcomeUnknown(why()))
-        }
-    }
-
-    pub(super) fn value(&self, answer: &Answer, key: &Key) -> Result<Option<Value>, RequestError> {
-        let refused =
-            |defect: &str| RequestError::Unavailable(answer.answered(&answer.quoted()) + defect);
-        // A bare 404 in `not-done` means a follower that has no route for writes.
-        let refusals = self.not_done.iter().flat_map(|list| &list.it);
-        let mut refusals = refusals.filter(|pattern| !pattern.is_only(404));
-        if refusals.any(|pattern| pattern.matches(answer, key.as_str())) {
-            return Err(refused(""));
-        } else if self.is_absent(answer, key) {
-            return Ok(None);
-        } else if self.looks_absent(answer, key) {
-            return Err(refused(
-                ", in other words than for an absent key at its start",
-            ));
-        } else if !looks_successful(answer) {
-            let is_unclear = answer.status.is_success();
-            return Err(refused(if is_unclear {
-                ", which looks like a failure"
-            } else {
-                ""
-            }));
-        }
-        let text = match &self.value {
-            None => without_line_ending(&answer.text).to_owned(),
-            Some(pointer) => {
-                let found = answer.at(&pointer.it, key.as_str());
-                let found = found.filter(|it| it.as_str() != "null");
-                let found =
-                    found.ok_or_else(|| refused(&format!(", with nothing at {}", pointer.it)))?;
-                let is_json =
-                    self.values == Values::Json && self.around.is_none() && self.put.sends_json();
-                match serde_json::from_str(found.as_str()) {
-                    Ok(text) if !is_json => text,
-                    _ => return Ok(Some(found)),
-                }
+        let condition = match &self.value {
+            Some(pointer) if answer.is_json() && answer.status.is_success() => {
+                condition_on_value(answer, pointer, key)?
             }
+            _ => condition_on_text(answer, key)?,
         };
-        let inner = match &self.around {
-            None => Some(text.as_str()),
-            Some((before, after)) => {
-                let [before, after] = [before, after].map(|it| it.replace("{{key}}", key.as_str()));
-                text.strip_prefix(&before)
-                    .and_then(|rest| rest.strip_suffix(&after))
-            }
-        };
-        let inner = inner.ok_or_else(|| refused(", which does not fit `around`"))?;
-        let value = self.values.value(inner);
-        value
-            .map(Some)
-            .ok_or_else(|| refused(", whose value is no text in base64"))
+        Some(format!("{{ status = {status}, {condition} }}"))
     }
+}
+
+/// Returns a condition such as `missing = "/value"` or `"/value" = false`.
+fn condition_on_value(answer: &Answer, pointer: &Pointer, key: &Key) -> Option<String> {
+    // A string in JSON is also one in TOML.
+    let place = json!(pointer.path);
+    let found = answer.at_key(&pointer.path, key.as_str());
+
+    match found.as_ref().map(Value::as_str) {
+        None | Some("null") => Some(format!("missing = {place}")),
+        Some(other) if other.starts_with('{') || other.contains(key.as_str()) => None,
+        Some(other) => Some(format!("{place} = {other}")),
+    }
+}
+
+/// Returns a condition such as `contains = "not found"`. It must fit each key, so it takes the longest text without
+/// one.
+fn condition_on_text(answer: &Answer, key: &Key) -> Option<String> {
+    let parts = answer.text.split(key.as_str()).map(str::trim);
+    let text = parts.max_by_key(|part| part.len())?;
+
+    if text.is_empty() || text.len() > MAX_SUGGESTED_BYTES {
+        return None;
+    }
+    Some(format!("contains = {}", json!(text)))
+}
+
+fn failed_read(answer: &Answer, defect: &str) -> RequestError {
+    RequestError::Unavailable(answer.summary() + defect)
+}
+
+/// Whether the answer is a 2xx that reports no failure in its JSON.
+fn looks_successful(answer: &Answer) -> bool {
+    // A 202 promises only that the store will try.
+    if !answer.status.is_success() || answer.status == StatusCode::ACCEPTED {
+        return false;
+    }
+
+    let error = answer.at("/error");
+    if error.is_some_and(|error| !NO_ERROR.contains(&error.as_str())) {
+        return false;
+    }
+
+    !SIGNS_OF_FAILURE.into_iter().any(|(pointer, word)| {
+        let json = answer.at(pointer);
+        json.is_some_and(|json| json.as_str().to_lowercase().contains(word))
+    })
+}
+
+/// Returns the words of a plain text. Of JSON, returns those of its explanations, and the status of a failure.
+fn wording(answer: &Answer) -> Wording {
+    if !answer.is_json() {
+        return words(&answer.text);
+    }
+
+    let mut wording = Wording::new();
+    for explanation in EXPLANATIONS.iter().filter_map(|pointer| answer.at(pointer)) {
+        wording.extend(words(explanation.as_str()));
+    }
+    if !looks_successful(answer) {
+        wording.insert(answer.status.as_str().to_owned());
+    }
+    wording
+}
+
+fn words(text: &str) -> BTreeSet<String> {
+    let all = text.split(|character: char| !character.is_alphanumeric());
+    // A word with a digit is an id, a time or a key.
+    let plain = all.filter(|word| !word.is_empty() && word.chars().all(char::is_alphabetic));
+    plain.map(str::to_lowercase).collect()
 }

@@ -1,25 +1,34 @@
 //! The store client for programs that speak HTTP. [`Routes`] say which requests it sends and what the answers mean.
 //!
-//! Without a file, they are those of the course chapter, whose contract reads the answers more strictly (`answer`).
-//! A user's description may be wrong, so `trial` tries it before any fault.
+//! ```text
+//! file ─▶ description ─▶ request ─▶ transport ─▶ answer ─▶ meaning (reads and writes), roles (status)
+//! ```
+//!
+//! Without a file, the routes are those of the course chapter. Its contract is stricter than a file can say, so
+//! `chapter_answer` reads the answers then, and `chapter` lists the keys. A user's file may be wrong, so `trial` tries
+//! it before any fault.
 
 mod answer;
-mod attempts;
 mod bad_answer;
 mod chapter;
+mod chapter_answer;
 mod description;
+mod exchange;
+mod file;
 mod meaning;
-mod no_write;
 mod pattern;
 mod recognition;
 mod request;
 mod roles;
+mod setup;
 #[cfg(test)]
 mod tests;
 mod transport;
 mod trial;
 
 use std::sync::Arc;
+
+use reqwest::StatusCode;
 
 use crate::base::event::event_text::Lang;
 use crate::base::sync::Mutex;
@@ -37,17 +46,17 @@ use crate::stores::{
 
 use RequestError::{OutcomeUnknown, Unavailable, UnexpectedResponse};
 use answer::Answer;
-pub(crate) use attempts::TrialError;
 pub(crate) use description::{CHAPTER, Routes};
 use request::{Request, Route, Values};
-use roles::Roles;
+use roles::Leaders;
 pub(crate) use transport::HttpNode;
 use transport::Transport;
+pub(crate) use trial::TrialError;
 
 pub(crate) struct RoutesClient {
     routes: Arc<Routes>,
     transport: Transport,
-    roles: Roles,
+    leaders: Mutex<Leaders>,
     /// Whether the nodes follow the contract `raft`.
     is_raft: bool,
     bad_answer: Mutex<Option<BadAnswer>>,
@@ -61,7 +70,7 @@ impl RoutesClient {
     ) -> Result<RoutesClient, String> {
         Ok(RoutesClient {
             transport: Transport::new(nodes, routes.headers.clone())?,
-            roles: Roles::default(),
+            leaders: Mutex::default(),
             routes,
             is_raft,
             bad_answer: Mutex::default(),
@@ -74,10 +83,12 @@ impl RoutesClient {
         self
     }
 
+    /// The chapter's contract has no redirects.
     async fn send(&self, node: &NodeId, request: &Request) -> Result<Answer, RequestError> {
-        match self.routes.is_chapter {
-            true => self.transport.send(node, request).await,
-            false => self.transport.send_and_follow(node, request).await,
+        if self.routes.is_chapter {
+            self.transport.send(node, request).await
+        } else {
+            self.transport.send_and_follow(node, request).await
         }
     }
 
@@ -87,15 +98,23 @@ impl RoutesClient {
         key: &Key,
         value: Option<&Value>,
     ) -> Result<Request, RequestError> {
-        let values = self.routes.values;
-        let text = |name: &str| match value.filter(|_| name == "value") {
-            Some(value) => Ok(values.text(value)),
-            None if self.routes.is_chapter => Ok("key".to_owned()),
-            None => Ok(key.as_str().to_owned()),
+        // The chapter spells keys in its own way, so its route gets a placeholder, and its path is replaced below.
+        let is_chapter = self.routes.is_chapter;
+        let key_text = if is_chapter { "key" } else { key.as_str() };
+
+        let variable = |name: &str| match (name, value) {
+            ("value", Some(value)) => Ok(self.routes.values.text(value)),
+            _ => Ok(key_text.to_owned()),
         };
-        let request = route.fill(&text, value.filter(|_| values == Values::Json));
-        let mut request = request.map_err(|why| Unavailable(format!("the routes {why}")))?;
-        if self.routes.is_chapter && request.path.starts_with("/key/") {
+        let json = match self.routes.values {
+            Values::Json => value,
+            Values::String | Values::Base64 => None,
+        };
+        let mut request = route
+            .fill(&variable, json)
+            .map_err(|why| Unavailable(format!("the routes {why}")))?;
+
+        if is_chapter && request.path.starts_with("/key/") {
             request.path = chapter::key_path(key);
         }
         Ok(request)
@@ -111,42 +130,35 @@ impl RoutesClient {
         };
         let request = self.request(route, &Key::new(""), None)?;
         let answer = self.transport.send(node, &request).await?;
-        match self.routes.is_chapter {
-            true => Ok(answer.node_status(node, self.chapter_leader(&answer))),
-            false => self.read_status(node, &answer).map(Ok),
+
+        if self.routes.is_chapter {
+            Ok(answer.node_status(node, self.chapter_leader(&answer)))
+        } else {
+            self.read_status(node, &answer).map(Ok)
         }
     }
 
     async fn status(&self, node: &NodeId) -> Result<NodeStatus, RequestError> {
         let status = self.examine(node).await?;
-        status.map_err(|it| UnexpectedResponse(it.describe(self.transport.lang)))
+        status.map_err(|failure| UnexpectedResponse(failure.describe(self.transport.lang)))
     }
 
     /// Without a `value`, deletes the key.
-    async fn write(
-        &self,
-        node: &NodeId,
-        key: &Key,
-        value: Option<&Value>,
-    ) -> Result<WriteOutcome, RequestError> {
-        let route = match value {
-            Some(_) => Some(&self.routes.put),
-            None => self.routes.delete.as_ref(),
-        };
-        let Some(route) = route else {
-            return Ok(WriteOutcome::Rejected(
-                501,
-                "the routes have no [delete]".to_owned(),
-            ));
+    async fn write(&self, node: &NodeId, key: &Key, value: Option<&Value>) -> WriteResult {
+        let route = match (value, &self.routes.delete) {
+            (Some(_), _) => &self.routes.put,
+            (None, Some(delete)) => delete,
+            (None, None) => {
+                let why = "the routes have no [delete]".to_owned();
+                return Ok(WriteOutcome::Rejected(501, why));
+            }
         };
         let request = self.request(route, key, value)?;
         let answer = self.send(node, &request).await?;
-        let outcome = if !self.routes.is_chapter {
-            self.routes.outcome(&answer, key, value.is_none())
-        } else if value.is_none() && answer.status == reqwest::StatusCode::NOT_FOUND {
-            Ok(WriteOutcome::NoSuchKey)
-        } else {
-            answer.outcome(self.chapter_leader(&answer), self.is_raft)
+
+        let outcome = match value {
+            Some(_) => self.write_outcome(&answer, key),
+            None => self.delete_outcome(&answer, key),
         };
         if let Ok(WriteOutcome::Rejected(_, why)) | Err(OutcomeUnknown(why) | Unavailable(why)) =
             &outcome
@@ -154,6 +166,24 @@ impl RoutesClient {
             self.note_bad_answer(node, key, &answer, why);
         }
         outcome
+    }
+
+    fn write_outcome(&self, answer: &Answer, key: &Key) -> WriteResult {
+        if self.routes.is_chapter {
+            answer.outcome(self.chapter_leader(answer), self.is_raft)
+        } else {
+            self.routes.write_outcome(answer, key)
+        }
+    }
+
+    fn delete_outcome(&self, answer: &Answer, key: &Key) -> WriteResult {
+        if !self.routes.is_chapter {
+            self.routes.delete_outcome(answer, key)
+        } else if answer.status == StatusCode::NOT_FOUND {
+            Ok(WriteOutcome::NoSuchKey)
+        } else {
+            self.write_outcome(answer, key)
+        }
     }
 }
 
@@ -194,9 +224,11 @@ impl StoreClient for RoutesClient {
                 request.path += "?consistency=linearizable";
             }
             let answer = self.send(node, &request).await?;
-            let value = match self.routes.is_chapter {
-                true => answer.value(),
-                false => self.routes.value(&answer, key),
+
+            let value = if self.routes.is_chapter {
+                answer.value()
+            } else {
+                self.routes.value(&answer, key)
             };
             if let Err(Unavailable(why) | UnexpectedResponse(why)) = &value {
                 self.note_bad_answer(node, key, &answer, why);
@@ -230,10 +262,10 @@ impl StoreClient for RoutesClient {
         scan: &'a Scan,
     ) -> BoxFuture<'a, Result<Page, RequestError>> {
         boxed(async move {
-            match self.routes.is_chapter {
-                true => self.page(node, scan).await,
-                false => Err(unsupported("list keys")),
+            if !self.routes.is_chapter {
+                return Err(unsupported("list keys"));
             }
+            self.page(node, scan).await
         })
     }
 

@@ -1,7 +1,11 @@
 //! Recognizes the route and the key of a client's request, so that a trigger can select it. This reverses `request`.
+//!
+//! With the route `GET /b/{{key}}.json`, the request `GET /b/name.json` is a GET of the key `name`.
+
+use std::iter::zip;
 
 use percent_encoding::percent_decode_str;
-use serde_json::Value as Json;
+use serde_json::{Map, Value as Json};
 
 use super::description::Routes;
 use super::request::{Body, Route};
@@ -10,109 +14,179 @@ use crate::stores::Recognizer;
 
 impl Recognizer for Routes {
     fn recognize(&self, method: &str, target: &str, body: &[u8]) -> Option<(&'static str, String)> {
-        // The status comes first, because `GET /status` also fits `GET /{{key}}`.
-        let routes = [
-            ("", self.status.as_ref()),
+        let operations = [
             ("PUT", Some(&self.put)),
             ("DELETE", self.delete.as_ref()),
             ("GET", Some(&self.get)),
         ];
-        // A client may leave out a fixed parameter such as `consistency`, but `op=get` may tell two routes apart.
-        let mut passes = [true, false]
-            .into_iter()
-            .flat_map(|it| routes.map(|route| (it, route)));
-        let (operation, key) = passes.find_map(|(is_exact, (operation, route))| {
-            let route = route.filter(|route| route.method == method)?;
-            let mut reader = KeyReader {
-                is_exact,
-                key: None,
+
+        for fixed_parameters in [FixedParameters::Required, FixedParameters::Optional] {
+            let read = |route: Option<&Route>| {
+                KeyReader::read(route?, fixed_parameters, method, target, body)
             };
-            reader
-                .request(route, target, body)
-                .then_some((operation, reader.key))
-        })?;
-        Some((operation, key?))
+
+            // The status comes first, because `GET /status` also fits `GET /{{key}}`.
+            if read(self.status.as_ref()).is_some() {
+                return None;
+            }
+            for (operation, route) in operations {
+                if let Some(reader) = read(route) {
+                    return Some((operation, reader.key?));
+                }
+            }
+        }
+        None
     }
 }
 
-/// Each method returns whether a part of a request fits its template, and keeps the key if that part has it.
+/// Whether a request must have those parameters of a query or a form that contain no variable.
+#[derive(Clone, Copy, PartialEq)]
+enum FixedParameters {
+    /// The first pass needs them, because `op=get` may tell two routes apart.
+    Required,
+    /// The second pass does not, because a client may leave out one such as `consistency=strong`.
+    Optional,
+}
+
+/// Each `fits_` method compares a part of a request with its template, and keeps the key if that part has it.
 struct KeyReader {
-    /// Whether the fixed parameters must fit too.
-    is_exact: bool,
+    fixed_parameters: FixedParameters,
     key: Option<String>,
 }
 
 impl KeyReader {
-    fn request(&mut self, route: &Route, target: &str, body: &[u8]) -> bool {
-        let [(template, parameters), (path, query)] =
-            [&route.path, target].map(|it| it.split_once('?').unwrap_or((it, "")));
-        let mut segments = path.splitn(template.split('/').count(), '/').map(decode);
-        let body = String::from_utf8_lossy(body);
-        (template.split('/')).all(|it| {
-            segments
-                .next()
-                .is_some_and(|seen| self.text(&decode(it), &seen))
-        }) && self.form(pairs(parameters), query)
-            && match &route.body {
-                None => true,
-                Some(Body::Text(template)) => self.text(template, &body),
-                Some(Body::Form(fields)) => self.form(fields.clone(), &body),
-                Some(Body::Json(template)) => {
-                    serde_json::from_str(&body).is_ok_and(|json| self.json(template, &json))
-                }
-            }
+    /// Returns `None` unless the request fits `route`.
+    fn read(
+        route: &Route,
+        fixed_parameters: FixedParameters,
+        method: &str,
+        target: &str,
+        body: &[u8],
+    ) -> Option<KeyReader> {
+        let mut reader = KeyReader {
+            fixed_parameters,
+            key: None,
+        };
+        let (path_template, query_template) = split_query(&route.path);
+        let (path, query) = split_query(target);
+
+        let fits = route.method == method
+            && reader.fits_path(path_template, path)
+            && reader.fits_form(pairs(query_template), query)
+            && reader.fits_body(route.body.as_ref(), body);
+        fits.then_some(reader)
     }
 
-    fn form(&mut self, template: impl IntoIterator<Item = (String, String)>, form: &str) -> bool {
-        template.into_iter().all(|(name, value)| {
-            !(self.is_exact || name.contains("{{") || value.contains("{{"))
-                || pairs(form).any(|seen| self.text(&name, &seen.0) && self.text(&value, &seen.1))
+    /// The last segment of the template takes the rest of the path, so a key there may contain slashes.
+    fn fits_path(&mut self, template: &str, path: &str) -> bool {
+        let mut segments = path.splitn(template.split('/').count(), '/');
+
+        template.split('/').all(|expected| match segments.next() {
+            Some(segment) => self.fits_text(&decode(expected), &decode(segment)),
+            None => false,
         })
     }
 
-    fn json(&mut self, template: &Json, json: &Json) -> bool {
+    fn fits_body(&mut self, template: Option<&Body>, body: &[u8]) -> bool {
+        let body = String::from_utf8_lossy(body);
+
+        match template {
+            None => true,
+            Some(Body::Text(template)) => self.fits_text(template, &body),
+            Some(Body::Form(fields)) => self.fits_form(fields.clone(), &body),
+            Some(Body::Json(template)) => {
+                serde_json::from_str(&body).is_ok_and(|json| self.fits_json(template, &json))
+            }
+        }
+    }
+
+    /// The form may have its pairs in any order, and further ones.
+    fn fits_form(
+        &mut self,
+        template: impl IntoIterator<Item = (String, String)>,
+        form: &str,
+    ) -> bool {
+        for (name_template, value_template) in template {
+            let is_fixed = !name_template.contains("{{") && !value_template.contains("{{");
+            if is_fixed && self.fixed_parameters == FixedParameters::Optional {
+                continue;
+            }
+
+            let is_present = pairs(form).any(|(name, value)| {
+                self.fits_text(&name_template, &name) && self.fits_text(&value_template, &value)
+            });
+            if !is_present {
+                return false;
+            }
+        }
+        true
+    }
+
+    fn fits_json(&mut self, template: &Json, json: &Json) -> bool {
         match (template, json) {
-            (Json::String(template), Json::String(text)) => self.text(template, text),
+            (Json::String(template), Json::String(text)) => self.fits_text(template, text),
             (Json::String(template), _) => template == "{{value}}",
-            (Json::Array(template), Json::Array(items)) => {
-                template.len() == items.len()
-                    && template.iter().zip(items).all(|(a, b)| self.json(a, b))
+            (Json::Array(templates), Json::Array(items)) => {
+                templates.len() == items.len()
+                    && zip(templates, items).all(|(template, item)| self.fits_json(template, item))
             }
-            (Json::Object(template), Json::Object(fields)) => {
-                template.iter().all(|(name, value)| {
-                    // A name such as `{{key}}` fits each field, but a fixed name of the template is no key.
-                    let mut fields = fields
-                        .iter()
-                        .filter(|it| it.0 == name || !template.contains_key(it.0));
-                    fields.any(|seen| self.text(name, seen.0) && self.json(value, seen.1))
-                })
-            }
+            (Json::Object(template), Json::Object(fields)) => self.fits_object(template, fields),
             _ => template == json,
         }
     }
 
-    fn text(&mut self, template: &str, text: &str) -> bool {
+    fn fits_object(&mut self, template: &Map<String, Json>, fields: &Map<String, Json>) -> bool {
+        for (name_template, value_template) in template {
+            let is_present = fields.iter().any(|(name, value)| {
+                // The name `{{key}}` would fit each field, also one that the template lists by its fixed name.
+                let is_free = name == name_template || !template.contains_key(name);
+                is_free
+                    && self.fits_text(name_template, name)
+                    && self.fits_json(value_template, value)
+            });
+            if !is_present {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// A variable ends where the fixed text behind it first occurs. The last variable takes all that it can.
+    fn fits_text(&mut self, template: &str, text: &str) -> bool {
+        // This splits `set {{key}}:{{value}}` into "set ", "key", ":", "value" and "".
         let marked = fill(template, |name| Ok(format!("\0{name}\0"))).unwrap_or_default();
         let mut parts = marked.split('\0').peekable();
-        let mut rest = text.strip_prefix(parts.next().unwrap_or_default());
-        while let (Some(text), Some(name), Some(fixed)) = (rest, parts.next(), parts.next()) {
-            let found = match parts.peek() {
-                Some(_) => text.split_once(fixed),
-                None => text.strip_suffix(fixed).map(|value| (value, "")),
+
+        let Some(mut rest) = text.strip_prefix(parts.next().unwrap_or_default()) else {
+            return false;
+        };
+        while let (Some(variable), Some(fixed)) = (parts.next(), parts.next()) {
+            let split = match parts.peek() {
+                Some(_) => rest.split_once(fixed),
+                None => rest.strip_suffix(fixed).map(|content| (content, "")),
             };
-            if let Some((key, _)) = found.filter(|_| name == "key") {
-                self.key = Some(key.to_owned());
+            let Some((content, after)) = split else {
+                return false;
+            };
+
+            if variable == "key" {
+                self.key = Some(content.to_owned());
             }
-            rest = found.map(|(_, rest)| rest);
+            rest = after;
         }
-        rest == Some("")
+        rest.is_empty()
     }
+}
+
+fn split_query(target: &str) -> (&str, &str) {
+    target.split_once('?').unwrap_or((target, ""))
 }
 
 fn decode(text: &str) -> String {
     percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
+/// Returns the names and the values of a query or a form.
 fn pairs(form: &str) -> impl Iterator<Item = (String, String)> {
     form.split_terminator('&').map(|pair| {
         let pair = pair.replace('+', " ");

@@ -1,3 +1,5 @@
+//! Tests routes without a server: the requests that they make, and what they read from answers.
+
 use std::sync::atomic::Ordering;
 
 use reqwest::StatusCode;
@@ -17,7 +19,9 @@ fn answer(status: u16, body: &str) -> Answer {
 
 #[test]
 fn key_and_value_stay_text_in_each_place() {
-    let (key, value) = (Key::new("a/b?\"{{value}}"), Value::string("x&y\" "));
+    let key = Key::new("a/b?\"{{value}}");
+    let value = Value::string("x&y\" ");
+
     for (put, sent) in [
         (
             "request = 'PUT /{{key}}?v={{value}}'",
@@ -41,7 +45,9 @@ fn key_and_value_stay_text_in_each_place() {
 
 #[test]
 fn request_shows_its_operation_and_its_key_in_each_place() {
-    let (key, value) = (Key::new("a/b ?\"é"), Value::string("x&y=z"));
+    let key = Key::new("a/b ?\"é");
+    let value = Value::string("x&y=z");
+
     for (put, get) in [
         ("'PUT /{{key}}'\ntext = '{{value}}'", "'GET /{{key}}'"),
         ("'PUT /{{key}}/{{value}}'", "'GET /b/{{key}}.json?c=strong'"),
@@ -70,7 +76,7 @@ fn request_shows_its_operation_and_its_key_in_each_place() {
         let client = RoutesClient::new(routes.clone(), Vec::new(), false).unwrap();
         for (operation, route) in [("PUT", &routes.put), ("GET", &routes.get)] {
             let sent = client.request(route, &key, Some(&value)).unwrap();
-            let body = sent.body.clone().unwrap_or_default().1;
+            let body = sent.body.as_ref().map_or("", |body| &body.text);
             let found = routes.recognize(sent.method.as_str(), &sent.path, body.as_bytes());
             assert_eq!(found, Some((operation, key.as_str().to_owned())), "{sent}");
         }
@@ -100,7 +106,9 @@ fn value_returns_from_each_shape_of_answer() {
 
 #[test]
 fn doubtful_answer_is_neither_done_nor_refused_nor_absent() {
-    let (routes, key) = (parse(&format!("{PUT}{GET}value = '/value'")), Key::new("k"));
+    let routes = parse(&format!("{PUT}{GET}value = '/value'"));
+    let key = Key::new("k");
+
     for (status, body) in [
         (200, r#"{"success":false}"#),
         (200, r#"{"error":"no leader"}"#),
@@ -109,7 +117,7 @@ fn doubtful_answer_is_neither_done_nor_refused_nor_absent() {
         (503, ""),
         (307, ""),
     ] {
-        let outcome = routes.outcome(&answer(status, body), &key, false);
+        let outcome = routes.write_outcome(&answer(status, body), &key);
         assert!(
             matches!(outcome, Err(RequestError::OutcomeUnknown(_))),
             "{body}"
@@ -121,15 +129,14 @@ fn doubtful_answer_is_neither_done_nor_refused_nor_absent() {
 #[test]
 fn refusal_inside_a_200_is_no_absent_key() {
     let answers = "[answers]\nabsent = [{ status = 200, missing = '/value' }]\nnot-done = [{ '/leads' = false }]";
-    let (routes, key) = (
-        parse(&format!("{PUT}{GET}value = '/value'\n{answers}")),
-        Key::new("k"),
-    );
+    let routes = parse(&format!("{PUT}{GET}value = '/value'\n{answers}"));
+    let key = Key::new("k");
     assert_eq!(routes.value(&answer(200, "{}"), &key), Ok(None));
+
     let refusal = answer(200, r#"{"leads":false}"#);
     assert!(routes.value(&refusal, &key).is_err());
     assert!(matches!(
-        routes.outcome(&refusal, &key, false),
+        routes.write_outcome(&refusal, &key),
         Err(RequestError::Unavailable(_))
     ));
 }
@@ -140,6 +147,7 @@ fn failure_that_only_looks_like_an_absent_key_is_none() {
     let routes = parse(&format!("{PUT}{GET}value = '/v'\n{answers}"));
     routes.learn_absence(&answer(404, r#"{"error":"Key 'trial1c0' not found"}"#));
     routes.is_tried.store(true, Ordering::Relaxed);
+
     for (status, body, is_absent) in [
         (404, r#"{"error":"Key 'a key' not found"}"#, true),
         (200, r#"{"v":null}"#, true),

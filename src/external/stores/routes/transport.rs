@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use hyper_util::client::legacy::connect::{Connection, HttpInfo};
-use reqwest::Client;
 use reqwest::header::{HeaderMap, LOCATION};
+use reqwest::{Client, RequestBuilder, Response};
 use tokio::sync::{Semaphore, watch};
 
 use super::answer::Answer;
@@ -22,9 +22,10 @@ use crate::client::data::RequestError;
 const CONCURRENT_REQUESTS: usize = 3;
 /// A request that waits for a majority must not hold back the others for long.
 const QUEUE_TIMEOUT: Duration = Duration::from_millis(100);
-/// The longest answer, in bytes.
-const MAX_ANSWER: usize = 64 << 20;
+const MAX_ANSWER_BYTES: usize = 64 << 20;
 const MAX_REDIRECTS: usize = 3;
+/// The names by which a program may call this machine.
+const LOCAL_HOSTS: [&str; 6] = ["", "127.0.0.1", "localhost", "0.0.0.0", "[::]", "[::1]"];
 
 pub(crate) struct HttpNode {
     pub(crate) id: NodeId,
@@ -32,18 +33,43 @@ pub(crate) struct HttpNode {
     pub(crate) alias: Option<String>,
     /// Its names and addresses in a private network.
     pub(crate) hosts: Vec<String>,
-    /// A revived program may listen elsewhere.
+    /// Where this client connects. A revived program may listen elsewhere.
     pub(crate) dial: watch::Receiver<SocketAddr>,
+    /// Where the program itself listens.
     pub(crate) private: watch::Receiver<SocketAddr>,
     /// The ports by which other nodes know this one.
     pub(crate) advertised: Vec<u16>,
+}
+
+impl HttpNode {
+    fn has_port(&self, port: u16) -> bool {
+        self.advertised.contains(&port) || self.private.borrow().port() == port
+    }
+
+    fn has_name(&self, name: &str) -> bool {
+        self.id.as_str() == name
+            || self.alias.as_deref() == Some(name)
+            || self.hosts.iter().any(|host| host == name)
+    }
+}
+
+struct Destination {
+    node: HttpNode,
+    /// Has a permit for each of the [`CONCURRENT_REQUESTS`].
+    queue: Semaphore,
+}
+
+struct Redirect<'a> {
+    node: NodeId,
+    /// `None` if the location names only the node.
+    path: Option<&'a str>,
 }
 
 pub(super) struct Transport {
     http: Client,
     headers: HeaderMap,
     pub(super) lang: Lang,
-    nodes: BTreeMap<NodeId, (HttpNode, Semaphore)>,
+    nodes: BTreeMap<NodeId, Destination>,
 }
 
 impl Transport {
@@ -56,9 +82,12 @@ impl Transport {
             .http1_title_case_headers()
             .connector_layer(tower::util::MapResponseLayer::new(note_connection))
             .build();
-        let nodes = nodes
-            .into_iter()
-            .map(|node| (node.id.clone(), (node, Semaphore::new(CONCURRENT_REQUESTS))));
+
+        let nodes = nodes.into_iter().map(|node| {
+            let queue = Semaphore::new(CONCURRENT_REQUESTS);
+            (node.id.clone(), Destination { node, queue })
+        });
+
         Ok(Transport {
             http: http.map_err(|error| error.to_string())?,
             headers,
@@ -76,41 +105,57 @@ impl Transport {
         node: &NodeId,
         request: &Request,
     ) -> Result<Answer, RequestError> {
-        let (node, queue) = self
-            .nodes
-            .get(node)
-            .ok_or(RequestError::ConnectionRefused)?;
-        let _turn = tokio::time::timeout(QUEUE_TIMEOUT, queue.acquire()).await;
+        let Some(Destination { node, queue }) = self.nodes.get(node) else {
+            return Err(RequestError::ConnectionRefused);
+        };
+
+        // After the timeout, the request goes without a permit.
+        let _permit = tokio::time::timeout(QUEUE_TIMEOUT, queue.acquire()).await;
+
+        let sent = self.prepare(node, request).send().await;
+        let mut response = sent.map_err(|error| no_answer(error, self.lang))?;
+        let body = self.read_body(&mut response).await?;
+
+        let location = response.headers().get(LOCATION);
+        let location = location.and_then(|header| header.to_str().ok());
+        let mut answer = Answer::new(response.status(), location.map(str::to_owned), &body);
+        answer.lang = self.lang;
+        Ok(answer)
+    }
+
+    fn prepare(&self, node: &HttpNode, request: &Request) -> RequestBuilder {
         let url = format!("http://{}{}", *node.dial.borrow(), request.path);
-        let mut sent = self
+        let mut builder = self
             .http
             .request(request.method.clone(), url)
             .header("connection", "close");
-        if let Some((kind, body)) = &request.body {
-            sent = sent.header("content-type", *kind).body(body.clone());
+
+        if let Some(body) = &request.body {
+            builder = builder
+                .header("content-type", body.media_type)
+                .body(body.text.clone());
         }
-        let sent = sent.headers(self.headers.clone());
-        let no_answer = |error| no_answer(error, self.lang);
-        let mut response = sent.send().await.map_err(no_answer)?;
+        builder.headers(self.headers.clone())
+    }
+
+    async fn read_body(&self, response: &mut Response) -> Result<Vec<u8>, RequestError> {
         let mut body = Vec::new();
-        while let Some(chunk) = response.chunk().await.transpose() {
-            match chunk {
-                Ok(chunk) => body.extend(chunk),
+
+        loop {
+            match response.chunk().await {
+                Ok(Some(chunk)) => body.extend(chunk),
+                Ok(None) => return Ok(body),
                 // A server that refuses a write without reading it resets the connection after its answer.
-                Err(_) if Value::parse(&body).is_ok() => break,
-                Err(error) => return Err(no_answer(error)),
+                Err(_) if Value::parse(&body).is_ok() => return Ok(body),
+                Err(error) => return Err(no_answer(error, self.lang)),
             }
-            if body.len() > MAX_ANSWER {
+
+            if body.len() > MAX_ANSWER_BYTES {
                 return Err(RequestError::UnexpectedResponse(format!(
-                    "its answer is longer than {MAX_ANSWER} bytes"
+                    "its answer is longer than {MAX_ANSWER_BYTES} bytes"
                 )));
             }
         }
-        let location = response.headers().get(LOCATION);
-        let location = location.and_then(|it| it.to_str().ok()).map(str::to_owned);
-        let mut answer = Answer::new(response.status(), location, &body);
-        answer.lang = self.lang;
-        Ok(answer)
     }
 
     /// Follows redirects to other nodes, at their ports for clients. Returns any other redirect as the answer.
@@ -119,64 +164,65 @@ impl Transport {
         node: &NodeId,
         request: &Request,
     ) -> Result<Answer, RequestError> {
-        let (mut node, mut answer) = (node.clone(), self.send(node, request).await?);
+        let mut answer = self.send(node, request).await?;
+        let mut asked = node.clone();
+
         for _ in 0..MAX_REDIRECTS {
-            let Some((next, path)) = self.redirect(&answer).filter(|(next, _)| *next != node)
-            else {
-                break;
+            let Redirect { node: next, path } = match self.redirect(&answer) {
+                Some(redirect) if redirect.node != asked => redirect,
+                _ => break,
             };
-            let path = path.unwrap_or(&request.path).to_owned();
-            let request = Request {
-                path,
+            let redirected = Request {
+                path: path.unwrap_or(&request.path).to_owned(),
                 ..request.clone()
             };
-            answer = self
-                .send(&next, &request)
-                .await
-                .map_err(|error| match error {
-                    RequestError::ConnectionRefused => RequestError::Unavailable(format!(
-                        "it redirected to {next}, whose port refuses connections"
-                    )),
-                    error => error,
-                })?;
-            node = next;
+
+            answer = match self.send(&next, &redirected).await {
+                // The caller would take this error for one of `node`.
+                Err(RequestError::ConnectionRefused) => {
+                    let why = format!("it redirected to {next}, whose port refuses connections");
+                    return Err(RequestError::Unavailable(why));
+                }
+                result => result?,
+            };
+            asked = next;
         }
         Ok(answer)
     }
 
-    /// Returns the node and the path of a redirect. A 303 may follow an effect, so it does not count.
-    fn redirect<'a>(&self, answer: &'a Answer) -> Option<(NodeId, Option<&'a str>)> {
-        let is_redirect = matches!(answer.status.as_u16(), 301 | 302 | 307 | 308);
-        let location = answer.location.as_deref().filter(|_| is_redirect)?;
+    /// A 303 may follow an effect, so it does not count.
+    fn redirect<'a>(&self, answer: &'a Answer) -> Option<Redirect<'a>> {
+        if !matches!(answer.status.as_u16(), 301 | 302 | 307 | 308) {
+            return None;
+        }
+
+        let location = answer.location.as_deref()?;
         let rest = location.strip_prefix("http://").unwrap_or(location);
         let (address, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-        Some((
-            self.named(address)?,
-            Some(path).filter(|path| path.len() > 1),
-        ))
+
+        Some(Redirect {
+            node: self.named(address)?,
+            path: if path.len() > 1 { Some(path) } else { None },
+        })
     }
 
-    /// Returns the node with this id, service or address.
+    /// Returns the node with this id, service or address, such as `node-1`, `db1:8080` or `http://localhost:7001/`.
     pub(super) fn named(&self, name: &str) -> Option<NodeId> {
-        let name = name.trim_end_matches('/').rsplit("://").next()?;
-        let (host, port) = name.rsplit_once(':').unwrap_or((name, ""));
-        let is_local = ["", "127.0.0.1", "localhost", "0.0.0.0", "[::]", "[::1]"].contains(&host);
-        let is_meant = |node: &&HttpNode| match port.parse() {
-            Ok(port) if is_local => {
-                node.advertised.contains(&port) || node.private.borrow().port() == port
-            }
-            _ => [name, host].iter().any(|it| {
-                node.id.as_str() == *it
-                    || node.alias.as_deref() == Some(it)
-                    || node.hosts.iter().any(|own| own == it)
-            }),
+        let address = name.trim_end_matches('/').rsplit("://").next()?;
+        let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
+
+        // On this machine only the port tells the nodes apart. In a private network only the host does.
+        let mut nodes = self.nodes.values().map(|destination| &destination.node);
+        let node = match port.parse() {
+            Ok(port) if LOCAL_HOSTS.contains(&host) => nodes.find(|node| node.has_port(port)),
+            _ => nodes.find(|node| node.has_name(address) || node.has_name(host)),
         };
-        let mut nodes = self.nodes.values().map(|(node, _)| node);
-        nodes.find(is_meant).map(|node| node.id.clone())
+        node.map(|node| node.id.clone())
     }
 }
 
-/// Keeps a connection to a private port from counting as a bypass.
+/// Registers a connection as ours. One to a private port would otherwise be reported as a client that bypasses the
+/// proxy.
 fn note_connection<C: Connection>(connection: C) -> C {
     let mut extras = http::Extensions::new();
     connection.connected().get_extras(&mut extras);
@@ -190,6 +236,7 @@ fn no_answer(error: reqwest::Error, lang: Lang) -> RequestError {
     if error.is_connect() {
         return RequestError::ConnectionRefused;
     }
+
     let mut causes =
         std::iter::successors(std::error::Error::source(&error), |cause| cause.source());
     if causes.any(|cause| cause.downcast_ref().is_some_and(hyper::Error::is_parse)) {
@@ -199,6 +246,7 @@ fn no_answer(error: reqwest::Error, lang: Lang) -> RequestError {
             "sa réponse n'est pas du HTTP"
         ));
     }
+
     RequestError::OutcomeUnknown(say!(
         lang,
         "the connection ended before a whole answer came",

@@ -6,16 +6,16 @@
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 
-use super::RoutesClient;
-use super::no_write::Leadership;
-use super::trial::{COPY_TIME, INTERVAL, Trial};
-use crate::base::types::NodeId;
-use crate::base::value::Value;
+use super::status::Leadership;
+use super::writes::Change;
+use super::{KeyUse, REPLICATION_TIMEOUT, Trial};
+use crate::external::stores::routes::RoutesClient;
+use crate::external::stores::routes::exchange::POLL_INTERVAL;
 use crate::model::recording::http_messages::PeerTraffic;
 
 const ATTEMPTS: u64 = 3;
@@ -45,7 +45,7 @@ impl RoutesClient {
                 client: self,
                 routes: &self.routes,
                 prefix: format!("trial{}", seed.wrapping_add(attempt) % 1_000_000),
-                election_time: COPY_TIME.max(4 * failover),
+                election_timeout: REPLICATION_TIMEOUT.max(4 * failover),
                 peer_traffic,
                 first_writer: OnceLock::new(),
             };
@@ -79,17 +79,16 @@ impl Trial<'_> {
         }
     }
 
-    /// Collects the leaders since the first write. `None` stands for a time without one.
-    async fn watch_leaders(&self, leaders: &mut BTreeSet<Option<NodeId>>) -> Infallible {
+    /// Collects the leaders since the first write. A time without one counts too.
+    async fn watch_leaders(&self, seen: &mut BTreeSet<Leadership>) -> Infallible {
         loop {
             if self.first_writer.get().is_some() {
-                leaders.extend(match self.leadership().await {
-                    Leadership::Leader(node) => Some(Some(node)),
-                    Leadership::NoLeader => Some(None),
-                    Leadership::Unknown => None,
-                });
+                let leadership = self.leadership().await;
+                if leadership != Leadership::Unknown {
+                    seen.insert(leadership);
+                }
             }
-            sleep(INTERVAL).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -98,17 +97,14 @@ impl Trial<'_> {
         let Some(first_writer) = self.first_writer.get() else {
             return false;
         };
-        let requests = AtomicUsize::new(0);
-        let key = |attempt| {
-            requests.fetch_add(1, Ordering::Relaxed);
-            self.key("d", attempt)
-        };
 
-        let value = Value::string("first");
-        let Ok(Ok((_, write))) = timeout(COPY_TIME, self.write(key, Some(&value))).await else {
+        let new_key = |attempt| self.key(KeyUse::FindWriter, attempt);
+        let write = self.write(new_key, Change::PutString);
+        let Ok(Ok(done)) = timeout(REPLICATION_TIMEOUT, write).await else {
             return false;
         };
-        let nodes = self.client.transport.ids().count();
-        write.node != *first_writer || requests.into_inner() > nodes
+
+        let needed_another_round = done.attempts > self.nodes().count();
+        done.write.exchange.node != *first_writer || needed_another_round
     }
 }

@@ -1,19 +1,23 @@
 //! Explains why no node does a write in the trial of the routes. It first says what was observed: the roles, and what
 //! the nodes answered each other. Causes follow as possibilities, and only those that fit the observation.
 
+use super::status::Leadership;
 use crate::base::text::{format_count, join};
-use crate::base::types::NodeId;
 use crate::model::recording::http_messages::PeerTraffic;
 
-const HOST_NAMES: &str = "the nodes rely on the host names of Docker; a local process has none, so it can neither take ids from addresses nor build its own address from its name";
-
-/// What the status of the nodes says.
-pub(super) enum Leadership {
-    /// The routes have no roles, or the nodes give no clear status.
-    Unknown,
-    NoLeader,
-    Leader(NodeId),
-}
+const UNUSED_ADDRESSES: &str =
+    "the nodes do not use the addresses of their peers that they are given";
+const FAILING_REQUESTS: &str =
+    "the nodes ask each other at a wrong path or port, or fail at these requests";
+const WRONG_COUNT: &str = "the node that takes the write counts the answers of its peers wrongly";
+const NO_ELECTION: &str =
+    "the nodes elect no leader, for example because they compare ids with addresses";
+const HOST_NAMES: &str = "the nodes rely on the host names of Docker; a local process has none, \
+    so it can neither take ids from addresses nor build its own address from its name";
+const WRONG_ROUTE: &str =
+    "the route is wrong, or this answer means success and belongs under `done` in [answers]";
+const TOO_SLOW: &str =
+    "the nodes need more time, which `cluster up` and `cluster chaos` give them with --failover";
 
 /// Returns lines that each begin with a line break.
 pub(super) fn explain(leadership: &Leadership, traffic: &PeerTraffic) -> String {
@@ -49,44 +53,37 @@ fn describe(traffic: &PeerTraffic) -> String {
 }
 
 fn causes(leadership: &Leadership, traffic: &PeerTraffic) -> Vec<&'static str> {
-    let is_success = |status: &Option<u16>| matches!(status, Some(200..300));
     let has_requests = !traffic.answers.is_empty();
-    let are_connected = traffic.answers.keys().any(is_success);
-    let has_leader = matches!(leadership, Leadership::Leader(_));
-    let lacks_leader = matches!(leadership, Leadership::NoLeader);
-    let is_silent = !has_requests && traffic.streams == 0;
-    [
-        (
-            is_silent,
-            "the nodes do not use the addresses of their peers that they are given",
-        ),
-        (
-            has_requests && !are_connected,
-            "the nodes ask each other at a wrong path or port, or fail at these requests",
-        ),
-        (
-            !lacks_leader && (are_connected || traffic.streams > 0),
-            "the node that takes the write counts the answers of its peers wrongly",
-        ),
-        (
-            !has_leader,
-            "the nodes elect no leader, for example because they compare ids with addresses",
-        ),
-        (!has_leader || !are_connected, HOST_NAMES),
-        (
-            true,
-            "the route is wrong, or this answer means success and belongs under `done` in [answers]",
-        ),
-        (true, "the nodes need more time, which `cluster up` and `cluster chaos` give them with --failover"),
-    ]
-    .into_iter()
-    .filter_map(|(fits, cause)| fits.then_some(cause))
-    .collect()
+    let has_streams = traffic.streams > 0;
+    let mut statuses = traffic.answers.keys();
+    let has_successes = statuses.any(|status| matches!(status, Some(200..300)));
+
+    let mut causes = Vec::new();
+    if !has_requests && !has_streams {
+        causes.push(UNUSED_ADDRESSES);
+    }
+    if has_requests && !has_successes {
+        causes.push(FAILING_REQUESTS);
+    }
+    if *leadership != Leadership::NoLeader && (has_successes || has_streams) {
+        causes.push(WRONG_COUNT);
+    }
+    if leadership.leader().is_none() {
+        causes.push(NO_ELECTION);
+    }
+    if leadership.leader().is_none() || !has_successes {
+        causes.push(HOST_NAMES);
+    }
+
+    // No observation rules these out.
+    causes.extend([WRONG_ROUTE, TOO_SLOW]);
+    causes
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::types::NodeId;
 
     fn traffic(answers: &[(Option<u16>, u64)], streams: u64) -> PeerTraffic {
         let answers = answers.iter().copied().collect();
