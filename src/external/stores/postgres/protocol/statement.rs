@@ -1,26 +1,22 @@
 //! Names a text of SQL, and takes its values out.
 //!
-//! This is a lexer (PostgreSQL's manual, section 4.1), not a parser. The names are for people and for grouping; the
-//! server's answers decide what took effect. Where the lexer is in doubt about the end of a string, it drops the rest
-//! of the text, so that no value reaches a report.
+//! The text may have several commands. `lexer` splits it into tokens, `command` examines each command, and this file
+//! combines them. The names are for people and for grouping; the server's answers decide what took effect.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// The most characters of a statement, and of a name in it, that are kept.
-const MAX_TEXT: usize = 200;
-const MAX_NAME: usize = 63;
+use super::command::Command;
+use super::lexer::{Token, tokens};
 
-const ROW_WRITES: [&str; 4] = ["INSERT", "UPDATE", "DELETE", "MERGE"];
-const SCHEMA_WRITES: [&str; 7] = [
-    "ALTER", "COMMENT", "CREATE", "DROP", "GRANT", "REVOKE", "TRUNCATE",
-];
-/// Words that may stand before a bracket, and call nothing that writes. Any other name may be a function of the user.
-const HARMLESS_CALLS: &str = include_str!("harmless_calls.txt");
+/// The verb of the request that starts a session, with its authentication.
+pub(crate) const CONNECT: &str = "CONNECT";
+/// The verb of a Sync that is a request.
+pub(crate) const SYNC: &str = "SYNC";
+
+/// [`Statement::text`] ends with the first token that reaches this length.
+const MAX_TEXT_BYTES: usize = 200;
 /// The server gets more of a text of this length than the proxy has kept.
-const MAY_BE_CUT: usize = 16_000;
-/// The words between `CREATE`, `ALTER`, `DROP` or `TRUNCATE` and the name of the object.
-const BEFORE_NAME: &str = "CONCURRENTLY DATABASE EXISTS EXTENSION FUNCTION IF INDEX MATERIALIZED NOT ONLY OR PROCEDURE \
-    REPLACE ROLE SCHEMA SEQUENCE TABLE TEMP TEMPORARY TRIGGER TYPE UNIQUE UNLOGGED USER VIEW";
+const MAY_BE_CUT_BYTES: usize = 16_000;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Statement {
@@ -53,30 +49,6 @@ pub(crate) struct Statement {
     pub(crate) savepoints: Vec<u64>,
 }
 
-#[derive(Clone, Copy, PartialEq)]
-enum Token<'a> {
-    /// A key word or an identifier, with its quotes.
-    Word(&'a [u8]),
-    Value,
-    Sign(u8),
-}
-
-impl Token<'_> {
-    fn is(self, word: &str) -> bool {
-        matches!(self, Token::Word(own) if own.eq_ignore_ascii_case(word.as_bytes()))
-    }
-
-    fn text(self) -> String {
-        match self {
-            Token::Word(word) => {
-                String::from_utf8_lossy(&word[..word.len().min(MAX_NAME)]).into_owned()
-            }
-            Token::Value => "?".to_owned(),
-            Token::Sign(sign) => char::from(sign).to_string(),
-        }
-    }
-}
-
 impl Statement {
     /// Returns a statement that no text stands for, such as the start of a session.
     pub(crate) fn named(verb: &str) -> Statement {
@@ -87,241 +59,107 @@ impl Statement {
         self.is_write || self.hides_writes
     }
 
-    /// Of several statements in one text, a commit gives the name, or else the first write, or else the first.
     pub(crate) fn parse(sql: &[u8]) -> Statement {
         let tokens = tokens(sql);
         let parts = tokens.split(|token| *token == Token::Sign(b';'));
-        let parts: Vec<Statement> = parts.filter_map(name_part).collect();
-        let write = parts.iter().find(|part| part.is_write);
-        let write = write.or(parts.iter().find(|part| part.hides_writes));
-        let commit = parts.iter().find(|part| part.verb == "COMMIT");
-        let mut main = match (commit, write) {
-            (Some(commit), Some(write)) => Statement {
-                verb: commit.verb.clone(),
-                name: format!("{} with its COMMIT", write.name),
-                ..write.clone()
-            },
-            _ => commit
-                .or(write)
-                .or(parts.first())
-                .cloned()
-                .unwrap_or(Statement {
-                    verb: "EMPTY".to_owned(),
-                    name: "an empty query".to_owned(),
-                    ..Statement::default()
-                }),
-        };
-        main.keeps_transaction = parts.iter().any(|part| part.keeps_transaction);
-        main.hides_writes = parts.iter().any(|part| part.hides_writes)
-            || (sql.len() >= MAY_BE_CUT && tokens.iter().any(|token| token.is("WITH")));
-        main.overwrites &= parts.iter().all(|it| it.overwrites || !it.may_write());
-        main.changes_schema = parts.iter().any(|part| part.changes_schema);
-        main.savepoints = parts.into_iter().flat_map(|it| it.savepoints).collect();
-        (main.text, main.shape) = (text_of(&tokens), shape_of(&tokens));
-        let mut hasher = DefaultHasher::new();
-        hasher.write(sql);
-        main.literals = hasher.finish();
-        main
-    }
-}
+        let commands: Vec<Command> = parts.filter_map(Command::new).collect();
 
-fn name_part(tokens: &[Token]) -> Option<Statement> {
-    let start = tokens.iter().position(|it| matches!(it, Token::Word(_)))?;
-    let (mut tokens, mut has_uncounted_writes) = (&tokens[start..], false);
-    let calls_function = (1..tokens.len()).any(|at| is_unknown_call(tokens, at));
-    if tokens[0].is("WITH") {
-        let main = main_clause(tokens);
-        let count = |sign| {
-            tokens[..main]
-                .iter()
-                .filter(|it| **it == Token::Sign(sign))
-                .count()
-        };
-        has_uncounted_writes = count(b'(') > count(b')');
-        tokens = &tokens[main..];
-    }
-    let first = tokens[0].text().to_uppercase();
-    let after = |word: &str| {
-        let position = tokens.iter().position(|token| token.is(word))?;
-        object(&tokens[position + 1..])
-    };
-    let has = |word: &str| tokens.iter().any(|token| token.is(word));
-    let (words, table) = match &*first {
-        "INSERT" | "MERGE" => (format!("{first} INTO"), after("INTO")),
-        "DELETE" => ("DELETE FROM".to_owned(), after("FROM")),
-        "SELECT" => match after("FROM") {
-            Some(table) => ("SELECT … FROM".to_owned(), Some(table)),
-            None => (first.clone(), object(&tokens[1..])),
-        },
-        "UPDATE" | "COPY" | "CALL" | "EXECUTE" => (first.clone(), object(&tokens[1..])),
-        "CREATE" | "ALTER" | "DROP" | "TRUNCATE" => {
-            let is_filler = |token: &&Token| BEFORE_NAME.split(' ').any(|word| token.is(word));
-            let length = 1 + tokens[1..].iter().take_while(is_filler).count();
-            let words: Vec<String> = tokens[..length].iter().map(|it| it.text()).collect();
-            (words.join(" ").to_uppercase(), object(&tokens[length..]))
+        // The write of a long `WITH` query may be in the part that was cut off.
+        let may_be_cut = sql.len() >= MAY_BE_CUT_BYTES;
+        let may_have_lost_write = may_be_cut && tokens.iter().any(|token| token.is("WITH"));
+
+        let mut writes = commands.iter().filter(|command| command.may_write());
+        let main = Statement::of_main_command(&commands);
+
+        Statement {
+            text: text_of(&tokens),
+            shape: shape_of(&tokens),
+            literals: hash_of(sql),
+            keeps_transaction: commands.iter().any(Command::keeps_transaction),
+            hides_writes: may_have_lost_write || commands.iter().any(Command::hides_writes),
+            overwrites: main.overwrites && writes.all(Command::overwrites),
+            changes_schema: commands.iter().any(Command::changes_schema),
+            savepoints: commands.iter().filter_map(Command::savepoint).collect(),
+            ..main
         }
-        _ => (first.clone(), None),
-    };
-    let verb = match &*first {
-        "END" => "COMMIT",
-        "ABORT" => "ROLLBACK",
-        "START" => "BEGIN",
-        verb => verb,
-    };
-    let copies_in = verb == "COPY" && tokens.get(1) != Some(&Token::Sign(b'(')) && has("FROM");
-    let has_write = || ROW_WRITES.iter().any(|verb| has(verb));
-    let hides_writes = match verb {
-        "CALL" | "DO" | "EXECUTE" | "FUNCTION" => true,
-        "SELECT" | "VALUES" | "WITH" => calls_function || has("INTO"),
-        "COPY" => calls_function || has_write(),
-        "EXPLAIN" => has("ANALYZE") && (calls_function || has_write()),
-        verb => ROW_WRITES.contains(&verb) && (calls_function || has_uncounted_writes),
-    };
-    let is_schema_write = SCHEMA_WRITES.contains(&verb);
-    let keeps_transaction = verb == "ROLLBACK" && has("TO");
-    let savepoint = (keeps_transaction || matches!(verb, "SAVEPOINT" | "RELEASE")).then(|| {
-        let mut hasher = DefaultHasher::new();
-        let name = object(&tokens[tokens.len() - 1..]);
-        name.map(|it| it.to_lowercase()).hash(&mut hasher);
-        hasher.finish()
-    });
-    Some(Statement {
-        name: match &table {
-            Some(table) => format!("{words} {table}"),
-            None if first == verb => words,
-            None => verb.to_owned(),
-        },
-        table,
-        is_write: ROW_WRITES.contains(&verb)
-            || matches!(verb, "CALL" | "DO")
-            || is_schema_write
-            || copies_in,
-        overwrites: matches!(verb, "INSERT" | "UPDATE")
-            && !(hides_writes || has("SELECT") || has("FROM"))
-            && sets_only_values(tokens)
-            && (verb == "UPDATE" || carries_its_key(tokens)),
-        // A temporary table belongs to the work of an application.
-        changes_schema: is_schema_write && !has("TEMP") && !has("TEMPORARY"),
-        has_steps: (is_schema_write || verb == "REINDEX") && has("CONCURRENTLY"),
-        is_conditional: is_schema_write && has("EXISTS"),
-        savepoints: Vec::from_iter(savepoint),
-        keeps_transaction,
-        hides_writes,
-        has_uncounted_writes,
-        verb: verb.to_owned(),
-        ..Statement::default()
-    })
-}
+    }
 
-/// Whether the token at `at` is the name of a function that may write. `at` is not 0.
-fn is_unknown_call(tokens: &[Token], at: usize) -> bool {
-    let [name @ Token::Word(_), Token::Sign(b'('), ..] = tokens[at..] else {
-        return false;
-    };
-    let (previous, is_ours) = match tokens[..at] {
-        [.., previous, schema, Token::Sign(b'.')] => (previous, !schema.is("pg_catalog")),
-        _ => (tokens[at - 1], false),
-    };
-    // After these, the bracket holds the columns of a table or the size of a type.
-    let is_no_call = matches!(previous, Token::Sign(b':' | b')'))
-        || ["INTO", "COPY", "AS", "WITH", "RECURSIVE"]
+    /// Of several commands, the first write gives the name, or else a commit, or else the first.
+    fn of_main_command(commands: &[Command]) -> Statement {
+        let commit = commands.iter().find(|command| command.verb() == "COMMIT");
+        let write = commands
             .iter()
-            .any(|word| previous.is(word));
-    let name = name.text().to_lowercase();
-    let is_harmless = |word: &str| name == word;
-    !is_no_call && (is_ours || !HARMLESS_CALLS.split_ascii_whitespace().any(is_harmless))
-}
+            .find(|command| command.is_write())
+            .or_else(|| commands.iter().find(|command| command.hides_writes()));
 
-/// Whether an `INSERT` gives a value of the request to each column of its `ON CONFLICT`. Otherwise the server makes a
-/// new key each time.
-fn carries_its_key(tokens: &[Token]) -> bool {
-    let is_end = |it: &Token| it.is("VALUES") || it.is("CONFLICT") || it.is("DO");
-    let [columns, values, key, ..] = tokens.split(is_end).collect::<Vec<_>>()[..] else {
-        return false;
-    };
-    let is_made = |pair: &[Token]| {
-        pair[0].is("DEFAULT") || matches!(pair, [Token::Word(_), Token::Sign(b'(')])
-    };
-    let mut key = key.iter().filter(|it| matches!(it, Token::Word(_)));
-    !values.windows(2).any(is_made) && key.all(|column| columns.contains(column))
-}
+        let Some(main) = write.or(commit).or(commands.first()) else {
+            return Statement {
+                verb: "EMPTY".to_owned(),
+                name: "an empty query".to_owned(),
+                ..Statement::default()
+            };
+        };
 
-/// Whether there is a `SET`, and each of its columns gets a value of the request.
-fn sets_only_values(tokens: &[Token]) -> bool {
-    use Token::{Sign, Value, Word};
-    let mut clauses = tokens.split(|it| it.is("SET")).skip(1);
-    let list = clauses.next().unwrap_or_default();
-    let mut list = list.split(|it| it.is("WHERE") || it.is("RETURNING"));
-    let mut assignments = list
-        .next()
-        .unwrap_or_default()
-        .split(|it| *it == Sign(b','));
-    assignments.all(|assignment| match assignment {
-        [Word(_), Sign(b'='), Value, cast @ ..] => {
-            cast.iter().all(|it| matches!(it, Sign(b':') | Word(_)))
+        let mut statement = Statement::of_command(main);
+        if write.is_some() && commit.is_some() {
+            statement.verb = "COMMIT".to_owned();
+            statement.name += " with its COMMIT";
         }
-        [Word(_), Sign(b'='), row, Sign(b'.'), Word(_)] => row.is("EXCLUDED"),
-        _ => false,
-    })
-}
+        statement
+    }
 
-/// Returns where the first write of a `WITH` query begins, or else its main query.
-fn main_clause(tokens: &[Token]) -> usize {
-    let follows_bracket = |at: &usize| matches!(tokens[at - 1], Token::Sign(b'(' | b')'));
-    let starts = || (1..tokens.len()).filter(follows_bracket);
-    let write = starts().find(|at| ROW_WRITES.iter().any(|verb| tokens[*at].is(verb)));
-    let read =
-        || starts().find(|at| tokens[at - 1] == Token::Sign(b')') && tokens[*at].is("SELECT"));
-    write.or_else(read).unwrap_or(0)
-}
+    /// Fills the fields that describe only the main command.
+    fn of_command(command: &Command) -> Statement {
+        let name = command.name();
 
-/// Reads a name such as `public."order"`, without its quotes.
-fn object(tokens: &[Token]) -> Option<String> {
-    let name = match tokens {
-        [only, rest @ ..] if only.is("ONLY") => return rest.first().map(|it| it.text()),
-        [
-            schema @ Token::Word(_),
-            Token::Sign(b'.'),
-            name @ Token::Word(_),
-            ..,
-        ] => {
-            format!("{}.{}", schema.text(), name.text())
+        Statement {
+            verb: command.verb().to_owned(),
+            name: name.to_string(),
+            table: name.object,
+            is_write: command.is_write(),
+            has_uncounted_writes: command.has_uncounted_writes,
+            overwrites: command.overwrites(),
+            has_steps: command.has_steps(),
+            is_conditional: command.is_conditional(),
+            ..Statement::default()
         }
-        [name @ Token::Word(_), ..] => name.text(),
-        _ => return None,
-    };
-    Some(name.replace('"', ""))
+    }
 }
 
 fn text_of(tokens: &[Token]) -> String {
-    let (mut text, mut previous) = (String::new(), Token::Sign(b'('));
+    let mut text = String::new();
+    let mut previous = None;
+
     for &token in tokens {
-        if text.len() >= MAX_TEXT {
+        if text.len() >= MAX_TEXT_BYTES {
             return text + " …";
         }
-        let is_joined = matches!(previous, Token::Sign(b'(' | b'.' | b':'))
-            || matches!(token, Token::Sign(b')' | b'.' | b',' | b';' | b':'))
-            || matches!(
-                (previous, token),
-                (Token::Sign(b'<' | b'>' | b'!'), Token::Sign(b'=' | b'>'))
-            );
-        text.extend((!is_joined).then_some(' '));
+        if previous.is_some_and(|previous| needs_space(previous, token)) {
+            text.push(' ');
+        }
         text += &token.text();
-        previous = token;
+        previous = Some(token);
     }
     text
 }
 
-/// A word with a digit counts only up to its first `_`, since names such as `test_9f3a` differ in each run.
+fn needs_space(left: Token, right: Token) -> bool {
+    use Token::Sign;
+
+    match (left, right) {
+        (Sign(b'(' | b'.' | b':'), _) | (_, Sign(b')' | b'.' | b',' | b';' | b':')) => false,
+        // An operator such as `<=` or `<>` is two tokens.
+        (Sign(b'<' | b'>' | b'!'), Sign(b'=' | b'>')) => false,
+        _ => true,
+    }
+}
+
 fn shape_of(tokens: &[Token]) -> u64 {
     let mut hasher = DefaultHasher::new();
+
     for token in tokens {
         match *token {
-            Token::Word(word) if word.iter().any(u8::is_ascii_digit) => {
-                let parts = word.split(|byte| *byte == b'_');
-                let mut stable = parts.take_while(|part| !part.iter().any(u8::is_ascii_digit));
-                stable.next().hash(&mut hasher);
-            }
+            Token::Word(word) if has_digit(word) => stable_prefix(word).hash(&mut hasher),
             Token::Word(word) => word.hash(&mut hasher),
             Token::Value => 0_u8.hash(&mut hasher),
             Token::Sign(sign) => sign.hash(&mut hasher),
@@ -330,96 +168,20 @@ fn shape_of(tokens: &[Token]) -> u64 {
     hasher.finish()
 }
 
-/// Returns the tokens without comments. A list of values counts as one value, and so does a list of such rows.
-fn tokens(mut sql: &[u8]) -> Vec<Token<'_>> {
-    use Token::{Sign, Value};
-    let mut tokens = Vec::new();
-    while let Some((length, token)) = next_token(sql) {
-        sql = &sql[length.min(sql.len())..];
-        tokens.extend(token);
-        let dropped = match tokens[..] {
-            [.., Value, Sign(b','), Value] => 2,
-            [
-                ..,
-                Sign(b'('),
-                Value,
-                Sign(b')'),
-                Sign(b','),
-                Sign(b'('),
-                Value,
-                Sign(b')'),
-            ] => 4,
-            _ => 0,
-        };
-        tokens.truncate(tokens.len() - dropped);
-    }
-    tokens
+/// Returns `test` for a name such as `test_9f3a`, whose rest differs in each run.
+fn stable_prefix(word: &[u8]) -> Option<&[u8]> {
+    let prefix = word.split(|byte| *byte == b'_').next()?;
+    (!has_digit(prefix)).then_some(prefix)
 }
 
-fn is_in_word(byte: &u8) -> bool {
-    byte.is_ascii_alphanumeric() || *byte == b'_' || *byte >= 0x80
+fn has_digit(word: &[u8]) -> bool {
+    word.iter().any(u8::is_ascii_digit)
 }
 
-/// Returns the length of the next token, and the token unless it is white space or a comment.
-fn next_token(sql: &[u8]) -> Option<(usize, Option<Token<'_>>)> {
-    let run = |from: usize, belongs: &dyn Fn(&u8) -> bool| {
-        from + sql[from..].iter().take_while(|byte| belongs(byte)).count()
-    };
-    let value = Some(Token::Value);
-    Some(match sql {
-        [] => return None,
-        [byte, ..] if byte.is_ascii_whitespace() || *byte == 0x0b => (1, None),
-        [b'-', b'-', ..] => (run(2, &|byte| !b"\r\n".contains(byte)), None),
-        [b'/', b'*', ..] => (comment_length(sql), None),
-        [b'e' | b'E', b'\'', ..] => (1 + string_length(&sql[1..], true), value),
-        [b'\'', ..] => (string_length(sql, false), value),
-        [b'"', ..] => {
-            let length = sql.len().min(run(1, &|byte| *byte != b'"') + 1);
-            (length, Some(Token::Word(&sql[..length])))
-        }
-        [b'0'..=b'9', ..] | [b'$' | b'.' | b'-', b'0'..=b'9', ..] => {
-            (run(1, &|byte| is_in_word(byte) || *byte == b'.'), value)
-        }
-        [b'$', ..] => {
-            let tag = &sql[..sql.len().min(run(1, &is_in_word) + 1)];
-            let end = sql[tag.len()..].windows(tag.len()).position(|it| it == tag);
-            (end.map_or(sql.len(), |end| end + 2 * tag.len()), value)
-        }
-        [byte, ..] if is_in_word(byte) => {
-            let length = run(1, &|byte| is_in_word(byte) || *byte == b'$');
-            let word = Token::Word(&sql[..length]);
-            let is_value = ["TRUE", "FALSE", "NULL"].iter().any(|it| word.is(it));
-            (length, if is_value { value } else { Some(word) })
-        }
-        [byte, ..] => (1, Some(Token::Sign(*byte))),
-    })
-}
-
-/// Comments nest.
-fn comment_length(sql: &[u8]) -> usize {
-    let (mut depth, mut at) = (1, 2);
-    while depth > 0 && at < sql.len() {
-        (depth, at) = match sql[at..] {
-            [b'/', b'*', ..] => (depth + 1, at + 2),
-            [b'*', b'/', ..] => (depth - 1, at + 2),
-            _ => (depth, at + 1),
-        };
-    }
-    at
-}
-
-fn string_length(sql: &[u8], has_escapes: bool) -> usize {
-    let mut at = 1;
-    loop {
-        at += match sql[at.min(sql.len())..] {
-            [b'\'', b'\'', ..] | [b'\\', b'\\', ..] => 2,
-            [b'\\', b'\'', ..] if has_escapes => 2,
-            // A setting of the server, or an `E` on an earlier line, decides whether this quote ends the string.
-            [] | [b'\\', b'\'', ..] => return sql.len(),
-            [b'\'', ..] => return at + 1,
-            _ => 1,
-        };
-    }
+fn hash_of(sql: &[u8]) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    hasher.write(sql);
+    hasher.finish()
 }
 
 #[cfg(test)]

@@ -1,41 +1,55 @@
 //! Plays the flows of the protocol's specification against a [`Session`].
 
-use super::session::{Outcome, Session};
+use super::session::Outcome::{self, *};
+use super::session::{Request, Session};
+
+/// The start of a session of version 3.0, whose first message has no letter.
+const STARTUP: &str = ">\0 \0\u{3}\0\0\nZ I";
 
 /// Takes messages such as `Q select 1` or `C INSERT 0 1`, with `>` before those of the client. `|` stands for a zero.
 /// Returns the name and the outcome of each request after the start, and checks that the size of reads does not matter.
 fn play(script: &str) -> Vec<(String, Outcome)> {
-    let play = |size: usize| {
-        let (mut session, mut ended) = (Session::default(), Vec::new());
-        for line in format!(">\0 \0\u{3}\0\0\nZ I\n{script}").lines() {
-            let line = line.trim_start_matches(' ');
-            let message = line.strip_prefix('>').unwrap_or(line);
-            let body = message.get(2..).unwrap_or_default().replace('|', "\0");
-            let mut bytes = Vec::from_iter(message.bytes().take(1).filter(|letter| *letter != 0));
-            bytes.extend(
-                (body.len() as u32 + 4)
-                    .to_be_bytes()
-                    .iter()
-                    .chain(body.as_bytes()),
-            );
-            for mut piece in bytes.chunks(size) {
-                while !piece.is_empty() {
-                    let length = match line.starts_with('>') {
-                        true => session.read_client(piece, |request| {
-                            let after =
-                                request.after.iter().map(|it| format!(" after {}", it.name));
-                            request.statement.name.clone() + &after.collect::<String>()
-                        }),
-                        false => session.read_server(piece, &mut ended),
-                    };
-                    piece = &piece[length.unwrap()..];
-                }
+    let played = play_in_pieces(script, 1);
+    assert_eq!(played, play_in_pieces(script, usize::MAX));
+    played
+}
+
+fn play_in_pieces(script: &str, size: usize) -> Vec<(String, Outcome)> {
+    let mut session = Session::default();
+    let mut ended = Vec::new();
+
+    for line in STARTUP.lines().chain(script.lines()) {
+        let line = line.trim_start_matches(' ');
+
+        for mut piece in encode(line.trim_start_matches('>')).chunks(size) {
+            while !piece.is_empty() {
+                let length = if line.starts_with('>') {
+                    session.read_client(piece, name)
+                } else {
+                    session.read_server(piece, &mut ended)
+                };
+                piece = &piece[length.unwrap()..];
             }
         }
-        Vec::from_iter(ended.into_iter().skip(1).map(|it| (it.handle, it.outcome)))
-    };
-    assert_eq!(play(1), play(1 << 20));
-    play(1)
+    }
+
+    let requests = ended.into_iter().skip(1);
+    Vec::from_iter(requests.map(|request| (request.handle, request.outcome)))
+}
+
+fn encode(message: &str) -> Vec<u8> {
+    let letter = message[..1].trim_start_matches('\0');
+    let body = message.get(2..).unwrap_or_default().replace('|', "\0");
+    let length = (body.len() as u32 + 4).to_be_bytes();
+
+    [letter.as_bytes(), &length, body.as_bytes()].concat()
+}
+
+fn name(request: &Request) -> String {
+    match &request.after {
+        Some(after) => format!("{} after {}", request.statement.name, after.name),
+        None => request.statement.name.clone(),
+    }
 }
 
 fn outcomes(script: &str) -> Vec<Outcome> {
@@ -44,8 +58,6 @@ fn outcomes(script: &str) -> Vec<Outcome> {
         .map(|(_, outcome)| outcome)
         .collect()
 }
-
-use Outcome::*;
 
 const INSERT: &str = ">P |insert into t values ($1)|\n>B ||\n>E |";
 
@@ -58,15 +70,14 @@ fn status_tells_autocommit_from_a_transaction_and_its_commit() {
     );
     assert_eq!(played[5].0, "COMMIT after UPDATE t");
     let found = Vec::from_iter(played.into_iter().map(|(_, outcome)| outcome));
-    let open = InTransaction;
     assert_eq!(
         found,
         [
             Autocommitted,
             ChangedNothing,
-            open.clone(),
-            open.clone(),
-            open,
+            InTransaction,
+            InTransaction,
+            InTransaction,
             Committed,
             Executed
         ]
@@ -75,13 +86,15 @@ fn status_tells_autocommit_from_a_transaction_and_its_commit() {
 
 #[test]
 fn commit_of_a_failed_transaction_takes_no_effect() {
-    let script = ">Q begin; delete from t; select 1/0|\nC BEGIN|\nC DELETE 1|\nE C22012||\nZ E\n>Q commit|\nC ROLLBACK|\nZ I";
+    let script = ">Q begin; delete from t; select 1/0|\nC BEGIN|\nC DELETE 1|\nE C22012||\nZ E
+        >Q commit|\nC ROLLBACK|\nZ I";
     assert_eq!(outcomes(script), [Failed("22012".into()), RolledBack]);
 }
 
 #[test]
 fn rollback_to_a_savepoint_keeps_earlier_writes() {
-    let script = ">Q begin; delete from t; savepoint s|\nC BEGIN|\nC DELETE 1|\nC SAVEPOINT|\nZ T\n>Q rollback to s|\nC ROLLBACK|\nZ T\n>Q end|\nC COMMIT|\nZ I";
+    let script = ">Q begin; delete from t; savepoint s|\nC BEGIN|\nC DELETE 1|\nC SAVEPOINT|\nZ T
+        >Q rollback to s|\nC ROLLBACK|\nZ T\n>Q end|\nC COMMIT|\nZ I";
     assert_eq!(outcomes(script), [InTransaction, InTransaction, Committed]);
 }
 

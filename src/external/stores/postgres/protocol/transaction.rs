@@ -5,6 +5,24 @@
 /// The most savepoints that are remembered. A rollback to an older one undoes an unknown part.
 const MAX_SAVEPOINTS: usize = 4096;
 
+/// The transaction status in a ReadyForQuery.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Status {
+    Idle,
+    /// In a transaction block, which may have failed.
+    InBlock,
+}
+
+impl Status {
+    pub(crate) fn of(body: &[u8]) -> Status {
+        match body {
+            b"I" => Status::Idle,
+            _ => Status::InBlock,
+        }
+    }
+}
+
+/// How sure it is that something has changed. The order matters: `max` combines two commands.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Change {
     #[default]
@@ -15,13 +33,14 @@ pub(crate) enum Change {
 
 #[derive(Default)]
 pub(crate) struct Transaction {
+    /// Counts the transactions of the connection.
     pub(crate) number: u64,
     pub(crate) change: Change,
     savepoints: Vec<Savepoint>,
 }
 
 struct Savepoint {
-    /// `None` if the name was beyond the part of the text that the proxy has kept.
+    /// A hash. `None` if the name was beyond the part of the text that the proxy has kept.
     name: Option<u64>,
     change: Change,
     /// The number of the request that has set it.
@@ -30,7 +49,8 @@ struct Savepoint {
 
 impl Transaction {
     pub(crate) fn end(&mut self) {
-        (self.number, self.change) = (self.number + 1, Change::None);
+        self.number += 1;
+        self.change = Change::None;
         self.savepoints.clear();
     }
 
@@ -52,7 +72,7 @@ impl Transaction {
     /// A name that is used again means the latest of its savepoints.
     fn find(&self, name: Option<u64>) -> Option<usize> {
         let mut savepoints = self.savepoints.iter();
-        savepoints.rposition(|it| name.is_some() && it.name == name)
+        savepoints.rposition(|savepoint| name.is_some() && savepoint.name == name)
     }
 
     pub(crate) fn release(&mut self, name: Option<u64>) {
@@ -67,6 +87,8 @@ impl Transaction {
             self.change = self.change.min(Change::Possible);
             return None;
         };
+
+        // The savepoint itself stays.
         self.savepoints.truncate(position + 1);
         self.change = self.savepoints[position].change;
         Some(self.savepoints[position].request)
