@@ -17,8 +17,9 @@ use crate::external::stores::redis::contents::Dump;
 pub(super) const MAX_ROWS: usize = 2_000_000;
 const MAX_BYTES: usize = 1 << 30;
 
-/// Parts the cells of a row, and stands for a null. A value that has one of these gets an escape in its place.
+/// Ends each cell of a row. A value that contains it gets an escape in its place.
 const SEPARATOR: char = '\u{1f}';
+/// The text of a cell that is null.
 pub(crate) const NULL: &str = "\u{1e}";
 
 #[derive(Debug, thiserror::Error)]
@@ -40,7 +41,7 @@ impl From<RequestError> for ContentsError {
     }
 }
 
-pub(super) type Answer<T> = Result<T, ContentsError>;
+pub(super) type ContentsResult<T> = Result<T, ContentsError>;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum TableKind {
@@ -55,6 +56,7 @@ pub(crate) enum TableKind {
     Lines,
 }
 
+/// A table of a database, or other data in the form of one.
 pub(crate) struct Table {
     pub(crate) kind: TableKind,
     pub(crate) name: String,
@@ -82,6 +84,15 @@ pub(crate) struct Column {
     pub(crate) is_serial: bool,
 }
 
+impl Column {
+    pub(super) fn named(name: impl Into<String>) -> Column {
+        Column {
+            name: name.into(),
+            is_serial: false,
+        }
+    }
+}
+
 /// A foreign key. The numbers are positions of columns.
 pub(crate) struct Reference {
     pub(crate) columns: Vec<usize>,
@@ -93,23 +104,19 @@ pub(crate) struct Reference {
 #[derive(Default)]
 pub(crate) struct Rows {
     pub(super) text: String,
+    /// Where each row ends in `text`.
     ends: Vec<usize>,
 }
 
 impl Table {
     pub(crate) fn new(kind: TableKind, name: String, columns: &[impl ToString]) -> Table {
-        let column = |name: String| Column {
-            name,
-            is_serial: false,
-        };
         Table {
             kind,
             name,
             aliases: Vec::new(),
             columns: columns
                 .iter()
-                .map(ToString::to_string)
-                .map(column)
+                .map(|name| Column::named(name.to_string()))
                 .collect(),
             references: Vec::new(),
             rows: Rows::default(),
@@ -143,6 +150,7 @@ impl Rows {
             .map(|(start, end)| &self.text[*start..*end])
     }
 
+    /// Splits a row that [`iter`](Rows::iter) has returned.
     pub(crate) fn cells(row: &str) -> impl Iterator<Item = &str> {
         row.split_terminator(SEPARATOR)
     }
@@ -156,11 +164,17 @@ pub(super) struct Size {
 }
 
 impl Size {
-    pub(super) fn add(&mut self, rows: usize, bytes: usize) -> Answer<()> {
-        (self.rows, self.bytes) = (self.rows + rows, self.bytes + bytes);
-        (self.rows <= MAX_ROWS && self.bytes <= MAX_BYTES)
-            .then_some(())
-            .ok_or(ContentsError::TooLarge)
+    pub(super) fn add(&mut self, rows: usize, bytes: usize) -> ContentsResult<()> {
+        self.rows += rows;
+        self.bytes += bytes;
+        self.check()
+    }
+
+    pub(super) fn check(&self) -> ContentsResult<()> {
+        if self.rows > MAX_ROWS || self.bytes > MAX_BYTES {
+            return Err(ContentsError::TooLarge);
+        }
+        Ok(())
     }
 }
 
@@ -186,60 +200,63 @@ pub(crate) struct Work {
     pub(crate) is_running: bool,
 }
 
+/// What a crash test needs of a server. The defaults suit one that has no locks, sequences or long statements.
 pub(crate) trait Contents {
     /// Returns the server's own port.
     fn address(&self) -> SocketAddr;
 
     /// Hands the data on to other servers. This one takes no further request. `directory` is that of its node.
-    fn save<'a>(&'a self, directory: &'a Path) -> LocalBoxFuture<'a, Answer<Saved>>;
+    fn save<'a>(&'a self, directory: &'a Path) -> LocalBoxFuture<'a, ContentsResult<Saved>>;
 
     /// Whether [`restore`](Contents::restore) can undo all that has happened.
-    fn can_restore(&self) -> LocalBoxFuture<'_, Answer<bool>> {
+    fn can_restore(&self) -> LocalBoxFuture<'_, ContentsResult<bool>> {
         boxed_local(async move { Ok(true) })
     }
 
     /// Goes back to the data with which the server began. Its sessions must have ended.
-    fn restore<'a>(&'a self, saved: &'a Saved) -> LocalBoxFuture<'a, Answer<()>>;
+    fn restore<'a>(&'a self, saved: &'a Saved) -> LocalBoxFuture<'a, ContentsResult<()>>;
 
     /// Returns a text that changes with each durable change, also with one inside a function or a script.
-    fn version(&self) -> LocalBoxFuture<'_, Answer<String>>;
+    fn version(&self) -> LocalBoxFuture<'_, ContentsResult<String>>;
 
     /// Returns when the sessions of dead clients are gone, and with them their locks and their last statements.
-    fn end_sessions(&self) -> LocalBoxFuture<'_, Answer<()>>;
+    fn end_sessions(&self) -> LocalBoxFuture<'_, ContentsResult<()>>;
 
-    fn has_session_waiting_for_lock(&self) -> LocalBoxFuture<'_, Answer<bool>> {
+    fn has_session_waiting_for_lock(&self) -> LocalBoxFuture<'_, ContentsResult<bool>> {
         boxed_local(async move { Ok(false) })
     }
 
     /// Leaves a gap in each sequence, as a transaction does that is rolled back.
-    fn advance_sequences(&self) -> LocalBoxFuture<'_, Answer<()>> {
+    fn advance_sequences(&self) -> LocalBoxFuture<'_, ContentsResult<()>> {
         boxed_local(async move { Ok(()) })
     }
 
     /// Leaves such a gap in a key that the command counts up.
-    fn advance_counter<'a>(&'a self, _key: &'a str) -> LocalBoxFuture<'a, Answer<()>> {
+    fn advance_counter<'a>(&'a self, _key: &'a str) -> LocalBoxFuture<'a, ContentsResult<()>> {
         boxed_local(async move { Ok(()) })
     }
 
     /// Returns the work that does not yet show in the data.
-    fn work(&self) -> LocalBoxFuture<'_, Answer<Vec<Work>>> {
+    fn work(&self) -> LocalBoxFuture<'_, ContentsResult<Vec<Work>>> {
         boxed_local(async move { Ok(Vec::new()) })
     }
 
-    /// Makes the next statement that is not atomic wait halfway, as long as the returned value lives.
-    fn obstruct(&self) -> LocalBoxFuture<'_, Answer<Box<dyn Any>>> {
+    /// Makes the next statement that is not atomic, such as `CREATE INDEX CONCURRENTLY`, wait halfway, as long as the
+    /// returned value lives.
+    fn obstruct(&self) -> LocalBoxFuture<'_, ContentsResult<Box<dyn Any>>> {
         boxed_local(async move { Ok(Box::new(()) as Box<dyn Any>) })
     }
 
     /// Cancels a statement that waits for [`obstruct`](Contents::obstruct). Returns whether there was one.
-    fn cancel_obstructed(&self) -> LocalBoxFuture<'_, Answer<bool>> {
+    fn cancel_obstructed(&self) -> LocalBoxFuture<'_, ContentsResult<bool>> {
         boxed_local(async move { Ok(false) })
     }
 
-    fn read<'a>(&'a self, wanted: Wanted<'a>) -> LocalBoxFuture<'a, Answer<Vec<Table>>>;
+    /// Returns the `wanted` tables with their rows.
+    fn read<'a>(&'a self, wanted: Wanted<'a>) -> LocalBoxFuture<'a, ContentsResult<Vec<Table>>>;
 
     /// Like [`read`](Contents::read) while the command runs. It only has to show whether something has changed.
-    fn glance<'a>(&'a self, wanted: Wanted<'a>) -> LocalBoxFuture<'a, Answer<Vec<Table>>> {
+    fn glance<'a>(&'a self, wanted: Wanted<'a>) -> LocalBoxFuture<'a, ContentsResult<Vec<Table>>> {
         boxed_local(async move { self.read(wanted).await })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use super::contents::{Answer, Contents};
+use super::contents::{Contents, ContentsResult};
 use super::{postgres, redis};
 use crate::model::wire::triggers::Protocol;
 
@@ -41,7 +41,7 @@ pub(crate) fn plain_database(recipe: &str) -> Option<&'static [&'static str]> {
 pub(crate) async fn contents(
     protocol: Protocol,
     front: SocketAddr,
-) -> Answer<Option<Box<dyn Contents>>> {
+) -> ContentsResult<Option<Box<dyn Contents>>> {
     Ok(match protocol {
         Protocol::Postgres => Some(Box::new(postgres::contents::Postgres::open(front).await?)),
         Protocol::Redis => Some(Box::new(redis::contents::Redis::open(front).await?)),

@@ -19,8 +19,8 @@ use crate::base::order::CollectMap;
 use crate::base::task::{LocalBoxFuture, boxed_local};
 use crate::client::data::RequestError;
 use crate::external::stores::contents::{
-    Answer, Column, Contents, MAX_ROWS, NULL, Reference, Saved, Size, Table, TableKind, Wanted,
-    Work,
+    Column, Contents, ContentsResult, MAX_ROWS, NULL, Reference, Saved, Size, Table, TableKind,
+    Wanted, Work,
 };
 use crate::external::stores::postgres::connection::Pool;
 use crate::external::stores::postgres::schema::{self, Schema};
@@ -99,13 +99,13 @@ struct Listed {
     references: Vec<(Vec<i16>, u32, Vec<i16>)>,
 }
 
-async fn rows(pool: &Pool, sql: &str) -> Answer<Vec<Vec<String>>> {
+async fn rows(pool: &Pool, sql: &str) -> ContentsResult<Vec<Vec<String>>> {
     let rows = pool.query(sql, &[]).await.map_err(RequestError::from)?;
     let cells = |row: Vec<Option<String>>| row.into_iter().map(Option::unwrap_or_default).collect();
     Ok(rows.into_iter().map(cells).collect())
 }
 
-async fn value(pool: &Pool, sql: &str) -> Answer<String> {
+async fn value(pool: &Pool, sql: &str) -> ContentsResult<String> {
     Ok(rows(pool, sql).await?.concat().concat())
 }
 
@@ -128,7 +128,7 @@ pub(super) fn names(database: &str, schema: &str, table: &str) -> (String, Strin
 }
 
 impl Postgres {
-    pub(crate) async fn open(front: SocketAddr) -> Answer<Postgres> {
+    pub(crate) async fn open(front: SocketAddr) -> ContentsResult<Postgres> {
         let (pool, began) = (Pool::new(front.to_string()), Instant::now());
         let port = loop {
             match value(&pool, "show port").await {
@@ -148,7 +148,7 @@ impl Postgres {
         Pool::of_database(self.address.to_string(), database)
     }
 
-    async fn keep_start(&self) -> Answer<Start> {
+    async fn keep_start(&self) -> ContentsResult<Start> {
         let first = self.pool("template1");
         // The default of version 15 writes each page to the log, which takes longer.
         let is_new = value(
@@ -202,7 +202,7 @@ impl Postgres {
         })
     }
 
-    async fn await_sessions(&self) -> Answer<()> {
+    async fn await_sessions(&self) -> ContentsResult<()> {
         let began = Instant::now();
         loop {
             let what = if began.elapsed() < SESSION_TIMEOUT {
@@ -227,7 +227,7 @@ impl Contents for Postgres {
     }
 
     /// After a copy of a running server, the recovery would empty the unlogged tables.
-    fn save<'a>(&'a self, directory: &'a Path) -> LocalBoxFuture<'a, Answer<Saved>> {
+    fn save<'a>(&'a self, directory: &'a Path) -> LocalBoxFuture<'a, ContentsResult<Saved>> {
         boxed_local(async move {
             let (file, began) = (directory.join("data/postmaster.pid"), Instant::now());
             let text = std::fs::read_to_string(&file).unwrap_or_default();
@@ -248,14 +248,14 @@ impl Contents for Postgres {
         })
     }
 
-    fn can_restore(&self) -> LocalBoxFuture<'_, Answer<bool>> {
+    fn can_restore(&self) -> LocalBoxFuture<'_, ContentsResult<bool>> {
         boxed_local(async move {
             let now = value(&self.own, SHARED_OBJECTS).await?;
             Ok(self.start.get().is_some_and(|it| it.shared_objects == now))
         })
     }
 
-    fn restore<'a>(&'a self, _: &'a Saved) -> LocalBoxFuture<'a, Answer<()>> {
+    fn restore<'a>(&'a self, _: &'a Saved) -> LocalBoxFuture<'a, ContentsResult<()>> {
         boxed_local(async move {
             let start = self.start.get_or_try_init(|| self.keep_start()).await?;
             for row in rows(&self.own, DATABASES).await? {
@@ -269,11 +269,11 @@ impl Contents for Postgres {
     }
 
     /// The snapshot changes when a transaction ends that has written.
-    fn version(&self) -> LocalBoxFuture<'_, Answer<String>> {
+    fn version(&self) -> LocalBoxFuture<'_, ContentsResult<String>> {
         boxed_local(async move { value(&self.own, "select txid_current_snapshot()").await })
     }
 
-    fn end_sessions(&self) -> LocalBoxFuture<'_, Answer<()>> {
+    fn end_sessions(&self) -> LocalBoxFuture<'_, ContentsResult<()>> {
         boxed_local(async move {
             match self.start.initialized() {
                 true => self.await_sessions().await,
@@ -282,7 +282,7 @@ impl Contents for Postgres {
         })
     }
 
-    fn has_session_waiting_for_lock(&self) -> LocalBoxFuture<'_, Answer<bool>> {
+    fn has_session_waiting_for_lock(&self) -> LocalBoxFuture<'_, ContentsResult<bool>> {
         boxed_local(async move {
             let waiting = format!(
                 "select 1 {OTHER_SESSIONS} and wait_event_type = 'Lock' and application_name <> 'cluster'"
@@ -291,7 +291,7 @@ impl Contents for Postgres {
         })
     }
 
-    fn advance_sequences(&self) -> LocalBoxFuture<'_, Answer<()>> {
+    fn advance_sequences(&self) -> LocalBoxFuture<'_, ContentsResult<()>> {
         boxed_local(async move {
             for database in rows(&self.own, DATABASES).await? {
                 let pool = self.pool(&database[0]);
@@ -303,7 +303,7 @@ impl Contents for Postgres {
         })
     }
 
-    fn work(&self) -> LocalBoxFuture<'_, Answer<Vec<Work>>> {
+    fn work(&self) -> LocalBoxFuture<'_, ContentsResult<Vec<Work>>> {
         boxed_local(async move {
             let work = |row: Vec<String>| Work {
                 is_running: row[2] == "t",
@@ -314,7 +314,7 @@ impl Contents for Postgres {
         })
     }
 
-    fn obstruct(&self) -> LocalBoxFuture<'_, Answer<Box<dyn Any>>> {
+    fn obstruct(&self) -> LocalBoxFuture<'_, ContentsResult<Box<dyn Any>>> {
         boxed_local(async move {
             let mut pools = Vec::new();
             for database in rows(&self.own, DATABASES).await? {
@@ -329,7 +329,7 @@ impl Contents for Postgres {
         })
     }
 
-    fn cancel_obstructed(&self) -> LocalBoxFuture<'_, Answer<bool>> {
+    fn cancel_obstructed(&self) -> LocalBoxFuture<'_, ContentsResult<bool>> {
         boxed_local(async move {
             let cancel = format!(
                 "select pg_cancel_backend(pid) {OTHER_SESSIONS} and wait_event = 'virtualxid' \
@@ -339,7 +339,7 @@ impl Contents for Postgres {
         })
     }
 
-    fn read<'a>(&'a self, wanted: Wanted<'a>) -> LocalBoxFuture<'a, Answer<Vec<Table>>> {
+    fn read<'a>(&'a self, wanted: Wanted<'a>) -> LocalBoxFuture<'a, ContentsResult<Vec<Table>>> {
         boxed_local(async move {
             let programs = &self.start.get().expect("a restore comes first").programs;
             let reading = async {
@@ -381,7 +381,7 @@ impl Contents for Postgres {
         })
     }
 
-    fn glance<'a>(&'a self, wanted: Wanted<'a>) -> LocalBoxFuture<'a, Answer<Vec<Table>>> {
+    fn glance<'a>(&'a self, wanted: Wanted<'a>) -> LocalBoxFuture<'a, ContentsResult<Vec<Table>>> {
         boxed_local(async move {
             let (mut tables, mut size) = (Vec::new(), Size::default());
             let mut schema = Table::new(TableKind::Schema, "schema".to_owned(), &["sign"]);
@@ -403,7 +403,7 @@ async fn read_tables(
     database: &str,
     wanted: Wanted<'_>,
     size: &mut Size,
-) -> Answer<Vec<Table>> {
+) -> ContentsResult<Vec<Table>> {
     let listed = rows(pool, include_str!("tables.sql")).await?.concat();
     let parse = |json: &String| serde_json::from_str(json).expect("tables.sql gives this form");
     let listed = listed
@@ -423,7 +423,7 @@ async fn read_tables(
 }
 
 /// Returns the rows of `schema.sql` that show a fault, each with whether it is about a sequence.
-async fn read_facts(pool: &Pool) -> Answer<Vec<(Vec<String>, bool)>> {
+async fn read_facts(pool: &Pool) -> ContentsResult<Vec<(Vec<String>, bool)>> {
     let mut facts = Vec::new();
     for row in rows(pool, include_str!("schema.sql")).await? {
         let is_of_sequence = !row[4].is_empty();
@@ -462,7 +462,12 @@ impl Listed {
         }
     }
 
-    async fn read_rows(&self, pool: &Pool, table: &mut Table, size: &mut Size) -> Answer<()> {
+    async fn read_rows(
+        &self,
+        pool: &Pool,
+        table: &mut Table,
+        size: &mut Size,
+    ) -> ContentsResult<()> {
         let Some(source) = &self.source else {
             return Ok(());
         };

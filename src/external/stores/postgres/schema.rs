@@ -13,7 +13,7 @@ use regex_lite::Regex;
 use tokio::process::Command;
 
 use super::contents::{OWN_DATABASE, names};
-use crate::external::stores::contents::{Answer, ContentsError, Table, TableKind};
+use crate::external::stores::contents::{ContentsError, ContentsResult, Table, TableKind};
 
 /// The objects whose names begin with that of their table.
 const OF_TABLES: &str = "TABLE,VIEW,MATERIALIZED VIEW,FOREIGN TABLE,TABLE ATTACH,CONSTRAINT,FK CONSTRAINT,CHECK CONSTRAINT,DEFAULT,TRIGGER,RULE,POLICY,ROW SECURITY";
@@ -41,7 +41,7 @@ struct Object<'a> {
 }
 
 /// `programs` is the directory of the server, whose version the dump must have.
-pub(super) async fn dump(programs: &Path, server: SocketAddr) -> Answer<String> {
+pub(super) async fn dump(programs: &Path, server: SocketAddr) -> ContentsResult<String> {
     let mut command = Command::new(programs.join("pg_dumpall"));
     // With these, the dump could go to another server.
     for (name, _) in std::env::vars_os().filter(|it| it.0.as_encoded_bytes().starts_with(b"PG")) {

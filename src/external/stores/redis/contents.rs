@@ -9,7 +9,7 @@ use redis::{Cmd, Value as Reply, cmd};
 use crate::base::task::{LocalBoxFuture, boxed_local};
 use crate::client::data::RequestError;
 use crate::external::stores::contents::{
-    Answer, Contents, Expiry, Saved, Size, Table, TableKind, Wanted,
+    Contents, ContentsResult, Expiry, Saved, Size, Table, TableKind, Wanted,
 };
 use crate::external::stores::redis::connection::{Connection, Pool};
 
@@ -57,7 +57,7 @@ fn one_text(reply: Reply) -> String {
     text(words(reply).join(&b' '))
 }
 
-async fn send(connection: &mut Connection, commands: &[Cmd]) -> Answer<Vec<Reply>> {
+async fn send(connection: &mut Connection, commands: &[Cmd]) -> ContentsResult<Vec<Reply>> {
     let mut replies = Vec::new();
     for batch in commands.chunks(BATCH) {
         replies.extend(connection.send_all(batch).await?);
@@ -72,14 +72,14 @@ async fn send(connection: &mut Connection, commands: &[Cmd]) -> Answer<Vec<Reply
 }
 
 /// Returns the numbers of the databases that have keys.
-async fn databases(connection: &mut Connection) -> Answer<Vec<String>> {
+async fn databases(connection: &mut Connection) -> ContentsResult<Vec<String>> {
     let [info] = connection.send([command("INFO keyspace")]).await?;
     let number = |line: &str| Some(line.strip_prefix("db")?.split(':').next()?.to_owned());
     Ok(one_text(info).lines().filter_map(number).collect())
 }
 
 /// Selects a database, and returns its keys, each with its milliseconds to live; negative for none.
-async fn keys(connection: &mut Connection, database: &str) -> Answer<Vec<(Vec<u8>, i64)>> {
+async fn keys(connection: &mut Connection, database: &str) -> ContentsResult<Vec<(Vec<u8>, i64)>> {
     let [_, count] = connection
         .send([cmd("SELECT").arg(database).clone(), cmd("DBSIZE")])
         .await?;
@@ -103,7 +103,7 @@ async fn keys(connection: &mut Connection, database: &str) -> Answer<Vec<(Vec<u8
 }
 
 impl Redis {
-    pub(crate) async fn open(front: SocketAddr) -> Answer<Redis> {
+    pub(crate) async fn open(front: SocketAddr) -> ContentsResult<Redis> {
         // Saving would set the count of changes back.
         let no_saving = command("CONFIG SET save").arg("").clone();
         let commands = [
@@ -124,7 +124,7 @@ impl Contents for Redis {
         self.address
     }
 
-    fn save<'a>(&'a self, _: &'a Path) -> LocalBoxFuture<'a, Answer<Saved>> {
+    fn save<'a>(&'a self, _: &'a Path) -> LocalBoxFuture<'a, ContentsResult<Saved>> {
         boxed_local(async move {
             let (connection, mut commands) = (&mut self.pool.take().await?, Vec::new());
             // Versions before 7 have no functions, and answer with an error.
@@ -155,7 +155,7 @@ impl Contents for Redis {
         })
     }
 
-    fn restore<'a>(&'a self, saved: &'a Saved) -> LocalBoxFuture<'a, Answer<()>> {
+    fn restore<'a>(&'a self, saved: &'a Saved) -> LocalBoxFuture<'a, ContentsResult<()>> {
         boxed_local(async move {
             let connection = &mut self.pool.take().await?;
             // Versions before 7 answer with an error.
@@ -169,7 +169,7 @@ impl Contents for Redis {
         })
     }
 
-    fn version(&self) -> LocalBoxFuture<'_, Answer<String>> {
+    fn version(&self) -> LocalBoxFuture<'_, ContentsResult<String>> {
         boxed_local(async move {
             let [info] = self.pool.send([command("INFO persistence")]).await?;
             let info = one_text(info);
@@ -181,14 +181,14 @@ impl Contents for Redis {
         })
     }
 
-    fn end_sessions(&self) -> LocalBoxFuture<'_, Answer<()>> {
+    fn end_sessions(&self) -> LocalBoxFuture<'_, ContentsResult<()>> {
         boxed_local(async move {
             self.pool.send([command("CLIENT KILL TYPE normal")]).await?;
             Ok(())
         })
     }
 
-    fn advance_counter<'a>(&'a self, key: &'a str) -> LocalBoxFuture<'a, Answer<()>> {
+    fn advance_counter<'a>(&'a self, key: &'a str) -> LocalBoxFuture<'a, ContentsResult<()>> {
         boxed_local(async move {
             self.pool
                 .send([cmd("INCRBY").arg(key).arg(1000).clone()])
@@ -197,7 +197,7 @@ impl Contents for Redis {
         })
     }
 
-    fn read<'a>(&'a self, wanted: Wanted<'a>) -> LocalBoxFuture<'a, Answer<Vec<Table>>> {
+    fn read<'a>(&'a self, wanted: Wanted<'a>) -> LocalBoxFuture<'a, ContentsResult<Vec<Table>>> {
         boxed_local(async move {
             let connection = &mut self.pool.take().await?;
             let (mut tables, mut size) = (Vec::new(), Size::default());
@@ -263,7 +263,7 @@ fn expiry(key: &Table) -> Option<Table> {
 }
 
 /// Lists the consumer groups of a stream, each with the number of entries that it has taken and not acknowledged.
-async fn groups(connection: &mut Connection, key: &[u8], stream: &Table) -> Answer<Table> {
+async fn groups(connection: &mut Connection, key: &[u8], stream: &Table) -> ContentsResult<Table> {
     let mut table = Table::new(
         TableKind::Key,
         format!("{}.groups", stream.name),
