@@ -3,14 +3,23 @@
 //! The keys are rows of `cluster.kv`. The first write creates that table, so a database that only the user's tests use
 //! stays empty. As in Redis, the version of a key is a hash of its value.
 
+mod catalog;
 mod connection;
 pub(super) mod contents;
+mod dump;
+mod kv;
+mod messages;
 pub(crate) mod protocol;
 mod schema;
+mod start;
+mod tables;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use self::connection::{Failure, Pool, Rows};
+use self::connection::{Failure, Pool};
+use self::kv::Write;
+use self::messages::{Row, TRUE};
 use crate::base::task::{BoxFuture, boxed};
 use crate::base::types::{NodeId, Role};
 use crate::base::value::{Key, Value};
@@ -24,25 +33,9 @@ use crate::stores::{
 /// With one of these variables, libpq may connect to another place than the host and the port.
 pub(crate) const OTHER_WAYS_OF_LIBPQ: [&str; 2] = ["PGHOSTADDR", "PGSERVICE"];
 
+// The SQLSTATEs on which this client acts.
 const READ_ONLY: &str = "25006";
 const NO_TABLE: &str = "42P01";
-
-/// The lock keeps two first writes from creating the table at once.
-const CREATE: &str = "do $$ begin perform pg_advisory_xact_lock(1); create schema if not exists cluster; \
-    create table if not exists cluster.kv (key text collate \"C\" primary key, value text not null); end $$";
-const VERSION: &str = "left(encode(sha256(convert_to(value, 'UTF8')), 'hex'), 16)";
-/// Returns whether the server is a standby, its timeline in hexadecimal, and the address from which it streams.
-const PROBE: &str = "select pg_is_in_recovery(), \
-    case when pg_is_in_recovery() then (select to_hex(received_tli) from pg_stat_wal_receiver) \
-    else left(pg_walfile_name(pg_current_wal_lsn()), 8) end, \
-    (select sender_host || ':' || sender_port from pg_stat_wal_receiver where status = 'streaming'), \
-    to_regclass('cluster.kv') is not null";
-/// Ends a page after 1,000 keys, or with the value that brings it to 1 MiB.
-const SCAN: &str = "select key, value from (select key, value, sum(octet_length(value)) over (order by key) - octet_length(value) as bytes \
-    from (select key, case when $3 then '' else value end as value from cluster.kv \
-    where starts_with(key, $1) and (key > $2 or $2 = '') order by key limit 1000) as keys) as page where bytes < 1048576 order by key";
-const IMPORT: &str = "insert into cluster.kv select key, value from json_each_text($1) \
-    on conflict (key) do update set value = excluded.value";
 
 /// Returns a client of nodes that have the port `client`. It connects at the first request.
 pub(crate) fn connect(endpoints: &[Endpoint]) -> Arc<dyn StoreClient> {
@@ -57,7 +50,10 @@ pub(crate) fn connect(endpoints: &[Endpoint]) -> Arc<dyn StoreClient> {
 /// Only a single server is sure to have every commit.
 pub(crate) fn capabilities(is_single: bool) -> ClientCapabilities {
     let mut reads = vec![Consistency::Local, Consistency::Leader];
-    reads.extend(is_single.then_some(Consistency::Linearizable));
+    if is_single {
+        reads.push(Consistency::Linearizable);
+    }
+
     ClientCapabilities {
         reads,
         compare_and_set: true,
@@ -76,41 +72,111 @@ struct Node {
     server: Pool,
 }
 
+/// What a node says in answer to [`kv::PROBE`].
+struct Probe<'a> {
+    is_standby: bool,
+    /// Each promotion begins a new timeline, so it serves as the term.
+    timeline: Option<u64>,
+    /// The address from which a standby streams.
+    upstream: Option<&'a str>,
+    has_table: bool,
+}
+
+impl Probe<'_> {
+    fn of(rows: &[Row]) -> Probe<'_> {
+        Probe {
+            is_standby: column(rows, 0) == Some(TRUE),
+            timeline: column(rows, 1).and_then(|hex| u64::from_str_radix(hex, 16).ok()),
+            upstream: column(rows, 2),
+            has_table: column(rows, 3) == Some(TRUE),
+        }
+    }
+}
+
+/// What a node says in answer to [`kv::get`].
+struct Found {
+    is_standby: bool,
+    value: Option<Value>,
+    version: Option<String>,
+}
+
+impl Found {
+    fn of(rows: &[Row]) -> Found {
+        Found {
+            is_standby: column(rows, 0) == Some(TRUE),
+            value: column(rows, 1).and_then(|text| bytes::from_stored(text.as_bytes())),
+            version: column(rows, 2).map(str::to_owned),
+        }
+    }
+}
+
+/// Returns a column of the first row.
+fn column(rows: &[Row], position: usize) -> Option<&str> {
+    rows.first()?.get(position)?.as_deref()
+}
+
 impl Node {
     /// A missing table has no rows.
-    async fn read(&self, sql: &str, parameters: &[&[u8]]) -> Result<Rows, Failure> {
+    async fn read(&self, sql: &str, parameters: &[&[u8]]) -> Result<Vec<Row>, Failure> {
         match self.server.query(sql, parameters).await {
-            Err(Failure::Refused(code, _)) if code == NO_TABLE => Ok(Rows::new()),
+            Err(failure) if failure.is(NO_TABLE) => Ok(Vec::new()),
             answer => answer,
         }
     }
 
-    async fn write(&self, sql: &str, parameters: &[&[u8]]) -> Result<Rows, Failure> {
+    /// Creates the table if it is missing.
+    async fn write(&self, sql: &str, parameters: &[&[u8]]) -> Result<Vec<Row>, Failure> {
         match self.server.query(sql, parameters).await {
-            Err(Failure::Refused(code, _)) if code == NO_TABLE => {}
-            answer => return answer,
+            Err(failure) if failure.is(NO_TABLE) => {
+                self.create_table().await?;
+                self.server.query(sql, parameters).await
+            }
+            answer => answer,
         }
-        self.server
-            .query(CREATE, &[])
-            .await
-            .map_err(|failure| match failure {
-                Failure::Other(RequestError::OutcomeUnknown(why)) => Failure::Other(
-                    RequestError::Unavailable(format!("the table was not created: {why}")),
-                ),
-                other => other,
-            })?;
-        self.server.query(sql, parameters).await
     }
-}
 
-fn column(rows: &Rows, position: usize) -> Option<&str> {
-    rows.first()?.get(position)?.as_deref()
+    async fn create_table(&self) -> Result<(), Failure> {
+        match self.server.query(kv::CREATE, &[]).await {
+            // Whether or not the table exists now, the write itself has not been done.
+            Err(Failure::Other(RequestError::OutcomeUnknown(why))) => Err(Failure::Other(
+                RequestError::Unavailable(format!("the table was not created: {why}")),
+            )),
+            answer => answer.map(drop),
+        }
+    }
+
+    async fn find(&self, key: &Key) -> Result<Found, Failure> {
+        let sql = kv::get();
+        let parameters = [key.as_str().as_bytes()];
+
+        let rows = self.read(&sql, &parameters).await?;
+        if !rows.is_empty() {
+            return Ok(Found::of(&rows));
+        }
+
+        // The table is missing, so the role needs a query of its own. That comes before a second read. Otherwise a
+        // standby that gets the table and is promoted meanwhile would deny a key as the leader.
+        let role = self.server.query(kv::IS_STANDBY, &[]).await?;
+        let rows = self.read(&sql, &parameters).await?;
+        Ok(Found::of(if rows.is_empty() { &role } else { &rows }))
+    }
+
+    async fn count_keys(&self) -> Result<u64, Failure> {
+        let rows = self.read(kv::COUNT, &[]).await?;
+        let count = column(&rows, 0).and_then(|count| count.parse().ok());
+        Ok(count.unwrap_or(0))
+    }
 }
 
 impl PostgresClient {
     fn node(&self, id: &NodeId) -> Result<&Node, RequestError> {
         let node = self.0.iter().find(|node| node.id == *id);
         node.ok_or_else(|| RequestError::Unavailable(format!("the cluster has no node {id}")))
+    }
+
+    fn node_at(&self, address: &str) -> Option<NodeId> {
+        let node = self.0.iter().find(|node| node.advertised == address)?;
+        Some(node.id.clone())
     }
 
     /// Without a `value`, deletes the key.
@@ -120,70 +186,42 @@ impl PostgresClient {
         key: &Key,
         value: Option<&[u8]>,
         options: &WriteOptions,
-    ) -> Result<WriteOutcome, RequestError> {
+    ) -> WriteResult {
         if options.idempotency_key.is_some() {
             return Err(unsupported("use idempotency keys"));
         }
-        let (node, expected) = (
-            self.node(id)?,
-            options.if_version.as_ref().map(String::as_bytes),
-        );
-        let never = if options.if_absent { "and false" } else { "" };
-        let sql = match (value, expected) {
-            (Some(_), None) if options.if_absent => {
-                "insert into cluster.kv values ($1, $2) on conflict do nothing".to_owned()
-            }
-            (Some(_), None) => {
-                "insert into cluster.kv values ($1, $2) on conflict (key) do update set value = $2"
-                    .to_owned()
-            }
-            (Some(_), Some(_)) => format!(
-                "update cluster.kv set value = $2 where key = $1 and {VERSION} = $3 {never}"
-            ),
-            (None, None) if options.if_absent => {
-                return Err(unsupported(
-                    "delete a key on the condition that it is absent",
-                ));
-            }
-            (None, None) => "delete from cluster.kv where key = $1".to_owned(),
-            (None, Some(_)) => {
-                format!("delete from cluster.kv where key = $1 and {VERSION} = $2 {never}")
-            }
-        };
-        let parameters = Vec::from_iter(
-            [Some(key.as_str().as_bytes()), value, expected]
-                .into_iter()
-                .flatten(),
-        );
-        let rows = match node
-            .write(&format!("{sql} returning {VERSION}"), &parameters)
-            .await
-        {
-            Err(Failure::Refused(code, _)) if code == READ_ONLY => {
-                let leader = self
-                    .probe(id)
-                    .await
-                    .ok()
-                    .and_then(|status| status.leader_id);
-                return Ok(WriteOutcome::NotLeader {
-                    role: Role::Follower.to_string(),
-                    leader: leader.map(|id| id.to_string()),
-                });
-            }
+        let node = self.node(id)?;
+        let write = Write::new(key, value, options)?;
+
+        let rows = match node.write(&write.sql, &write.parameters).await {
+            Err(failure) if failure.is(READ_ONLY) => return Ok(self.not_leader(id).await),
             answer => answer?,
         };
+
         Ok(match column(&rows, 0) {
             Some(version) => WriteOutcome::Applied {
                 body: String::new(),
                 version: value.map(|_| version.to_owned()),
             },
-            None if value.is_none() && expected.is_none() => WriteOutcome::NoSuchKey,
-            // The version is only a hint, and may be newer than the one that failed the precondition.
-            None => {
-                let found = self.get(id, key, Consistency::Local).await.ok().flatten();
-                WriteOutcome::PreconditionFailed(found.and_then(|(_, version)| version))
-            }
+            None if value.is_none() && options.if_version.is_none() => WriteOutcome::NoSuchKey,
+            None => self.precondition_failed(id, key).await,
         })
+    }
+
+    async fn not_leader(&self, id: &NodeId) -> WriteOutcome {
+        let status = self.probe(id).await.ok();
+        let leader = status.and_then(|status| status.leader_id);
+
+        WriteOutcome::NotLeader {
+            role: Role::Follower.to_string(),
+            leader: leader.map(|leader| leader.to_string()),
+        }
+    }
+
+    /// The version is only a hint, and may be newer than the one that failed the precondition.
+    async fn precondition_failed(&self, id: &NodeId, key: &Key) -> WriteOutcome {
+        let found = self.get(id, key, Consistency::Local).await.ok().flatten();
+        WriteOutcome::PreconditionFailed(found.and_then(|(_, version)| version))
     }
 }
 
@@ -195,34 +233,27 @@ impl StoreClient for PostgresClient {
     fn probe<'a>(&'a self, id: &'a NodeId) -> BoxFuture<'a, Result<NodeStatus, RequestError>> {
         boxed(async move {
             let node = self.node(id)?;
-            let rows = node.server.query(PROBE, &[]).await?;
-            let count = match column(&rows, 3) {
-                Some("t") => node.read("select count(*) from cluster.kv", &[]).await?,
-                _ => Rows::new(),
+            let rows = node.server.query(kv::PROBE, &[]).await?;
+            let probe = Probe::of(&rows);
+
+            let total_keys = if probe.has_table {
+                node.count_keys().await?
+            } else {
+                0
             };
-            let is_standby = column(&rows, 0) == Some("t");
-            let upstream = self
-                .0
-                .iter()
-                .find(|other| Some(&*other.advertised) == column(&rows, 2));
+            let (role, leader_id) = if probe.is_standby {
+                let upstream = probe.upstream.and_then(|address| self.node_at(address));
+                (Role::Follower, upstream)
+            } else {
+                (Role::Leader, Some(id.clone()))
+            };
+
             Ok(NodeStatus {
                 node_id: id.clone(),
-                role: if is_standby {
-                    Role::Follower
-                } else {
-                    Role::Leader
-                },
-                term: column(&rows, 1)
-                    .and_then(|timeline| u64::from_str_radix(timeline, 16).ok())
-                    .unwrap_or(0),
-                leader_id: if is_standby {
-                    upstream.map(|other| other.id.clone())
-                } else {
-                    Some(id.clone())
-                },
-                total_keys: column(&count, 0)
-                    .and_then(|count| count.parse().ok())
-                    .unwrap_or(0),
+                role,
+                term: probe.timeline.unwrap_or(0),
+                leader_id,
+                total_keys,
                 keys: None,
                 detail: None,
             })
@@ -241,22 +272,12 @@ impl StoreClient for PostgresClient {
                     "read linearizably: use the consistency leader or local",
                 ));
             }
-            let node = self.node(id)?;
-            let sql = format!(
-                "select pg_is_in_recovery(), value, {VERSION} from (select) as one left join cluster.kv on key = $1"
-            );
-            let mut rows = node.read(&sql, &[key.as_str().as_bytes()]).await?;
-            if rows.is_empty() {
-                // The role comes first, so that a standby that is promoted meanwhile does not deny a key as the leader.
-                let role = node.server.query("select pg_is_in_recovery()", &[]).await?;
-                rows = node.read(&sql, &[key.as_str().as_bytes()]).await?;
-                rows.extend(role);
-            }
-            if consistency != Consistency::Local && column(&rows, 0) == Some("t") {
+
+            let found = self.node(id)?.find(key).await?;
+            if found.is_standby && consistency != Consistency::Local {
                 return Err(RequestError::Unavailable("it is a follower".to_owned()));
             }
-            let value = column(&rows, 1).and_then(|text| bytes::from_stored(text.as_bytes()));
-            Ok(value.map(|value| (value, column(&rows, 2).map(str::to_owned))))
+            Ok(found.value.map(|value| (value, found.version)))
         })
     }
 
@@ -290,23 +311,12 @@ impl StoreClient for PostgresClient {
         boxed(async move {
             let after = scan.cursor.as_deref().unwrap_or_default();
             let keys_only: &[u8] = if scan.keys_only { b"t" } else { b"f" };
-            let rows = self
-                .node(id)?
-                .read(SCAN, &[&scan.prefix, after.as_bytes(), keys_only])
-                .await?;
-            let next = rows.last().and_then(|row| row[0].clone());
-            let entry = |row: Vec<Option<String>>| {
-                let mut columns = row
-                    .into_iter()
-                    .map(|text| text.unwrap_or_default().into_bytes());
-                Some(RawEntry {
-                    key: columns.next()?,
-                    value: columns.next()?,
-                })
-            };
+            let parameters = [scan.prefix.as_slice(), after.as_bytes(), keys_only];
+            let rows = self.node(id)?.read(kv::SCAN, &parameters).await?;
+
             Ok(Page {
-                entries: rows.into_iter().filter_map(entry).collect(),
-                next,
+                next: rows.last().and_then(|row| row[0].clone()),
+                entries: rows.into_iter().filter_map(entry_of).collect(),
             })
         })
     }
@@ -317,18 +327,30 @@ impl StoreClient for PostgresClient {
         entries: &'a [RawEntry],
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         boxed(async move {
-            let text = |bytes| {
-                str::from_utf8(bytes).map_err(|_| unsupported("store bytes that are not UTF-8"))
-            };
-            // A later value of a key replaces an earlier one.
-            let pairs = entries
-                .iter()
-                .map(|entry| Ok((text(&entry.key)?, text(&entry.value)?)));
-            let pairs: std::collections::BTreeMap<&str, &str> =
-                pairs.collect::<Result<_, RequestError>>()?;
-            let json = serde_json::to_vec(&pairs).expect("texts are JSON");
-            self.node(id)?.write(IMPORT, &[&json]).await?;
+            let json = json_object(entries)?;
+            self.node(id)?.write(kv::IMPORT, &[&json]).await?;
             Ok(())
         })
     }
+}
+
+fn entry_of(row: Row) -> Option<RawEntry> {
+    let mut columns = row.into_iter().map(Option::unwrap_or_default);
+
+    Some(RawEntry {
+        key: columns.next()?.into_bytes(),
+        value: columns.next()?.into_bytes(),
+    })
+}
+
+/// A later value of a key replaces an earlier one.
+fn json_object(entries: &[RawEntry]) -> Result<Vec<u8>, RequestError> {
+    let text =
+        |bytes| str::from_utf8(bytes).map_err(|_| unsupported("store bytes that are not UTF-8"));
+
+    let mut object = BTreeMap::new();
+    for entry in entries {
+        object.insert(text(&entry.key)?, text(&entry.value)?);
+    }
+    Ok(serde_json::to_vec(&object).expect("texts are JSON"))
 }

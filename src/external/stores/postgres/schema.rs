@@ -1,28 +1,24 @@
-//! Turns the output of `pg_dumpall --schema-only` into tables: one for the definitions of each table, and one for all others.
+//! Turns the schema of a server into tables, so that the comparison of rows also compares definitions.
 //!
-//! A comment such as `-- Name: account; Type: TABLE; Schema: public; Owner: app` begins each object. The statements
-//! outside of objects describe roles and databases.
+//! Each table of the user gets one, such as `schema of account`, and all other objects of a database share one. A row
+//! has an object and its definition. Most come from a `dump`. `schema.sql` adds the [`Fact`]s that a dump omits.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
-use std::path::Path;
-use std::process::Stdio;
 use std::sync::LazyLock;
 
 use regex_lite::Regex;
-use tokio::process::Command;
 
-use super::contents::{OWN_DATABASE, names};
-use crate::external::stores::contents::{ContentsError, ContentsResult, Table, TableKind};
+use super::catalog::{DEFAULT_DATABASE, TableName, finds_rows, rows};
+use super::connection::Pool;
+use super::dump::{self, Object, Part};
+use crate::external::stores::contents::{ContentsResult, Table, TableKind};
 
-/// The objects whose names begin with that of their table.
-const OF_TABLES: &str = "TABLE,VIEW,MATERIALIZED VIEW,FOREIGN TABLE,TABLE ATTACH,CONSTRAINT,FK CONSTRAINT,CHECK CONSTRAINT,DEFAULT,TRIGGER,RULE,POLICY,ROW SECURITY";
-/// The lines that only prepare the session of a restore. `\restrict` has a random key.
-const PREPARATIONS: [&str; 5] = ["--", "\\", "SET ", "SELECT pg_catalog.set_config(", "DROP "];
-
-fn pattern(text: &str) -> Regex {
-    Regex::new(text).expect("a test uses it")
-}
+/// In these kinds of objects, each line is a definition of its own whose position does not matter: a column, or a
+/// right.
+const UNORDERED_KINDS: [&str; 4] = ["TABLE", "ACL", "DEFAULT ACL", "DATABASE PROPERTIES"];
+/// The trigger that leaves gaps in the sequences.
+const OWN_TRIGGER: &str = "cluster_advance";
 
 /// PostgreSQL adds a 1 to a name of its own choice if that name is taken, for example by the table of the last run.
 static NUMBERED: LazyLock<Regex> =
@@ -30,188 +26,201 @@ static NUMBERED: LazyLock<Regex> =
 /// The hash has a random salt, and must not reach a report.
 static PASSWORD: LazyLock<Regex> = LazyLock::new(|| pattern(" PASSWORD '[^']*'"));
 
+fn pattern(text: &str) -> Regex {
+    Regex::new(text).expect("a test uses it")
+}
+
+/// What an object belongs to.
+#[derive(Clone)]
+pub(super) enum Owner {
+    Table(TableName),
+    Database(String),
+}
+
+/// A row of `schema.sql`.
+pub(super) enum Fact {
+    /// For example, that an index is invalid.
+    Definition {
+        owner: Owner,
+        object: String,
+        definition: String,
+    },
+    /// A sequence is behind the highest value of the column that it fills.
+    LaggingSequence { table: TableName, object: String },
+}
+
+pub(super) async fn read_facts(pool: &Pool, database: &str) -> ContentsResult<Vec<Fact>> {
+    let listed = rows::<5>(pool, include_str!("schema.sql")).await?;
+
+    let mut facts = Vec::new();
+    for [schema, table, object, definition, lag_query] in listed {
+        let name = TableName::new(database, &schema, &table);
+
+        if lag_query.is_empty() {
+            let owner = if table.is_empty() {
+                Owner::Database(database.to_owned())
+            } else {
+                Owner::Table(name)
+            };
+            facts.push(Fact::Definition {
+                owner,
+                object,
+                definition,
+            });
+        } else if finds_rows(pool, &lag_query).await? {
+            facts.push(Fact::LaggingSequence {
+                table: name,
+                object,
+            });
+        }
+    }
+    Ok(facts)
+}
+
 #[derive(Default)]
-pub(super) struct Schema(BTreeMap<String, Table>);
-
-struct Object<'a> {
-    name: &'a str,
-    kind: &'a str,
-    schema: &'a str,
-    lines: Vec<&'a str>,
-}
-
-/// `programs` is the directory of the server, whose version the dump must have.
-pub(super) async fn dump(programs: &Path, server: SocketAddr) -> ContentsResult<String> {
-    let mut command = Command::new(programs.join("pg_dumpall"));
-    // With these, the dump could go to another server.
-    for (name, _) in std::env::vars_os().filter(|it| it.0.as_encoded_bytes().starts_with(b"PG")) {
-        command.env_remove(name);
-    }
-    let (host, port) = (server.ip(), server.port());
-    let place = format!(
-        "--dbname=host={host} port={port} user=postgres sslmode=disable gssencmode=disable application_name=cluster"
-    );
-    // Without `--clean`, the dump lacks the settings of the database `postgres`.
-    command.args([
-        &place,
-        "--database",
-        OWN_DATABASE,
-        "--schema-only",
-        "--clean",
-        "--no-sync",
-        "--encoding=UTF8",
-    ]);
-    command.args(["--lock-wait-timeout=30000", "--no-password"]);
-    command.args(
-        ["template1", OWN_DATABASE, "cluster_start_*"].map(|it| format!("--exclude-database={it}")),
-    );
-    let failed = |why: String| {
-        ContentsError::Server(format!(
-            "pg_dumpall in {} failed: {}",
-            programs.display(),
-            why.trim()
-        ))
-    };
-    let output = command
-        .stdin(Stdio::null())
-        .kill_on_drop(true)
-        .output()
-        .await;
-    let output = output.map_err(|error| failed(error.to_string()))?;
-    match output.status.success() {
-        true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
-        false => Err(failed(String::from_utf8_lossy(&output.stderr).into_owned())),
-    }
-}
-
-impl<'a> Object<'a> {
-    fn begin(line: &'a str) -> Option<Object<'a>> {
-        let (name, rest) = line.strip_prefix("-- Name: ")?.split_once("; Type: ")?;
-        let (kind, rest) = rest.split_once("; Schema: ")?;
-        let schema = rest.split(';').next()?;
-        Some(Object {
-            name,
-            kind,
-            schema,
-            lines: Vec::new(),
-        })
-    }
-
-    fn table(&self) -> Option<&'a str> {
-        let mut words = self.name.split(' ');
-        let name = match self.kind {
-            "INDEX" => {
-                let rest = self.lines.first()?.split_once(" ON ")?.1;
-                rest.split_once('.')?.1.split(' ').next()?
-            }
-            "ACL" | "COMMENT" => {
-                words.next().filter(|it| ["TABLE", "COLUMN"].contains(it))?;
-                words.next()?.split('.').next()?
-            }
-            kind => words
-                .next()
-                .filter(|_| OF_TABLES.split(',').any(|it| it == kind))?,
-        };
-        Some(name.trim_matches('"'))
-    }
+pub(super) struct Schema {
+    /// By their names.
+    definitions: BTreeMap<String, Table>,
+    /// Each has a table of its own, so that it hides nothing else if gaps in the sequences make it vary.
+    lagging_sequences: Vec<Table>,
 }
 
 impl Schema {
-    pub(super) fn read(dump: &str) -> Schema {
-        let (mut schema, mut database, mut object) =
-            (Schema::default(), "postgres", None::<Object>);
-        for line in dump.lines().filter(|it| !it.trim().is_empty()) {
-            let next = Object::begin(line);
-            if next.is_some() || line == "-- PostgreSQL database dump complete" {
-                let ended = std::mem::replace(&mut object, next);
-                ended
-                    .into_iter()
-                    .for_each(|it| schema.add_object(database, &it));
-            } else if let Some(object) = &mut object {
-                // A body has no line that begins like this, and may have comments and any statement.
-                let is_own = ["--", "\\"].contains(&line)
-                    || [
-                        "SET default_table",
-                        "\\connect ",
-                        "\\restrict ",
-                        "\\unrestrict ",
-                    ]
-                    .iter()
-                    .any(|it| line.starts_with(it));
-                let is_of_session = object.kind.starts_with("DATABASE")
-                    && PREPARATIONS.iter().any(|it| line.starts_with(it));
-                object
-                    .lines
-                    .extend((!is_own && !is_of_session).then_some(line));
-            } else if let Some(rest) = line.strip_prefix("-- Database \"") {
-                database = rest.strip_suffix("\" dump").unwrap_or(rest);
-            } else if !PREPARATIONS.iter().any(|it| line.starts_with(it)) {
-                schema.add(
-                    database,
-                    None,
-                    "server",
-                    &PASSWORD.replace(line, " PASSWORD …"),
-                );
+    pub(super) fn of_dump(dump: &str) -> Schema {
+        let mut schema = Schema::default();
+
+        for part in dump::parts(dump) {
+            match part {
+                Part::Object(object) if object.name == OWN_TRIGGER => {}
+                Part::Object(object) => schema.add_object(&object),
+                Part::ServerStatement { database, line } => {
+                    let owner = Owner::Database(database.to_owned());
+                    schema.add(owner, "server", &PASSWORD.replace(line, " PASSWORD …"));
+                }
             }
         }
         schema
     }
 
-    fn add_object(&mut self, database: &str, object: &Object) {
-        // The trigger that leaves gaps in the sequences is ours.
-        if object.name == "cluster_advance" {
-            return;
+    pub(super) fn add_fact(&mut self, fact: Fact) {
+        match fact {
+            Fact::Definition {
+                owner,
+                object,
+                definition,
+            } => self.add(owner, &object, &definition),
+            Fact::LaggingSequence { table, object } => self.add_lagging_sequence(table, &object),
         }
-        let (table, name) = (
-            object.table().map(|it| (object.schema, it)),
-            format!("{} {}", object.kind, object.name),
-        );
-        // Each column and each right is a definition of its own, whose position does not matter.
-        if matches!(
-            object.kind,
-            "TABLE" | "ACL" | "DEFAULT ACL" | "DATABASE PROPERTIES"
-        ) {
-            for line in &object.lines {
-                self.add(database, table, &name, line.trim().trim_end_matches(','));
+    }
+
+    pub(super) fn into_tables(self) -> impl Iterator<Item = Table> {
+        let sequences = self.lagging_sequences.into_iter();
+        sequences.chain(self.definitions.into_values())
+    }
+
+    fn add_object(&mut self, object: &Object) {
+        let owner = match object.table() {
+            Some(table) => Owner::Table(TableName::new(object.database, object.schema, table)),
+            None => Owner::Database(object.database.to_owned()),
+        };
+        let name = format!("{} {}", object.kind, object.name);
+        let lines = object.lines.iter().map(|line| line.trim());
+
+        if UNORDERED_KINDS.contains(&object.kind) {
+            for line in lines {
+                self.add(owner.clone(), &name, line.trim_end_matches(','));
             }
         } else {
-            let lines = Vec::from_iter(object.lines.iter().map(|it| it.trim()));
-            self.add(database, table, &name, &lines.join(" "));
+            self.add(owner, &name, &Vec::from_iter(lines).join(" "));
         }
     }
 
-    /// `table` has the schema and the name of the table that the object belongs to.
-    pub(super) fn add(
-        &mut self,
-        database: &str,
-        table: Option<(&str, &str)>,
-        object: &str,
-        definition: &str,
-    ) {
-        let (name, aliases) = match table.map(|(schema, table)| names(database, schema, table)) {
-            Some((usual, full)) => (
-                format!("schema of {usual}"),
-                vec![usual, full, "schema".to_owned()],
-            ),
-            None if database == "postgres" => ("schema".to_owned(), Vec::new()),
-            None => (format!("schema in {database}"), vec!["schema".to_owned()]),
-        };
-        let table = self.0.entry(name.clone()).or_insert_with(|| Table {
-            aliases,
-            ..Table::new(TableKind::Schema, name, &["object", "definition"])
-        });
-        // The pattern is slow, and the name of a column is the user's choice.
+    fn add(&mut self, owner: Owner, object: &str, definition: &str) {
+        let rows = &mut self.table_of(owner).rows;
+
+        // The name of a column is the user's choice, even if it ends like a numbered one.
         let is_column = object.starts_with("TABLE ") && !definition.contains("CONSTRAINT ");
-        let may_match = |text: &str| !is_column && text.contains('1');
-        table
-            .rows
-            .push([object, definition].map(|it| match may_match(it) {
-                true => NUMBERED.replace_all(it, "$1"),
-                false => it.into(),
-            }));
+        if is_column {
+            rows.push([object, definition]);
+        } else {
+            rows.push([object, definition].map(without_numbering));
+        }
     }
 
-    pub(super) fn tables(self) -> impl Iterator<Item = Table> {
-        self.0.into_values()
+    fn table_of(&mut self, owner: Owner) -> &mut Table {
+        let (name, aliases) = match owner {
+            Owner::Table(table) => (format!("schema of {}", table.usual), table.schema_aliases()),
+            Owner::Database(name) if name == DEFAULT_DATABASE => ("schema".to_owned(), Vec::new()),
+            Owner::Database(name) => (format!("schema in {name}"), vec!["schema".to_owned()]),
+        };
+
+        let entry = self.definitions.entry(name.clone());
+        entry.or_insert_with(|| Table {
+            aliases,
+            ..Table::new(TableKind::Schema, name, &["object", "definition"])
+        })
+    }
+
+    fn add_lagging_sequence(&mut self, filled: TableName, object: &str) {
+        let name = format!("sequence of {}", filled.usual);
+        let mut table = Table::new(TableKind::Schema, name, &["object", "state"]);
+        table.aliases = filled.schema_aliases();
+
+        let state = "behind its column, so an insert can get an id that is taken";
+        table.rows.push([object, state]);
+        self.lagging_sequences.push(table);
+    }
+}
+
+fn without_numbering(text: &str) -> Cow<'_, str> {
+    // The pattern is slow.
+    if !text.contains('1') {
+        return Cow::Borrowed(text);
+    }
+    NUMBERED.replace_all(text, "$1")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::external::stores::contents::Rows;
+
+    const DUMP: &str = r#"
+SET client_encoding = 'UTF8';
+ALTER ROLE app PASSWORD 'secret';
+-- Database "shop" dump
+-- Name: account; Type: TABLE; Schema: public; Owner: app
+--
+CREATE TABLE public.account (
+    api_key1 text,
+);
+-- Name: account_idx1; Type: INDEX; Schema: public; Owner: app
+CREATE INDEX account_idx1 ON public.account
+    USING btree (a);
+-- PostgreSQL database dump complete
+"#;
+
+    #[test]
+    fn dump_becomes_rows_without_what_differs_between_runs() {
+        let mut lines = Vec::new();
+        for table in Schema::of_dump(DUMP).into_tables() {
+            lines.push(table.name);
+            for row in table.rows.iter() {
+                lines.push(Vec::from_iter(Rows::cells(row)).join(": "));
+            }
+        }
+
+        assert_eq!(
+            lines,
+            [
+                "schema",
+                "server: ALTER ROLE app PASSWORD …;",
+                "schema of shop.account",
+                "TABLE account: CREATE TABLE public.account (",
+                "TABLE account: api_key1 text",
+                "TABLE account: );",
+                "INDEX account_idx: CREATE INDEX account_idx ON public.account USING btree (a);",
+            ]
+        );
     }
 }
