@@ -3,10 +3,13 @@
 //! `DUMP` would not do: equal values differ in their encoding and order, above all after a replica has loaded a
 //! snapshot. So each type is read with its own command, and what has no order is sorted.
 
+use std::ops::Range;
+
 use redis::{Cmd, InfoDict, Value as Reply};
 
+use super::command::{command, read_value};
 use super::connection::{Connection, Pool};
-use super::{command, parse};
+use super::reply::{SCAN_BOUNDARY, TTL_OF_MISSING_KEY, parse};
 use crate::client::data::RequestError;
 use crate::stores::digest::Digest;
 
@@ -14,35 +17,51 @@ use crate::stores::digest::Digest;
 const PAGE_KEYS: usize = 256;
 /// Longer than a comparison may take, in milliseconds.
 const SOON_MS: i64 = 5_000;
-/// What `PTTL` answers for a key that does not exist.
-const GONE: i64 = -2;
+/// Where `PFCOUNT` caches its result in a HyperLogLog. It does so on a replica too.
+const HYPERLOGLOG_CACHE: Range<usize> = 8..16;
+
+/// One member, field or entry of a value, such as a field's name and its content.
+type Element = Vec<Vec<u8>>;
 
 /// Uses one connection throughout, which a restart would break.
 pub(super) async fn read(server: &Pool) -> Result<Digest, RequestError> {
-    let (mut connection, mut digest) = (server.take().await?, Digest::default());
+    let mut connection = server.take().await?;
     let [keyspace] = connection.send([command("INFO", "keyspace")]).await?;
     let keyspace: InfoDict = parse(keyspace)?;
-    let others = keyspace
-        .keys()
-        .filter_map(|name| name.strip_prefix("db").filter(|number| *number != "0"));
-    // The next user of the connection expects database 0.
-    for database in others.chain(["0"]) {
-        let [selected] = connection.send([command("SELECT", database)]).await?;
-        parse::<()>(selected)?;
-        let mut cursor = "0".to_owned();
-        loop {
-            let scan = command("SCAN", (&cursor, "COUNT", PAGE_KEYS));
-            let [page] = connection.send([scan]).await?;
-            let keys: Vec<Vec<u8>>;
-            (cursor, keys) = parse(page)?;
-            add_keys(&mut connection, database, &keys, &mut digest).await?;
-            if cursor == "0" {
-                break;
-            }
-        }
+
+    // Database 0 comes last, because the next user of the connection expects it.
+    let numbers = keyspace.keys().filter_map(|name| name.strip_prefix("db"));
+    let databases = numbers.filter(|number| *number != "0").chain(["0"]);
+
+    let mut digest = Digest::default();
+    for database in databases {
+        add_database(&mut connection, database, &mut digest).await?;
     }
+
     server.release(connection);
     Ok(digest)
+}
+
+async fn add_database(
+    connection: &mut Connection,
+    database: &str,
+    digest: &mut Digest,
+) -> Result<(), RequestError> {
+    let [selected] = connection.send([command("SELECT", database)]).await?;
+    parse::<()>(selected)?;
+
+    let mut cursor = SCAN_BOUNDARY.to_owned();
+    loop {
+        let scan = command("SCAN", (&cursor, "COUNT", PAGE_KEYS));
+        let [page] = connection.send([scan]).await?;
+        let (next, keys): (String, Vec<Vec<u8>>) = parse(page)?;
+
+        add_keys(connection, database, &keys, digest).await?;
+        if next == SCAN_BOUNDARY {
+            return Ok(());
+        }
+        cursor = next;
+    }
 }
 
 async fn add_keys(
@@ -52,71 +71,79 @@ async fn add_keys(
     digest: &mut Digest,
 ) -> Result<(), RequestError> {
     let questions: Vec<Cmd> = keys.iter().map(|key| command("TYPE", key)).collect();
-    let (mut typed, mut reads) = (Vec::new(), Vec::new());
-    for (key, kind) in keys.iter().zip(connection.send_all(&questions).await?) {
+    let kinds = connection.send_all(&questions).await?;
+
+    let mut existing = Vec::new();
+    let mut reads = Vec::new();
+    for (key, kind) in keys.iter().zip(kinds) {
         let kind: String = parse(kind)?;
         if kind != "none" {
             // `PTTL` comes last, so that it reveals a key that expired before its value was read.
-            reads.extend([read_command(key, &kind)?, command("PTTL", key)]);
-            typed.push((key, kind));
+            let read = read_value(key, &kind).ok_or_else(|| incomparable(key, &kind))?;
+            reads.extend([read, command("PTTL", key)]);
+            existing.push((key, kind));
         }
     }
+
     let mut replies = connection.send_all(&reads).await?.into_iter();
-    for (key, kind) in typed {
-        let mut next = || replies.next().expect("each command has one reply");
-        let (parts, expires_in) = (canonical(&kind, next())?, parse::<i64>(next())?);
-        if expires_in != GONE {
-            // Before Redis 7, each replica computes the time of expiry itself.
-            let value = (kind, parts, expires_in >= 0);
-            digest.add((database, key), value, (0..SOON_MS).contains(&expires_in));
+    let mut next_reply = || replies.next().expect("each command has one reply");
+    for (key, kind) in existing {
+        let elements = canonical(&kind, next_reply())?;
+        let expires_in: i64 = parse(next_reply())?;
+
+        if expires_in != TTL_OF_MISSING_KEY {
+            // Before Redis 7, each replica computes the time of expiry itself. So only its presence is compared.
+            let expires = expires_in >= 0;
+            let expires_soon = expires && expires_in < SOON_MS;
+            digest.add((database, key), (kind, elements, expires), expires_soon);
         }
     }
     Ok(())
 }
 
-fn read_command(key: &[u8], kind: &str) -> Result<Cmd, RequestError> {
-    Ok(match kind {
-        "string" => command("GET", key),
-        "list" => command("LRANGE", (key, 0, -1)),
-        "set" => command("SMEMBERS", key),
-        "hash" => command("HGETALL", key),
-        "zset" => command("ZRANGE", (key, 0, -1, "WITHSCORES")),
-        "stream" => command("XRANGE", (key, "-", "+")),
-        _ => {
-            return Err(RequestError::Unavailable(format!(
-                "the key \"{}\" has the type {kind}, which cluster cannot compare",
-                key.escape_ascii()
-            )));
-        }
-    })
+fn incomparable(key: &[u8], kind: &str) -> RequestError {
+    RequestError::Unavailable(format!(
+        "the key \"{}\" has the type {kind}, which cluster cannot compare",
+        key.escape_ascii()
+    ))
 }
 
-/// Returns the members, fields or entries of a value, in an order that all servers share.
-fn canonical(kind: &str, reply: Reply) -> Result<Vec<Vec<Vec<u8>>>, RequestError> {
-    let mut parts: Vec<Vec<Vec<u8>>> = match kind {
-        "string" => {
-            let mut bytes = parse::<Option<Vec<u8>>>(reply)?.unwrap_or_default();
-            // `PFCOUNT` caches its result in a HyperLogLog, also on a replica.
-            if bytes.starts_with(b"HYLL") && bytes.len() >= 16 {
-                bytes[8..16].fill(0);
-            }
-            vec![vec![bytes]]
-        }
-        "stream" => {
-            let entries = parse::<Vec<Reply>>(reply)?.into_iter().map(|entry| {
-                let (id, fields): (Vec<u8>, Vec<Vec<u8>>) = parse(entry)?;
-                Ok([vec![id], fields].concat())
-            });
-            entries.collect::<Result<_, RequestError>>()?
-        }
-        _ => {
-            let words: Vec<Vec<u8>> = parse(reply)?;
-            let size = if kind == "hash" { 2 } else { 1 };
-            words.chunks(size).map(<[_]>::to_vec).collect()
-        }
+/// Returns the elements of a value, in an order that all servers share.
+fn canonical(kind: &str, reply: Reply) -> Result<Vec<Element>, RequestError> {
+    let mut elements = match kind {
+        "string" => vec![string(reply)?],
+        "stream" => stream_entries(reply)?,
+        "hash" => groups_of(2, reply)?,
+        _ => groups_of(1, reply)?,
     };
+
     if matches!(kind, "set" | "hash") {
-        parts.sort();
+        elements.sort();
     }
-    Ok(parts)
+    Ok(elements)
+}
+
+fn string(reply: Reply) -> Result<Element, RequestError> {
+    let mut bytes = parse::<Option<Vec<u8>>>(reply)?.unwrap_or_default();
+
+    if bytes.starts_with(b"HYLL")
+        && let Some(cache) = bytes.get_mut(HYPERLOGLOG_CACHE)
+    {
+        cache.fill(0);
+    }
+    Ok(vec![bytes])
+}
+
+fn stream_entries(reply: Reply) -> Result<Vec<Element>, RequestError> {
+    let mut elements = Vec::new();
+    for entry in parse::<Vec<Reply>>(reply)? {
+        let (id, fields): (Vec<u8>, Vec<Vec<u8>>) = parse(entry)?;
+        elements.push([vec![id], fields].concat());
+    }
+    Ok(elements)
+}
+
+fn groups_of(size: usize, reply: Reply) -> Result<Vec<Element>, RequestError> {
+    let words: Vec<Vec<u8>> = parse(reply)?;
+    Ok(words.chunks(size).map(<[_]>::to_vec).collect())
 }

@@ -2,47 +2,39 @@
 //!
 //! Redis keeps no versions, so the version of a key is a hash of its value.
 
+mod command;
 mod connection;
 pub(super) mod contents;
 mod digest;
+mod keyspace;
 mod probe;
 pub(crate) mod protocol;
+mod reply;
 pub(crate) mod resp;
 mod scan;
+mod tables;
+mod writes;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use redis::{Cmd, FromRedisValue, ToRedisArgs, Value as Reply, cmd};
+use redis::{Value as Reply, cmd};
 
-use self::connection::{Connection, Pool};
+use self::command::command;
+use self::connection::Pool;
 use self::probe::{MASTER_NAME, SentinelView, ServerView};
+use self::reply::{is_master, parse, parse_for_key};
+use self::writes::Write;
 use crate::base::task::{BoxFuture, boxed};
-use crate::base::text;
 use crate::base::types::{NodeId, Role};
 use crate::base::value::{Key, Value};
-use crate::client::data::{RequestError, WriteOptions, WriteOutcome};
+use crate::client::data::{RequestError, WriteOptions};
 use crate::model::wire::data::{Consistency, NodeStatus};
 use crate::model::wire::store::ClientCapabilities;
 use crate::stores::digest::Digest;
 use crate::stores::{
     Endpoint, Page, RawEntry, ReadResult, Scan, StoreClient, WriteResult, bytes, unsupported,
 };
-
-/// The errors with which Redis refuses a command before it changes anything.
-const REFUSALS: [&str; 11] = [
-    "BUSY",
-    "EXECABORT",
-    "LOADING",
-    "MASTERDOWN",
-    "MISCONF",
-    "NOAUTH",
-    "NOPERM",
-    "NOREPLICAS",
-    "OOM",
-    "READONLY",
-    "WRONGTYPE",
-];
 
 /// Returns a client of nodes that have the ports `client` and `sentinel`. It connects at the first request.
 pub(crate) fn connect(endpoints: &[Endpoint]) -> Result<Arc<dyn StoreClient>, String> {
@@ -67,10 +59,12 @@ impl Node {
         let address = |ports: &BTreeMap<String, String>, name: &str| {
             ports.get(name).cloned().ok_or_else(|| {
                 format!(
-                    "the store client for Redis needs a port named \"{name}\": add it to the recipe"
+                    "the store client for Redis needs a port named \"{name}\": \
+                     add it to the recipe"
                 )
             })
         };
+
         Ok(Node {
             id: endpoint.id.clone(),
             advertised: address(&endpoint.advertised, "client")?,
@@ -95,10 +89,13 @@ impl StoreClient for RedisClient {
         boxed(async move {
             let node = self.node(node)?;
             let server = ServerView::fetch(&node.server).await?;
+
             // Without this answer, the node would seem to disagree about the leader.
             let sentinel = SentinelView::fetch(&node.sentinel).await.ok_or_else(|| {
                 RequestError::Unavailable(format!("its sentinel gives no state of {MASTER_NAME}"))
             })?;
+            let leader = sentinel.leader(&server);
+
             Ok(NodeStatus {
                 node_id: node.id.clone(),
                 role: if server.is_master {
@@ -107,7 +104,7 @@ impl StoreClient for RedisClient {
                     Role::Follower
                 },
                 term: sentinel.term(&server, &node.advertised),
-                leader_id: sentinel.leader(&server).and_then(|at| self.node_at(at)),
+                leader_id: leader.and_then(|address| self.node_at(address)),
                 total_keys: server.keys,
                 keys: None,
                 detail: None,
@@ -144,16 +141,8 @@ impl StoreClient for RedisClient {
     ) -> BoxFuture<'a, WriteResult> {
         boxed(async move {
             let stored = bytes::to_stored(value);
-            let value = Some(stored.as_slice());
-            self.write(
-                node,
-                &Write {
-                    key: key.as_str(),
-                    value,
-                    options,
-                },
-            )
-            .await
+            let write = Write::new(key, Some(&stored), options);
+            self.write(node, &write).await
         })
     }
 
@@ -163,17 +152,7 @@ impl StoreClient for RedisClient {
         key: &'a Key,
         options: &'a WriteOptions,
     ) -> BoxFuture<'a, WriteResult> {
-        boxed(async move {
-            self.write(
-                node,
-                &Write {
-                    key: key.as_str(),
-                    value: None,
-                    options,
-                },
-            )
-            .await
-        })
+        boxed(async move { self.write(node, &Write::new(key, None, options)).await })
     }
 
     fn scan<'a>(
@@ -197,15 +176,10 @@ impl StoreClient for RedisClient {
             if entries.is_empty() {
                 return Ok(());
             }
-            let pairs: Vec<_> = entries
-                .iter()
-                .map(|entry| (&entry.key, &entry.value))
-                .collect();
-            let [reply] = self
-                .node(node)?
-                .server
-                .send([command("MSET", pairs)])
-                .await?;
+
+            let pairs = Vec::from_iter(entries.iter().map(|entry| (&entry.key, &entry.value)));
+            let server = &self.node(node)?.server;
+            let [reply] = server.send([command("MSET", pairs)]).await?;
             parse(reply)
         })
     }
@@ -230,13 +204,6 @@ impl RedisClient {
         self.node_at(&format!("{}:{port}", String::from_utf8_lossy(host)))
     }
 
-    fn not_leader(&self, role: &Reply) -> WriteOutcome {
-        WriteOutcome::NotLeader {
-            role: Role::Follower.to_string(),
-            leader: self.master_in(role).map(|id| id.to_string()),
-        }
-    }
-
     async fn read(
         &self,
         node: &NodeId,
@@ -248,6 +215,8 @@ impl RedisClient {
                 "read linearizably: use the consistency leader or local",
             ));
         }
+
+        // The role comes second, in the same round trip.
         let commands = [command("GET", key.as_str()), cmd("ROLE")];
         let [reply, role] = self.node(node)?.server.send(commands).await?;
         if consistency == Consistency::Leader && !is_master(&role)? {
@@ -258,171 +227,10 @@ impl RedisClient {
         }
         parse_for_key(reply, key.as_str().as_bytes())
     }
-
-    async fn write(&self, node: &NodeId, write: &Write<'_>) -> Result<WriteOutcome, RequestError> {
-        if write.options.idempotency_key.is_some() {
-            return Err(unsupported("use idempotency keys"));
-        }
-        let server = &self.node(node)?.server;
-        if write.options.if_absent || write.options.if_version.is_some() {
-            let mut connection = server.take().await?;
-            let outcome = self.write_if(&mut connection, write).await?;
-            server.release(connection);
-            return Ok(outcome);
-        }
-        let [reply, role] = server.send([write.command(), cmd("ROLE")]).await?;
-        match error_code(&reply) {
-            Some("READONLY") => Ok(self.not_leader(&role)),
-            _ => write.outcome(reply),
-        }
-    }
-
-    /// Checks the precondition, and writes in a transaction that Redis aborts if the key has changed since.
-    async fn write_if(
-        &self,
-        connection: &mut Connection,
-        write: &Write<'_>,
-    ) -> Result<WriteOutcome, RequestError> {
-        if let Some(refusal) = self.watch(connection, write).await.map_err(not_written)? {
-            return Ok(refusal);
-        }
-        let [begun, queued, executed] = connection
-            .send([cmd("MULTI"), write.command(), cmd("EXEC")])
-            .await?;
-        if error_code(&begun).is_some() {
-            // Redis has then treated the write as a command of its own.
-            return write.outcome(queued);
-        }
-        parse::<()>(queued)?;
-        match parse::<Option<(Reply,)>>(executed)? {
-            Some((reply,)) => write.outcome(reply),
-            // An abort does not prove that the precondition fails: another client may have written the same value.
-            None => self
-                .watch(connection, write)
-                .await
-                .map_err(not_written)?
-                .ok_or_else(|| {
-                    RequestError::Unavailable(
-                        "another client wrote the key at the same time".to_owned(),
-                    )
-                }),
-        }
-    }
-
-    /// Watches the key. Returns the outcome of `write` if the role or the precondition forbids it.
-    async fn watch(
-        &self,
-        connection: &mut Connection,
-        write: &Write<'_>,
-    ) -> Result<Option<WriteOutcome>, RequestError> {
-        let Write { key, options, .. } = write;
-        // The connection still watches the key of an earlier precondition that failed.
-        let commands = [
-            cmd("UNWATCH"),
-            command("WATCH", key),
-            command("GET", key),
-            cmd("ROLE"),
-        ];
-        let [_, watched, stored, role] = connection.send(commands).await?;
-        if !is_master(&role)? {
-            return Ok(Some(self.not_leader(&role)));
-        }
-        parse::<()>(watched)?;
-        let stored: Option<Vec<u8>> = parse_for_key(stored, key.as_bytes())?;
-        let current = stored.as_deref().map(version);
-        let fails = (options.if_absent && current.is_some())
-            || (options.if_version.is_some() && options.if_version != current);
-        Ok(fails.then_some(WriteOutcome::PreconditionFailed(current)))
-    }
 }
 
-struct Write<'a> {
-    key: &'a str,
-    /// `None` deletes the key.
-    value: Option<&'a [u8]>,
-    options: &'a WriteOptions,
-}
-
-impl Write<'_> {
-    fn command(&self) -> Cmd {
-        match self.value {
-            Some(value) => command("SET", (self.key, value)),
-            None => command("DEL", self.key),
-        }
-    }
-
-    fn outcome(&self, reply: Reply) -> Result<WriteOutcome, RequestError> {
-        match (self.value, parse(reply)?) {
-            (Some(_), Reply::Okay) | (None, Reply::Int(1)) => Ok(WriteOutcome::Applied {
-                body: String::new(),
-                version: self.value.map(version),
-            }),
-            (None, Reply::Int(0)) => Ok(WriteOutcome::NoSuchKey),
-            (_, other) => Err(unexpected(&format!("{other:?}"))),
-        }
-    }
-}
-
-fn command(name: &str, arguments: impl ToRedisArgs) -> Cmd {
-    let mut command = cmd(name);
-    command.arg(arguments);
-    command
-}
-
+/// Returns the first 8 bytes of the value's SHA-256, in hexadecimal.
 fn version(stored: &[u8]) -> String {
     let hash = hmac_sha256::Hash::hash(stored);
     hash[..8].iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn is_master(role: &Reply) -> Result<bool, RequestError> {
-    let role: Vec<Reply> = parse(role.clone())?;
-    Ok(matches!(role.first(), Some(Reply::BulkString(name)) if name == b"master"))
-}
-
-fn error_code(reply: &Reply) -> Option<&str> {
-    match reply {
-        Reply::ServerError(error) => Some(error.code()),
-        _ => None,
-    }
-}
-
-/// Converts a reply. An error of the server becomes the outcome that it proves.
-fn parse<T: FromRedisValue>(reply: Reply) -> Result<T, RequestError> {
-    let Reply::ServerError(error) = reply else {
-        return T::from_redis_value(reply).map_err(|error| unexpected(&error.to_string()));
-    };
-    let (code, details) = (error.code(), error.details().unwrap_or_default());
-    let why = format!("it answered {code} {}", details.trim_end_matches('.'));
-    if REFUSALS.contains(&code) {
-        Err(RequestError::Unavailable(why))
-    } else {
-        Err(RequestError::OutcomeUnknown(why))
-    }
-}
-
-fn parse_for_key<T: FromRedisValue>(reply: Reply, key: &[u8]) -> Result<T, RequestError> {
-    if error_code(&reply) == Some("WRONGTYPE") {
-        return Err(RequestError::Unavailable(format!(
-            "the key {:?} holds a list, a hash or another type, and cluster reads only strings: use redis-cli for it",
-            String::from_utf8_lossy(key)
-        )));
-    }
-    parse(reply)
-}
-
-fn unexpected(what: &str) -> RequestError {
-    RequestError::OutcomeUnknown(format!(
-        "it gave an unexpected answer: {}",
-        text::cut(what, 200)
-    ))
-}
-
-/// Converts the failure of a step that only reads.
-fn not_written(error: RequestError) -> RequestError {
-    match error {
-        RequestError::OutcomeUnknown(why) => {
-            RequestError::Unavailable(format!("the precondition was not checked: {why}"))
-        }
-        other => other,
-    }
 }

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use super::command::command;
 use super::connection::Pool;
-use super::{command, parse};
+use super::reply::parse;
 use crate::base::order::CollectMap;
 use crate::base::types::Term;
 use crate::client::data::RequestError;
@@ -38,13 +39,19 @@ impl ServerView {
             .filter_map(|line| line.split_once(':'))
             .collect_map();
         let field = |name| fields.get(name).copied().unwrap_or_default();
+
+        // The field reads `keys=3,expires=0`.
         let keys = field("db0")
             .split(',')
             .find_map(|part| part.strip_prefix("keys=")?.parse().ok());
+        let linked_to = match field("master_link_status") {
+            "up" => Some(format!("{}:{}", field("master_host"), field("master_port"))),
+            _ => None,
+        };
+
         ServerView {
             is_master: field("role") == "master",
-            linked_to: (field("master_link_status") == "up")
-                .then(|| format!("{}:{}", field("master_host"), field("master_port"))),
+            linked_to,
             is_loading: field("loading") == "1",
             keys: keys.unwrap_or(0),
         }
@@ -57,6 +64,7 @@ impl SentinelView {
         let questions = ["MASTER", "GET-MASTER-ADDR-BY-NAME"]
             .map(|question| command("SENTINEL", (question, MASTER_NAME)));
         let [state, address] = sentinel.send(questions).await.ok()?;
+
         let state: BTreeMap<String, String> = parse(state).ok()?;
         Some(SentinelView {
             master: parse::<Vec<String>>(address).ok()?.join(":"),
@@ -75,7 +83,11 @@ impl SentinelView {
     /// has learned the new epoch, and must rank below its successor.
     pub(super) fn term(&self, server: &ServerView, address: &str) -> Term {
         let is_replaced = server.is_master && self.master != address;
-        self.epoch.saturating_sub(is_replaced.into())
+        if is_replaced {
+            self.epoch.saturating_sub(1)
+        } else {
+            self.epoch
+        }
     }
 }
 

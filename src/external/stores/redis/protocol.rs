@@ -1,4 +1,7 @@
 //! Names the commands of Redis, and tells what a reply shows about the effect.
+//!
+//! The proxy sees only bytes, and Redis has no common sign of an effect. `:0` means "nothing changed" after `DEL`, but
+//! is the new value after `DECR`. So the lists below sort the commands by how to read their replies.
 
 use super::resp;
 use crate::model::wire::effect::{Access, Answer, Shown};
@@ -20,12 +23,19 @@ const READS: &str = "AUTH BITCOUNT CLIENT CLUSTER COMMAND CONFIG DBSIZE DISCARD 
     SCRIPT SDIFF SELECT SENTINEL SINTER SISMEMBER SMEMBERS SMISMEMBER SRANDMEMBER SSCAN STRLEN SUNION TIME TTL TYPE \
     UNWATCH WAIT WAITAOF WATCH XINFO XLEN XPENDING XRANGE XREAD XREVRANGE ZCARD ZCOUNT ZMSCORE ZRANGE ZRANGEBYLEX \
     ZRANGEBYSCORE ZRANK ZREVRANGE ZREVRANGEBYSCORE ZREVRANK ZSCAN ZSCORE";
+/// These carry a Lua script, or its hash.
 pub(crate) const SCRIPTS: &str = "EVAL EVAL_RO EVALSHA EVALSHA_RO";
 /// Stands for any command between `MULTI` and its end.
 pub(crate) const IN_TRANSACTION: &str = "IN MULTI";
 /// After these, replies no longer match commands.
 const STREAMS: &str = "MONITOR PSYNC SYNC";
 
+// The beginnings of replies, in the versions 2 and 3 of the protocol.
+const ERRORS: [&str; 2] = ["-", "!"];
+const NILS: [&str; 3] = ["$-1", "*-1", "_"];
+const ZERO_OR_EMPTY: [&str; 3] = [":0\r", "*0\r", "~0\r"];
+
+/// `names` is a list with spaces in between.
 pub(crate) fn is_among(name: &str, names: &str) -> bool {
     names.split(' ').any(|one| one == name)
 }
@@ -39,7 +49,9 @@ pub(crate) fn name_and_kind(command: &[u8]) -> Option<(String, String)> {
     let mut words = resp::words(command);
     let name = text(words.next()?).to_uppercase();
     let is = |word: &[u8], option: &str| word.eq_ignore_ascii_case(option.as_bytes());
+
     let kind = match &*name {
+        // It can switch the replies off.
         "CLIENT" if words.next().is_some_and(|word| is(word, "REPLY")) => return None,
         name if name.is_empty() || is_among(name, STREAMS) => return None,
         // Its reply is the old value, whether it wrote or not.
@@ -50,10 +62,13 @@ pub(crate) fn name_and_kind(command: &[u8]) -> Option<(String, String)> {
 }
 
 pub(crate) fn access(name: &str, command: &[u8]) -> Access {
-    let adds = || resp::words(command).any(|word| word.eq_ignore_ascii_case(b"INCR"));
+    // With this option, `ZADD` adds to the score instead of setting it.
+    let increments =
+        name == "ZADD" && resp::words(command).any(|word| word.eq_ignore_ascii_case(b"INCR"));
+
     if is_among(name, READS) || SUBSCRIPTIONS.contains(&name) {
         Access::Reads
-    } else if is_among(name, OVERWRITES) && !(name == "ZADD" && adds()) {
+    } else if is_among(name, OVERWRITES) && !increments {
         Access::Overwrites
     } else {
         Access::Any
@@ -62,6 +77,7 @@ pub(crate) fn access(name: &str, command: &[u8]) -> Access {
 
 /// Returns the first key of a script, or without keys its code.
 pub(crate) fn script_name(command: &[u8]) -> String {
+    // EVAL code count key…
     let mut arguments = resp::words(command).skip(1);
     match (arguments.next(), arguments.next(), arguments.next()) {
         (_, Some(count), Some(key)) if count != b"0" => text(key),
@@ -71,10 +87,12 @@ pub(crate) fn script_name(command: &[u8]) -> String {
 
 /// Returns the code of a Lua script in one line. It is only a name, so dashes in a string may cut it short.
 fn without_comments(script: &str) -> String {
-    let (mut words, mut rest) = (Vec::new(), script);
+    let mut rest = script;
     if rest.starts_with("#!") {
         rest = rest.split_once('\n').unwrap_or_default().1;
     }
+
+    let mut words = Vec::new();
     while let Some((code, comment)) = rest.split_once("--") {
         words.extend(code.split_whitespace());
         let end = if comment.starts_with("[[") {
@@ -88,31 +106,41 @@ fn without_comments(script: &str) -> String {
     words.join(" ")
 }
 
-/// Returns `None` for a reply that is known to follow no effect.
+/// Reads the `reply` to a command of this `kind`. Returns `None` for a reply that is known to follow no effect.
 pub(crate) fn answer(kind: &str, access: Access, reply: &[u8]) -> Option<Answer> {
-    let begins = |starts: &[&str]| {
-        starts
-            .iter()
-            .any(|start| reply.starts_with(start.as_bytes()))
-    };
-    let is_nil = begins(&["$-1", "*-1", "_"]);
-    Some(if kind == IN_TRANSACTION && begins(&["+QUEUED"]) {
+    if kind == IN_TRANSACTION && begins_with(reply, &["+QUEUED"]) {
         return None;
-    } else if begins(&["-", "!"]) {
+    }
+
+    let answer = if begins_with(reply, &ERRORS) {
         Answer::answered("was answered with an error")
-    } else if kind == "EXEC" && is_nil {
+    } else if kind == "EXEC" && begins_with(reply, &NILS) {
         Answer::answered("was aborted")
     } else if SUBSCRIPTIONS.contains(&kind) {
         Answer::answered("was confirmed")
-    } else if is_among(kind, CONDITIONAL_WRITES) && (is_nil || begins(&[":0\r", "*0\r", "~0\r"])) {
-        Answer::applied(Shown::ChangedNothing)
-    } else if is_among(kind, CONDITIONAL_WRITES) || is_among(kind, WRITES) {
-        Answer::applied(Shown::TookEffect)
-    } else if access == Access::Reads {
-        Answer::applied(Shown::Executed)
     } else {
-        Answer::applied(Shown::MayHaveTakenEffect)
-    })
+        Answer::applied(effect_of_success(kind, access, reply))
+    };
+    Some(answer)
+}
+
+fn effect_of_success(kind: &str, access: Access, reply: &[u8]) -> Shown {
+    let is_conditional = is_among(kind, CONDITIONAL_WRITES);
+
+    if is_conditional && (begins_with(reply, &NILS) || begins_with(reply, &ZERO_OR_EMPTY)) {
+        Shown::ChangedNothing
+    } else if is_conditional || is_among(kind, WRITES) {
+        Shown::TookEffect
+    } else if access == Access::Reads {
+        Shown::Executed
+    } else {
+        Shown::MayHaveTakenEffect
+    }
+}
+
+fn begins_with(reply: &[u8], beginnings: &[&str]) -> bool {
+    let mut beginnings = beginnings.iter();
+    beginnings.any(|start| reply.starts_with(start.as_bytes()))
 }
 
 #[cfg(test)]

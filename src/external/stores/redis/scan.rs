@@ -1,9 +1,13 @@
 //! Lists the keys of one server, page by page.
+//!
+//! A new process orders its keys differently, so the cursor of an old one would skip some. Our cursor is therefore
+//! `RUN-CURSOR`: the server's `run_id`, and the cursor of `SCAN`.
 
 use redis::{FromRedisValue, Value as Reply};
 
+use super::command::command;
 use super::connection::Pool;
-use super::{command, parse, parse_for_key};
+use super::reply::{SCAN_BOUNDARY, parse, parse_for_key};
 use crate::client::data::RequestError;
 use crate::stores::{Page, RawEntry, Scan};
 
@@ -11,68 +15,75 @@ const PAGE_KEYS: usize = 1024;
 /// Only the few values that `SCAN … COUNT 1` returns together can exceed it.
 const PAGE_BYTES: usize = 2 << 20;
 
+/// The reply to one `SCAN`.
+struct Batch {
+    next_cursor: String,
+    keys: Vec<Vec<u8>>,
+}
+
 pub(super) async fn page(server: &Pool, scan: &Scan) -> Result<Page, RequestError> {
-    let (run, cursor) = match scan
-        .cursor
-        .as_deref()
-        .and_then(|cursor| cursor.split_once('-'))
-    {
+    let resumed = scan.cursor.as_deref().and_then(|text| text.split_once('-'));
+    let (run, cursor) = match resumed {
         Some((run, cursor)) => (run.to_owned(), cursor),
-        None => (run_id(server).await?, "0"),
+        None => (run_id(server).await?, SCAN_BOUNDARY),
     };
-    let (next, keys) = keys_that_fit(server, scan, cursor).await?;
-    let values = if scan.keys_only {
+
+    let Batch { next_cursor, keys } = keys_that_fit(server, scan, cursor).await?;
+    let values: Vec<Option<Vec<u8>>> = if scan.keys_only {
         vec![Some(Vec::new()); keys.len()]
     } else {
         for_each_key(server, "GET", &keys).await?
     };
-    // A new process orders its keys differently, so the old cursor would skip some.
+
     if run != run_id(server).await? {
         return Err(RequestError::Unavailable(
             "the server restarted while it listed its keys; try again".to_owned(),
         ));
     }
-    // A key without a value was deleted in the meantime.
-    let entry = |(key, value): (_, Option<_>)| Some(RawEntry { key, value: value? });
-    Ok(Page {
-        entries: keys.into_iter().zip(values).filter_map(entry).collect(),
-        next: (next != "0").then(|| format!("{run}-{next}")),
-    })
+
+    let mut page = Page::default();
+    for (key, value) in keys.into_iter().zip(values) {
+        // A key without a value was deleted in the meantime.
+        if let Some(value) = value {
+            page.entries.push(RawEntry { key, value });
+        }
+    }
+    if next_cursor != SCAN_BOUNDARY {
+        page.next = Some(format!("{run}-{next_cursor}"));
+    }
+    Ok(page)
 }
 
 async fn run_id(server: &Pool) -> Result<String, RequestError> {
     let [reply] = server.send([command("INFO", "server")]).await?;
-    Ok(parse::<redis::InfoDict>(reply)?
-        .get("run_id")
-        .unwrap_or_default())
+    let info: redis::InfoDict = parse(reply)?;
+    Ok(info.get("run_id").unwrap_or_default())
 }
 
-/// Returns the next cursor and the keys before it. A cursor cannot point into a page, so this function asks again
-/// for fewer keys if their values are too large.
-async fn keys_that_fit(
-    server: &Pool,
-    scan: &Scan,
-    cursor: &str,
-) -> Result<(String, Vec<Vec<u8>>), RequestError> {
+/// A cursor cannot point into a batch, so this function asks again for fewer keys if their values are too large.
+async fn keys_that_fit(server: &Pool, scan: &Scan, cursor: &str) -> Result<Batch, RequestError> {
     let mut count = PAGE_KEYS;
+
     loop {
         let arguments = (cursor, "MATCH", pattern(&scan.prefix), "COUNT", count);
         let [reply] = server.send([command("SCAN", arguments)]).await?;
-        let (next, keys): (String, Vec<Vec<u8>>) = parse(reply)?;
+        let (next_cursor, keys) = parse(reply)?;
+
+        let batch = Batch { next_cursor, keys };
         if scan.keys_only || count == 1 {
-            return Ok((next, keys));
+            return Ok(batch);
         }
-        let bytes: usize = for_each_key::<usize>(server, "STRLEN", &keys)
-            .await?
-            .iter()
-            .sum();
-        if bytes <= PAGE_BYTES {
-            return Ok((next, keys));
+
+        let lengths: Vec<usize> = for_each_key(server, "STRLEN", &batch.keys).await?;
+        let pages = lengths.iter().sum::<usize>().div_ceil(PAGE_BYTES);
+        if pages <= 1 {
+            return Ok(batch);
         }
-        count = count.div_ceil(bytes.div_ceil(PAGE_BYTES));
+        count = count.div_ceil(pages);
     }
 }
 
+/// Sends the command `name` for each key, in one round trip.
 async fn for_each_key<T: FromRedisValue>(
     server: &Pool,
     name: &str,
