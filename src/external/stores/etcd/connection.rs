@@ -1,4 +1,7 @@
 //! Calls to the JSON gateway of one member, with the token of a user.
+//!
+//! A connection logs in only when etcd asks for a token. So the same code serves a cluster without authentication, the
+//! first call, and a token that has expired.
 
 use std::error::Error;
 use std::time::{Duration, Instant};
@@ -16,10 +19,10 @@ use serde_json::{Value as Json, json};
 
 use super::failure::{Failure, Refusal};
 use super::json::{ListedMember, MemberList, Status, Token};
-
 use crate::base::sync::Mutex;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Most callers give up earlier.
 pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) const MAX_ANSWER_BYTES: usize = 32 << 20;
@@ -34,9 +37,10 @@ pub(super) fn http(tls: rustls::ClientConfig) -> Http {
     tcp.enforce_http(false);
     tcp.set_nodelay(true);
     tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
+
     Client::builder(TokioExecutor::new())
         .pool_timer(TokioTimer::new())
-        .pool_idle_timeout(Duration::from_secs(10))
+        .pool_idle_timeout(IDLE_TIMEOUT)
         .build(HttpsConnector::from((tcp, tls)))
 }
 
@@ -82,8 +86,14 @@ pub(super) struct Connection {
     http: Http,
     credentials: Option<Credentials>,
     token: Mutex<Option<HeaderValue>>,
-    /// Locked during a login. Holds the latest refusal of the password.
-    login: tokio::sync::Mutex<Option<(Instant, Failure)>>,
+    /// Locked during a login.
+    login: tokio::sync::Mutex<Option<WrongPassword>>,
+}
+
+/// The latest refusal of the password.
+struct WrongPassword {
+    at: Instant,
+    failure: Failure,
 }
 
 impl Connection {
@@ -110,7 +120,8 @@ impl Connection {
     }
 
     pub(super) async fn call<T: DeserializeOwned>(&self, call: Call) -> Result<T, Failure> {
-        parse(&within(CALL_TIMEOUT, Box::pin(self.send_as_user(&call))).await?)
+        let body = within(CALL_TIMEOUT, Box::pin(self.send_as_user(&call))).await?;
+        parse(&body)
     }
 
     /// Sends `call` again only after etcd has refused its token, which proves that the first one had no effect.
@@ -130,34 +141,31 @@ impl Connection {
             let why = "etcd requires a user; attach with --user NAME";
             return Err(Failure::Refused(Refusal::NeedsToken, why.to_owned()));
         };
-        let mut last_refusal = self.login.lock().await;
+
+        // Another call may have logged in while this one waited for the lock.
+        let mut wrong_password = self.login.lock().await;
         let current = self.token.lock().clone();
         if current != refused {
             return Ok(current);
         }
-        if let Some((at, failure)) = &*last_refusal
+
+        if let Some(WrongPassword { at, failure }) = &*wrong_password
             && at.elapsed() < WRONG_PASSWORD_PAUSE
         {
             return Err(failure.clone());
         }
+
         let token = match self.log_in(credentials).await {
             Ok(token) => Some(token),
             Err(Failure::Refused(Refusal::AuthDisabled, _)) => None,
             Err(failure @ Failure::Refused(Refusal::WrongPassword, _)) => {
-                *last_refusal = Some((Instant::now(), failure.clone()));
+                *wrong_password = Some(WrongPassword {
+                    at: Instant::now(),
+                    failure: failure.clone(),
+                });
                 return Err(failure);
             }
-            Err(failure) => {
-                let why = failure.to_string();
-                let quotes_password =
-                    !credentials.password.is_empty() && why.contains(&credentials.password);
-                let why = if quotes_password {
-                    "it answered with an error"
-                } else {
-                    &why
-                };
-                return Err(Failure::NotSent(format!("cannot log in: {why}")));
-            }
+            Err(failure) => return Err(failed_login(&failure, &credentials.password)),
         };
         self.token.lock().clone_from(&token);
         Ok(token)
@@ -167,12 +175,40 @@ impl Connection {
         let body = json!({ "name": credentials.user, "password": credentials.password });
         let call = Call::new("auth/authenticate", body).needs_leader();
         let Token { token } = parse(&self.send(&call, None).await?)?;
+
         let mut token = HeaderValue::try_from(token).map_err(|_| not_etcd())?;
         token.set_sensitive(true);
         Ok(token)
     }
 
     async fn send(&self, call: &Call, token: Option<HeaderValue>) -> Result<Bytes, Failure> {
+        let request = self.request(call, token)?;
+        let response = self.http.request(request).await.map_err(no_response)?;
+        let status = response.status();
+
+        let limited = Limited::new(response.into_body(), call.max_bytes);
+        let body = match limited.collect().await {
+            Ok(body) => body.to_bytes(),
+            Err(error) if error.is::<LengthLimitError>() => {
+                return Err(Failure::LargeAnswer(call.max_bytes));
+            }
+            Err(_) => {
+                let why = "the connection broke during the answer";
+                return Err(Failure::Unknown(why.to_owned()));
+            }
+        };
+
+        if status != StatusCode::OK {
+            return Err(Failure::of_answer(status, &body));
+        }
+        Ok(body)
+    }
+
+    fn request(
+        &self,
+        call: &Call,
+        token: Option<HeaderValue>,
+    ) -> Result<Request<Full<Bytes>>, Failure> {
         let mut request = Request::post(format!("{}/v3/{}", self.url, call.path))
             .header(header::CONTENT_TYPE, "application/json")
             .header(header::ACCEPT, "application/json");
@@ -182,30 +218,20 @@ impl Connection {
         if let Some(token) = token {
             request = request.header(header::AUTHORIZATION, token);
         }
-        let request = request
+
+        request
             .body(Full::new(call.body.clone()))
-            .map_err(|error| Failure::NotSent(error.to_string()))?;
-        let response = self.http.request(request).await.map_err(no_response)?;
-        let status = response.status();
-        let body = match Limited::new(response.into_body(), call.max_bytes)
-            .collect()
-            .await
-        {
-            Ok(body) => body.to_bytes(),
-            Err(error) if error.is::<LengthLimitError>() => {
-                return Err(Failure::LargeAnswer(call.max_bytes));
-            }
-            Err(_) => {
-                return Err(Failure::Unknown(
-                    "the connection broke during the answer".to_owned(),
-                ));
-            }
-        };
-        if status != StatusCode::OK {
-            return Err(Failure::of_answer(status, &body));
-        }
-        Ok(body)
+            .map_err(|error| Failure::NotSent(error.to_string()))
     }
+}
+
+/// Leaves out a reason that quotes the password.
+fn failed_login(failure: &Failure, password: &str) -> Failure {
+    let mut why = failure.to_string();
+    if !password.is_empty() && why.contains(password) {
+        why = "it answered with an error".to_owned();
+    }
+    Failure::NotSent(format!("cannot log in: {why}"))
 }
 
 pub(super) async fn within<T>(
@@ -224,10 +250,12 @@ pub(super) fn not_etcd() -> Failure {
     Failure::Unknown("its answer is not the JSON of etcd".to_owned())
 }
 
+/// Only a failure to connect proves that the request has not left.
 fn no_response(error: legacy::Error) -> Failure {
     let cause = iter::successors(error.source(), |&cause| cause.source())
         .last()
         .unwrap_or(&error);
+
     if !error.is_connect() {
         return Failure::Unknown(format!(
             "the connection broke before an answer came ({cause})"

@@ -6,6 +6,9 @@ use super::json;
 use crate::base::text;
 use crate::client::data::{RequestError, WriteOutcome};
 
+const MAX_QUOTED_CHARACTERS: usize = 300;
+
+/// A write may have taken effect only after `LargeAnswer` and `Unknown`.
 #[derive(Debug, Clone, thiserror::Error)]
 pub(super) enum Failure {
     #[error("the port refuses connections")]
@@ -37,33 +40,33 @@ pub(super) enum Refusal {
 impl Refusal {
     /// `database space exceeded` is absent on purpose: etcd may apply the write that crosses the quota.
     fn of(message: &str) -> Option<Refusal> {
-        Some(
-            match message.strip_prefix("etcdserver: ").unwrap_or(message) {
-                "no leader" => Refusal::NoLeader,
-                "too many requests"
-                | "not capable"
-                | "rpc not supported for learner"
-                | "not leader"
-                | "bad leader transferee" => Refusal::Unavailable,
-                "user name is empty"
-                | "invalid auth token"
-                | "revision of auth store is old"
-                | "auth: user name is empty"
-                | "auth: invalid auth token"
-                | "auth: revision in header is old" => Refusal::NeedsToken,
-                "authentication failed, invalid user ID or password" => Refusal::WrongPassword,
-                "authentication is not enabled" => Refusal::AuthDisabled,
-                "permission denied" | "auth: permission denied" => Refusal::Denied,
-                "request is too large" | "too many operations in txn request" => Refusal::TooLarge,
-                // The answers to our writes hold no values, so for a write this message means the request.
-                other if other.starts_with("grpc: received message larger than max") => {
-                    Refusal::TooLarge
-                }
-                "key is not provided" => Refusal::EmptyKey,
-                "mvcc: required revision has been compacted" => Refusal::Compacted,
-                _ => return None,
-            },
-        )
+        let message = message.strip_prefix("etcdserver: ").unwrap_or(message);
+
+        Some(match message {
+            "no leader" => Refusal::NoLeader,
+            "too many requests"
+            | "not capable"
+            | "rpc not supported for learner"
+            | "not leader"
+            | "bad leader transferee" => Refusal::Unavailable,
+            "user name is empty"
+            | "invalid auth token"
+            | "revision of auth store is old"
+            | "auth: user name is empty"
+            | "auth: invalid auth token"
+            | "auth: revision in header is old" => Refusal::NeedsToken,
+            "authentication failed, invalid user ID or password" => Refusal::WrongPassword,
+            "authentication is not enabled" => Refusal::AuthDisabled,
+            "permission denied" | "auth: permission denied" => Refusal::Denied,
+            "request is too large" | "too many operations in txn request" => Refusal::TooLarge,
+            // The answers to our writes hold no values, so for a write this message means the request.
+            other if other.starts_with("grpc: received message larger than max") => {
+                Refusal::TooLarge
+            }
+            "key is not provided" => Refusal::EmptyKey,
+            "mvcc: required revision has been compacted" => Refusal::Compacted,
+            _ => return None,
+        })
     }
 }
 
@@ -71,22 +74,24 @@ impl Failure {
     /// Reads an answer other than 200. The status alone proves nothing: a timeout is a 503 too.
     pub(super) fn of_answer(status: StatusCode, body: &[u8]) -> Failure {
         if status == StatusCode::NOT_FOUND {
-            return Failure::Unknown(
-                "it has no JSON gateway at /v3; name the client port of etcd 3.4 or later, with enable-grpc-gateway set to true".to_owned(),
-            );
+            let why = "it has no JSON gateway at /v3; \
+                name the client port of etcd 3.4 or later, with enable-grpc-gateway set to true";
+            return Failure::Unknown(why.to_owned());
         }
+
         if body.starts_with(b"CommonName of client") {
             let why = "with authentication on, etcd's JSON gateway refuses a client certificate that has a Common Name; \
                 use --user with a certificate that has none";
             return Failure::Refused(Refusal::Unavailable, why.to_owned());
         }
+
         // The error page of another program may quote the request, and so a password.
         let Ok(json::Error { message }) = serde_json::from_slice(body) else {
             return Failure::Unknown(format!("it answered {status}"));
         };
         match Refusal::of(&message) {
             Some(refusal) => Failure::Refused(refusal, message),
-            None => Failure::Unknown(text::cut(&message, 300)),
+            None => Failure::Unknown(text::cut(&message, MAX_QUOTED_CHARACTERS)),
         }
     }
 

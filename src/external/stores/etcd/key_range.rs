@@ -12,6 +12,7 @@ pub(super) struct KeyRange {
     end: End,
 }
 
+/// The order of the variants puts an open end after all others.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum End {
     Before(Vec<u8>),
@@ -26,6 +27,7 @@ impl KeyRange {
         KeyRange::prefix(&[])
     }
 
+    /// The range ends at the prefix with its last byte raised: `ab` ends before `ac`, and `a\xff` before `b`.
     pub(super) fn prefix(prefix: &[u8]) -> KeyRange {
         let end = match prefix.iter().rposition(|byte| *byte < u8::MAX) {
             Some(last) => End::Before([&prefix[..last], &[prefix[last] + 1]].concat()),
@@ -44,6 +46,7 @@ impl KeyRange {
         }
     }
 
+    /// A permission without an end covers only its key.
     pub(super) fn permitted_by(permission: &Permission) -> KeyRange {
         let end = match &permission.range_end[..] {
             [] => End::Before([&permission.key, ZERO].concat()),
@@ -83,6 +86,13 @@ impl KeyRange {
             End::Open => ZERO,
         };
         json!({ "key": encode(&self.start), "range_end": encode(end), "serializable": true })
+    }
+
+    /// Like [`request`](Self::request), but the answer has only the number of keys.
+    pub(super) fn count_request(&self) -> Json {
+        let mut request = self.request();
+        request["count_only"] = true.into();
+        request
     }
 }
 

@@ -17,6 +17,7 @@ use crate::base::sync::Mutex;
 use crate::base::task;
 use crate::base::types::{Role, Term};
 
+/// How long a probe waits for such a task.
 const PROBE_WAIT: Duration = Duration::from_millis(100);
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
 /// Up to this number of keys, each probe that sees a new revision counts them.
@@ -24,6 +25,8 @@ const FEW_KEYS: u64 = 10_000;
 /// With more keys, a pause of this many times its duration follows each count.
 const COUNT_PAUSE_FACTOR: u32 = 30;
 const FAILED_COUNT_PAUSE: Duration = Duration::from_secs(1);
+/// No member reaches this term.
+const NO_TERM: Term = Term::MAX;
 
 pub(super) struct Member {
     pub(super) connection: Connection,
@@ -31,17 +34,48 @@ pub(super) struct Member {
     pub(super) id: OnceLock<u64>,
     /// Whether the last status came from another cluster.
     pub(super) is_foreign: AtomicBool,
+    /// The latest term that it is known to lead.
     confirmed_term: AtomicU64,
+    /// Locked during a confirmation, so that probes share one.
     confirming: tokio::sync::Mutex<()>,
     keys: Mutex<KeyCount>,
 }
 
 #[derive(Default)]
 struct KeyCount {
-    /// `None` before the first count.
+    /// The revision that was counted. `None` before the first count.
     revision: Option<u64>,
     total: u64,
+    /// No count begins before this time.
     paused_until: Option<Instant>,
+}
+
+impl KeyCount {
+    /// Returns whether the caller must count `revision` now.
+    fn begin(&mut self, revision: u64, now: Instant) -> bool {
+        let is_paused = self.paused_until.is_some_and(|end| now < end);
+        if is_paused || self.revision == Some(revision) {
+            return false;
+        }
+
+        // A count that may take long runs alone. Its end replaces this pause.
+        if self.revision.is_none() || self.total > FEW_KEYS {
+            self.paused_until = Some(now + CALL_TIMEOUT);
+        }
+        true
+    }
+
+    fn finish(&mut self, revision: u64, total: u64, began: Instant, now: Instant) {
+        self.revision = Some(revision);
+        self.total = total;
+        self.paused_until = None;
+
+        if total > FEW_KEYS {
+            // A paused process may have held up this count, so assume at most a microsecond for each key.
+            let cost = (now - began).min(Duration::from_micros(total));
+            self.paused_until = Some(now + cost * COUNT_PAUSE_FACTOR);
+        }
+    }
 }
 
 impl Member {
@@ -50,7 +84,7 @@ impl Member {
             connection,
             id: OnceLock::new(),
             is_foreign: AtomicBool::new(false),
-            confirmed_term: AtomicU64::new(u64::MAX),
+            confirmed_term: AtomicU64::new(NO_TERM),
             confirming: tokio::sync::Mutex::default(),
             keys: Mutex::default(),
         })
@@ -64,12 +98,15 @@ impl Member {
         if !status.leads() {
             return Role::Follower;
         }
-        let (member, term) = (self.clone(), status.term);
+
+        let term = status.term;
         if !self.is_confirmed(term) {
+            let member = self.clone();
             let confirm =
                 task::spawn(async move { within(CONFIRM_TIMEOUT, member.confirm(term)).await });
             let _ = timeout(PROBE_WAIT, confirm).await;
         }
+
         if self.is_confirmed(term) {
             Role::Leader
         } else {
@@ -87,6 +124,7 @@ impl Member {
         if self.is_confirmed(term) {
             return Ok(());
         }
+
         let read = Call::new(
             "kv/range",
             json!({ "key": encode([0]), "count_only": true }),
@@ -100,6 +138,7 @@ impl Member {
             )) => {}
             Err(failure) => return Err(failure),
         }
+
         let status = self.connection.status().await?;
         if status.leads() && status.term == term {
             self.confirmed_term.store(term, Ordering::Relaxed);
@@ -113,52 +152,33 @@ impl Member {
         revision: u64,
         readable: &Arc<[KeyRange]>,
     ) -> u64 {
-        if self.begins_count(revision) {
-            let (member, readable) = (self.clone(), readable.clone());
+        let must_count = self.keys.lock().begin(revision, Instant::now());
+        if must_count {
+            let member = self.clone();
+            let readable = readable.clone();
             let count = task::spawn(async move { member.recount(revision, &readable).await });
             let _ = timeout(PROBE_WAIT, count).await;
         }
         self.keys.lock().total
     }
 
-    fn begins_count(&self, revision: u64) -> bool {
-        let (mut keys, now) = (self.keys.lock(), Instant::now());
-        let is_due =
-            keys.revision != Some(revision) && keys.paused_until.is_none_or(|end| end <= now);
-        if is_due && (keys.revision.is_none() || keys.total > FEW_KEYS) {
-            keys.paused_until = Some(now + CALL_TIMEOUT);
-        }
-        is_due
-    }
-
     pub(super) async fn recount(&self, revision: u64, readable: &[KeyRange]) {
-        let start = Instant::now();
+        let began = Instant::now();
         let counted = self.count(readable).await;
-        let (mut keys, now) = (self.keys.lock(), Instant::now());
-        let Ok(total) = counted else {
-            keys.paused_until = Some(now + FAILED_COUNT_PAUSE);
-            return;
-        };
-        // A count that a paused process has held up says nothing about the cost of the next one.
-        let cost = (now - start).min(Duration::from_micros(total));
-        let paused_until = (total > FEW_KEYS).then(|| now + cost * COUNT_PAUSE_FACTOR);
-        *keys = KeyCount {
-            revision: Some(revision),
-            total,
-            paused_until,
-        };
+
+        let mut keys = self.keys.lock();
+        let now = Instant::now();
+        match counted {
+            Ok(total) => keys.finish(revision, total, began, now),
+            Err(_) => keys.paused_until = Some(now + FAILED_COUNT_PAUSE),
+        }
     }
 
     async fn count(&self, readable: &[KeyRange]) -> Result<u64, Failure> {
         let mut total = 0;
         for range in readable {
-            let mut request = range.request();
-            request["count_only"] = true.into();
-            total += self
-                .connection
-                .call::<Range>(Call::new("kv/range", request))
-                .await?
-                .count;
+            let call = Call::new("kv/range", range.count_request());
+            total += self.connection.call::<Range>(call).await?.count;
         }
         Ok(total)
     }

@@ -1,10 +1,15 @@
 //! The store client of etcd 3.4 and later, through its JSON gateway.
+//!
+//! [`local`] serves the members that `cluster` has started, and [`remote()`] those of a cluster that it attaches to. An
+//! attached endpoint may come to lead to another member or cluster, so each status checks who has answered.
 
 mod connection;
+mod endpoint;
 mod failure;
 mod json;
 mod key_range;
 mod member;
+mod permissions;
 mod remote;
 mod scan;
 mod tls;
@@ -19,10 +24,11 @@ use serde_json::{Value as Json, json};
 
 pub(crate) use self::connection::Credentials;
 use self::connection::{Call, Connection};
+pub(crate) use self::endpoint::url_of;
 use self::failure::Failure;
 use self::key_range::KeyRange;
 use self::member::Member;
-pub(crate) use self::remote::{Remote, remote, url_of};
+pub(crate) use self::remote::{Remote, remote};
 pub(crate) use self::tls::Tls;
 use crate::base::order::CollectMap;
 use crate::base::sync::Mutex;
@@ -34,10 +40,14 @@ use crate::model::wire::data::{Consistency, NodeStatus};
 use crate::model::wire::store::ClientCapabilities;
 use crate::stores::{Endpoint, Page, RawEntry, ReadResult, Scan, StoreClient, WriteResult, bytes};
 
+/// The id of the leader in the status of a member that knows none.
+const NO_LEADER: u64 = 0;
+
 /// Returns a client of members on this machine, whose names are their node ids.
 pub(crate) fn local(endpoints: &[Endpoint]) -> Result<Arc<dyn StoreClient>, String> {
     let http = connection::http(tls::unused());
     let mut members = BTreeMap::new();
+
     for endpoint in endpoints {
         let address = endpoint
             .dial
@@ -46,6 +56,7 @@ pub(crate) fn local(endpoints: &[Endpoint]) -> Result<Arc<dyn StoreClient>, Stri
         let connection = Connection::new(format!("http://{address}"), http.clone(), None);
         members.insert(endpoint.id.clone(), Member::new(connection));
     }
+
     Ok(Arc::new(Etcd {
         members,
         cluster_id: None,
@@ -74,9 +85,10 @@ impl Etcd {
     /// An endpoint may lead to another cluster, which must get no write.
     async fn connection(&self, node: &NodeId) -> Result<&Connection, Failure> {
         let member = self.member(node)?;
-        if self.cluster_id.is_some()
-            && (member.id.get().is_none() || member.is_foreign.load(Ordering::Relaxed))
-        {
+
+        let is_verified = member.id.get().is_some() && !member.is_foreign.load(Ordering::Relaxed);
+        if self.cluster_id.is_some() && !is_verified {
+            // Whatever became of this check, the caller's request has not been sent.
             self.status(member).await.map_err(|failure| match failure {
                 Failure::Unknown(why) => Failure::NotSent(why),
                 other => other,
@@ -85,9 +97,11 @@ impl Etcd {
         Ok(&member.connection)
     }
 
+    /// Fails unless the answer comes from our cluster, and from the member that has first answered at this endpoint.
     async fn status(&self, member: &Member) -> Result<json::Status, Failure> {
         let status = member.connection.status().await?;
-        let (id, url) = (status.header.member_id, &member.connection.url);
+        let url = &member.connection.url;
+
         let is_foreign = self
             .cluster_id
             .is_some_and(|cluster| cluster != status.header.cluster_id);
@@ -97,10 +111,12 @@ impl Etcd {
                 "{url} belongs to another etcd cluster"
             )));
         }
+
+        // Only one endpoint may take an id, because one leader behind two would look like two leaders.
+        let id = status.header.member_id;
         if self.node_of(id).is_none() {
-            let _ = member.id.set(id);
+            member.id.get_or_init(|| id);
         }
-        // One leader behind two endpoints would look like two leaders.
         if member.id.get() != Some(&id) {
             return Err(Failure::NotSent(format!(
                 "{url} answers as another member; attach again, with one address for each member"
@@ -121,9 +137,11 @@ impl Etcd {
         let known = self
             .node_of(id)
             .or_else(|| self.names.lock().get(&id).cloned());
-        if id == 0 || known.is_some() {
+        if id == NO_LEADER || known.is_some() {
             return known;
         }
+
+        // The leader is none of our endpoints, or has joined since the last list.
         let names = names(&connection.members().await.ok()?);
         let name = names.get(&id).cloned();
         *self.names.lock() = names;
@@ -166,7 +184,12 @@ impl StoreClient for Etcd {
                 self.leader_name(status.leader, &member.connection),
                 member.total_keys(status.header.revision, &self.readable),
             );
-            let leader_id = leader_id.filter(|_| role != Role::Candidate);
+
+            // A leader whose term is not confirmed yet must not name itself.
+            let leader_id = match role {
+                Role::Candidate => None,
+                Role::Leader | Role::Follower => leader_id,
+            };
             Ok(NodeStatus {
                 node_id: node.clone(),
                 role,
@@ -186,22 +209,9 @@ impl StoreClient for Etcd {
         consistency: Consistency,
     ) -> BoxFuture<'a, ReadResult> {
         boxed(async move {
-            let read = |serializable: bool| {
-                Call::new(
-                    "kv/range",
-                    json!({ "key": json::encode(key.as_str()), "serializable": serializable }),
-                )
-            };
-            let call = match consistency {
-                Consistency::Local => read(true),
-                Consistency::Linearizable => read(false).needs_leader(),
-                Consistency::Leader => {
-                    return Err(RequestError::Unavailable(
-                        "etcd offers only local and linearizable reads".to_owned(),
-                    ));
-                }
-            };
+            let call = read_call(key, consistency)?;
             let answer: json::Range = self.connection(node).await?.call(call).await?;
+
             let Some(found) = answer.kvs.first() else {
                 return Ok(None);
             };
@@ -242,9 +252,10 @@ impl StoreClient for Etcd {
         node: &'a NodeId,
         scan: &'a Scan,
     ) -> BoxFuture<'a, Result<Page, RequestError>> {
-        boxed(
-            async move { Ok(scan::page(self.connection(node).await?, &self.readable, scan).await?) },
-        )
+        boxed(async move {
+            let connection = self.connection(node).await?;
+            Ok(scan::page(connection, &self.readable, scan).await?)
+        })
     }
 
     fn put_all<'a>(
@@ -264,36 +275,54 @@ impl StoreClient for Etcd {
             let successor = self.status(self.member(to)?).await.map_err(|failure| {
                 RequestError::Unavailable(format!("{to} cannot take over: {failure}"))
             })?;
+
             let request = json!({ "targetID": successor.header.member_id.to_string() });
             let call = Call::new("maintenance/transfer-leadership", request);
-            self.connection(leader)
-                .await?
-                .call::<IgnoredAny>(call)
-                .await?;
+            let connection = self.connection(leader).await?;
+            connection.call::<IgnoredAny>(call).await?;
             Ok(())
         })
     }
 }
 
-/// Names each member. etcd allows empty and equal names; such a member goes by its id, as etcdctl prints it.
+fn read_call(key: &Key, consistency: Consistency) -> Result<Call, RequestError> {
+    // etcd calls a read of the member's own data serializable.
+    let serializable = consistency == Consistency::Local;
+    let request = json!({ "key": json::encode(key.as_str()), "serializable": serializable });
+    let call = Call::new("kv/range", request);
+
+    match consistency {
+        Consistency::Local => Ok(call),
+        Consistency::Linearizable => Ok(call.needs_leader()),
+        Consistency::Leader => Err(RequestError::Unavailable(
+            "etcd offers only local and linearizable reads".to_owned(),
+        )),
+    }
+}
+
+/// Returns the name of each member by its id.
 fn names(members: &[json::ListedMember]) -> BTreeMap<u64, NodeId> {
-    let named = members.iter().map(|member| {
-        let is_unique = members
-            .iter()
-            .filter(|other| other.name == member.name)
-            .count()
-            == 1;
-        let fits_a_path = member.name.starts_with(|c: char| c.is_ascii_alphanumeric())
-            && member
-                .name
-                .chars()
-                .all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
-        let name = NodeId::new(&member.name)
-            .ok()
-            .filter(|_| is_unique && fits_a_path);
-        (member.id, name.unwrap_or_else(|| id_as_name(member.id)))
-    });
+    let named = members
+        .iter()
+        .map(|member| (member.id, name_of(member, members)));
     named.collect_map()
+}
+
+/// etcd allows empty and equal names; such a member goes by its id, as etcdctl prints it.
+fn name_of(member: &json::ListedMember, all: &[json::ListedMember]) -> NodeId {
+    let name = &member.name;
+    let is_unique = all.iter().filter(|other| other.name == *name).count() == 1;
+
+    match NodeId::new(name) {
+        Ok(node) if is_unique && fits_a_path(name) => node,
+        _ => id_as_name(member.id),
+    }
+}
+
+fn fits_a_path(name: &str) -> bool {
+    let is_allowed =
+        |character: char| character.is_ascii_alphanumeric() || "-_.".contains(character);
+    name.starts_with(|first: char| first.is_ascii_alphanumeric()) && name.chars().all(is_allowed)
 }
 
 fn id_as_name(id: u64) -> NodeId {

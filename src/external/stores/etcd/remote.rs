@@ -1,18 +1,19 @@
 //! Connects to a cluster that someone else runs: checks the endpoints and the user, and names the members.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::select_ok;
-use reqwest::Url;
-use serde_json::json;
 
-use super::connection::{self, Call, Connection, Credentials, within};
-use super::failure::{Failure, Refusal};
-use super::json::{ListedMember, Range, Status, User, UserRole, encode};
+use super::connection::{self, Connection, Credentials, within};
+use super::endpoint::{explain, url_of};
+use super::failure::Failure;
+use super::json::{ListedMember, Status};
 use super::key_range::KeyRange;
 use super::member::Member;
+use super::permissions::{describe_limits, readable_keys};
 use super::tls::{self, Tls};
 use super::{Etcd, id_as_name, names};
 use crate::base::order::CollectMap;
@@ -34,7 +35,13 @@ pub(crate) struct Remote {
 /// An endpoint and its first answer.
 struct Contact {
     member: Arc<Member>,
-    answer: Result<(Status, Vec<ListedMember>), Failure>,
+    answer: Result<Greeting, Failure>,
+}
+
+/// What a member says about itself and its cluster.
+struct Greeting {
+    status: Status,
+    members: Vec<ListedMember>,
 }
 
 /// Connects to `endpoints`, of which one must answer. It never dials the addresses that members advertise.
@@ -47,31 +54,29 @@ pub(crate) async fn remote(
         .iter()
         .map(|endpoint| url_of(endpoint, tls.is_given()))
         .collect::<Result<BTreeSet<_>, _>>()?;
-    let is_secure = |url: &String| url.starts_with("https:");
-    let http = connection::http(if urls.iter().any(is_secure) {
-        tls.config()?
-    } else {
-        tls::unused()
-    });
-    let plain = urls.iter().filter(|url| tls.is_given() && !is_secure(url));
-    let mut warnings: Vec<_> = plain
-        .map(|url| format!("{url} gets no TLS, because it begins with http://"))
-        .collect();
 
-    let connections = urls
-        .into_iter()
-        .map(|url| Connection::new(url, http.clone(), credentials.clone()));
-    let contacts = join_few(connections.map(Contact::make)).await;
-    let (cluster_id, listed) = one_cluster(&contacts)?;
+    let mut warnings = Vec::new();
+    if tls.is_given() {
+        for url in urls.iter().filter(|url| !is_secure(url)) {
+            warnings.push(format!("{url} gets no TLS, because it begins with http://"));
+        }
+    }
+
+    let contacts = contact_all(urls, tls, credentials.as_ref()).await?;
+    let newest = one_cluster(&contacts)?;
+
     let readable = check_user(&contacts, credentials.as_ref()).await?;
     warnings.extend(describe_limits(&readable));
-    let members = name_endpoints(&contacts, listed, &mut warnings);
-    join_few(
-        contacts
-            .iter()
-            .map(|contact| within(TIMEOUT, contact.prepare_probes(&readable))),
-    )
-    .await;
+
+    let members = name_endpoints(&contacts, &newest.members, &mut warnings);
+    let names = names(&newest.members);
+    warnings.extend(describe_unreached(&names, &members));
+
+    // A failure here costs only the first probe its details.
+    let preparations = contacts
+        .iter()
+        .map(|contact| within(TIMEOUT, contact.prepare_probes(&readable)));
+    join_few(preparations).await;
 
     let urls = members
         .iter()
@@ -79,8 +84,8 @@ pub(crate) async fn remote(
         .collect_map();
     let client = Arc::new(Etcd {
         members,
-        cluster_id: Some(cluster_id),
-        names: Mutex::new(names(listed)),
+        cluster_id: Some(newest.status.header.cluster_id),
+        names: Mutex::new(names),
         readable: readable.into(),
     });
     Ok(Remote {
@@ -90,38 +95,38 @@ pub(crate) async fn remote(
     })
 }
 
-/// Returns `scheme://host:port`. An endpoint without a scheme uses TLS if any flag for TLS is given, as in etcdctl.
-pub(crate) fn url_of(endpoint: &str, has_tls_flags: bool) -> Result<String, String> {
-    let endpoint = endpoint.trim();
-    if endpoint.contains('@') {
-        return Err("an endpoint holds a user or a password; give them with --user".to_owned());
-    }
-    let usual = if has_tls_flags { "https" } else { "http" };
-    let (scheme, address) = endpoint.split_once("://").unwrap_or((usual, endpoint));
-    let host = if address.starts_with(':') {
-        "127.0.0.1"
+fn is_secure(url: &str) -> bool {
+    url.starts_with("https:")
+}
+
+async fn contact_all(
+    urls: BTreeSet<String>,
+    tls: &Tls<'_>,
+    credentials: Option<&Credentials>,
+) -> Result<Vec<Contact>, String> {
+    let config = if urls.iter().any(|url| is_secure(url)) {
+        tls.config()?
     } else {
-        ""
+        tls::unused()
     };
-    let url = Url::parse(&format!("{scheme}://{host}{address}")).ok();
-    let url = url.filter(|url| {
-        matches!(url.scheme(), "http" | "https") && url.path() == "/" && url.query().is_none()
-    });
-    let text = url.and_then(|url| {
-        Some(format!(
-            "{}://{}:{}",
-            url.scheme(),
-            url.host_str()?,
-            url.port_or_known_default()?
-        ))
-    });
-    text.ok_or_else(|| format!("{endpoint:?} is not an endpoint; write HOST:PORT, http://HOST:PORT or https://HOST:PORT"))
+    let http = connection::http(config);
+
+    let connections = urls
+        .into_iter()
+        .map(|url| Connection::new(url, http.clone(), credentials.cloned()));
+    Ok(join_few(connections.map(Contact::make)).await)
 }
 
 impl Contact {
     async fn make(connection: Connection) -> Contact {
-        let ask = async { Ok((connection.status().await?, connection.members().await?)) };
-        let answer = within(TIMEOUT, ask).await;
+        let greeting = async {
+            Ok(Greeting {
+                status: connection.status().await?,
+                members: connection.members().await?,
+            })
+        };
+        let answer = within(TIMEOUT, greeting).await;
+
         Contact {
             member: Member::new(connection),
             answer,
@@ -134,10 +139,11 @@ impl Contact {
 
     /// Returns the member that answered, or else the one that advertises this endpoint.
     fn member_id(&self, listed: &[ListedMember]) -> Option<u64> {
-        if let Ok((status, _)) = &self.answer {
-            return Some(status.header.member_id);
+        if let Ok(greeting) = &self.answer {
+            return Some(greeting.status.header.member_id);
         }
-        let is_this = |url: &String| url_of(url, false).is_ok_and(|url| url == self.url());
+
+        let is_this = |url: &String| url_of(url, false).as_deref() == Ok(self.url());
         listed
             .iter()
             .find(|member| member.client_urls.iter().any(is_this))
@@ -145,19 +151,17 @@ impl Contact {
     }
 
     fn describe(&self) -> String {
+        let url = self.url();
         match &self.answer {
-            Ok((status, _)) => format!("{}: cluster {:x}", self.url(), status.header.cluster_id),
-            Err(failure) => format!(
-                "{}: {failure}{}",
-                self.url(),
-                hint(self.url(), &failure.to_string())
-            ),
+            Ok(greeting) => format!("{url}: cluster {:x}", greeting.status.header.cluster_id),
+            Err(failure) => format!("{url}: {}", explain(failure, Some(url))),
         }
     }
 
     /// Makes the first probe complete, also that of a distant or large cluster.
     async fn prepare_probes(&self, readable: &[KeyRange]) -> Result<(), Failure> {
-        let (status, _) = self.answer.as_ref().map_err(Failure::clone)?;
+        let Greeting { status, .. } = self.answer.as_ref().map_err(Failure::clone)?;
+
         self.member.recount(status.header.revision, readable).await;
         if status.leads() {
             self.member.confirm(status.term).await?;
@@ -166,87 +170,75 @@ impl Contact {
     }
 }
 
-fn hint(url: &str, failure: &str) -> &'static str {
-    let says = |text| failure.contains(text);
-    if says("not valid for name") {
-        "; use a name that the certificate lists"
-    } else if says("invalid peer certificate") {
-        "; check --cacert"
-    } else if says("corrupt message") || says("handshake eof") {
-        "; if it has no TLS, begin the endpoint with http://"
-    } else if url.starts_with("https:") && (says("fatal alert") || says("connection broke")) {
-        "; check --cert and --key"
-    } else if url.starts_with("http:") && (says("connection broke") || says("400 Bad Request")) {
-        "; if it has TLS, begin the endpoint with https://"
-    } else if says("authentication failed") {
-        "; check --user and the password"
-    } else if says("permission denied") {
-        "; this version of etcd tells its status only to users with the role root"
-    } else if says("bad certificate") || says("connection error") || says("connection closed") {
-        "; the JSON gateway cannot reach its own member: the server's certificate must also allow clientAuth"
-    } else {
-        ""
-    }
-}
-
-/// Returns the id and the members of the cluster to which all answering endpoints belong.
-fn one_cluster(contacts: &[Contact]) -> Result<(u64, &[ListedMember]), String> {
+/// Checks that all answering endpoints belong to one cluster. Returns the answer with the newest list of members.
+fn one_cluster(contacts: &[Contact]) -> Result<&Greeting, String> {
     let lines = join(contacts.iter().map(Contact::describe), "\n  ");
-    let answers = || {
-        contacts
-            .iter()
-            .filter_map(|contact| contact.answer.as_ref().ok())
-    };
-    let Some((newest, listed)) = answers().max_by_key(|(status, _)| (status.term, status.leads()))
-    else {
-        return Err(format!("cannot attach to any endpoint:\n  {lines}"));
-    };
-    if answers().any(|(status, _)| status.header.cluster_id != newest.header.cluster_id) {
+    let mut greetings = contacts
+        .iter()
+        .filter_map(|contact| contact.answer.as_ref().ok());
+
+    let newest = greetings
+        .clone()
+        .max_by_key(|greeting| (greeting.status.term, greeting.status.leads()))
+        .ok_or_else(|| format!("cannot attach to any endpoint:\n  {lines}"))?;
+
+    let cluster_id = newest.status.header.cluster_id;
+    if greetings.any(|greeting| greeting.status.header.cluster_id != cluster_id) {
         return Err(format!(
             "the endpoints belong to different clusters; name those of one:\n  {lines}"
         ));
     }
-    Ok((newest.header.cluster_id, listed))
+    Ok(newest)
 }
 
+/// Gives each endpoint the name of its member. Of two endpoints of one member, one that answers is kept.
 fn name_endpoints(
     contacts: &[Contact],
     listed: &[ListedMember],
     warnings: &mut Vec<String>,
 ) -> BTreeMap<NodeId, Arc<Member>> {
-    let names = names(listed);
-    let mut members = BTreeMap::new();
     let (answering, silent): (Vec<_>, Vec<_>) =
         contacts.iter().partition(|contact| contact.answer.is_ok());
     warnings.extend(silent.iter().map(|contact| contact.describe()));
+
+    let names = names(listed);
+    let mut members = BTreeMap::new();
     for (contact, number) in answering.into_iter().chain(silent).zip(1..) {
         let node = match contact.member_id(listed) {
             Some(id) => names.get(&id).cloned().unwrap_or_else(|| id_as_name(id)),
             None => NodeId::new(&format!("endpoint-{number}")).expect("this is a node id"),
         };
-        if members.contains_key(&node) {
-            warnings.push(format!(
-                "{} is left out: it is a second address of {node}",
-                contact.url()
-            ));
+
+        match members.entry(node) {
+            Entry::Vacant(free) => {
+                free.insert(contact.member.clone());
+            }
+            Entry::Occupied(taken) => warnings.push(format!(
+                "{} is left out: it is a second address of {}",
+                contact.url(),
+                taken.key()
+            )),
         }
-        members
-            .entry(node)
-            .or_insert_with(|| contact.member.clone());
-    }
-    let mut missing: Vec<_> = names
-        .values()
-        .filter(|name| !members.contains_key(name))
-        .map(NodeId::to_string)
-        .collect();
-    missing.sort();
-    if !missing.is_empty() {
-        warnings.push(format!(
-            "no endpoint reaches {}; name all members with --endpoints to see all",
-            join_names(&missing)
-        ));
     }
     members
+}
+
+/// Returns a warning if the cluster has members that none of the endpoints leads to.
+fn describe_unreached(
+    names: &BTreeMap<u64, NodeId>,
+    reached: &BTreeMap<NodeId, Arc<Member>>,
+) -> Option<String> {
+    let unreached = names.values().filter(|name| !reached.contains_key(name));
+    let mut unreached = Vec::from_iter(unreached.map(NodeId::to_string));
+    if unreached.is_empty() {
+        return None;
+    }
+
+    unreached.sort();
+    Some(format!(
+        "no endpoint reaches {}; name all members with --endpoints to see all",
+        join_names(&unreached)
+    ))
 }
 
 /// Returns the keys that the user may read, from the first member that can tell.
@@ -256,100 +248,12 @@ async fn check_user(
 ) -> Result<Vec<KeyRange>, String> {
     let answering = contacts.iter().filter(|contact| contact.answer.is_ok());
     let attempts = answering.map(|contact| {
-        Box::pin(within(
-            TIMEOUT,
-            readable_keys(&contact.member.connection, credentials),
-        ))
+        let attempt = readable_keys(&contact.member.connection, credentials);
+        Box::pin(within(TIMEOUT, attempt))
     });
+
     match select_ok(attempts).await {
         Ok((readable, _)) => Ok(readable),
-        Err(failure) => Err(format!(
-            "cannot attach: {failure}{}",
-            hint("", &failure.to_string())
-        )),
-    }
-}
-
-async fn readable_keys(
-    connection: &Connection,
-    credentials: Option<&Credentials>,
-) -> Result<Vec<KeyRange>, Failure> {
-    let Some(credentials) = credentials else {
-        // Fails if etcd requires a user.
-        let read = json!({ "key": encode([0]), "serializable": true, "count_only": true });
-        connection
-            .call::<Range>(Call::new("kv/range", read))
-            .await?;
-        return Ok(vec![KeyRange::all()]);
-    };
-    let mut read_all = KeyRange::all().request();
-    read_all["count_only"] = true.into();
-    match connection
-        .call::<Range>(Call::new("kv/range", read_all))
-        .await
-    {
-        Err(Failure::Refused(Refusal::Denied, _)) => {
-            granted_keys(connection, &credentials.user).await
-        }
-        answer => answer.map(|_| vec![KeyRange::all()]),
-    }
-}
-
-/// Every user may look at their own roles.
-async fn granted_keys(connection: &Connection, user: &str) -> Result<Vec<KeyRange>, Failure> {
-    let User { roles } = connection
-        .call(Call::new("auth/user/get", json!({ "name": user })))
-        .await?;
-    let mut ranges = Vec::new();
-    for role in roles {
-        let UserRole { perm } = connection
-            .call(Call::new("auth/role/get", json!({ "role": role })))
-            .await?;
-        ranges.extend(
-            perm.iter()
-                .filter(|permission| permission.kind != "WRITE")
-                .map(KeyRange::permitted_by),
-        );
-    }
-    Ok(KeyRange::merge(ranges))
-}
-
-fn describe_limits(readable: &[KeyRange]) -> Option<String> {
-    if readable.is_empty() {
-        return Some("the user may read no keys".to_owned());
-    }
-    let ranges: Vec<_> = readable.iter().map(KeyRange::to_string).collect();
-    (readable != [KeyRange::all()]).then(|| {
-        format!(
-            "the user may read only {}; status, keys and export see no other keys",
-            join_names(&ranges)
-        )
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn endpoints_are_read_as_etcdctl_reads_them() {
-        for (endpoint, has_tls_flags, url) in [
-            ("localhost:2379", false, "http://localhost:2379"),
-            (" [::1]:2379", true, "https://[::1]:2379"),
-            (":2379", false, "http://127.0.0.1:2379"),
-            ("http://localhost:2379/", true, "http://localhost:2379"),
-            ("HTTPS://localhost", false, "https://localhost:443"),
-        ] {
-            assert_eq!(url_of(endpoint, has_tls_flags).unwrap(), url);
-        }
-        for endpoint in [
-            "",
-            "unix://etcd:1",
-            "localhost:99999",
-            "localhost:1/v3",
-            "http://root:secret@localhost:1",
-        ] {
-            assert!(!url_of(endpoint, false).unwrap_err().contains("secret"));
-        }
+        Err(failure) => Err(format!("cannot attach: {}", explain(&failure, None))),
     }
 }

@@ -60,6 +60,7 @@ impl Tls<'_> {
                 .dangerous()
                 .with_custom_certificate_verifier(Arc::new(verifier))
         };
+
         let builder = match self.cacert {
             _ if self.skip_verify => custom(Verifier::Any),
             Some(path) => custom(Verifier::trusting(path)?),
@@ -67,6 +68,7 @@ impl Tls<'_> {
                 |_| "this system lists no certificate authorities; name one with --cacert FILE",
             )?,
         };
+
         Ok(match self.cert_and_key {
             Some((cert, key)) => builder.with_client_cert_resolver(Arc::new(identity(cert, key)?)),
             None => builder.with_no_client_auth(),
@@ -76,10 +78,14 @@ impl Tls<'_> {
 
 /// Errors leave out the parser's message, which may quote the key.
 fn identity(cert: &Path, key: &Path) -> Result<SingleCertAndKey, String> {
-    let signer = PrivateKeyDer::from_pem_slice(&read("--key", key)?).ok()
-        .and_then(|der| ring::sign::any_supported_type(&der).ok())
-        .ok_or("--key needs an unencrypted private key in PEM: RSA of 2048 to 4096 bits, P-256, P-384 or Ed25519")?;
+    let parsed = PrivateKeyDer::from_pem_slice(&read("--key", key)?).ok();
+    let signer = parsed.and_then(|der| ring::sign::any_supported_type(&der).ok());
+    let signer = signer.ok_or(
+        "--key needs an unencrypted private key in PEM: \
+         RSA of 2048 to 4096 bits, P-256, P-384 or Ed25519",
+    )?;
     let pair = CertifiedKey::new(certificates("--cert", cert)?, signer);
+
     // Other errors mean only that rustls cannot read the certificate. etcd also accepts those of X.509 version 1.
     if let Err(Error::InconsistentKeys(rustls::InconsistentKeys::KeyMismatch)) = pair.keys_match() {
         return Err(format!(
@@ -102,10 +108,12 @@ fn read(flag: &str, path: &Path) -> Result<Vec<u8>, String> {
     if path.to_string_lossy().contains("-----BEGIN") {
         return Err(format!("{flag} takes the path of a file, not its content"));
     }
+
     let mut pem = Vec::new();
     let size = File::open(path)
         .and_then(|file| file.take(MAX_PEM_BYTES + 1).read_to_end(&mut pem))
         .map_err(|error| format!("cannot read {flag} {}: {error}", path.display()))?;
+
     if size as u64 > MAX_PEM_BYTES {
         return Err(format!(
             "{flag} {} has more than {MAX_PEM_BYTES} bytes",
@@ -117,6 +125,7 @@ fn read(flag: &str, path: &Path) -> Result<Vec<u8>, String> {
 
 #[derive(Debug)]
 enum Verifier {
+    /// Accepts each certificate, as `--insecure-skip-tls-verify` asks.
     Any,
     /// The usual checks, and the certificates of `--cacert`.
     Trusted(Arc<WebPkiServerVerifier>, Vec<CertificateDer<'static>>),
@@ -151,8 +160,8 @@ impl ServerCertVerifier for Verifier {
             return Ok(ServerCertVerified::assertion());
         };
         match usual.verify_server_cert(cert, chain, name, ocsp, now) {
-            // `openssl req -x509` marks a self-signed certificate as an authority. Like etcdctl, accept it from a server
-            // if `--cacert` holds that very certificate. The check of its dates comes before this error.
+            // `openssl req -x509` marks a self-signed certificate as an authority. Like etcdctl, accept it from a
+            // server if `--cacert` holds that very certificate. The check of its dates comes before this error.
             Err(Error::InvalidCertificate(CertificateError::Other(why)))
                 if why.to_string() == "CaUsedAsEndEntity" && trusted.contains(cert) =>
             {

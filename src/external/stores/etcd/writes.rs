@@ -1,4 +1,5 @@
-//! Writes, each as one transaction.
+//! Writes, each as one transaction. The version of a key is the revision of its last change, so a precondition
+//! compares that.
 
 use std::collections::HashSet;
 
@@ -16,6 +17,10 @@ use crate::stores::RawEntry;
 const MAX_BATCH_KEYS: usize = 128;
 /// Stays below the default of `--max-request-bytes`, 1.5 MiB.
 const MAX_BATCH_BYTES: usize = 1 << 20;
+const MAX_QUOTED_CHARACTERS: usize = 200;
+
+const REVISION_OF_MISSING_KEY: i64 = 0;
+const IMPOSSIBLE_REVISION: i64 = -1;
 
 pub(super) fn put(key: &[u8], value: &[u8]) -> Json {
     json!({ "request_put": { "key": encode(key), "value": encode(value) } })
@@ -31,16 +36,8 @@ pub(super) async fn write(
     operation: Json,
     options: &WriteOptions,
 ) -> Result<WriteOutcome, Failure> {
-    let key = encode(key.as_str());
-    let mut request = json!({ "success": [operation] });
-    let comparisons: Vec<_> = required_revisions(options)
-        .map(|revision| json!({ "key": key, "target": "MOD", "result": "EQUAL", "mod_revision": revision.to_string() }))
-        .collect();
-    if !comparisons.is_empty() {
-        request["compare"] = comparisons.into();
-        request["failure"] = json!([{ "request_range": { "key": key, "keys_only": true } }]);
-    }
-    let answer = transact(connection, request).await?;
+    let answer = transact(connection, transaction(key, operation, options)).await?;
+
     match (answer.succeeded, &answer.responses[..]) {
         (true, [TxnResponse::Delete { deleted: 0 }]) => Ok(WriteOutcome::NoSuchKey),
         (true, [_]) => Ok(WriteOutcome::Applied {
@@ -54,15 +51,40 @@ pub(super) async fn write(
     }
 }
 
-/// A missing key has the revision 0. Text that is not a version becomes -1, which no key has.
-fn required_revisions(options: &WriteOptions) -> impl Iterator<Item = i64> {
-    let versions = options.if_version.iter().map(|text| {
-        let revision = text.parse::<i64>().ok();
-        revision
-            .filter(|revision| *revision > 0 && revision.to_string() == *text)
-            .unwrap_or(-1)
-    });
-    versions.chain(options.if_absent.then_some(0))
+/// If a comparison fails, the transaction reads the present revision instead of writing.
+fn transaction(key: &Key, operation: Json, options: &WriteOptions) -> Json {
+    let key = encode(key.as_str());
+    let has_revision = |revision: i64| {
+        json!({
+            "key": key,
+            "target": "MOD",
+            "result": "EQUAL",
+            "mod_revision": revision.to_string(),
+        })
+    };
+
+    let mut comparisons = Vec::new();
+    if let Some(version) = &options.if_version {
+        comparisons.push(has_revision(revision_of(version)));
+    }
+    if options.if_absent {
+        comparisons.push(has_revision(REVISION_OF_MISSING_KEY));
+    }
+
+    let mut request = json!({ "success": [operation] });
+    if !comparisons.is_empty() {
+        request["compare"] = comparisons.into();
+        request["failure"] = json!([{ "request_range": { "key": key, "keys_only": true } }]);
+    }
+    request
+}
+
+/// A text that no read has returned, such as `0` or `007`, must match no key.
+fn revision_of(version: &str) -> i64 {
+    match version.parse::<i64>() {
+        Ok(revision @ 1..) if revision.to_string() == version => revision,
+        _ => IMPOSSIBLE_REVISION,
+    }
 }
 
 async fn transact(connection: &Connection, request: Json) -> Result<Txn, Failure> {
@@ -76,12 +98,14 @@ pub(super) async fn put_all(
     mut entries: &[RawEntry],
 ) -> Result<(), Failure> {
     let mut max_keys = MAX_BATCH_KEYS;
+
     while !entries.is_empty() {
         let (batch, rest) = entries.split_at(batch_length(entries, max_keys));
         let puts: Vec<_> = batch
             .iter()
             .map(|entry| put(&entry.key, &entry.value))
             .collect();
+
         match transact(connection, json!({ "success": puts })).await {
             Ok(answer) if answer.succeeded => entries = rest,
             Ok(_) => return Err(not_etcd()),
@@ -91,7 +115,8 @@ pub(super) async fn put_all(
                 why,
             )) => {
                 if let [entry] = batch {
-                    let key = text::cut(&String::from_utf8_lossy(&entry.key), 200);
+                    let key =
+                        text::cut(&String::from_utf8_lossy(&entry.key), MAX_QUOTED_CHARACTERS);
                     return Err(Failure::Refused(
                         refusal,
                         format!("cannot write the key {key:?}: {why}"),
@@ -105,9 +130,11 @@ pub(super) async fn put_all(
     Ok(())
 }
 
-/// A transaction may write each key only once.
+/// Returns how many entries fit one transaction, but at least one. A transaction may write each key only once.
 fn batch_length(entries: &[RawEntry], max_keys: usize) -> usize {
-    let (mut keys, mut bytes) = (HashSet::new(), 0);
+    let mut keys = HashSet::new();
+    let mut bytes = 0;
+
     let fitting = entries.iter().take(max_keys).take_while(|entry| {
         bytes += entry.key.len() + entry.value.len();
         bytes <= MAX_BATCH_BYTES && keys.insert(&entry.key)
