@@ -1,5 +1,7 @@
 //! The store client that passes each operation to a client program.
-//! `manual/schemas/client-program.json` has the protocol.
+//!
+//! The user writes that program for a store that has no built-in client. It reads a request as one line of JSON, and
+//! prints one line in response (`manual/schemas/client-program.json`). Each node has a pool of such processes.
 
 mod pool;
 mod protocol;
@@ -12,7 +14,6 @@ use futures_util::future::try_join_all;
 
 use self::pool::{Pool, Program};
 use self::protocol::{Request, Response};
-use crate::base::order::CollectMap;
 use crate::base::task::{BoxFuture, boxed};
 use crate::base::types::{NodeId, Role};
 use crate::base::value::{Key, Value};
@@ -42,14 +43,14 @@ pub(crate) async fn start(
         guardian: guardian.clone(),
         output: output.clone(),
     });
-    let pool = |endpoint: &Endpoint| {
-        (
-            endpoint.id.clone(),
-            Pool::new(program.clone(), endpoint.clone()),
-        )
-    };
-    let pools = endpoints.iter().map(pool).collect_map();
+
+    let mut pools = BTreeMap::new();
+    for endpoint in endpoints {
+        let pool = Pool::new(program.clone(), endpoint.clone());
+        pools.insert(endpoint.id.clone(), pool);
+    }
     try_join_all(pools.values().map(|pool| pool.grow())).await?;
+
     Ok(Arc::new(ProgramClient {
         capabilities,
         pools,
@@ -59,9 +60,13 @@ pub(crate) async fn start(
 fn locate(name: &str, directory: &Path) -> Result<PathBuf, String> {
     if !name.contains('/') {
         return find_program(name).ok_or_else(|| {
-            format!("the client program {name} is not in PATH: install it, or write ./{name} for a file beside the recipe")
+            format!(
+                "the client program {name} is not in PATH: \
+                 install it, or write ./{name} for a file beside the recipe"
+            )
         });
     }
+
     let path = directory.join(name);
     find_program(&path.to_string_lossy()).ok_or_else(|| {
         format!(
@@ -84,32 +89,7 @@ impl StoreClient for ProgramClient {
     fn probe<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Result<NodeStatus, RequestError>> {
         boxed(async move {
             let response = self.call(node, &Request::Probe).await?.into_ok()?;
-            if self.capabilities.terms && response.term.is_none() {
-                return Err(missing("probe", "term"));
-            }
-            let leader = if self.capabilities.leaders {
-                response.leader.ok_or_else(|| missing("probe", "leader"))?
-            } else {
-                None
-            };
-            if let Some(stranger) = leader.as_ref().filter(|id| !self.pools.contains_key(*id)) {
-                return Err(RequestError::OutcomeUnknown(format!(
-                    "the client program named the leader \"{stranger}\", which is no node id such as {node}"
-                )));
-            }
-            Ok(NodeStatus {
-                node_id: node.clone(),
-                role: if leader.as_ref() == Some(node) {
-                    Role::Leader
-                } else {
-                    Role::Follower
-                },
-                term: response.term.unwrap_or(0),
-                leader_id: leader,
-                total_keys: 0,
-                keys: None,
-                detail: None,
-            })
+            self.status(node, response)
         })
     }
 
@@ -120,28 +100,19 @@ impl StoreClient for ProgramClient {
         consistency: Consistency,
     ) -> BoxFuture<'a, ReadResult> {
         boxed(async move {
-            // A stronger read can stand in for a weaker one.
-            let offered = self.capabilities.reads.iter().copied();
-            let consistency = offered
-                .filter(|level| *level as u8 >= consistency as u8)
-                .min_by_key(|level| *level as u8)
-                .ok_or_else(|| {
-                    unsupported(&format!(
-                        "read with the consistency {}",
-                        consistency.as_str()
-                    ))
-                })?;
-            let key = key.as_str().to_owned();
-            let response = self
-                .call(node, &Request::Read { key, consistency })
-                .await?
-                .into_ok()?;
+            let request = Request::Read {
+                key: key.as_str().to_owned(),
+                consistency: self.offered_consistency(consistency)?,
+            };
+            let response = self.call(node, &request).await?.into_ok()?;
+
             let Some(text) = response.value.ok_or_else(|| missing("read", "value"))? else {
                 return Ok(None);
             };
             if self.capabilities.compare_and_set && response.version.is_none() {
                 return Err(missing("read", "version"));
             }
+
             let value = bytes::from_stored(text.as_bytes()).expect("a string is UTF-8");
             Ok(Some((value, response.version)))
         })
@@ -176,14 +147,60 @@ impl StoreClient for ProgramClient {
 
 impl ProgramClient {
     async fn call(&self, node: &NodeId, request: &Request) -> Result<Response, RequestError> {
-        let unknown = || RequestError::Unavailable(format!("the cluster has no node {node}"));
-        self.pools
-            .get(node)
-            .ok_or_else(unknown)?
-            .call(request)
-            .await
+        match self.pools.get(node) {
+            Some(pool) => pool.call(request).await,
+            None => Err(RequestError::Unavailable(format!(
+                "the cluster has no node {node}"
+            ))),
+        }
     }
 
+    /// Reads the response to a probe, which must have each field that the recipe's capabilities promise.
+    fn status(&self, node: &NodeId, response: Response) -> Result<NodeStatus, RequestError> {
+        if self.capabilities.terms && response.term.is_none() {
+            return Err(missing("probe", "term"));
+        }
+
+        let leader = if self.capabilities.leaders {
+            response.leader.ok_or_else(|| missing("probe", "leader"))?
+        } else {
+            None
+        };
+        let role = match &leader {
+            Some(stranger) if !self.pools.contains_key(stranger) => {
+                return Err(RequestError::OutcomeUnknown(format!(
+                    "the client program named the leader \"{stranger}\", \
+                     which is no node id such as {node}"
+                )));
+            }
+            Some(leader) if leader == node => Role::Leader,
+            _ => Role::Follower,
+        };
+
+        Ok(NodeStatus {
+            node_id: node.clone(),
+            role,
+            term: response.term.unwrap_or(0),
+            leader_id: leader,
+            total_keys: 0,
+            keys: None,
+            detail: None,
+        })
+    }
+
+    /// Returns the weakest read of the program that is at least as strong as `wanted`.
+    fn offered_consistency(&self, wanted: Consistency) -> Result<Consistency, RequestError> {
+        // The variants are declared from the weakest to the strongest.
+        let strength = |level: &Consistency| *level as u8;
+
+        let offered = self.capabilities.reads.iter().copied();
+        offered
+            .filter(|level| strength(level) >= strength(&wanted))
+            .min_by_key(strength)
+            .ok_or_else(|| unsupported(&format!("read with the consistency {}", wanted.as_str())))
+    }
+
+    /// Without a `value`, deletes the key.
     fn write_request(
         &self,
         key: &Key,
@@ -193,6 +210,7 @@ impl ProgramClient {
         if options.idempotency_key.is_some() {
             return Err(unsupported("use idempotency keys"));
         }
+
         let key = key.as_str().to_owned();
         match (options.if_absent, options.if_version.clone(), value) {
             (false, None, Some(value)) => Ok(Request::Write { key, value }),

@@ -1,4 +1,7 @@
 //! The processes of a client program that serve one node.
+//!
+//! A process handles one request at a time. A request takes an idle one, or else waits while the pool starts another. A
+//! process that gives no valid response is killed, so that a late line cannot answer the next request.
 
 use std::path::PathBuf;
 use std::process::Stdio;
@@ -12,6 +15,7 @@ use tokio::time::{sleep, timeout};
 
 use super::protocol::{Request, Response};
 use crate::base::sync::Mutex;
+use crate::base::task;
 use crate::client::data::RequestError;
 use crate::os::process::{Guardian, OutputLog, Process, describe_exit};
 use crate::stores::Endpoint;
@@ -41,8 +45,10 @@ pub(super) struct Program {
 pub(super) struct Pool {
     program: Arc<Program>,
     endpoint: Endpoint,
+    /// Each process holds one.
     permits: Arc<Semaphore>,
     state: Mutex<State>,
+    /// Wakes the requests that wait for a process.
     changed: Notify,
 }
 
@@ -85,12 +91,16 @@ impl Pool {
             .take()
             .await
             .map_err(|why| RequestError::Unavailable(format!("the request was not sent: {why}")))?;
-        let (pool, request) = (self.clone(), request.clone());
+
         // The task outlives a caller that gives up, so a slow node costs no restart of the program.
-        let task = crate::base::task::spawn(async move {
-            pool.complete(worker, &request, RESPONSE_TIMEOUT).await
-        });
-        let response = task.await.unwrap_or_else(|error| Err(error.to_string()));
+        let pool = self.clone();
+        let request = request.clone();
+        let exchange =
+            task::spawn(async move { pool.complete(worker, &request, RESPONSE_TIMEOUT).await });
+
+        let response = exchange
+            .await
+            .unwrap_or_else(|error| Err(error.to_string()));
         response.map_err(RequestError::OutcomeUnknown)
     }
 
@@ -99,6 +109,7 @@ impl Pool {
         let Ok(permit) = self.permits.clone().try_acquire_owned() else {
             return Ok(());
         };
+
         let path = self.program.path.display();
         let worker = self
             .spawn(permit)
@@ -110,13 +121,15 @@ impl Pool {
 
     async fn take(self: &Arc<Self>) -> Result<Worker, String> {
         loop {
+            // This comes before the look at the state, so that no change in between is missed.
             let changed = self.changed.notified();
             if let Some(worker) = self.take_or_grow()? {
                 return Ok(worker);
             }
-            if timeout(QUEUE_TIMEOUT, changed).await.is_err()
-                && self.permits.available_permits() == 0
-            {
+
+            // While the pool can still grow, the request waits for the start, however slow.
+            let has_timed_out = timeout(QUEUE_TIMEOUT, changed).await.is_err();
+            if has_timed_out && self.permits.available_permits() == 0 {
                 return Err(format!(
                     "all {MAX_PROCESSES} processes of the client program are busy"
                 ));
@@ -124,6 +137,7 @@ impl Pool {
         }
     }
 
+    /// Returns `Ok(None)` if the caller must wait, and an error if the program has just failed to start.
     fn take_or_grow(self: &Arc<Self>) -> Result<Option<Worker>, String> {
         let mut state = self.state.lock();
         state
@@ -132,11 +146,16 @@ impl Pool {
         if let Some(worker) = state.idle.pop() {
             return Ok(Some(worker));
         }
+
         if !state.is_starting && self.permits.available_permits() > 0 {
             state.is_starting = true;
-            crate::base::task::spawn(self.clone().grow_for_waiters());
+            task::spawn(self.clone().grow_for_waiters());
         }
-        state.start_error.clone().map_or(Ok(None), Err)
+
+        match &state.start_error {
+            Some(why) => Err(why.clone()),
+            None => Ok(None),
+        }
     }
 
     async fn grow_for_waiters(self: Arc<Self>) {
@@ -145,14 +164,18 @@ impl Pool {
             self.changed.notify_waiters();
             sleep(RESTART_DELAY).await;
         }
+
         let mut state = self.state.lock();
-        (state.is_starting, state.start_error) = (false, None);
+        state.is_starting = false;
+        state.start_error = None;
         self.changed.notify_waiters();
     }
 
     fn spawn(&self, permit: OwnedSemaphorePermit) -> std::io::Result<Worker> {
-        let (program, node) = (&self.program, &self.endpoint.id);
+        let program = &self.program;
+        let node = &self.endpoint.id;
         let addresses = self.endpoint.dial.iter();
+
         let mut command = Command::new(&program.path);
         command
             .args(&program.arguments)
@@ -163,10 +186,12 @@ impl Pool {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
+
         let mut process = program.guardian.spawn(command)?;
         let requests = process.stdin.take().expect("it is piped");
         let responses = BufReader::new(process.stdout.take().expect("it is piped"));
         program.output.capture(node, LOG_NAME, &mut process);
+
         Ok(Worker {
             process,
             requests,
@@ -190,10 +215,12 @@ impl Pool {
             Ok(Some(line)) => Response::parse(&line, worker.last_id),
             Ok(None) => Err(self.describe_end(&worker.process).await),
             Err(_) => Err(format!(
-                "printed no line within {} s: it must flush each response, and limit its wait for the node",
+                "printed no line within {} s: it must flush each response, \
+                 and limit its wait for the node",
                 limit.as_secs()
             )),
         };
+
         match &response {
             Ok(_) => self.state.lock().idle.push(worker),
             Err(_) => drop(worker),
@@ -206,6 +233,7 @@ impl Pool {
         let Ok(status) = timeout(EXIT_TIMEOUT, process.exited()).await else {
             return "closed its standard input or output".to_owned();
         };
+
         let last_lines = self
             .program
             .output
@@ -225,6 +253,7 @@ impl Worker {
             .write_all(&request.line(self.last_id))
             .await
             .ok()?;
+
         let mut line = Vec::new();
         let mut limited = (&mut self.responses).take(MAX_LINE_BYTES + 1);
         let length = limited.read_until(b'\n', &mut line).await.ok()?;
@@ -232,6 +261,7 @@ impl Worker {
     }
 }
 
+/// Returns `CLIENT_ADDRESS` for the port `client`.
 fn address_variable(port: &str) -> String {
     format!("{}_ADDRESS", port.to_uppercase().replace('-', "_"))
 }

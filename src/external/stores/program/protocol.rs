@@ -8,6 +8,8 @@ use crate::client::data::{RequestError, WriteOutcome};
 use crate::model::wire::data::Consistency;
 
 const MAX_VERSION_BYTES: usize = 200;
+const MAX_QUOTED_CHARACTERS: usize = 200;
+const MAX_ERROR_CHARACTERS: usize = 500;
 
 /// Values travel as strings, so that no JSON library changes their numbers or the order of their fields.
 #[derive(Clone, Serialize)]
@@ -49,6 +51,7 @@ impl Request {
     }
 }
 
+/// As in Jepsen: the operation was done, was not done, or may have been done.
 #[derive(Debug, Clone, Copy, PartialEq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Completion {
@@ -63,15 +66,17 @@ pub(super) struct Response {
     #[serde(rename = "type")]
     completion: Completion,
     error: Option<String>,
-    /// Null says that the key is absent. A forgotten field must not say that.
+    /// `Some(None)` is null, which says that the key is absent. A forgotten field must not say that.
     #[serde(default, deserialize_with = "present")]
     pub(super) value: Option<Option<String>>,
     pub(super) version: Option<String>,
+    /// `Some(None)` is null, which says that the node knows no leader.
     #[serde(default, deserialize_with = "present")]
     pub(super) leader: Option<Option<NodeId>>,
     pub(super) term: Option<Term>,
 }
 
+/// Tells a field that is null from one that is missing.
 fn present<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
     field: D,
 ) -> Result<Option<Option<T>>, D::Error> {
@@ -81,23 +86,29 @@ fn present<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
 impl Response {
     /// Reads the response to the request `id`. The error says what the program did.
     pub(super) fn parse(line: &[u8], id: u64) -> Result<Response, String> {
-        let problem = match serde_json::from_slice::<Response>(line) {
-            Err(error) => text::cut(&error.to_string(), 200),
-            Ok(response) if response.id != id => format!("the request has the id {id}"),
-            Ok(response) if !response.version.as_deref().is_none_or(fits_etag) => {
-                format!(
-                    "a version has 1 to {MAX_VERSION_BYTES} ASCII letters, digits or signs of -_.:+/="
-                )
-            }
-            Ok(response) if response.completion == Completion::Ok && response.error.is_some() => {
-                "it is \"ok\" and has an \"error\"".to_owned()
-            }
-            Ok(response) => return Ok(response),
-        };
-        let line = text::cut(String::from_utf8_lossy(line).trim(), 200);
-        Err(format!(
-            "printed `{line}`, which is no valid response ({problem})"
-        ))
+        let response = serde_json::from_slice::<Response>(line)
+            .map_err(|error| text::cut(&error.to_string(), MAX_QUOTED_CHARACTERS))
+            .and_then(|response| response.validate(id));
+
+        response.map_err(|problem| {
+            let line = text::cut(String::from_utf8_lossy(line).trim(), MAX_QUOTED_CHARACTERS);
+            format!("printed `{line}`, which is no valid response ({problem})")
+        })
+    }
+
+    fn validate(self, id: u64) -> Result<Response, String> {
+        if self.id != id {
+            return Err(format!("the request has the id {id}"));
+        }
+        if !self.version.as_deref().is_none_or(fits_etag) {
+            return Err(format!(
+                "a version has 1 to {MAX_VERSION_BYTES} ASCII letters, digits or signs of -_.:+/="
+            ));
+        }
+        if self.completion == Completion::Ok && self.error.is_some() {
+            return Err("it is \"ok\" and has an \"error\"".to_owned());
+        }
+        Ok(self)
     }
 
     pub(super) fn into_ok(self) -> Result<Response, RequestError> {
@@ -105,7 +116,8 @@ impl Response {
             .error
             .as_deref()
             .unwrap_or("the client program gave no reason");
-        let why = text::cut(why, 500);
+        let why = text::cut(why, MAX_ERROR_CHARACTERS);
+
         match self.completion {
             Completion::Ok => Ok(self),
             Completion::Fail if why == "refused" => Err(RequestError::ConnectionRefused),
@@ -114,11 +126,13 @@ impl Response {
         }
     }
 
+    /// Reads the response to a write. The protocol gives some errors of a `fail` a meaning of their own.
     pub(super) fn into_outcome(self, request: &Request) -> Result<WriteOutcome, RequestError> {
-        let failure = self
-            .error
-            .as_deref()
-            .filter(|_| self.completion == Completion::Fail);
+        let failure = match self.completion {
+            Completion::Fail => self.error.as_deref(),
+            Completion::Ok | Completion::Info => None,
+        };
+
         Ok(match (failure, request) {
             (Some("conflict"), Request::Cas { .. }) => {
                 WriteOutcome::PreconditionFailed(self.version)
@@ -138,6 +152,7 @@ impl Response {
     }
 }
 
+/// The gateway sends a version in the header `ETag`.
 fn fits_etag(version: &str) -> bool {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.:+/=".contains(c);
     (1..=MAX_VERSION_BYTES).contains(&version.len()) && version.chars().all(is_allowed)
