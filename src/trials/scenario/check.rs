@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
-use crate::base::event::event_text::Lang;
+use crate::base::event::event_text::{Lang, say};
 use crate::base::task;
 use crate::client::control::ControlClient;
 use crate::stores::StoreClients;
@@ -13,7 +13,7 @@ use crate::trials::chaos::replication::find_doubt;
 use crate::trials::chaos::verdict::Verdict;
 use crate::trials::harness::observer::describe_error;
 use crate::trials::scenario::extras::Script;
-use crate::trials::scenario::failure::{Concern, Failure, Mismatch, both};
+use crate::trials::scenario::failure::{Concern, Failure, Mismatch};
 use crate::trials::scenario::findings::{Findings, PlayedSchedule, ScheduleOutcome};
 use crate::trials::scenario::script::Narration;
 use crate::trials::scenario::verdict::{
@@ -148,10 +148,7 @@ pub(crate) async fn play_check(
         }
         Some(failure) if failure.mismatch.is_missed => CheckVerdict::Missed(failure.mismatch.what),
         Some(failure) if failure.mismatch.concern == Concern::Harness => {
-            CheckVerdict::Unknown(match lang {
-                Lang::En => failure.mismatch.what,
-                Lang::Fr => failure.mismatch.seen.text(lang).to_owned(),
-            })
+            CheckVerdict::Unknown(failure.mismatch.summary(lang))
         }
         Some(failure) => CheckVerdict::Failed(Box::new(failure)),
         None if script.is_judged() => judge_history(script, &played, &outcome, &findings),
@@ -164,8 +161,10 @@ pub(crate) async fn play_check(
     let verdict = match (verdict, findings.missed()) {
         (CheckVerdict::Passed, Some(why)) if !has_enough => CheckVerdict::Missed(why.to_owned()),
         (CheckVerdict::Failed(mut failure), _) if may_repeat => {
-            let [english, french] = [Lang::En, Lang::Fr].map(duplicates::doubt);
-            let doubt = both(format!("Note: {english}."), format!("Remarque : {french}."));
+            let doubt = Narration::new(|lang| {
+                let doubt = duplicates::doubt(lang);
+                say!(lang, "Note: {doubt}.", "Remarque : {doubt}.")
+            });
             let hints: Vec<Narration> = failure.hint.take().into_iter().chain([doubt]).collect();
             failure.hint = Some(Narration::join(&hints, " "));
             CheckVerdict::Failed(failure)
@@ -205,13 +204,20 @@ fn judge_history(
         _ => None,
     };
     let mismatch = cited.unwrap_or_else(|| {
-        let expected = both(
-            "a cluster that recovers and keeps its promise",
-            "un cluster qui se rétablit et tient sa promesse",
-        );
+        let expected = Narration::new(|lang| {
+            say!(
+                lang,
+                "a cluster that recovers and keeps its promise",
+                "un cluster qui se rétablit et tient sa promesse"
+            )
+        });
         Mismatch {
             is_timeout: played.run.final_state.not_converged.is_some(),
-            ..Mismatch::new(Concern::History, expected, both(&failed.what, &failed.what))
+            ..Mismatch::new(
+                Concern::History,
+                expected,
+                Narration::untranslated(&failed.what),
+            )
         }
     });
     // The violation belongs to the section of its last operation. A final read only shows what happened earlier.

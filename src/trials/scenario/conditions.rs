@@ -1,5 +1,6 @@
 //! Checks the conditions of a scenario.
 
+use crate::base::event::event_text::say;
 use crate::base::types::NodeId;
 use crate::base::value::Key;
 use crate::model::faults::target::Target;
@@ -7,9 +8,10 @@ use crate::model::wire::data::Consistency;
 use crate::trials::harness::cluster_driver::{ClusterDriver, OperationKind, OperationResult};
 use crate::trials::harness::cluster_observation::{ClusterObservation, Liveness};
 use crate::trials::harness::settle::{SettleError, compare};
-use crate::trials::scenario::failure::{Concern, Mismatch, both, words};
+use crate::trials::scenario::failure::{Concern, Mismatch};
 use crate::trials::scenario::format::{ConditionTable, ExpectedTerm};
 use crate::trials::scenario::log_condition::find_unmet_log;
+use crate::trials::scenario::narration::Narration;
 use crate::trials::scenario::selectors::Selectors;
 
 /// Returns what does not hold in `observed`, or `None` if the whole condition holds. `keys` are all keys of the
@@ -27,11 +29,14 @@ pub(super) async fn find_unmet<D: ClusterDriver>(
     if condition.equal
         && let Some(why) = find_difference(observed, driver, keys).await
     {
-        let expected = both(
-            "all running nodes to hold the same data",
-            "les mêmes données sur tous les nœuds en marche",
-        );
-        let seen = both(why.to_string(), why.to_string());
+        let expected = Narration::new(|lang| {
+            say!(
+                lang,
+                "all running nodes to hold the same data",
+                "les mêmes données sur tous les nœuds en marche"
+            )
+        });
+        let seen = Narration::untranslated(&why.to_string());
         return Some(Mismatch {
             is_unobserved: matches!(why, SettleError::NotObserved(_)),
             ..Mismatch::new(Concern::Roles, expected, seen)
@@ -72,16 +77,23 @@ fn find_unmet_state(
     let leaders = observed.leaders().len();
     let unmet = |expected| Some(Mismatch::roles(expected, observed));
     if condition.settled && observed.settled_leader().is_none() {
-        return unmet(both(
-            "one leader that all nodes follow",
-            "un seul leader, que tous les nœuds suivent",
-        ));
+        return unmet(Narration::new(|lang| {
+            say!(
+                lang,
+                "one leader that all nodes follow",
+                "un seul leader, que tous les nœuds suivent"
+            )
+        }));
     }
     if let Some(expected) = condition.leaders.filter(|expected| *expected != leaders) {
-        return unmet(words!("{expected} leading", "{expected} leader(s)"));
+        return unmet(Narration::new(|lang| {
+            say!(lang, "{expected} leading", "{expected} leader(s)")
+        }));
     }
     if let Some(max) = condition.max_leaders.filter(|max| leaders > *max) {
-        return unmet(words!("at most {max} leading", "au plus {max} leader(s)"));
+        return unmet(Narration::new(|lang| {
+            say!(lang, "at most {max} leading", "au plus {max} leader(s)")
+        }));
     }
     for (names, expected) in [(&condition.leads, true), (&condition.not_leading, false)] {
         let Some(names) = names else { continue };
@@ -97,9 +109,9 @@ fn find_unmet_state(
         };
         if let Some(other) = nodes.iter().find(|id| leads(id) != expected) {
             return unmet(if expected {
-                words!("{other} to lead", "{other} est leader")
+                Narration::new(|lang| say!(lang, "{other} to lead", "{other} est leader"))
             } else {
-                words!("{other} not to lead", "{other} n'est pas leader")
+                Narration::new(|lang| say!(lang, "{other} not to lead", "{other} n'est pas leader"))
             });
         }
     }
@@ -110,38 +122,46 @@ fn find_unmet_state(
     let term = observed.term();
     match condition.term {
         Some(ExpectedTerm::Number(expected)) if term != expected => {
-            return unmet(words!("term {expected}", "le terme {expected}"));
+            return unmet(Narration::new(|lang| {
+                say!(lang, "term {expected}", "le terme {expected}")
+            }));
         }
         Some(ExpectedTerm::Same) if term != before => {
-            return unmet(words!(
-                "term {before} as before",
-                "le terme {before}, comme avant"
-            ));
+            return unmet(Narration::new(|lang| {
+                say!(
+                    lang,
+                    "term {before} as before",
+                    "le terme {before}, comme avant"
+                )
+            }));
         }
         Some(ExpectedTerm::Above(rise)) if term < before + rise => {
             let least = before + rise;
-            return unmet(words!(
-                "term {least} or higher",
-                "au moins le terme {least}"
-            ));
+            return unmet(Narration::new(|lang| {
+                say!(lang, "term {least} or higher", "au moins le terme {least}")
+            }));
         }
         _ => {}
     }
     let up = observed.up().count();
     if let Some(expected) = condition.up.filter(|expected| *expected != up) {
-        return unmet(words!("{expected} nodes up", "{expected} nœuds en marche"));
+        return unmet(Narration::new(|lang| {
+            say!(lang, "{expected} nodes up", "{expected} nœuds en marche")
+        }));
     }
     if let Some(expected) = condition.lost.filter(|expected| *expected != observed.lost) {
-        return unmet(words!(
-            "{expected} lost",
-            "{expected} écriture(s) perdue(s)"
-        ));
+        return unmet(Narration::new(|lang| {
+            say!(lang, "{expected} lost", "{expected} écriture(s) perdue(s)")
+        }));
     }
     if let Some(min) = condition.min_lost.filter(|min| observed.lost < *min) {
-        return unmet(words!(
-            "at least {min} lost",
-            "au moins {min} écriture(s) perdue(s)"
-        ));
+        return unmet(Narration::new(|lang| {
+            say!(
+                lang,
+                "at least {min} lost",
+                "au moins {min} écriture(s) perdue(s)"
+            )
+        }));
     }
     None
 }
@@ -223,16 +243,31 @@ fn wrong_value(
         ),
     };
     let state = |value: Option<&str>| match value {
-        Some(value) => words!("{node} has {key} = {value}", "{node} a {key} = {value}"),
-        None => words!("{node} has no key {key}", "{node} n'a pas la clé {key}"),
+        Some(value) => Narration::new(|lang| {
+            say!(
+                lang,
+                "{node} has {key} = {value}",
+                "{node} a {key} = {value}"
+            )
+        }),
+        None => Narration::new(|lang| {
+            say!(
+                lang,
+                "{node} has no key {key}",
+                "{node} n'a pas la clé {key}"
+            )
+        }),
     };
     let (concern, seen) = match actual {
         Err(()) => (
             Concern::Answer,
-            words!(
-                "{node} does not answer the read",
-                "{node} ne répond pas à la lecture"
-            ),
+            Narration::new(|lang| {
+                say!(
+                    lang,
+                    "{node} does not answer the read",
+                    "{node} ne répond pas à la lecture"
+                )
+            }),
         ),
         Ok(actual) => (
             Concern::Key {

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::event::event_text::Lang;
-use crate::base::text;
+use crate::base::event::event_text::{Lang, say};
 use crate::base::types::NodeId;
 use crate::check::history::{Call, Completion};
 use crate::model::plan::Micros;
@@ -68,41 +67,6 @@ pub(crate) enum Concern {
     Harness,
 }
 
-pub(super) fn both(english: impl Into<String>, french: impl Into<String>) -> Narration {
-    Narration {
-        english: english.into(),
-        french: Some(french.into()),
-    }
-}
-
-/// Formats an English and a French text.
-macro_rules! words {
-    ($english:literal, $french:literal) => {
-        $crate::trials::scenario::failure::both(format!($english), format!($french))
-    };
-}
-pub(super) use words;
-
-impl Narration {
-    pub(super) fn of(english: &Option<String>, french: &Option<String>) -> Option<Narration> {
-        Some(Narration {
-            english: english.clone()?,
-            french: french.clone(),
-        })
-    }
-
-    /// Returns the English text if there is no French one.
-    pub(crate) fn text(&self, lang: Lang) -> &str {
-        let french = self.french.as_ref().filter(|_| lang == Lang::Fr);
-        french.unwrap_or(&self.english).trim()
-    }
-
-    pub(super) fn join(parts: &[Narration], separator: &str) -> Narration {
-        let join = |lang| text::join(parts.iter().map(|part| part.text(lang)), separator);
-        both(join(Lang::En), join(Lang::Fr))
-    }
-}
-
 fn cause_in_terms(observed: &ClusterObservation) -> Option<Narration> {
     if observed.lacks_terms {
         return None;
@@ -112,27 +76,27 @@ fn cause_in_terms(observed: &ClusterObservation) -> Option<Narration> {
             node.state == Liveness::Up && node.term == 0 && node.leader.is_none()
         };
         return observed.nodes.iter().all(is_idle).then(|| {
-            both(
-                "All nodes are still in term 0. First let a node begin an election when it has heard no leader for a while.",
-                "Tous les nœuds sont encore au terme 0. Faites d'abord lancer une élection par un nœud qui n'entend plus de leader.",
-            )
+            Narration::new(|lang| say!(lang, "All nodes are still in term 0. First let a node begin an election when it has heard no leader for a while.", "Tous les nœuds sont encore au terme 0. Faites d'abord lancer une élection par un nœud qui n'entend plus de leader."))
         });
     };
     let is_ahead = |node: &&NodeObservation| {
         node.leader.as_ref() == Some(&leader.id) && node.term > leader.term
     };
     let (follower, leader) = (&observed.up().find(is_ahead)?.id, &leader.id);
-    Some(words!(
-        "{follower} has a higher term than its leader {leader}, and probably ignores its heartbeats. Raise the term only \
+    Some(Narration::new(|lang| {
+        say!(
+            lang,
+            "{follower} has a higher term than its leader {leader}, and probably ignores its heartbeats. Raise the term only \
         to become leader, or let a leader that learns of a higher term take it over.",
-        "{follower} a un terme plus élevé que son leader {leader}, et ignore sans doute ses heartbeats. N'augmentez le terme \
+            "{follower} a un terme plus élevé que son leader {leader}, et ignore sans doute ses heartbeats. N'augmentez le terme \
         que pour devenir leader, ou faites adopter au leader tout terme plus élevé qu'il apprend."
-    ))
+        )
+    }))
 }
 
 impl From<String> for Mismatch {
     fn from(why: String) -> Mismatch {
-        Mismatch::of_harness(both(&why, &why))
+        Mismatch::of_harness(Narration::untranslated(&why))
     }
 }
 
@@ -152,8 +116,22 @@ impl Mismatch {
     }
 
     pub(super) fn of_harness(why: Narration) -> Mismatch {
-        let expected = both("a step that can be run", "une étape qui peut être jouée");
+        let expected = Narration::new(|lang| {
+            say!(
+                lang,
+                "a step that can be run",
+                "une étape qui peut être jouée"
+            )
+        });
         Mismatch::new(Concern::Harness, expected, why.clone()).worded(why.english)
+    }
+
+    /// Returns the mismatch in one line. In French, that line has only what was seen.
+    pub(super) fn summary(&self, lang: Lang) -> String {
+        match lang {
+            Lang::En => self.what.clone(),
+            Lang::Fr => self.seen.text(lang).to_owned(),
+        }
     }
 
     pub(super) fn worded(self, what: String) -> Mismatch {
@@ -179,16 +157,19 @@ impl Mismatch {
     }
 
     pub(super) fn unresolved(why: String, observed: &ClusterObservation) -> Mismatch {
-        let expected = both(
-            "a node in each role that the step names",
-            "un nœud pour chaque rôle que l'étape nomme",
-        );
+        let expected = Narration::new(|lang| {
+            say!(
+                lang,
+                "a node in each role that the step names",
+                "un nœud pour chaque rôle que l'étape nomme"
+            )
+        });
         Mismatch::roles(expected, observed).worded(why)
     }
 
     pub(super) fn after_waiting(self, within: Micros) -> Mismatch {
         let within = within as f64 / 1e6;
-        let limit = words!("within {within} s", "en {within} s au plus");
+        let limit = Narration::new(|lang| say!(lang, "within {within} s", "en {within} s au plus"));
         Mismatch {
             is_timeout: true,
             what: format!("not within {within} s: {}", self.what),
@@ -230,32 +211,45 @@ impl Mismatch {
         });
         let mut shown: Vec<Narration> = shown
             .map(|it| match operation(run, it, asked.get(&it.invoked)) {
-                text if it.is_final => {
-                    Narration::join(&[both("in the end,", "à la fin,"), text], " ")
-                }
+                text if it.is_final => Narration::join(
+                    &[
+                        Narration::new(|lang| say!(lang, "in the end,", "à la fin,")),
+                        text,
+                    ],
+                    " ",
+                ),
                 text => text,
             })
             .collect();
         // The wrong answer comes last.
         shown.drain(..shown.len().saturating_sub(8));
         if matches!(cited[..], [only] if matches!(only.call, Call::Write(_) | Call::Delete)) {
-            shown.push(both(
-                "in the end, that is undone",
-                "à la fin, cela est annulé",
-            ));
+            shown.push(Narration::new(|lang| {
+                say!(
+                    lang,
+                    "in the end, that is undone",
+                    "à la fin, cela est annulé"
+                )
+            }));
         }
         let mut seen = Narration::join(&shown, "; ");
         if broken.is_loss() && lost > 1 {
-            let count = words!(
-                "{lost} acknowledged writes are lost. For example:",
-                "{lost} écritures confirmées sont perdues. Par exemple :"
-            );
+            let count = Narration::new(|lang| {
+                say!(
+                    lang,
+                    "{lost} acknowledged writes are lost. For example:",
+                    "{lost} écritures confirmées sont perdues. Par exemple :"
+                )
+            });
             seen = Narration::join(&[count, seen], " ");
         }
-        let expected = both(
-            "each read to return the latest acknowledged write, and never a refused one",
-            "chaque lecture renvoie la dernière écriture confirmée, et jamais une écriture refusée",
-        );
+        let expected = Narration::new(|lang| {
+            say!(
+                lang,
+                "each read to return the latest acknowledged write, and never a refused one",
+                "chaque lecture renvoie la dernière écriture confirmée, et jamais une écriture refusée"
+            )
+        });
         Some(Mismatch::new(Concern::History, expected, seen))
     }
 }
@@ -268,22 +262,42 @@ fn is_source(write: &RecordedOperation, read: &RecordedOperation) -> bool {
 fn role(node: &NodeObservation, lacks_terms: bool) -> Narration {
     let NodeObservation { id, term, .. } = node;
     match (node.state, &node.leader) {
-        (Liveness::Dead | Liveness::Crashed, _) => words!("{id} is dead", "{id} est arrêté"),
-        (Liveness::Unresponsive, _) => {
-            words!("{id} gives no status", "{id} ne donne pas son statut")
+        (Liveness::Dead | Liveness::Crashed, _) => {
+            Narration::new(|lang| say!(lang, "{id} is dead", "{id} est arrêté"))
         }
-        _ if node.is_leader && lacks_terms => words!("{id} leads", "{id} est leader"),
-        (_, Some(leader)) if lacks_terms => words!("{id} follows {leader}", "{id} suit {leader}"),
-        _ if lacks_terms => words!("{id} has no leader", "{id} n'a pas de leader"),
-        _ if node.is_leader => words!("{id} leads term {term}", "{id} est leader du terme {term}"),
-        (_, Some(leader)) => words!(
-            "{id} follows {leader} in term {term}",
-            "{id} suit {leader} au terme {term}"
-        ),
-        (_, None) => words!(
-            "{id} has no leader in term {term}",
-            "{id} n'a pas de leader au terme {term}"
-        ),
+        (Liveness::Unresponsive, _) => Narration::new(|lang| {
+            say!(lang, "{id} gives no status", "{id} ne donne pas son statut")
+        }),
+        _ if node.is_leader && lacks_terms => {
+            Narration::new(|lang| say!(lang, "{id} leads", "{id} est leader"))
+        }
+        (_, Some(leader)) if lacks_terms => {
+            Narration::new(|lang| say!(lang, "{id} follows {leader}", "{id} suit {leader}"))
+        }
+        _ if lacks_terms => {
+            Narration::new(|lang| say!(lang, "{id} has no leader", "{id} n'a pas de leader"))
+        }
+        _ if node.is_leader => Narration::new(|lang| {
+            say!(
+                lang,
+                "{id} leads term {term}",
+                "{id} est leader du terme {term}"
+            )
+        }),
+        (_, Some(leader)) => Narration::new(|lang| {
+            say!(
+                lang,
+                "{id} follows {leader} in term {term}",
+                "{id} suit {leader} au terme {term}"
+            )
+        }),
+        (_, None) => Narration::new(|lang| {
+            say!(
+                lang,
+                "{id} has no leader in term {term}",
+                "{id} n'a pas de leader au terme {term}"
+            )
+        }),
     }
 }
 
@@ -301,56 +315,81 @@ fn operation(run: &RecordedRun, operation: &RecordedOperation, node: Option<&Nod
     let call = format!("{call} ({node}{from:.3}–{to:.3} s)");
     match &operation.end {
         Completion::Ok(Some(value)) if &**value == "null" => {
-            words!("{call} found no key", "{call} n'a pas trouvé la clé")
+            Narration::new(|lang| say!(lang, "{call} found no key", "{call} n'a pas trouvé la clé"))
         }
         Completion::Ok(Some(value)) => {
-            words!("{call} returned {value}", "{call} a renvoyé {value}")
+            Narration::new(|lang| say!(lang, "{call} returned {value}", "{call} a renvoyé {value}"))
         }
-        Completion::Ok(None) => words!("{call} was acknowledged", "{call} a été confirmé"),
-        Completion::Fail => words!("{call} was refused", "{call} a été refusé"),
-        Completion::Unknown => words!(
-            "{call} has an unknown outcome",
-            "{call} a un résultat inconnu"
-        ),
+        Completion::Ok(None) => {
+            Narration::new(|lang| say!(lang, "{call} was acknowledged", "{call} a été confirmé"))
+        }
+        Completion::Fail => {
+            Narration::new(|lang| say!(lang, "{call} was refused", "{call} a été refusé"))
+        }
+        Completion::Unknown => Narration::new(|lang| {
+            say!(
+                lang,
+                "{call} has an unknown outcome",
+                "{call} a un résultat inconnu"
+            )
+        }),
     }
 }
 
 pub(super) fn describe_result(result: &OperationResult) -> Narration {
     match result {
-        OperationResult::Value(Some((value, _))) => both(value.as_str(), value.as_str()),
+        OperationResult::Value(Some((value, _))) => Narration::untranslated(value.as_str()),
         OperationResult::Value(None) | OperationResult::NotFound => {
-            both("404, no such key", "404, clé absente")
+            Narration::new(|lang| say!(lang, "404, no such key", "404, clé absente"))
         }
-        OperationResult::Applied(_) => both("done", "confirmé"),
-        OperationResult::PreconditionFailed => both(
-            "unmet, the key has another value",
-            "la clé a une autre valeur",
-        ),
-        OperationResult::NotLeader(_) => both("not the leader", "pas le leader"),
+        OperationResult::Applied(_) => Narration::new(|lang| say!(lang, "done", "confirmé")),
+        OperationResult::PreconditionFailed => Narration::new(|lang| {
+            say!(
+                lang,
+                "unmet, the key has another value",
+                "la clé a une autre valeur"
+            )
+        }),
+        OperationResult::NotLeader(_) => {
+            Narration::new(|lang| say!(lang, "not the leader", "pas le leader"))
+        }
         OperationResult::Refused(why) | OperationResult::Rejected(why) => {
-            words!("refused, {why}", "refusé, {why}")
+            Narration::new(|lang| say!(lang, "refused, {why}", "refusé, {why}"))
         }
-        OperationResult::Unreachable => both("unreachable", "injoignable"),
+        OperationResult::Unreachable => {
+            Narration::new(|lang| say!(lang, "unreachable", "injoignable"))
+        }
         OperationResult::Unknown(why) => {
-            words!("outcome unknown, {why}", "résultat inconnu, {why}")
+            Narration::new(|lang| say!(lang, "outcome unknown, {why}", "résultat inconnu, {why}"))
         }
     }
 }
 
 pub(super) fn describe_expected(replies: &[ExpectedReply]) -> Narration {
     let describe = |reply: &ExpectedReply| match reply {
-        ExpectedReply::Applied => both("done", "confirmé"),
-        ExpectedReply::NotFound => both("404", "404"),
-        ExpectedReply::PreconditionFailed => both("unmet", "condition non remplie"),
-        ExpectedReply::NotLeader => both("not-leader", "pas le leader"),
-        ExpectedReply::Refused => both("refused", "refusé"),
-        ExpectedReply::Unreachable => both("unreachable", "injoignable"),
-        ExpectedReply::Unknown => both("unknown", "résultat inconnu"),
-        ExpectedReply::Value(value) => words!("{value}", "{value}"),
+        ExpectedReply::Applied => Narration::new(|lang| say!(lang, "done", "confirmé")),
+        ExpectedReply::NotFound => Narration::new(|lang| say!(lang, "404", "404")),
+        ExpectedReply::PreconditionFailed => {
+            Narration::new(|lang| say!(lang, "unmet", "condition non remplie"))
+        }
+        ExpectedReply::NotLeader => {
+            Narration::new(|lang| say!(lang, "not-leader", "pas le leader"))
+        }
+        ExpectedReply::Refused => Narration::new(|lang| say!(lang, "refused", "refusé")),
+        ExpectedReply::Unreachable => {
+            Narration::new(|lang| say!(lang, "unreachable", "injoignable"))
+        }
+        ExpectedReply::Unknown => Narration::new(|lang| say!(lang, "unknown", "résultat inconnu")),
+        ExpectedReply::Value(value) => Narration::new(|lang| say!(lang, "{value}", "{value}")),
     };
     let parts: Vec<Narration> = replies
         .iter()
-        .flat_map(|reply| [both("or", "ou"), describe(reply)])
+        .flat_map(|reply| {
+            [
+                Narration::new(|lang| say!(lang, "or", "ou")),
+                describe(reply),
+            ]
+        })
         .skip(1)
         .collect();
     Narration::join(&parts, " ")

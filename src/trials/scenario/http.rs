@@ -8,10 +8,12 @@ use serde::Deserialize;
 use serde_json::Value as Json;
 use serde_json::value::RawValue;
 
+use crate::base::event::event_text::say;
 use crate::base::text::cut;
 use crate::base::types::NodeId;
 use crate::model::faults::target::Target;
-use crate::trials::scenario::failure::{Concern, Mismatch, words};
+use crate::trials::scenario::failure::{Concern, Mismatch};
+use crate::trials::scenario::narration::Narration;
 
 const MAX_ANSWER_BYTES: usize = 1 << 20;
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -109,32 +111,47 @@ impl HttpTable {
         let expected = match answer {
             Ok((seen, body)) if *seen == status => {
                 let field = self.find_wrong_field(body, node, leader)?;
-                words!(
-                    "JSON with {field} as the answer to {request}",
-                    "du JSON avec {field} en réponse à {request}"
-                )
+                Narration::new(|lang| {
+                    say!(
+                        lang,
+                        "JSON with {field} as the answer to {request}",
+                        "du JSON avec {field} en réponse à {request}"
+                    )
+                })
             }
-            _ => words!(
-                "status {status} for {request}",
-                "le statut {status} pour {request}"
-            ),
+            _ => Narration::new(|lang| {
+                say!(
+                    lang,
+                    "status {status} for {request}",
+                    "le statut {status} pour {request}"
+                )
+            }),
         };
         let seen = match answer {
             Ok((status, body)) => {
                 let body = cut(body.trim(), 300);
-                words!(
-                    "{node} answered {status} {body}",
-                    "{node} a répondu {status} {body}"
-                )
+                Narration::new(|lang| {
+                    say!(
+                        lang,
+                        "{node} answered {status} {body}",
+                        "{node} a répondu {status} {body}"
+                    )
+                })
             }
-            Err(error) if error.is_timeout() => words!(
-                "{node} did not finish its answer in {TIMEOUT:?}",
-                "{node} n'a pas terminé sa réponse en {TIMEOUT:?}"
-            ),
-            Err(_) => words!(
-                "{node} closed the connection without a whole answer",
-                "{node} a fermé la connexion sans réponse complète"
-            ),
+            Err(error) if error.is_timeout() => Narration::new(|lang| {
+                say!(
+                    lang,
+                    "{node} did not finish its answer in {TIMEOUT:?}",
+                    "{node} n'a pas terminé sa réponse en {TIMEOUT:?}"
+                )
+            }),
+            Err(_) => Narration::new(|lang| {
+                say!(
+                    lang,
+                    "{node} closed the connection without a whole answer",
+                    "{node} a fermé la connexion sans réponse complète"
+                )
+            }),
         };
         Some(Mismatch {
             is_timeout: matches!(answer, Err(_) | Ok((503 | 504, _))),

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use crate::base::event::event_text::say;
 use crate::base::types::{NodeId, Term};
 use crate::trials::harness::cluster_observation::ClusterObservation;
-use crate::trials::scenario::failure::{Concern, Mismatch, both, words};
+use crate::trials::scenario::failure::{Concern, Mismatch};
+use crate::trials::scenario::narration::Narration;
 
 #[derive(Default)]
 pub(super) struct TermLeaders {
@@ -34,14 +36,20 @@ impl TermLeaders {
             if other != id {
                 return Some(Mismatch::new(
                     Concern::Roles,
-                    both(
-                        "at most one leader in each term",
-                        "au plus un leader par terme",
-                    ),
-                    words!(
-                        "{other} and {id} both led term {term}",
-                        "{other} et {id} ont tous deux été leader du terme {term}"
-                    ),
+                    Narration::new(|lang| {
+                        say!(
+                            lang,
+                            "at most one leader in each term",
+                            "au plus un leader par terme"
+                        )
+                    }),
+                    Narration::new(|lang| {
+                        say!(
+                            lang,
+                            "{other} and {id} both led term {term}",
+                            "{other} et {id} ont tous deux été leader du terme {term}"
+                        )
+                    }),
                 ));
             }
         }

@@ -6,13 +6,14 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
+use crate::base::event::event_text::say;
 use crate::base::types::NodeId;
 use crate::model::faults::target::Target;
 use crate::model::recording::shorten;
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::node_log::NodeLog;
-use crate::trials::scenario::failure::{Concern, Mismatch, words};
+use crate::trials::scenario::failure::{Concern, Mismatch};
 use crate::trials::scenario::format::{ConditionTable, ExpectedTerm, NodeNames};
 use crate::trials::scenario::script::Narration;
 use crate::trials::scenario::selectors::Selectors;
@@ -156,17 +157,23 @@ impl LogCondition {
         };
 
         let Some(log) = log else {
-            let seen = words!(
-                "the log of {node} cannot be read",
-                "le journal de {node} ne peut pas être lu"
-            );
+            let seen = Narration::new(|lang| {
+                say!(
+                    lang,
+                    "the log of {node} cannot be read",
+                    "le journal de {node} ne peut pas être lu"
+                )
+            });
             return Some(mismatch(seen).unobserved());
         };
         let Some(state) = self.state_in(&log) else {
-            let seen = words!(
-                "only the last entries of {node} can be read, and it is not among them",
-                "seules les dernières entrées de {node} sont lisibles, et elle n'en fait pas partie"
-            );
+            let seen = Narration::new(|lang| {
+                say!(
+                    lang,
+                    "only the last entries of {node} can be read, and it is not among them",
+                    "seules les dernières entrées de {node} sont lisibles, et elle n'en fait pas partie"
+                )
+            });
             return Some(mismatch(seen).unobserved());
         };
 
@@ -189,18 +196,27 @@ impl LogCondition {
         let LogCondition { key, value, .. } = self;
 
         match state {
-            EntryState::Committed => words!(
-                "{key} = {value} is committed in the log of {node}",
-                "l'entrée {key} = {value} est validée dans le journal de {node}"
-            ),
-            EntryState::Uncommitted => words!(
-                "{key} = {value} is in the log of {node} and not committed",
-                "l'entrée {key} = {value} est dans le journal de {node} sans être validée"
-            ),
-            EntryState::Absent => words!(
-                "{key} = {value} is not in the log of {node}",
-                "l'entrée {key} = {value} n'est pas dans le journal de {node}"
-            ),
+            EntryState::Committed => Narration::new(|lang| {
+                say!(
+                    lang,
+                    "{key} = {value} is committed in the log of {node}",
+                    "l'entrée {key} = {value} est validée dans le journal de {node}"
+                )
+            }),
+            EntryState::Uncommitted => Narration::new(|lang| {
+                say!(
+                    lang,
+                    "{key} = {value} is in the log of {node} and not committed",
+                    "l'entrée {key} = {value} est dans le journal de {node} sans être validée"
+                )
+            }),
+            EntryState::Absent => Narration::new(|lang| {
+                say!(
+                    lang,
+                    "{key} = {value} is not in the log of {node}",
+                    "l'entrée {key} = {value} n'est pas dans le journal de {node}"
+                )
+            }),
         }
     }
 }

@@ -14,6 +14,7 @@ mod http;
 mod leaders;
 mod log_condition;
 mod memory;
+mod narration;
 mod player;
 pub(crate) mod question;
 pub mod script;

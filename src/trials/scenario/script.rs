@@ -20,6 +20,8 @@ use crate::trials::scenario::format::{
 use crate::trials::scenario::validate;
 use crate::trials::scenario::verdict::conditions;
 
+pub use crate::trials::scenario::narration::Narration;
+
 /// How long a step may wait, unless the scenario says otherwise. A healthy cluster needs much less.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -44,13 +46,6 @@ pub struct Setup {
     pub heartbeat: Duration,
     pub election_timeout: Duration,
     pub write_timeout: Duration,
-}
-
-/// What an exercise says before a step, as paragraphs of Markdown.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Narration {
-    pub english: String,
-    pub french: Option<String>,
 }
 
 #[derive(Debug, Clone)]

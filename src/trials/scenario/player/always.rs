@@ -1,10 +1,10 @@
 //! Conditions that must hold for a time. A node that cannot be seen neither breaks such a condition nor fulfils it.
 
-use crate::base::event::event_text::Lang;
+use crate::base::event::event_text::say;
 use crate::model::plan::Micros;
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::ClusterObservation;
-use crate::trials::scenario::failure::{Mismatch, both, words};
+use crate::trials::scenario::failure::Mismatch;
 use crate::trials::scenario::format::ConditionTable;
 use crate::trials::scenario::player::{Player, StepError};
 use crate::trials::scenario::script::{Narration, Step};
@@ -23,10 +23,13 @@ impl Always {
     pub(super) fn end(self, now: Micros) -> Result<(), StepError> {
         match self.hidden {
             Some((since, why)) if !self.was_seen || since < self.began.midpoint(now) => {
-                let start = both(
-                    "the condition could not be observed:",
-                    "la condition n'a pas pu être observée :",
-                );
+                let start = Narration::new(|lang| {
+                    say!(
+                        lang,
+                        "the condition could not be observed:",
+                        "la condition n'a pas pu être observée :"
+                    )
+                });
                 let what = Narration::join(&[start, why], " ");
                 Err(StepError {
                     line: Some(self.line),
@@ -90,8 +93,15 @@ impl<D: ClusterDriver> Player<'_, D> {
         observed: &ClusterObservation,
     ) -> Result<Option<Narration>, StepError> {
         let silent = self.silent_node(condition, observed);
-        let silence =
-            silent.map(|node| words!("{node} gives no status", "{node} ne donne pas son statut"));
+        let silence = silent.map(|node| {
+            Narration::new(|lang| {
+                say!(
+                    lang,
+                    "{node} gives no status",
+                    "{node} ne donne pas son statut"
+                )
+            })
+        });
         // A leader whose status is late has not stopped leading, unless the term has risen.
         let remembered = self.selectors.remembered_leader.as_ref();
         let is_same_term = remembered.is_some_and(|(_, term)| observed.term() <= *term);
@@ -102,7 +112,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         match self.find_unmet(condition, observed).await {
             None => Ok(silence),
             Some(unmet) if unmet.is_unobserved => {
-                Ok(Some(both(unmet.what, unmet.seen.text(Lang::Fr))))
+                Ok(Some(Narration::new(|lang| unmet.summary(lang))))
             }
             Some(unmet) => {
                 let what = format!("the condition no longer holds: {}", unmet.what);

@@ -3,11 +3,12 @@
 //! The chapter's contract names the answers of a node without a leader, so any other answer counts at once. A user's
 //! routes may leave out a refusal, so there the wrong answers must last for some time.
 
+use crate::base::event::event_text::say;
 use crate::model::plan::Micros;
 use crate::stores::{BadAnswer, Badness};
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::ClusterObservation;
-use crate::trials::scenario::failure::{Concern, Mismatch, words};
+use crate::trials::scenario::failure::{Concern, Mismatch};
 use crate::trials::scenario::player::{Player, StepError};
 use crate::trials::scenario::script::Narration;
 
@@ -54,7 +55,13 @@ impl<D: ClusterDriver> Player<'_, D> {
 impl StepError {
     pub(super) fn of_wrong_answer(call: &str, expected: Narration, answer: BadAnswer) -> StepError {
         let BadAnswer { node, text, .. } = answer;
-        let seen = words!("{call} at {node}: {text}", "{call} sur {node} : {text}");
+        let seen = Narration::new(|lang| {
+            say!(
+                lang,
+                "{call} at {node}: {text}",
+                "{call} sur {node} : {text}"
+            )
+        });
         StepError {
             is_final: answer.badness == Badness::Wrong,
             ..Mismatch::new(Concern::Answer, expected, seen).into()

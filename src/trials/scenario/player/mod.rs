@@ -16,6 +16,7 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+use crate::base::event::event_text::say;
 use crate::base::types::{NodeId, Term};
 use crate::model::faults::Fault;
 use crate::model::faults::target::{self, Target, join};
@@ -37,7 +38,7 @@ use crate::trials::scenario::claims::Claims;
 use crate::trials::scenario::clients::{Kinds, Processes};
 use crate::trials::scenario::conditions::{find_unmet, reads_only_at_leader};
 use crate::trials::scenario::extras::{Script, StepExtras};
-use crate::trials::scenario::failure::{Concern, Failure, Mismatch, words};
+use crate::trials::scenario::failure::{Concern, Failure, Mismatch};
 use crate::trials::scenario::findings::{Findings, ScheduleOutcome};
 use crate::trials::scenario::format::{ConditionTable, Span};
 use crate::trials::scenario::leaders::TermLeaders;
@@ -556,8 +557,10 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
         if let Some(at_least) = step.at_least.filter(|at_least| took < *at_least) {
             let (took, at_least) = (took as f64 / 1e6, at_least as f64 / 1e6);
             let message = format!("done after {took} s; expected at least {at_least} s");
-            let expected = words!("at least {at_least} s", "au moins {at_least} s");
-            let seen = words!("done after {took} s", "terminé après {took} s");
+            let expected =
+                Narration::new(|lang| say!(lang, "at least {at_least} s", "au moins {at_least} s"));
+            let seen =
+                Narration::new(|lang| say!(lang, "done after {took} s", "terminé après {took} s"));
             return Err(Mismatch::new(Concern::Answer, expected, seen)
                 .worded(message)
                 .into());
@@ -642,7 +645,9 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
         let silent = self.silent_node(condition, observed);
         // A slow node gives no status for a moment. Later steps would then miss it.
         if let Some(id) = silent.filter(|_| condition.settled || condition.equal) {
-            let expected = words!("{id} to give its status", "{id} donne son statut");
+            let expected = Narration::new(|lang| {
+                say!(lang, "{id} to give its status", "{id} donne son statut")
+            });
             return Some(Mismatch::roles(expected, observed).unobserved());
         }
         let keys = if condition.equal {
@@ -722,15 +727,20 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             if old_term.is_some_and(|term| self.led_term > term)
                 && observed.leader().is_some_and(|it| it.term == self.led_term)
             {
-                let expected = words!("a leader among {names}", "un leader parmi {names}");
+                let expected = Narration::new(|lang| {
+                    say!(lang, "a leader among {names}", "un leader parmi {names}")
+                });
                 return Err(Mismatch::roles(expected, &observed).into());
             }
             let term = candidates().map(|node| node.term).max().unwrap_or(0);
             if let Some(max) = max_terms.filter(|max| term.saturating_sub(first_term) > *max) {
-                let expected = words!(
-                    "a leader at most {max} terms after term {first_term}",
-                    "un leader au plus {max} termes après le terme {first_term}"
-                );
+                let expected = Narration::new(|lang| {
+                    say!(
+                        lang,
+                        "a leader at most {max} terms after term {first_term}",
+                        "un leader au plus {max} termes après le terme {first_term}"
+                    )
+                });
                 // Late messages use up terms, as they use up time.
                 return Err(Mismatch {
                     is_timeout: true,
@@ -739,7 +749,9 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
                 .into());
             }
             if self.now() >= end {
-                let expected = words!("a leader among {names}", "un leader parmi {names}");
+                let expected = Narration::new(|lang| {
+                    say!(lang, "a leader among {names}", "un leader parmi {names}")
+                });
                 return Err(Mismatch::roles(expected, &observed)
                     .after_waiting(within)
                     .into());
@@ -858,11 +870,15 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             .iter()
             .find(|node| node.state == Liveness::Crashed);
         if let Some(NodeObservation { id, .. }) = crashed.filter(|_| self.is_check) {
-            let expected = words!("{id} to keep running", "{id} reste en marche");
-            let seen = words!(
-                "the program of {id} has ended",
-                "le programme de {id} s'est terminé"
-            );
+            let expected =
+                Narration::new(|lang| say!(lang, "{id} to keep running", "{id} reste en marche"));
+            let seen = Narration::new(|lang| {
+                say!(
+                    lang,
+                    "the program of {id} has ended",
+                    "le programme de {id} s'est terminé"
+                )
+            });
             return Err(StepError {
                 is_final: true,
                 ..Mismatch::new(Concern::Crash(id.clone()), expected, seen).into()

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
+use crate::base::event::event_text::say;
 use crate::base::rng::{Rng, mix};
 use crate::base::task;
 use crate::base::text::{MAX_ERROR_LINE, abridge_lines, format_count};
@@ -19,9 +20,7 @@ use crate::trials::harness::cluster_driver::{
 use crate::trials::harness::final_reads::strongest_read;
 use crate::trials::scenario::clients::{Client, ClientsTable, Kinds, execute_until, invoke};
 use crate::trials::scenario::conditions::{has_linearizable_reads_only, reads_only_at_leader};
-use crate::trials::scenario::failure::{
-    Concern, Mismatch, describe_expected, describe_result, words,
-};
+use crate::trials::scenario::failure::{Concern, Mismatch, describe_expected, describe_result};
 use crate::trials::scenario::format::ExpectedReply;
 use crate::trials::scenario::http::HttpTable;
 use crate::trials::scenario::player::stepper::Reply;
@@ -118,7 +117,7 @@ impl<D: ClusterDriver> Player<'_, D> {
             if operation.node != Target::Leader || !may_repeat || is_late {
                 let what = format!("{description}; expected {}", expected.english);
                 let seen = [
-                    words!("{call} at {node}:", "{call} sur {node} :"),
+                    Narration::new(|lang| say!(lang, "{call} at {node}:", "{call} sur {node} :")),
                     describe_result(&result),
                 ];
                 let mut mismatch =
