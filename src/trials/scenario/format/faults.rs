@@ -1,0 +1,239 @@
+//! The tables of the steps that inject and heal faults. `actions` turns them into faults.
+
+use serde::Deserialize;
+
+use crate::model::faults::MessageClass;
+use crate::model::faults::target::Target;
+use crate::trials::scenario::format::values::{
+    Chance, FromShorthand, NodeNames, Rate, Shorthand, Span,
+};
+
+/// `partition = "node-1,node-2 / node-3"`
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
+pub struct PartitionTable {
+    /// Groups such as `"node-1,node-2 / node-3"`.
+    pub groups: Option<String>,
+    /// Messages are lost only from a group to the groups after it.
+    pub one_way: bool,
+    /// The fault splits the nodes at random into a minority and the rest.
+    pub random: bool,
+    /// Two halves that both reach this node.
+    pub bridge: Option<Target>,
+    /// Each node reaches only its neighbours.
+    pub ring: bool,
+}
+
+impl FromShorthand for PartitionTable {
+    const EXPECTED: &'static str = "groups, as in \"node-1,node-2 / node-3\", or a table";
+
+    fn from_shorthand(shorthand: Shorthand) -> Result<PartitionTable, String> {
+        match shorthand {
+            Shorthand::Text(text) => Ok(PartitionTable {
+                groups: Some(text),
+                ..PartitionTable::default()
+            }),
+            Shorthand::List(groups) => {
+                PartitionTable::from_shorthand(Shorthand::Text(groups.join(" / ")))
+            }
+            Shorthand::True | Shorthand::Number(_) => Err(format!("expected {}", Self::EXPECTED)),
+        }
+    }
+}
+
+/// `isolate = "leader"`
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct IsolateTable {
+    pub node: NodeNames,
+    /// Messages from these nodes are lost.
+    #[serde(default)]
+    pub mute: bool,
+    /// Messages to these nodes are lost.
+    #[serde(default)]
+    pub deaf: bool,
+}
+
+impl FromShorthand for IsolateTable {
+    const EXPECTED: &'static str = "a node or role, a list of them, or a table";
+
+    fn from_shorthand(shorthand: Shorthand) -> Result<IsolateTable, String> {
+        let node = NodeNames::from_shorthand(shorthand)?;
+        Ok(IsolateTable {
+            node,
+            mute: false,
+            deaf: false,
+        })
+    }
+}
+
+/// `cut = ["node-1", "node-2"]`
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct CutTable {
+    pub from: NodeNames,
+    pub to: NodeNames,
+    /// Only messages from `from` to `to` are lost.
+    #[serde(default)]
+    pub one_way: bool,
+}
+
+impl FromShorthand for CutTable {
+    const EXPECTED: &'static str =
+        "the two ends of a link, as in [\"node-1\", \"node-2\"], or a table";
+
+    fn from_shorthand(shorthand: Shorthand) -> Result<CutTable, String> {
+        match shorthand {
+            Shorthand::List(ends) if ends.len() == 2 => {
+                let end = |text: &String| NodeNames::from_shorthand(Shorthand::Text(text.clone()));
+                Ok(CutTable {
+                    from: end(&ends[0])?,
+                    to: end(&ends[1])?,
+                    one_way: false,
+                })
+            }
+            _ => Err(format!("expected {}", Self::EXPECTED)),
+        }
+    }
+}
+
+/// `link = { from = "leader", delay = "100ms" }`; without ends all links.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
+pub struct LinkTable {
+    /// Default: all nodes.
+    pub from: Option<NodeNames>,
+    /// Default: all nodes.
+    pub to: Option<NodeNames>,
+    /// The fault also applies from `to` to `from`.
+    pub both_ways: bool,
+    pub delay: Option<Span>,
+    /// Random additional delay, up to this time.
+    pub jitter: Option<Span>,
+    pub loss: Chance,
+    /// The probability that a message is lost if the one before it was lost.
+    pub burst: Chance,
+    pub duplicate: Chance,
+    pub reorder: Chance,
+    pub bandwidth: Option<Rate>,
+    /// The classes of messages to which the fault applies. Default: all.
+    pub only: Vec<MessageClass>,
+}
+
+/// `client = { node = "node-1", cut = true }`
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct ClientTable {
+    pub node: NodeNames,
+    /// All requests and responses are lost.
+    #[serde(default)]
+    pub cut: bool,
+    pub delay: Option<Span>,
+    /// Random additional delay, up to this time.
+    pub jitter: Option<Span>,
+    #[serde(default)]
+    pub loss: Chance,
+    /// The probability that a message is lost if the one before it was lost.
+    #[serde(default)]
+    pub burst: Chance,
+}
+
+/// `skew = { node = "leader", rate = 1.2 }`
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct SkewTable {
+    pub node: NodeNames,
+    /// Speed of the clock; 1 is normal.
+    pub rate: Option<f64>,
+    /// The clock jumps ahead by this time.
+    pub jump: Option<Span>,
+}
+
+/// `disk = { node = "leader", slow = "50ms" }`
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct DiskTable {
+    pub node: NodeNames,
+    /// Additional time for each sync.
+    pub slow: Option<Span>,
+    #[serde(default)]
+    pub full: bool,
+    #[serde(default)]
+    pub fail_fsync: bool,
+    /// Kills the node while it writes, so that the end of its log is torn.
+    #[serde(default)]
+    pub corrupt_tail: bool,
+}
+
+/// `heal = true`, `heal = "its name"`
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct HealTable {
+    /// Default: all faults.
+    pub name: Option<String>,
+}
+
+impl FromShorthand for HealTable {
+    const EXPECTED: &'static str = "true, or the name of a fault";
+
+    fn from_shorthand(shorthand: Shorthand) -> Result<HealTable, String> {
+        match shorthand {
+            Shorthand::True => Ok(HealTable { name: None }),
+            Shorthand::Text(name) => Ok(HealTable { name: Some(name) }),
+            Shorthand::List(_) | Shorthand::Number(_) => {
+                Err(format!("expected {}", Self::EXPECTED))
+            }
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum KilledDisk {
+    #[default]
+    Keep,
+    /// Loses everything that was not synced.
+    LoseUnsynced,
+    Wipe,
+}
+
+/// `kill = "leader"`
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct KillTable {
+    pub node: NodeNames,
+    #[serde(default)]
+    pub disk: KilledDisk,
+}
+
+impl FromShorthand for KillTable {
+    const EXPECTED: &'static str = IsolateTable::EXPECTED;
+
+    fn from_shorthand(shorthand: Shorthand) -> Result<KillTable, String> {
+        Ok(KillTable {
+            node: NodeNames::from_shorthand(shorthand)?,
+            disk: KilledDisk::Keep,
+        })
+    }
+}
+
+/// `revive = "node-1"`
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct ReviveTable {
+    pub node: NodeNames,
+    /// The node may vote even if its disk was lost.
+    #[serde(default, rename = "bootstrap")]
+    pub force_voter: bool,
+}
+
+impl FromShorthand for ReviveTable {
+    const EXPECTED: &'static str = IsolateTable::EXPECTED;
+
+    fn from_shorthand(shorthand: Shorthand) -> Result<ReviveTable, String> {
+        Ok(ReviveTable {
+            node: NodeNames::from_shorthand(shorthand)?,
+            force_voter: false,
+        })
+    }
+}

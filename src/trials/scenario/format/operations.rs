@@ -1,0 +1,163 @@
+//! The tables of `put`, `get`, `delete` and `cas`, and the results that they can expect.
+
+use std::fmt;
+
+use serde::de::{Error, MapAccess, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer};
+use serde_json::Value as Json;
+
+use crate::model::faults::target::Target;
+use crate::model::wire::data::Consistency;
+
+/// `put = { key = "name", value = "Alice" }`
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct PutTable {
+    pub key: String,
+    pub value: Json,
+    /// Default: the leader.
+    pub node: Option<Target>,
+    /// Default: `done`.
+    pub expect: Option<ExpectedReplies>,
+}
+
+/// `get = { key = "name", node = "node-2", expect = { value = "Alice" } }`
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct GetTable {
+    pub key: String,
+    /// Default: the leader.
+    pub node: Option<Target>,
+    /// Default: `local`.
+    pub consistency: Option<ReadLevel>,
+    /// Default: any result.
+    pub expect: Option<ExpectedReplies>,
+}
+
+/// `delete = { key = "name" }`
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct DeleteTable {
+    pub key: String,
+    /// Default: the leader.
+    pub node: Option<Target>,
+    /// Default: `done`.
+    pub expect: Option<ExpectedReplies>,
+}
+
+/// `cas = { key = "name", from = "Alice", value = "Bob" }`
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct CasTable {
+    pub key: String,
+    /// The expected value. Without it, the key must not exist.
+    pub from: Option<Json>,
+    pub value: Json,
+    /// Default: the leader.
+    pub node: Option<Target>,
+    /// Default: `done`.
+    pub expect: Option<ExpectedReplies>,
+}
+
+/// `consistency = "linearizable"`
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ReadLevel {
+    Local,
+    /// The value on a node that leads or believes that it does.
+    Leader,
+    Linearizable,
+}
+
+impl From<ReadLevel> for Consistency {
+    fn from(read: ReadLevel) -> Consistency {
+        match read {
+            ReadLevel::Local => Consistency::Local,
+            ReadLevel::Leader => Consistency::Leader,
+            ReadLevel::Linearizable => Consistency::Linearizable,
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum ExpectedReply {
+    Applied,
+    NotFound,
+    PreconditionFailed,
+    /// The node does not lead, and the operation had no effect.
+    NotLeader,
+    /// The node cannot promise the requested consistency.
+    Refused,
+    Unreachable,
+    Unknown,
+    Value(Json),
+}
+
+/// The accepted results of an operation.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ExpectedReplies(pub Vec<ExpectedReply>);
+
+const REPLIES: &str = "\"done\", 404, \"unmet\", \"not-leader\", \"refused\", \
+    \"unreachable\", \"unknown\", { value = … }, or a list of them";
+
+fn reply(word: &str) -> Option<ExpectedReply> {
+    Some(match word {
+        "done" => ExpectedReply::Applied,
+        "404" => ExpectedReply::NotFound,
+        "unmet" => ExpectedReply::PreconditionFailed,
+        "not-leader" => ExpectedReply::NotLeader,
+        "refused" => ExpectedReply::Refused,
+        "unreachable" => ExpectedReply::Unreachable,
+        "unknown" => ExpectedReply::Unknown,
+        _ => return None,
+    })
+}
+
+impl<'de> Deserialize<'de> for ExpectedReplies {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<ExpectedReplies, D::Error> {
+        struct ExpectedRepliesVisitor;
+        impl<'de> Visitor<'de> for ExpectedRepliesVisitor {
+            type Value = ExpectedReplies;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str(REPLIES)
+            }
+
+            fn visit_i64<E: Error>(self, number: i64) -> Result<ExpectedReplies, E> {
+                self.visit_str(&number.to_string())
+            }
+
+            fn visit_str<E: Error>(self, word: &str) -> Result<ExpectedReplies, E> {
+                let reply = reply(word);
+                let reply = reply.ok_or_else(|| E::custom(format!("expected {REPLIES}")))?;
+                Ok(ExpectedReplies(vec![reply]))
+            }
+
+            fn visit_seq<A: SeqAccess<'de>>(
+                self,
+                mut list: A,
+            ) -> Result<ExpectedReplies, A::Error> {
+                let mut replies = Vec::new();
+                while let Some(ExpectedReplies(nested)) = list.next_element()? {
+                    replies.extend(nested);
+                }
+                if replies.is_empty() {
+                    return Err(A::Error::custom(format!(
+                        "the list is empty: expected {REPLIES}"
+                    )));
+                }
+                Ok(ExpectedReplies(replies))
+            }
+
+            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<ExpectedReplies, A::Error> {
+                match map.next_key::<String>()?.as_deref() {
+                    Some("value") => Ok(ExpectedReplies(vec![ExpectedReply::Value(
+                        map.next_value()?,
+                    )])),
+                    _ => Err(A::Error::custom(format!("expected {REPLIES}"))),
+                }
+            }
+        }
+        deserializer.deserialize_any(ExpectedRepliesVisitor)
+    }
+}
