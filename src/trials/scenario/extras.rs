@@ -1,4 +1,7 @@
 //! The keys of a step for which the public [`Step`] has no room, and a scenario that has them.
+//!
+//! A new field would break the users of [`Step`] and [`Scenario`], who may construct them. So [`StepExtras`] holds the
+//! further keys of a step, and [`Script`] is a scenario with those. `src/manual/schemas/scenario.json` describes each key.
 
 use std::collections::BTreeMap;
 use std::ops::{Deref, Range};
@@ -15,10 +18,19 @@ use crate::trials::scenario::format::{
     ConditionTable, ExpectedVerdict, FromShorthand, NodeNames, Shorthand, Span, either,
 };
 use crate::trials::scenario::http::HttpTable;
+use crate::trials::scenario::narration::Narration;
+use crate::trials::scenario::parse_error::ParseError;
 use crate::trials::scenario::question::Question;
-use crate::trials::scenario::script::{Call, Narration, ParseError, Scenario, Step, StepAction};
+use crate::trials::scenario::script::{Call, Scenario, Step, StepAction};
 use crate::trials::scenario::selectors::BoundRole;
 use crate::trials::scenario::time::TimeAction;
+
+/// The keys of [`StepExtras`] that take the place of the step's action.
+const ACTION_KEYS: [&str; 7] = [
+    "elects", "http", "clients", "trigger", "pass", "release", "time",
+];
+/// Those that the simulator and the lessons can play.
+const PORTABLE_KEYS: [&str; 4] = ["hint", "hint-fr", "question", "time"];
 
 /// All that a scenario file says.
 #[derive(Debug, Clone)]
@@ -35,28 +47,44 @@ pub(super) struct StepExtras {
     /// Those of [`StepExtras::KEYS`] that the step has.
     #[serde(skip)]
     pub(super) keys: Vec<&'static str>,
+    /// What a failure of the step usually means.
     pub(super) hint: Option<String>,
     pub(super) hint_fr: Option<String>,
+    /// The step begins a new section.
     pub(super) section: Option<Section>,
+    /// Names for nodes, which they keep when their roles change.
     pub(super) bind: BTreeMap<String, BoundRole>,
+    /// The time from the last fault to the end of this step is a failover.
     pub(super) measure: bool,
+    /// The times of the step are written for a failover of one second.
     pub(super) scaled: bool,
+    /// A pause before the action.
     pub(super) wait: Option<Span>,
+    /// The fault of a link affects only requests with these paths.
     pub(super) paths: Vec<String>,
+    /// How many terms the election of `elects` may use up.
     pub(super) max_terms: Option<u64>,
+    /// From this step on, a second leader of a term fails the run.
     pub(super) one_leader_per_term: bool,
+    /// Waits until one of these nodes leads.
     pub(super) elects: Option<NodeNames>,
     pub(super) http: Option<HttpTable>,
     pub(super) clients: Option<ClientsTable>,
     pub(super) trigger: Option<TriggerTable>,
+    /// The delay of a link grows over this time.
     pub(super) grow: Option<Span>,
+    /// Only the requests that the leader sends are duplicated.
     pub(super) spare_leader: bool,
     pub(super) hold: Option<HoldTable>,
+    /// Lets later messages through the hold with this name.
     pub(super) pass: Option<String>,
+    /// Delivers the messages of the hold with this name.
     pub(super) release: Option<String>,
     #[serde(rename = "await", deserialize_with = "either")]
     pub(super) awaits: Option<AwaitTable>,
+    /// The step does not wait for the answer to its operation.
     pub(super) background: bool,
+    /// The state that the step assumes. Without it, the step shows nothing about the nodes.
     #[serde(deserialize_with = "either")]
     pub(super) given: Option<ConditionTable>,
     pub(super) question: Option<Question>,
@@ -198,14 +226,13 @@ impl StepExtras {
 
     /// Returns the keys that take the place of the step's action.
     pub(super) fn actions(&self) -> impl Iterator<Item = &'static str> {
-        self.keys.iter().copied().filter(|key| {
-            [
-                "elects", "http", "clients", "trigger", "pass", "release", "time",
-            ]
-            .contains(key)
-        })
+        self.keys
+            .iter()
+            .copied()
+            .filter(|key| ACTION_KEYS.contains(key))
     }
 
+    /// Returns whether a key does something before the action.
     pub(super) fn prepares(&self) -> bool {
         self.wait.is_some()
             || !self.bind.is_empty()
@@ -246,25 +273,43 @@ impl From<&Scenario> for Script {
 impl Script {
     /// Turns the steps that send HTTP into steps that do nothing. Returns whether there were any.
     pub(crate) fn remove_http(&mut self) -> bool {
-        let requests = self
-            .extras
-            .iter_mut()
-            .filter_map(|extras| extras.http.take());
-        requests.count() > 0
+        let had_http = self.extras.iter().any(|extras| extras.http.is_some());
+        for extras in &mut self.extras {
+            extras.http = None;
+        }
+        had_http
     }
 
     /// Turns the operations on each key that a step deletes into steps that do and say nothing.
     pub(crate) fn remove_deleted_keys(&mut self) {
-        let deleted = self.steps.iter().filter_map(|step| match &step.action {
-            StepAction::Operation(it) if it.call == Call::Delete => Some(it.key.clone()),
-            _ => None,
-        });
-        let deleted = Vec::from_iter(deleted);
-        for step in &mut self.scenario.steps {
-            if matches!(&step.action, StepAction::Operation(it) if deleted.contains(&it.key)) {
-                (step.action, step.narration) = (StepAction::Nothing, None);
+        let mut deleted = Vec::new();
+        for step in &self.steps {
+            if let StepAction::Operation(operation) = &step.action
+                && operation.call == Call::Delete
+            {
+                deleted.push(operation.key.clone());
             }
         }
+
+        for step in &mut self.scenario.steps {
+            if let StepAction::Operation(operation) = &step.action
+                && deleted.contains(&operation.key)
+            {
+                step.action = StepAction::Nothing;
+                step.narration = None;
+            }
+        }
+    }
+
+    /// Returns whether a step looks at a log. A live cluster then needs a recording.
+    pub(crate) fn reads_logs(&self) -> bool {
+        let given = self.extras.iter().flat_map(|extras| &extras.given);
+        let mut all = self.steps.iter().flat_map(Step::conditions).chain(given);
+        all.any(|condition| condition.log().is_some())
+    }
+
+    pub(super) fn is_hunt(&self) -> bool {
+        self.check.as_ref().is_some_and(|check| check.hunt)
     }
 
     pub(crate) fn question(&self, position: usize) -> Option<&Question> {
@@ -314,14 +359,12 @@ impl Script {
     /// Fails at the first key that the simulator and the lessons cannot play.
     pub(crate) fn refuse_live_keys(&self) -> Result<(), ParseError> {
         for (step, extras) in self.steps_with_extras() {
-            let is_live = |key: &&&str| !["hint", "hint-fr", "question", "time"].contains(*key);
-            if let Some(key) = extras.keys.iter().find(is_live) {
+            if let Some(key) = extras.keys.iter().find(|key| !PORTABLE_KEYS.contains(key)) {
+                let why = "only `cluster run` without --sim and `cluster grade` support this key";
                 return Err(ParseError {
                     line: step.line,
                     key: Some((*key).to_owned()),
-                    message:
-                        "only `cluster run` without --sim and `cluster grade` support this key"
-                            .to_owned(),
+                    message: why.to_owned(),
                 });
             }
         }
@@ -330,10 +373,15 @@ impl Script {
 
     /// Returns whether the history counts. Otherwise the run needs no final reads.
     pub(super) fn is_judged(&self) -> bool {
-        self.check
+        // Below the level `raft`, a program promises nothing about its history.
+        let is_below_raft = self
+            .check
             .as_ref()
-            .is_none_or(|check| check.level == Level::Raft)
-            || (self.promise, self.verdict) != (Expect::Promised, ExpectedVerdict::Kept)
+            .is_some_and(|check| check.level != Level::Raft);
+        let has_own_expectation =
+            self.promise != Expect::Promised || self.verdict != ExpectedVerdict::Kept;
+
+        !is_below_raft || has_own_expectation
     }
 
     /// Returns what the steps before the position `end` say, back to the last section that says anything.

@@ -9,17 +9,21 @@ use toml_parser::lexer::TokenKind;
 
 use crate::trials::scenario::extras::StepExtras;
 use crate::trials::scenario::format::StepTable;
-use crate::trials::scenario::script::{ParseError, Step, line};
+use crate::trials::scenario::parse_error::{ParseError, line_at};
+use crate::trials::scenario::script::Step;
 
 /// The estimate adds up all stages of reading, so the real peak is lower.
 const MAX_BYTES: u64 = 3 << 30;
 
 /// The parser keeps a list of all tokens, and one of their events.
 const TOKEN_BYTES: usize = 64;
+/// One value in an array or in an inline table.
 const ITEM_BYTES: usize = 96;
+/// The first allocation of an array.
 const ARRAY_BYTES: usize = 256;
 /// One node of a B-tree.
 const TABLE_BYTES: usize = 1280;
+/// A step exists as a table and as a `Step`, and its extras move from one list to another.
 const STEP_BYTES: usize = size_of::<StepTable>() + size_of::<Step>() + 2 * size_of::<StepExtras>();
 
 pub(super) fn check(text: &str) -> Result<(), ParseError> {
@@ -29,7 +33,7 @@ pub(super) fn check(text: &str) -> Result<(), ParseError> {
     for token in Source::new(text).lex() {
         estimate.add(token.kind());
         if estimate.bytes > limit {
-            return Err(too_large(line(text, token.span().start()), limit));
+            return Err(too_large(line_at(text, token.span().start()), limit));
         }
     }
     Ok(())
@@ -44,7 +48,8 @@ fn limit() -> u64 {
 fn too_large(line: usize, limit: u64) -> ParseError {
     let mebibytes = limit >> 20;
     let message = format!(
-        "the scenario is too large: its steps and values exceed the limit of {mebibytes} MiB of memory; split it into several scenarios"
+        "the scenario is too large: its steps and values exceed the limit \
+        of {mebibytes} MiB of memory; split it into several scenarios"
     );
     ParseError {
         line,

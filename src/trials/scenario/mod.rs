@@ -1,10 +1,12 @@
 //! Parses and validates scenario files, plays them on a live or simulated cluster, and judges the
 //! result.
 
+mod actions;
 pub(crate) mod check;
 mod claims;
 mod clients;
 mod conditions;
+mod document;
 pub(crate) mod engine;
 pub(crate) mod extras;
 pub(crate) mod failure;
@@ -15,8 +17,10 @@ mod leaders;
 mod log_condition;
 mod memory;
 mod narration;
+mod parse_error;
 mod player;
 pub(crate) mod question;
+mod read;
 pub mod script;
 mod selectors;
 pub(crate) mod time;

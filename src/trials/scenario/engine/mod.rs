@@ -1,0 +1,237 @@
+//! Fits a scenario file to the store that plays it.
+//!
+//! The file or the command line chooses the store, and the defaults of the steps depend on it. So a file is read in two
+//! stages: [`ScenarioSource::parse`] shows the caller what the file asks for, and one of these methods returns its steps:
+//!
+//! | store | keys in `[cluster]` | method |
+//! |---|---|---|
+//! | built-in, with one leader | `election`, `replication` and others | [`ScenarioSource::for_built_in`] |
+//! | built-in, with several leaders | `leaders`, `conflicts` | [`ScenarioSource::for_sites`] |
+//! | an engine, or a user's program | `engine`, `settings` | [`ScenarioSource::for_store`] |
+
+mod capabilities;
+
+use std::time::Duration;
+
+use toml::Spanned;
+
+pub(crate) use capabilities::Lack;
+
+use crate::base::types::{Config, Election, Mode, NodeId, Replication};
+use crate::hosts::sites;
+use crate::model::wire::store::StoreInfo;
+use crate::replica::multi_leader::Topology;
+use crate::trials::scenario::check::CheckTable;
+use crate::trials::scenario::document::{Document, StoreKeys};
+use crate::trials::scenario::engine::capabilities::{Offer, Refusal};
+use crate::trials::scenario::extras::Script;
+use crate::trials::scenario::format::Span;
+use crate::trials::scenario::parse_error::{ParseError, StepSource, line_at};
+use crate::trials::scenario::read::read_script;
+use crate::trials::scenario::script::DEFAULT_TIMEOUT;
+
+/// The keys of the built-in store that also apply with several leaders.
+const TIMER_KEYS: [&str; 2] = ["heartbeat", "election-timeout"];
+
+/// This mode allows every step, so with it the capabilities of a store alone decide.
+const PERMISSIVE_MODE: Mode = Mode {
+    election: Election::Raft,
+    replication: Replication::Quorum,
+};
+
+/// A parsed file whose store is not chosen yet.
+pub(crate) struct ScenarioSource<'a> {
+    text: &'a str,
+    document: Document,
+    /// The ids of the nodes; empty if they are node-1, node-2 and so on.
+    ids: Vec<NodeId>,
+}
+
+/// Why a store cannot play a scenario.
+pub(crate) struct Unplayable {
+    pub(crate) error: ParseError,
+    /// `None` if the file has a mistake.
+    pub(crate) lack: Option<Lack>,
+}
+
+impl From<ParseError> for Unplayable {
+    fn from(error: ParseError) -> Unplayable {
+        Unplayable { error, lack: None }
+    }
+}
+
+impl<'a> ScenarioSource<'a> {
+    pub(crate) fn parse(text: &'a str) -> Result<ScenarioSource<'a>, ParseError> {
+        let document = Document::parse(text)?;
+
+        if document.store.engine.is_some()
+            && let Some(key) = document.store.built_in.first()
+        {
+            let why = "only the built-in store has this key: \
+                give an engine settings = [\"NAME=VALUE\"]";
+            return Err(ParseError::at(text, key.span(), key.get_ref(), why));
+        }
+
+        Ok(ScenarioSource {
+            text,
+            document,
+            ids: Vec::new(),
+        })
+    }
+
+    pub(crate) fn check(&self) -> Option<&CheckTable> {
+        self.document.check.as_ref()
+    }
+
+    pub(crate) fn engine(&self) -> Option<&str> {
+        let name = self.document.store.engine.as_ref()?;
+        Some(name.get_ref())
+    }
+
+    pub(crate) fn settings(&self) -> &[String] {
+        let settings = self.document.store.settings.as_ref();
+        settings.map_or(&[], |list| list.get_ref())
+    }
+
+    /// Returns the keys of `[cluster]` that another store ignores.
+    pub(crate) fn built_in_keys(&self) -> Vec<String> {
+        let keys = self.document.store.built_in.iter();
+        keys.map(|key| key.get_ref().clone()).collect()
+    }
+
+    /// Replaces the number of nodes, for a store that has a fixed one.
+    pub(crate) fn set_nodes(&mut self, nodes: usize) {
+        self.document.file.cluster.nodes = Some(Spanned::new(0..0, nodes));
+    }
+
+    /// The same for nodes with names of their own, which the steps may then use.
+    pub(crate) fn set_ids(&mut self, ids: Vec<NodeId>) {
+        self.set_nodes(ids.len());
+        self.ids = ids;
+    }
+
+    /// Turns a file for several leaders into one for a single leader, with the same nodes.
+    pub(crate) fn remove_sites(&mut self) {
+        self.document.store.leaders = None;
+        self.document.store.conflicts = None;
+    }
+
+    /// Returns the sites that the file asks for, and fixes the number of its nodes.
+    pub(crate) fn take_topology(&mut self) -> Result<Option<Topology>, ParseError> {
+        let Document { file, store, .. } = &mut self.document;
+        check_keys_of_sites(self.text, store)?;
+        let Some(leaders) = &store.leaders else {
+            return Ok(None);
+        };
+
+        let nodes = file.cluster.nodes.as_ref().map(|nodes| *nodes.get_ref());
+        let conflicts = store.conflicts.as_ref().map(|rule| *rule.get_ref());
+        let topology = Topology::new(nodes, *leaders.get_ref(), conflicts.unwrap_or_default())
+            .map_err(|why| ParseError::at(self.text, leaders.span(), "leaders", &why))?;
+
+        let nodes = Spanned::new(leaders.span(), topology.nodes);
+        file.cluster.nodes.get_or_insert(nodes);
+        Ok(Some(topology))
+    }
+
+    /// Returns the scenario for the built-in store, in another mode than its own if there is a `mode`.
+    pub(crate) fn for_built_in(self, mode: Option<Mode>) -> Result<Script, ParseError> {
+        check_keys_of_built_in(self.text, &self.document.store)?;
+        read_script(self.text, self.document, mode, &[])
+    }
+
+    /// Returns the scenario for the multi-leader cluster of [`ScenarioSource::take_topology`].
+    pub(crate) fn for_sites(self, topology: Topology) -> Result<Script, ParseError> {
+        let timeout = self.document.file.cluster.election_timeout.as_ref();
+        let failover = timeout.map_or(Duration::ZERO, |timeout| timeout.get_ref().0);
+
+        let store = sites::store_info(topology, failover);
+        self.for_store(&store)
+            .map_err(|unplayable| unplayable.error)
+    }
+
+    /// Returns the scenario with the timeouts that `store` needs, or the first step that it cannot play.
+    pub(crate) fn for_store(mut self, store: &StoreInfo) -> Result<Script, Unplayable> {
+        let text = self.text;
+        let unplayable = |first_line, refusal: Refusal| Unplayable {
+            error: StepSource { text, first_line }.locate(refusal.explain(store)),
+            lack: Some(refusal.lack),
+        };
+
+        let mut tables = self.document.file.steps.iter();
+        if let Some(table) = tables.find(|table| !table.get_ref().only_in.is_empty()) {
+            let line = line_at(text, table.span().start);
+            return Err(unplayable(line, Refusal::of_modes()));
+        }
+
+        self.default_timeouts_for(store);
+        let script = read_script(text, self.document, Some(PERMISSIVE_MODE), &self.ids)?;
+
+        let offer = Offer { store };
+        for (step, extras) in script.steps_with_extras() {
+            let checked = offer.check_step(step, extras);
+            checked.map_err(|refusal| unplayable(step.line, refusal))?;
+        }
+        Ok(script)
+    }
+
+    /// Unless the file says otherwise, a step outlasts a failover and the settling, and a write two failovers.
+    fn default_timeouts_for(&mut self, store: &StoreInfo) {
+        let failover = store.failover();
+        let settle = Duration::from_millis(store.timers.settle_ms);
+        let step_timeout = DEFAULT_TIMEOUT.max(failover + settle);
+        let write_timeout = Config::WRITE_TIMEOUT.max(2 * failover);
+
+        let file = &mut self.document.file;
+        file.within.get_or_insert(Span(step_timeout));
+        file.cluster
+            .write_timeout
+            .get_or_insert(Span(write_timeout));
+    }
+}
+
+/// Refuses the keys that do not go with `leaders`, or that need it.
+fn check_keys_of_sites(text: &str, store: &StoreKeys) -> Result<(), ParseError> {
+    let Some(leaders) = &store.leaders else {
+        if let Some(conflicts) = &store.conflicts {
+            let why = "only several leaders have conflicts: expected leaders, too";
+            return Err(ParseError::at(text, conflicts.span(), "conflicts", why));
+        }
+        return Ok(());
+    };
+
+    if store.engine.is_some() || store.settings.is_some() {
+        let why = "an engine chooses its own leaders: remove leaders, or engine and settings";
+        return Err(ParseError::at(text, leaders.span(), "leaders", why));
+    }
+
+    let mut keys = store.built_in.iter();
+    if let Some(key) = keys.find(|key| !TIMER_KEYS.contains(&key.get_ref().as_str())) {
+        let why = "with leaders, the lowest living id of each site leads \
+            and acknowledges writes alone: remove this key";
+        return Err(ParseError::at(text, key.span(), key.get_ref(), why));
+    }
+    Ok(())
+}
+
+/// Refuses the keys that choose another store than the built-in one with one leader.
+fn check_keys_of_built_in(text: &str, store: &StoreKeys) -> Result<(), ParseError> {
+    if let Some(engine) = &store.engine {
+        let why = "only `cluster run` can run a scenario on an engine";
+        return Err(ParseError::at(text, engine.span(), "engine", why));
+    }
+
+    let leaders = store.leaders.as_ref().map(Spanned::span);
+    let conflicts = store.conflicts.as_ref().map(Spanned::span);
+    if let Some(span) = leaders.or(conflicts) {
+        let why = "only `cluster run` and `cluster exercise` can run a scenario \
+            with several leaders, in its own mode";
+        return Err(ParseError::at(text, span, "leaders", why));
+    }
+
+    if let Some(settings) = &store.settings {
+        let why = "only an engine has settings: expected engine, too";
+        return Err(ParseError::at(text, settings.span(), "settings", why));
+    }
+    Ok(())
+}
