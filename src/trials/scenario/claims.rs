@@ -12,9 +12,14 @@ use crate::model::faults::{Link, list_links};
 use crate::trials::harness::cluster_observation::{ClusterObservation, Liveness};
 use crate::trials::harness::recorded_run::{RecordedAction, RecordedFault};
 
+/// All other claims have numbers from 1.
+const LOWEST_RANK: Term = 0;
+
 #[derive(Default)]
 pub(super) struct Claims {
+    /// The highest number so far.
     latest: Term,
+    /// The number of each node that claims to lead.
     numbers: BTreeMap<NodeId, Term>,
 }
 
@@ -26,19 +31,25 @@ impl Claims {
             let node = observed.nodes.iter().find(|node| node.id == *id);
             node.is_some_and(|node| node.is_leader || node.state == Liveness::Unresponsive)
         });
+
         let all = Vec::from_iter(observed.nodes.iter().map(|node| node.id.clone()));
         let leaders = Vec::from_iter(observed.leaders().into_iter().map(|node| node.id.clone()));
         for id in &leaders {
             if self.numbers.contains_key(id) {
                 continue;
             }
+
             let cut = cut_links(faults, &all);
             let has_majority = |id| reaches_majority(id, &all, &cut);
             let is_outranked = !has_majority(id) && leaders.iter().any(has_majority);
-            self.latest += Term::from(!is_outranked);
-            let number = if is_outranked { 0 } else { self.latest };
-            self.numbers.insert(id.clone(), number);
+            if is_outranked {
+                self.numbers.insert(id.clone(), LOWEST_RANK);
+            } else {
+                self.latest += 1;
+                self.numbers.insert(id.clone(), self.latest);
+            }
         }
+
         for node in &mut observed.nodes {
             node.term = *self.numbers.get(&node.id).unwrap_or(&self.latest);
         }

@@ -1,12 +1,15 @@
-//! Checks the conditions of a scenario.
+//! Evaluates the condition of `after`, `given`, `eventually` or `always` once.
+//!
+//! All entries of a condition must hold. Those about roles, terms and counts need only the observation, and come first.
+//! `equal`, `log` and `key` send requests to the nodes. The first entry that does not hold is the result.
 
-use crate::base::event::event_text::say;
-use crate::base::types::NodeId;
-use crate::base::value::Key;
+use crate::base::event::event_text::{Lang, say};
+use crate::base::types::{NodeId, Term};
+use crate::base::value::{Key, Value};
 use crate::model::faults::target::Target;
 use crate::model::wire::data::Consistency;
 use crate::trials::harness::cluster_driver::{ClusterDriver, OperationKind, OperationResult};
-use crate::trials::harness::cluster_observation::{ClusterObservation, Liveness};
+use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::settle::{SettleError, compare};
 use crate::trials::scenario::failure::{Concern, Mismatch};
 use crate::trials::scenario::format::{ConditionTable, ExpectedTerm};
@@ -27,25 +30,142 @@ pub(super) async fn find_unmet<D: ClusterDriver>(
         return Some(unmet);
     }
     if condition.equal
-        && let Some(why) = find_difference(observed, driver, keys).await
+        && let Some(difference) = find_difference(observed, driver, keys).await
     {
-        let expected = Narration::new(|lang| {
-            say!(
-                lang,
-                "all running nodes to hold the same data",
-                "les mêmes données sur tous les nœuds en marche"
-            )
-        });
-        let seen = Narration::untranslated(&why.to_string());
-        return Some(Mismatch {
-            is_unobserved: matches!(why, SettleError::NotObserved(_)),
-            ..Mismatch::new(Concern::Roles, expected, seen)
-        });
+        return Some(unequal_data(&difference));
     }
     if let Some(unmet) = find_unmet_log(condition, observed, selectors, driver).await {
         return Some(unmet);
     }
     find_unmet_key(condition, observed, selectors, driver).await
+}
+
+fn find_unmet_state(
+    condition: &ConditionTable,
+    observed: &ClusterObservation,
+    selectors: &Selectors,
+) -> Option<Mismatch> {
+    if let Some(expected) = unmet_leader_count(condition, observed) {
+        return Some(Mismatch::roles(expected, observed));
+    }
+
+    match unmet_role(condition, observed, selectors) {
+        Ok(None) => {}
+        Ok(Some(expected)) => return Some(Mismatch::roles(expected, observed)),
+        Err(why) => return Some(Mismatch::unresolved(why, observed)),
+    }
+
+    let remembered = selectors.remembered_leader.as_ref();
+    let term_before = remembered.map_or(0, |(_, term)| *term);
+    let expected = unmet_term(condition, observed.term(), term_before)
+        .or_else(|| unmet_count(condition, observed))?;
+    Some(Mismatch::roles(expected, observed))
+}
+
+/// Returns what `settled`, `leaders` or `max-leaders` expects in vain.
+fn unmet_leader_count(
+    condition: &ConditionTable,
+    observed: &ClusterObservation,
+) -> Option<Narration> {
+    if condition.settled && observed.settled_leader().is_none() {
+        return Some(Narration::new(|lang| {
+            say!(
+                lang,
+                "one leader that all nodes follow",
+                "un seul leader, que tous les nœuds suivent"
+            )
+        }));
+    }
+
+    let leaders = observed.leaders().len();
+    if let Some(expected) = condition.leaders.filter(|expected| *expected != leaders) {
+        return Some(Narration::new(|lang| {
+            say!(lang, "{expected} leading", "{expected} leader(s)")
+        }));
+    }
+
+    let max = condition.max_leaders.filter(|max| leaders > *max)?;
+    Some(Narration::new(|lang| {
+        say!(lang, "at most {max} leading", "au plus {max} leader(s)")
+    }))
+}
+
+/// Returns what `leads` or `not-leading` expects in vain. Fails if no node has a role that they name.
+fn unmet_role(
+    condition: &ConditionTable,
+    observed: &ClusterObservation,
+    selectors: &Selectors,
+) -> Result<Option<Narration>, String> {
+    let leads = |id: &NodeId| {
+        observed
+            .nodes
+            .iter()
+            .any(|node| node.id == *id && node.is_leader)
+    };
+
+    if let Some(names) = &condition.leads {
+        let nodes = selectors.resolve_all(&names.0, observed)?;
+        if let Some(node) = nodes.iter().find(|node| !leads(node)) {
+            let expected = Narration::new(|lang| say!(lang, "{node} to lead", "{node} est leader"));
+            return Ok(Some(expected));
+        }
+    }
+
+    if let Some(names) = &condition.not_leading {
+        let nodes = selectors.resolve_all(&names.0, observed)?;
+        if let Some(node) = nodes.iter().find(|node| leads(node)) {
+            let expected =
+                Narration::new(|lang| say!(lang, "{node} not to lead", "{node} n'est pas leader"));
+            return Ok(Some(expected));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns what `term` expects in vain. `before` is the remembered term.
+fn unmet_term(condition: &ConditionTable, term: Term, before: Term) -> Option<Narration> {
+    Some(match condition.term? {
+        ExpectedTerm::Number(expected) if term != expected => {
+            Narration::new(|lang| say!(lang, "term {expected}", "le terme {expected}"))
+        }
+        ExpectedTerm::Same if term != before => Narration::new(|lang| {
+            say!(
+                lang,
+                "term {before} as before",
+                "le terme {before}, comme avant"
+            )
+        }),
+        ExpectedTerm::Above(rise) if term < before + rise => {
+            let least = before + rise;
+            Narration::new(|lang| say!(lang, "term {least} or higher", "au moins le terme {least}"))
+        }
+        _ => return None,
+    })
+}
+
+/// Returns what `up`, `lost` or `min-lost` expects in vain.
+fn unmet_count(condition: &ConditionTable, observed: &ClusterObservation) -> Option<Narration> {
+    let up = observed.up().count();
+    if let Some(expected) = condition.up.filter(|expected| *expected != up) {
+        return Some(Narration::new(|lang| {
+            say!(lang, "{expected} nodes up", "{expected} nœuds en marche")
+        }));
+    }
+
+    if let Some(expected) = condition.lost.filter(|expected| *expected != observed.lost) {
+        return Some(Narration::new(|lang| {
+            say!(lang, "{expected} lost", "{expected} écriture(s) perdue(s)")
+        }));
+    }
+
+    let min = condition.min_lost.filter(|min| observed.lost < *min)?;
+    Some(Narration::new(|lang| {
+        say!(
+            lang,
+            "at least {min} lost",
+            "au moins {min} écriture(s) perdue(s)"
+        )
+    }))
 }
 
 /// An engine shows no logs, so its nodes must return equal values instead.
@@ -61,6 +181,7 @@ async fn find_difference<D: ClusterDriver>(
     if driver.subject().shows_logs() {
         return (!observed.has_equal_logs()).then(differs);
     }
+
     for key in keys {
         if let Err(difference) = compare(driver, observed, key).await {
             return Some(difference);
@@ -69,101 +190,20 @@ async fn find_difference<D: ClusterDriver>(
     None
 }
 
-fn find_unmet_state(
-    condition: &ConditionTable,
-    observed: &ClusterObservation,
-    selectors: &Selectors,
-) -> Option<Mismatch> {
-    let leaders = observed.leaders().len();
-    let unmet = |expected| Some(Mismatch::roles(expected, observed));
-    if condition.settled && observed.settled_leader().is_none() {
-        return unmet(Narration::new(|lang| {
-            say!(
-                lang,
-                "one leader that all nodes follow",
-                "un seul leader, que tous les nœuds suivent"
-            )
-        }));
+fn unequal_data(difference: &SettleError) -> Mismatch {
+    let expected = Narration::new(|lang| {
+        say!(
+            lang,
+            "all running nodes to hold the same data",
+            "les mêmes données sur tous les nœuds en marche"
+        )
+    });
+    let seen = Narration::untranslated(&difference.to_string());
+
+    Mismatch {
+        is_unobserved: matches!(difference, SettleError::NotObserved(_)),
+        ..Mismatch::new(Concern::Roles, expected, seen)
     }
-    if let Some(expected) = condition.leaders.filter(|expected| *expected != leaders) {
-        return unmet(Narration::new(|lang| {
-            say!(lang, "{expected} leading", "{expected} leader(s)")
-        }));
-    }
-    if let Some(max) = condition.max_leaders.filter(|max| leaders > *max) {
-        return unmet(Narration::new(|lang| {
-            say!(lang, "at most {max} leading", "au plus {max} leader(s)")
-        }));
-    }
-    for (names, expected) in [(&condition.leads, true), (&condition.not_leading, false)] {
-        let Some(names) = names else { continue };
-        let nodes = match selectors.resolve_all(&names.0, observed) {
-            Ok(nodes) => nodes,
-            Err(why) => return Some(Mismatch::unresolved(why, observed)),
-        };
-        let leads = |id: &NodeId| {
-            observed
-                .nodes
-                .iter()
-                .any(|node| node.id == *id && node.is_leader)
-        };
-        if let Some(other) = nodes.iter().find(|id| leads(id) != expected) {
-            return unmet(if expected {
-                Narration::new(|lang| say!(lang, "{other} to lead", "{other} est leader"))
-            } else {
-                Narration::new(|lang| say!(lang, "{other} not to lead", "{other} n'est pas leader"))
-            });
-        }
-    }
-    let before = selectors
-        .remembered_leader
-        .as_ref()
-        .map_or(0, |(_, term)| *term);
-    let term = observed.term();
-    match condition.term {
-        Some(ExpectedTerm::Number(expected)) if term != expected => {
-            return unmet(Narration::new(|lang| {
-                say!(lang, "term {expected}", "le terme {expected}")
-            }));
-        }
-        Some(ExpectedTerm::Same) if term != before => {
-            return unmet(Narration::new(|lang| {
-                say!(
-                    lang,
-                    "term {before} as before",
-                    "le terme {before}, comme avant"
-                )
-            }));
-        }
-        Some(ExpectedTerm::Above(rise)) if term < before + rise => {
-            let least = before + rise;
-            return unmet(Narration::new(|lang| {
-                say!(lang, "term {least} or higher", "au moins le terme {least}")
-            }));
-        }
-        _ => {}
-    }
-    let up = observed.up().count();
-    if let Some(expected) = condition.up.filter(|expected| *expected != up) {
-        return unmet(Narration::new(|lang| {
-            say!(lang, "{expected} nodes up", "{expected} nœuds en marche")
-        }));
-    }
-    if let Some(expected) = condition.lost.filter(|expected| *expected != observed.lost) {
-        return unmet(Narration::new(|lang| {
-            say!(lang, "{expected} lost", "{expected} écriture(s) perdue(s)")
-        }));
-    }
-    if let Some(min) = condition.min_lost.filter(|min| observed.lost < *min) {
-        return unmet(Narration::new(|lang| {
-            say!(
-                lang,
-                "at least {min} lost",
-                "au moins {min} écriture(s) perdue(s)"
-            )
-        }));
-    }
-    None
 }
 
 async fn find_unmet_key<D: ClusterDriver>(
@@ -172,53 +212,87 @@ async fn find_unmet_key<D: ClusterDriver>(
     selectors: &Selectors,
     driver: &D,
 ) -> Option<Mismatch> {
-    let name = condition.key.as_ref()?;
-    let key = Key::new(name);
-    let at_leader = reads_only_at_leader(driver);
-    let targets = (condition.node.as_ref())
-        .filter(|_| !at_leader)
-        .map_or(vec![Target::Leader], |node| node.0.clone());
-    let nodes = match selectors.resolve_all(&targets, observed) {
+    let key = Key::new(condition.key.as_ref()?);
+    let expected = condition.value.as_ref().map(ToString::to_string);
+    let expected = expected.as_deref();
+
+    let targets = match &condition.node {
+        Some(names) if !reads_only_at_leader(driver) => names.0.as_slice(),
+        _ => &[Target::Leader],
+    };
+    let nodes = match selectors.resolve_all(targets, observed) {
         Ok(nodes) => nodes,
         Err(why) => return Some(Mismatch::unresolved(why, observed)),
     };
-    let expected = condition.value.as_ref().map(ToString::to_string);
-    for node in nodes {
-        let is_up = observed
-            .nodes
-            .iter()
-            .any(|observed| observed.id == node && observed.state == Liveness::Up);
-        let actual = match is_up {
-            true if at_leader || has_linearizable_reads_only(driver) => {
-                let offered = driver.store().and_then(|it| it.offered_reads().last());
-                let read = OperationKind::Read(*offered.unwrap_or(&Consistency::Linearizable));
-                let is_follower = observed.leader().is_some_and(|leader| leader.id != node);
-                match driver.execute(&node, &key, &read).await {
-                    OperationResult::Value(found) => Ok(found.map(|(value, _)| value)),
-                    OperationResult::Refused(_) | OperationResult::Rejected(_) if is_follower => {
-                        continue;
-                    }
-                    _ => Err(()),
+
+    for node in &nodes {
+        match read(driver, node, &key, observed).await {
+            Read::Found(value) => {
+                let actual = value.as_ref().map(Value::as_str);
+                if actual != expected {
+                    return Some(wrong_value(node, key.as_str(), expected, actual));
                 }
             }
-            true => driver.read_local(&node, &key).await,
-            false => Err(()),
-        };
-        let actual = actual.map(|found| found.map(|value| value.as_str().to_owned()));
-        if actual.as_ref() != Ok(&expected) {
-            return Some(Mismatch {
-                is_unobserved: is_up && actual.is_err() && driver.live().is_some(),
-                unread: actual.is_err().then(|| node.clone()),
-                ..wrong_value(node, name, expected.as_deref(), actual)
-            });
+            Read::RefusedByFollower => {}
+            Read::NodeDown => return Some(no_answer(node, key.as_str(), expected)),
+            // On a real network, the node may have the value all the same.
+            Read::Failed => {
+                let mut mismatch = no_answer(node, key.as_str(), expected);
+                mismatch.is_unobserved = driver.live().is_some();
+                return Some(mismatch);
+            }
         }
     }
     None
 }
 
+/// What the read of a condition has shown.
+enum Read {
+    /// `None` if the key does not exist.
+    Found(Option<Value>),
+    /// Without local reads, a follower need not answer.
+    RefusedByFollower,
+    NodeDown,
+    Failed,
+}
+
+/// Reads the node's own replica. If the store offers no such read, this uses its strongest one.
+async fn read(
+    driver: &impl ClusterDriver,
+    node: &NodeId,
+    key: &Key,
+    observed: &ClusterObservation,
+) -> Read {
+    if !observed.up().any(|running| running.id == *node) {
+        return Read::NodeDown;
+    }
+    if !reads_only_at_leader(driver) && !has_linearizable_reads_only(driver) {
+        return driver
+            .read_local(node, key)
+            .await
+            .map_or(Read::Failed, Read::Found);
+    }
+
+    let strongest = driver
+        .store()
+        .and_then(|store| store.offered_reads().last());
+    let request = OperationKind::Read(*strongest.unwrap_or(&Consistency::Linearizable));
+    let is_follower = observed.leader().is_some_and(|leader| leader.id != *node);
+
+    match driver.execute(node, key, &request).await {
+        OperationResult::Value(found) => Read::Found(found.map(|(value, _)| value)),
+        OperationResult::Refused(_) | OperationResult::Rejected(_) if is_follower => {
+            Read::RefusedByFollower
+        }
+        _ => Read::Failed,
+    }
+}
+
 /// Whether the routes of a user say that followers answer no read.
 pub(super) fn reads_only_at_leader(driver: &impl ClusterDriver) -> bool {
-    let weakest = driver.store().and_then(|it| it.offered_reads().first());
+    let weakest = driver
+        .store()
+        .and_then(|store| store.offered_reads().first());
     driver.subject().is_users_program() && weakest == Some(&Consistency::Leader)
 }
 
@@ -228,55 +302,51 @@ pub(super) fn has_linearizable_reads_only(driver: &impl ClusterDriver) -> bool {
         .is_some_and(|store| store.offered_reads() == [Consistency::Linearizable])
 }
 
-fn wrong_value(
-    node: NodeId,
-    key: &str,
-    expected: Option<&str>,
-    actual: Result<Option<String>, ()>,
-) -> Mismatch {
-    let what = match &actual {
-        Err(()) => format!("expected {key} at {node}, which does not answer"),
-        Ok(actual) => format!(
-            "expected {key} at {node} to be {}, but it is {}",
-            expected.unwrap_or("absent"),
-            actual.as_deref().unwrap_or("absent")
-        ),
+fn wrong_value(node: &NodeId, key: &str, expected: Option<&str>, actual: Option<&str>) -> Mismatch {
+    let what = format!(
+        "expected {key} at {node} to be {}, but it is {}",
+        expected.unwrap_or("absent"),
+        actual.unwrap_or("absent")
+    );
+    let concern = Concern::Key {
+        node: node.clone(),
+        key: key.to_owned(),
+        absent: expected.is_none(),
     };
-    let state = |value: Option<&str>| match value {
-        Some(value) => Narration::new(|lang| {
-            say!(
-                lang,
-                "{node} has {key} = {value}",
-                "{node} a {key} = {value}"
-            )
-        }),
-        None => Narration::new(|lang| {
-            say!(
-                lang,
-                "{node} has no key {key}",
-                "{node} n'a pas la clé {key}"
-            )
-        }),
-    };
-    let (concern, seen) = match actual {
-        Err(()) => (
-            Concern::Answer,
-            Narration::new(|lang| {
-                say!(
-                    lang,
-                    "{node} does not answer the read",
-                    "{node} ne répond pas à la lecture"
-                )
-            }),
+
+    let expected = Narration::new(|lang| describe_value(node, key, expected, lang));
+    let seen = Narration::new(|lang| describe_value(node, key, actual, lang));
+    Mismatch::new(concern, expected, seen).worded(what)
+}
+
+fn no_answer(node: &NodeId, key: &str, expected: Option<&str>) -> Mismatch {
+    let what = format!("expected {key} at {node}, which does not answer");
+    let expected = Narration::new(|lang| describe_value(node, key, expected, lang));
+    let seen = Narration::new(|lang| {
+        say!(
+            lang,
+            "{node} does not answer the read",
+            "{node} ne répond pas à la lecture"
+        )
+    });
+
+    Mismatch {
+        unread: Some(node.clone()),
+        ..Mismatch::new(Concern::Answer, expected, seen).worded(what)
+    }
+}
+
+fn describe_value(node: &NodeId, key: &str, value: Option<&str>, lang: Lang) -> String {
+    match value {
+        Some(value) => say!(
+            lang,
+            "{node} has {key} = {value}",
+            "{node} a {key} = {value}"
         ),
-        Ok(actual) => (
-            Concern::Key {
-                node: node.clone(),
-                key: key.to_owned(),
-                absent: expected.is_none(),
-            },
-            state(actual.as_deref()),
+        None => say!(
+            lang,
+            "{node} has no key {key}",
+            "{node} n'a pas la clé {key}"
         ),
-    };
-    Mismatch::new(concern, state(expected), seen).worded(what)
+    }
 }

@@ -1,17 +1,15 @@
 //! Why a step failed: what it expected and what it saw, in English and French.
-
-use std::collections::BTreeMap;
+//!
+//! A [`Mismatch`] is the difference between the two. Its flags say how far it counts against the nodes: the player may
+//! retry, and the verdict may be unknown. A [`Failure`] is the mismatch that has ended a run, with its context.
 
 use crate::base::event::event_text::{Lang, say};
 use crate::base::types::NodeId;
-use crate::check::history::{Call, Completion};
 use crate::model::plan::Micros;
-use crate::trials::chaos::verdict::BrokenPromise;
 use crate::trials::harness::cluster_driver::OperationResult;
 use crate::trials::harness::cluster_observation::{ClusterObservation, Liveness, NodeObservation};
-use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
 use crate::trials::scenario::format::ExpectedReply;
-use crate::trials::scenario::script::Narration;
+use crate::trials::scenario::narration::Narration;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Failure {
@@ -67,33 +65,6 @@ pub(crate) enum Concern {
     Harness,
 }
 
-fn cause_in_terms(observed: &ClusterObservation) -> Option<Narration> {
-    if observed.lacks_terms {
-        return None;
-    }
-    let Some(leader) = observed.leader() else {
-        let is_idle = |node: &NodeObservation| {
-            node.state == Liveness::Up && node.term == 0 && node.leader.is_none()
-        };
-        return observed.nodes.iter().all(is_idle).then(|| {
-            Narration::new(|lang| say!(lang, "All nodes are still in term 0. First let a node begin an election when it has heard no leader for a while.", "Tous les nœuds sont encore au terme 0. Faites d'abord lancer une élection par un nœud qui n'entend plus de leader."))
-        });
-    };
-    let is_ahead = |node: &&NodeObservation| {
-        node.leader.as_ref() == Some(&leader.id) && node.term > leader.term
-    };
-    let (follower, leader) = (&observed.up().find(is_ahead)?.id, &leader.id);
-    Some(Narration::new(|lang| {
-        say!(
-            lang,
-            "{follower} has a higher term than its leader {leader}, and probably ignores its heartbeats. Raise the term only \
-        to become leader, or let a leader that learns of a higher term take it over.",
-            "{follower} a un terme plus élevé que son leader {leader}, et ignore sans doute ses heartbeats. N'augmentez le terme \
-        que pour devenir leader, ou faites adopter au leader tout terme plus élevé qu'il apprend."
-        )
-    }))
-}
-
 impl From<String> for Mismatch {
     fn from(why: String) -> Mismatch {
         Mismatch::of_harness(Narration::untranslated(&why))
@@ -115,6 +86,7 @@ impl Mismatch {
         }
     }
 
+    /// Returns a failure of the player, which says nothing about the nodes.
     pub(super) fn of_harness(why: Narration) -> Mismatch {
         let expected = Narration::new(|lang| {
             say!(
@@ -134,6 +106,7 @@ impl Mismatch {
         }
     }
 
+    /// Replaces the English line.
     pub(super) fn worded(self, what: String) -> Mismatch {
         Mismatch { what, ..self }
     }
@@ -145,10 +118,13 @@ impl Mismatch {
         }
     }
 
+    /// Returns a mismatch that lists the role of each node as what was seen.
     pub(super) fn roles(expected: Narration, observed: &ClusterObservation) -> Mismatch {
         let what = format!("expected {}, but {}", expected.english, observed.describe());
-        let roles: Vec<Narration> = (observed.nodes.iter())
-            .map(|node| role(node, observed.lacks_terms))
+        let roles: Vec<Narration> = observed
+            .nodes
+            .iter()
+            .map(|node| Narration::new(|lang| describe_role(node, observed, lang)))
             .collect();
         Mismatch {
             cause: cause_in_terms(observed),
@@ -156,6 +132,7 @@ impl Mismatch {
         }
     }
 
+    /// Returns the mismatch of a target that selects no node.
     pub(super) fn unresolved(why: String, observed: &ClusterObservation) -> Mismatch {
         let expected = Narration::new(|lang| {
             say!(
@@ -177,220 +154,123 @@ impl Mismatch {
             ..self
         }
     }
+}
 
-    /// Lists the operations that show a violation, if there are any.
-    pub(super) fn history(
-        run: &RecordedRun,
-        broken: &BrokenPromise,
-        asked: &BTreeMap<usize, NodeId>,
-    ) -> Option<Mismatch> {
-        let all = || run.operations.iter();
-        let mut cited: Vec<_> = all()
-            .filter(|it| broken.events.contains(&it.invoked))
-            .collect();
-        if cited.is_empty() {
-            let has_value = |it: &&RecordedOperation| matches!(&it.end, Completion::Ok(Some(value)) if &**value != "null");
-            cited.push(
-                all()
-                    .filter(has_value)
-                    .find(|read| all().all(|it| it.is_rejected || !is_source(it, read)))?,
-            );
-        }
-        let lost = cited.len();
-        // The last lost write is nearest to the fault. Only the final read of its key shows the loss.
-        if broken.is_loss() {
-            let write = *cited.iter().max_by_key(|it| it.returned)?;
-            let read = all().find(|it| it.is_final && it.key == write.key && it.is_answered());
-            cited = [write].into_iter().chain(read).collect();
-        }
-        // The history leaves refused writes out, although one of them may be the source of a value.
-        let shown = all().filter(|it| {
-            cited
-                .iter()
-                .any(|other| other.invoked == it.invoked || is_source(it, other))
-        });
-        let mut shown: Vec<Narration> = shown
-            .map(|it| match operation(run, it, asked.get(&it.invoked)) {
-                text if it.is_final => Narration::join(
-                    &[
-                        Narration::new(|lang| say!(lang, "in the end,", "à la fin,")),
-                        text,
-                    ],
-                    " ",
-                ),
-                text => text,
-            })
-            .collect();
-        // The wrong answer comes last.
-        shown.drain(..shown.len().saturating_sub(8));
-        if matches!(cited[..], [only] if matches!(only.call, Call::Write(_) | Call::Delete)) {
-            shown.push(Narration::new(|lang| {
-                say!(
-                    lang,
-                    "in the end, that is undone",
-                    "à la fin, cela est annulé"
-                )
-            }));
-        }
-        let mut seen = Narration::join(&shown, "; ");
-        if broken.is_loss() && lost > 1 {
-            let count = Narration::new(|lang| {
-                say!(
-                    lang,
-                    "{lost} acknowledged writes are lost. For example:",
-                    "{lost} écritures confirmées sont perdues. Par exemple :"
-                )
-            });
-            seen = Narration::join(&[count, seen], " ");
-        }
-        let expected = Narration::new(|lang| {
-            say!(
-                lang,
-                "each read to return the latest acknowledged write, and never a refused one",
-                "chaque lecture renvoie la dernière écriture confirmée, et jamais une écriture refusée"
-            )
-        });
-        Some(Mismatch::new(Concern::History, expected, seen))
+/// Returns advice if the terms show one of two common mistakes of a student's election.
+fn cause_in_terms(observed: &ClusterObservation) -> Option<Narration> {
+    if observed.lacks_terms {
+        return None;
+    }
+
+    match observed.leader() {
+        Some(leader) => follower_is_ahead(observed, leader),
+        None => no_election_began(observed),
     }
 }
 
-fn is_source(write: &RecordedOperation, read: &RecordedOperation) -> bool {
-    write.key == read.key
-        && matches!((&write.call, &read.end), (Call::Write(written), Completion::Ok(Some(seen))) if written == seen)
-}
-
-fn role(node: &NodeObservation, lacks_terms: bool) -> Narration {
-    let NodeObservation { id, term, .. } = node;
-    match (node.state, &node.leader) {
-        (Liveness::Dead | Liveness::Crashed, _) => {
-            Narration::new(|lang| say!(lang, "{id} is dead", "{id} est arrêté"))
-        }
-        (Liveness::Unresponsive, _) => Narration::new(|lang| {
-            say!(lang, "{id} gives no status", "{id} ne donne pas son statut")
-        }),
-        _ if node.is_leader && lacks_terms => {
-            Narration::new(|lang| say!(lang, "{id} leads", "{id} est leader"))
-        }
-        (_, Some(leader)) if lacks_terms => {
-            Narration::new(|lang| say!(lang, "{id} follows {leader}", "{id} suit {leader}"))
-        }
-        _ if lacks_terms => {
-            Narration::new(|lang| say!(lang, "{id} has no leader", "{id} n'a pas de leader"))
-        }
-        _ if node.is_leader => Narration::new(|lang| {
-            say!(
-                lang,
-                "{id} leads term {term}",
-                "{id} est leader du terme {term}"
-            )
-        }),
-        (_, Some(leader)) => Narration::new(|lang| {
-            say!(
-                lang,
-                "{id} follows {leader} in term {term}",
-                "{id} suit {leader} au terme {term}"
-            )
-        }),
-        (_, None) => Narration::new(|lang| {
-            say!(
-                lang,
-                "{id} has no leader in term {term}",
-                "{id} n'a pas de leader au terme {term}"
-            )
-        }),
-    }
-}
-
-fn operation(run: &RecordedRun, operation: &RecordedOperation, node: Option<&NodeId>) -> Narration {
-    let key = &run.keys[operation.key];
-    let call = match &operation.call {
-        Call::Read => format!("GET {key}"),
-        Call::Delete => format!("DELETE {key}"),
-        Call::Write(value) | Call::Cas(_, value) | Call::Append(value) | Call::Add(value) => {
-            format!("PUT {key} = {value}")
-        }
+fn no_election_began(observed: &ClusterObservation) -> Option<Narration> {
+    let is_idle = |node: &NodeObservation| {
+        node.state == Liveness::Up && node.term == 0 && node.leader.is_none()
     };
-    let [from, to] = [operation.invoked_at, operation.returned_at].map(|at| at as f64 / 1e6);
-    let node = node.map(|node| format!("{node}, ")).unwrap_or_default();
-    let call = format!("{call} ({node}{from:.3}–{to:.3} s)");
-    match &operation.end {
-        Completion::Ok(Some(value)) if &**value == "null" => {
-            Narration::new(|lang| say!(lang, "{call} found no key", "{call} n'a pas trouvé la clé"))
+    if !observed.nodes.iter().all(is_idle) {
+        return None;
+    }
+
+    Some(Narration::new(|lang| {
+        say!(
+            lang,
+            "All nodes are still in term 0. First let a node begin an election \
+            when it has heard no leader for a while.",
+            "Tous les nœuds sont encore au terme 0. Faites d'abord lancer une élection \
+            par un nœud qui n'entend plus de leader."
+        )
+    }))
+}
+
+fn follower_is_ahead(observed: &ClusterObservation, leader: &NodeObservation) -> Option<Narration> {
+    let is_ahead = |node: &&NodeObservation| {
+        node.leader.as_ref() == Some(&leader.id) && node.term > leader.term
+    };
+    let follower = &observed.up().find(is_ahead)?.id;
+    let leader = &leader.id;
+
+    Some(Narration::new(|lang| {
+        say!(
+            lang,
+            "{follower} has a higher term than its leader {leader}, and probably ignores \
+            its heartbeats. Raise the term only to become leader, or let a leader that \
+            learns of a higher term take it over.",
+            "{follower} a un terme plus élevé que son leader {leader}, et ignore sans doute \
+            ses heartbeats. N'augmentez le terme que pour devenir leader, ou faites adopter \
+            au leader tout terme plus élevé qu'il apprend."
+        )
+    }))
+}
+
+fn describe_role(node: &NodeObservation, observed: &ClusterObservation, lang: Lang) -> String {
+    let NodeObservation { id, term, .. } = node;
+    match node.state {
+        Liveness::Dead | Liveness::Crashed => return say!(lang, "{id} is dead", "{id} est arrêté"),
+        Liveness::Unresponsive => {
+            return say!(lang, "{id} gives no status", "{id} ne donne pas son statut");
         }
-        Completion::Ok(Some(value)) => {
-            Narration::new(|lang| say!(lang, "{call} returned {value}", "{call} a renvoyé {value}"))
-        }
-        Completion::Ok(None) => {
-            Narration::new(|lang| say!(lang, "{call} was acknowledged", "{call} a été confirmé"))
-        }
-        Completion::Fail => {
-            Narration::new(|lang| say!(lang, "{call} was refused", "{call} a été refusé"))
-        }
-        Completion::Unknown => Narration::new(|lang| {
-            say!(
-                lang,
-                "{call} has an unknown outcome",
-                "{call} a un résultat inconnu"
-            )
-        }),
+        Liveness::Up => {}
+    }
+
+    let role = match &node.leader {
+        _ if node.is_leader => say!(lang, "{id} leads", "{id} est leader"),
+        Some(leader) => say!(lang, "{id} follows {leader}", "{id} suit {leader}"),
+        None => say!(lang, "{id} has no leader", "{id} n'a pas de leader"),
+    };
+    if observed.lacks_terms {
+        role
+    } else if node.is_leader {
+        say!(lang, "{role} term {term}", "{role} du terme {term}")
+    } else {
+        say!(lang, "{role} in term {term}", "{role} au terme {term}")
     }
 }
 
 pub(super) fn describe_result(result: &OperationResult) -> Narration {
-    match result {
-        OperationResult::Value(Some((value, _))) => Narration::untranslated(value.as_str()),
+    Narration::new(|lang| match result {
+        OperationResult::Value(Some((value, _))) => value.as_str().to_owned(),
         OperationResult::Value(None) | OperationResult::NotFound => {
-            Narration::new(|lang| say!(lang, "404, no such key", "404, clé absente"))
+            say!(lang, "404, no such key", "404, clé absente")
         }
-        OperationResult::Applied(_) => Narration::new(|lang| say!(lang, "done", "confirmé")),
-        OperationResult::PreconditionFailed => Narration::new(|lang| {
-            say!(
-                lang,
-                "unmet, the key has another value",
-                "la clé a une autre valeur"
-            )
-        }),
-        OperationResult::NotLeader(_) => {
-            Narration::new(|lang| say!(lang, "not the leader", "pas le leader"))
-        }
+        OperationResult::Applied(_) => say!(lang, "done", "confirmé"),
+        OperationResult::PreconditionFailed => say!(
+            lang,
+            "unmet, the key has another value",
+            "la clé a une autre valeur"
+        ),
+        OperationResult::NotLeader(_) => say!(lang, "not the leader", "pas le leader"),
         OperationResult::Refused(why) | OperationResult::Rejected(why) => {
-            Narration::new(|lang| say!(lang, "refused, {why}", "refusé, {why}"))
+            say!(lang, "refused, {why}", "refusé, {why}")
         }
-        OperationResult::Unreachable => {
-            Narration::new(|lang| say!(lang, "unreachable", "injoignable"))
-        }
+        OperationResult::Unreachable => say!(lang, "unreachable", "injoignable"),
         OperationResult::Unknown(why) => {
-            Narration::new(|lang| say!(lang, "outcome unknown, {why}", "résultat inconnu, {why}"))
+            say!(lang, "outcome unknown, {why}", "résultat inconnu, {why}")
         }
-    }
+    })
 }
 
+/// Returns a text such as `done or refused`.
 pub(super) fn describe_expected(replies: &[ExpectedReply]) -> Narration {
-    let describe = |reply: &ExpectedReply| match reply {
-        ExpectedReply::Applied => Narration::new(|lang| say!(lang, "done", "confirmé")),
-        ExpectedReply::NotFound => Narration::new(|lang| say!(lang, "404", "404")),
-        ExpectedReply::PreconditionFailed => {
-            Narration::new(|lang| say!(lang, "unmet", "condition non remplie"))
-        }
-        ExpectedReply::NotLeader => {
-            Narration::new(|lang| say!(lang, "not-leader", "pas le leader"))
-        }
-        ExpectedReply::Refused => Narration::new(|lang| say!(lang, "refused", "refusé")),
-        ExpectedReply::Unreachable => {
-            Narration::new(|lang| say!(lang, "unreachable", "injoignable"))
-        }
-        ExpectedReply::Unknown => Narration::new(|lang| say!(lang, "unknown", "résultat inconnu")),
-        ExpectedReply::Value(value) => Narration::new(|lang| say!(lang, "{value}", "{value}")),
-    };
-    let parts: Vec<Narration> = replies
-        .iter()
-        .flat_map(|reply| {
-            [
-                Narration::new(|lang| say!(lang, "or", "ou")),
-                describe(reply),
-            ]
-        })
-        .skip(1)
-        .collect();
-    Narration::join(&parts, " ")
+    Narration::new(|lang| {
+        let alternatives = Vec::from_iter(replies.iter().map(|reply| describe_reply(reply, lang)));
+        alternatives.join(&say!(lang, " or ", " ou "))
+    })
+}
+
+fn describe_reply(reply: &ExpectedReply, lang: Lang) -> String {
+    match reply {
+        ExpectedReply::Applied => say!(lang, "done", "confirmé"),
+        ExpectedReply::NotFound => "404".to_owned(),
+        ExpectedReply::PreconditionFailed => say!(lang, "unmet", "condition non remplie"),
+        ExpectedReply::NotLeader => say!(lang, "not-leader", "pas le leader"),
+        ExpectedReply::Refused => say!(lang, "refused", "refusé"),
+        ExpectedReply::Unreachable => say!(lang, "unreachable", "injoignable"),
+        ExpectedReply::Unknown => say!(lang, "unknown", "résultat inconnu"),
+        ExpectedReply::Value(value) => value.to_string(),
+    }
 }

@@ -1,4 +1,6 @@
-//! Remembers the leader of each term over all observations.
+//! Remembers the leader of each term over all observations, for the key `one-leader-per-term`.
+//!
+//! Two leaders of one term need not lead at the same time, so a single observation cannot show them.
 
 use std::collections::BTreeMap;
 
@@ -16,45 +18,48 @@ pub(super) struct TermLeaders {
 }
 
 impl TermLeaders {
-    /// Fails if a term has a second leader.
+    /// Returns a mismatch if a term has a second leader.
     pub(super) fn add(&mut self, observed: &ClusterObservation) -> Option<Mismatch> {
         for node in observed.up() {
-            let (id, term) = (&node.id, node.term);
             if !node.is_leader {
-                self.leading.remove(id);
+                self.leading.remove(&node.id);
                 continue;
             }
+
             // A leader that steps down while it answers may pair its old role with the new term, once.
-            if self
-                .leading
-                .insert(id.clone(), term)
-                .is_some_and(|before| before != term)
-            {
+            let term_before = self.leading.insert(node.id.clone(), node.term);
+            if term_before.is_some_and(|before| before != node.term) {
                 continue;
             }
-            let other = self.by_term.entry(term).or_insert_with(|| id.clone());
-            if other != id {
-                return Some(Mismatch::new(
-                    Concern::Roles,
-                    Narration::new(|lang| {
-                        say!(
-                            lang,
-                            "at most one leader in each term",
-                            "au plus un leader par terme"
-                        )
-                    }),
-                    Narration::new(|lang| {
-                        say!(
-                            lang,
-                            "{other} and {id} both led term {term}",
-                            "{other} et {id} ont tous deux été leader du terme {term}"
-                        )
-                    }),
-                ));
+
+            let first = self
+                .by_term
+                .entry(node.term)
+                .or_insert_with(|| node.id.clone());
+            if *first != node.id {
+                return Some(two_leaders(first, &node.id, node.term));
             }
         }
         None
     }
+}
+
+fn two_leaders(first: &NodeId, second: &NodeId, term: Term) -> Mismatch {
+    let expected = Narration::new(|lang| {
+        say!(
+            lang,
+            "at most one leader in each term",
+            "au plus un leader par terme"
+        )
+    });
+    let seen = Narration::new(|lang| {
+        say!(
+            lang,
+            "{first} and {second} both led term {term}",
+            "{first} et {second} ont tous deux été leader du terme {term}"
+        )
+    });
+    Mismatch::new(Concern::Roles, expected, seen)
 }
 
 #[cfg(test)]
@@ -81,7 +86,7 @@ mod tests {
                     nodes,
                     ..Default::default()
                 })
-                .map(|it| it.seen.english)
+                .map(|mismatch| mismatch.seen.english)
         })
     }
 

@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use crate::base::event::event_text::say;
+use crate::base::event::event_text::{Lang, say};
 use crate::base::types::NodeId;
 use crate::model::faults::target::Target;
 use crate::model::recording::shorten;
@@ -15,7 +15,7 @@ use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::node_log::NodeLog;
 use crate::trials::scenario::failure::{Concern, Mismatch};
 use crate::trials::scenario::format::{ConditionTable, ExpectedTerm, NodeNames};
-use crate::trials::scenario::script::Narration;
+use crate::trials::scenario::narration::Narration;
 use crate::trials::scenario::selectors::Selectors;
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -92,8 +92,10 @@ impl WrittenCondition {
 
 impl ConditionTable {
     pub(super) fn log(&self) -> Option<LogCondition> {
-        let table = self.value.as_ref().filter(|_| self.key.is_none())?;
-        LogCondition::deserialize(table).ok()
+        if self.key.is_some() {
+            return None;
+        }
+        LogCondition::deserialize(self.value.as_ref()?).ok()
     }
 
     /// Returns the key that the condition looks for, in the data or in the log.
@@ -151,7 +153,7 @@ impl LogCondition {
 
     fn compare(&self, node: &NodeId, log: Option<NodeLog>) -> Option<Mismatch> {
         let mismatch = |seen: Narration| {
-            let expected = self.describe(node, self.is);
+            let expected = Narration::new(|lang| self.describe(node, self.is, lang));
             let what = format!("expected that {}, but {}", expected.english, seen.english);
             Mismatch::new(Concern::Answer, expected, seen).worded(what)
         };
@@ -177,7 +179,12 @@ impl LogCondition {
             return Some(mismatch(seen).unobserved());
         };
 
-        (state != self.is).then(|| mismatch(self.describe(node, state)))
+        if state == self.is {
+            return None;
+        }
+        Some(mismatch(Narration::new(|lang| {
+            self.describe(node, state, lang)
+        })))
     }
 
     /// Returns `None` if the write may be among the entries that `log` leaves out.
@@ -192,31 +199,25 @@ impl LogCondition {
         }
     }
 
-    fn describe(&self, node: &NodeId, state: EntryState) -> Narration {
+    fn describe(&self, node: &NodeId, state: EntryState, lang: Lang) -> String {
         let LogCondition { key, value, .. } = self;
 
         match state {
-            EntryState::Committed => Narration::new(|lang| {
-                say!(
-                    lang,
-                    "{key} = {value} is committed in the log of {node}",
-                    "l'entrée {key} = {value} est validée dans le journal de {node}"
-                )
-            }),
-            EntryState::Uncommitted => Narration::new(|lang| {
-                say!(
-                    lang,
-                    "{key} = {value} is in the log of {node} and not committed",
-                    "l'entrée {key} = {value} est dans le journal de {node} sans être validée"
-                )
-            }),
-            EntryState::Absent => Narration::new(|lang| {
-                say!(
-                    lang,
-                    "{key} = {value} is not in the log of {node}",
-                    "l'entrée {key} = {value} n'est pas dans le journal de {node}"
-                )
-            }),
+            EntryState::Committed => say!(
+                lang,
+                "{key} = {value} is committed in the log of {node}",
+                "l'entrée {key} = {value} est validée dans le journal de {node}"
+            ),
+            EntryState::Uncommitted => say!(
+                lang,
+                "{key} = {value} is in the log of {node} and not committed",
+                "l'entrée {key} = {value} est dans le journal de {node} sans être validée"
+            ),
+            EntryState::Absent => say!(
+                lang,
+                "{key} = {value} is not in the log of {node}",
+                "l'entrée {key} = {value} n'est pas dans le journal de {node}"
+            ),
         }
     }
 }

@@ -26,6 +26,7 @@ mod selectors;
 pub(crate) mod time;
 mod validate;
 pub mod verdict;
+mod violation;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::trials::scenario::format::{ConditionTable, ExpectedReplies, either};
-use crate::trials::scenario::script::Narration;
+use crate::trials::scenario::narration::Narration;
 
 const MIN_CHOICES: usize = 2;
 /// More choices do not fit the page on a projector.

@@ -1,5 +1,9 @@
 //! Judges a scenario: whether its steps went as written and the run ended with the expected
 //! verdict.
+//!
+//! [`judge`] and `judge_on_store` return a first [`ScenarioOutcome`]. A failure must not blame a correct store, so the
+//! methods of the outcome then take back each one that may come from the test: from a node that could not be observed,
+//! or from what the proxy does differently than a real network. Such a run is *undecided*.
 
 use std::collections::BTreeSet;
 
@@ -18,9 +22,13 @@ use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::scenario::extras::Script;
 use crate::trials::scenario::failure::Failure;
 use crate::trials::scenario::findings::{Findings, describe_missed};
-use crate::trials::scenario::format::{ConditionTable, ExpectedVerdict};
-use crate::trials::scenario::script::{Step, StepAction};
+use crate::trials::scenario::format::ExpectedVerdict;
+use crate::trials::scenario::script::Step;
 use crate::trials::scenario::{PlayedScenario, Scenario, StepFailure};
+
+/// The line of a failure that belongs to no step.
+const END_OF_RUN: usize = 0;
+const LOWER_BOUND: &str = "cluster sees only some losses while an external store runs";
 
 #[derive(Debug)]
 pub struct ScenarioOutcome {
@@ -47,21 +55,27 @@ impl ScenarioOutcome {
     /// about. The history still counts.
     pub(crate) fn excuse(&mut self, findings: &Findings, scenario: &Scenario) {
         let why = match &findings.failure {
-            Some(Failure { line, mismatch, .. }) => (mismatch.is_unobserved
-                && self.failed.is_some())
-            .then(|| format!("line {line}: {}", mismatch.what)),
-            None if matches!(self.verdict, Verdict::Broken(_)) => None,
-            None => findings.missed().map(|why| describe_missed(why, Lang::En)),
+            Some(Failure { line, mismatch, .. })
+                if mismatch.is_unobserved && self.failed.is_some() =>
+            {
+                format!("line {line}: {}", mismatch.what)
+            }
+            Some(_) => return,
+            None => match findings.missed() {
+                Some(why) if !matches!(self.verdict, Verdict::Broken(_)) => {
+                    describe_missed(why, Lang::En)
+                }
+                _ => return,
+            },
         };
-        if why.is_some() {
-            let what = early_mismatch(scenario.verdict, &self.verdict);
-            self.failed = what.map(|what| StepFailure { line: 0, what });
-            self.undecided = why;
-        }
+
+        self.failed = early_mismatch(scenario.verdict, &self.verdict).map(failure_at_end);
+        self.undecided = Some(why);
     }
 
-    /// Whether the failure may come from connections that opened during a cut. If a violation cannot come from them,
-    /// it becomes the verdict.
+    /// Returns whether the failure may come from connections that opened during a cut, which a real network would not
+    /// allow (see `chaos/openings.rs`). If the run also has a violation that cannot come from them, that one becomes the
+    /// verdict, and the failure stands.
     pub(crate) fn weigh_openings(
         &mut self,
         script: &Script,
@@ -69,7 +83,10 @@ impl ScenarioOutcome {
         run: &RecordedRun,
         findings: &Findings,
     ) -> bool {
-        let is_final = findings.failure.as_ref().is_some_and(|it| it.is_final);
+        let is_final = findings
+            .failure
+            .as_ref()
+            .is_some_and(|failure| failure.is_final);
         if self.failed.is_none() || is_final || !judge.has_doubtful_openings(run) {
             return false;
         }
@@ -81,7 +98,11 @@ impl ScenarioOutcome {
             return true;
         };
         self.verdict = Verdict::Broken(sure);
-        if let Some(failed) = self.failed.as_mut().filter(|failed| failed.line == 0) {
+        if let Some(failed) = self
+            .failed
+            .as_mut()
+            .filter(|failed| failed.line == END_OF_RUN)
+        {
             let what = early_mismatch(script.verdict, &self.verdict);
             failed.what = what.expect("the scenario expects the promise to be kept");
         }
@@ -91,7 +112,10 @@ impl ScenarioOutcome {
     /// Takes back a failure that [`weigh_openings`](Self::weigh_openings) doubts.
     pub(crate) fn withdraw_failure(&mut self, store: &StoreInfo) {
         let seen = match self.failed.take() {
-            Some(StepFailure { line: 0, what }) => what,
+            Some(StepFailure {
+                line: END_OF_RUN,
+                what,
+            }) => what,
             Some(StepFailure { line, what }) => format!("line {line}: {what}"),
             None => return,
         };
@@ -108,6 +132,7 @@ impl ScenarioOutcome {
         if !store.duplicates_are_requests() || !script.may_repeat_forwarded() {
             return;
         }
+
         let text = match (&mut self.failed, &mut self.verdict) {
             (Some(failed), _) => &mut failed.what,
             (None, Verdict::Broken(broken)) => &mut broken.description,
@@ -141,56 +166,67 @@ pub(crate) fn judge_on_store(
     let judge = judge_for(plan, store);
     let mut outcome = outcome(scenario, &judge, played);
     let mut not_checked = judge.not_checked(&played.run);
+
     // A host that sees the disks of its nodes counts every loss.
     if store.subject().is_in_process() {
         return (outcome, not_checked);
     }
     not_checked.extend(overwritten(&played.run));
-    if let Some(why) = judge
+
+    let unproven = judge
         .bypass()
-        .or_else(|| why_failure_is_unproven(scenario, &outcome, &not_checked))
-    {
-        (outcome.failed, outcome.undecided) = (None, Some(why));
+        .or_else(|| why_failure_is_unproven(scenario, &outcome, &not_checked));
+    if unproven.is_some() {
+        outcome.failed = None;
+        outcome.undecided = unproven;
     }
-    for step in scenario
-        .steps
-        .iter()
-        .filter(|step| conditions(step).any(|it| it.lost.is_some()))
-    {
-        let why = format!(
-            "the step in line {} needs their exact number, but {LOWER_BOUND}",
-            step.line
-        );
-        outcome.undecided.get_or_insert_with(|| {
-            format!("`lost` of the step in line {} is not checked", step.line)
-        });
+
+    for step in scenario.steps.iter().filter(|step| counts_losses(step)) {
+        let line = step.line;
+        outcome
+            .undecided
+            .get_or_insert_with(|| format!("`lost` of the step in line {line} is not checked"));
         not_checked.push(NotChecked {
             what: Check::LostWrites,
-            why,
+            why: format!("the step in line {line} needs their exact number, but {LOWER_BOUND}"),
         });
     }
     (outcome, not_checked)
 }
 
+/// Whether a step expects an exact number of lost writes.
+fn counts_losses(step: &Step) -> bool {
+    step.conditions().any(|condition| condition.lost.is_some())
+}
+
+/// Whether a step expects at least one lost write.
+fn awaits_losses(step: &Step) -> bool {
+    step.conditions()
+        .flat_map(|condition| [condition.lost, condition.min_lost])
+        .flatten()
+        .any(|count| count > 0)
+}
+
 /// Whether a pass of `played` would say that writes reach other nodes.
 pub(crate) fn shows_replication(script: &Script, played: &PlayedScenario) -> bool {
     let run = &played.run;
-    let conditions = Vec::from_iter(script.steps.iter().flat_map(conditions));
-    let expects_copy = conditions
+    let conditions = Vec::from_iter(script.steps.iter().flat_map(Step::conditions));
+    let expects_replica = conditions
         .iter()
         .any(|condition| condition.value.is_some() && condition.node.is_some());
-    let has_write = run.operations.iter().any(|one| one.is_acknowledged());
+    let has_write = run
+        .operations
+        .iter()
+        .any(|operation| operation.is_acknowledged());
     let asks_other_nodes = script.is_judged()
         || !run.faults.is_empty()
         || conditions.iter().any(|condition| condition.equal)
         || run
             .scheduled()
-            .any(|one| !one.is_write() && one.asked_one_node);
+            .any(|operation| !operation.is_write() && operation.asked_one_node);
 
-    played.failed.is_none() && (expects_copy || has_write && asks_other_nodes)
+    played.failed.is_none() && (expects_replica || (has_write && asks_other_nodes))
 }
-
-const LOWER_BOUND: &str = "cluster sees only some losses while an external store runs";
 
 /// Returns why the failure of a run may come from what an engine does not show.
 fn why_failure_is_unproven(
@@ -200,35 +236,33 @@ fn why_failure_is_unproven(
 ) -> Option<String> {
     let StepFailure { line, what } = outcome.failed.as_ref()?;
     if let Some(step) = scenario.steps.iter().find(|step| step.line == *line) {
-        let awaits_losses = conditions(step).any(|it| it.lost.max(it.min_lost) > Some(0));
-        return awaits_losses.then(|| format!("line {line}: {what}; {LOWER_BOUND}"));
+        return awaits_losses(step).then(|| format!("line {line}: {what}; {LOWER_BOUND}"));
     }
+
+    // All steps went as written, so the verdict is not the expected one.
     if let Verdict::Unknown(why) = &outcome.verdict {
         return Some(why.clone());
     }
     let expects_losses = scenario.verdict == ExpectedVerdict::Lost
-        || (scenario.verdict, scenario.promise) == (ExpectedVerdict::Broken, Expect::NoLostAcks);
-    let may_hide_losses = not_checked.iter().any(|it| it.what == Check::LostWrites);
-    (expects_losses && may_hide_losses)
-        .then(|| "no lost write was found, but not all writes were checked".to_owned())
-}
-
-pub(super) fn conditions(step: &Step) -> impl Iterator<Item = &ConditionTable> {
-    let asserted = match &step.action {
-        StepAction::Eventually(condition) | StepAction::Always(condition) => Some(condition),
-        _ => None,
-    };
-    step.after.iter().chain(asserted)
+        || (scenario.verdict == ExpectedVerdict::Broken && scenario.promise == Expect::NoLostAcks);
+    let may_hide_losses = not_checked.iter().any(|gap| gap.what == Check::LostWrites);
+    if expects_losses && may_hide_losses {
+        return Some("no lost write was found, but not all writes were checked".to_owned());
+    }
+    None
 }
 
 /// Names a key on which a later write can hide a loss from the final read.
 fn overwritten(run: &RecordedRun) -> Option<NotChecked> {
+    let mut acknowledged = run.operations.iter().filter(|operation| {
+        operation.call != Call::Read
+            && !operation.is_rejected
+            && operation.end == Completion::Ok(None)
+    });
     let mut written = BTreeSet::new();
-    let mut acknowledged = run
-        .operations
-        .iter()
-        .filter(|it| it.call != Call::Read && !it.is_rejected && it.end == Completion::Ok(None));
-    let key = &run.keys[acknowledged.find(|write| !written.insert(write.key))?.key];
+    let second_write = acknowledged.find(|write| !written.insert(write.key))?;
+
+    let key = &run.keys[second_write.key];
     let why = format!(
         "the final read of {key} shows only its last write; to check all, write each key once"
     );
@@ -240,41 +274,62 @@ fn overwritten(run: &RecordedRun) -> Option<NotChecked> {
 
 fn outcome(scenario: &Scenario, judge: &Judge, played: &PlayedScenario) -> ScenarioOutcome {
     let run = &played.run;
-    let (losses, measures) = (judge.losses(run), measure(run));
+    let losses = judge.losses(run);
     let verdict = judge.observations(run, &losses);
-    let failed = played.failed.clone().or_else(|| {
-        let what = match &run.final_state.not_converged {
-            Some(why) => Some(format!("after all faults were healed: {why}")),
-            None if run.final_state.is_interrupted => early_mismatch(scenario.verdict, &verdict),
-            // Without the final reads, a loss may have gone unseen.
-            None if run.final_state.not_observed.is_some() => {
-                early_mismatch(scenario.verdict, &verdict)
-            }
-            None => mismatch(scenario.verdict, &verdict, &losses),
-        };
-        what.map(|what| StepFailure { line: 0, what })
-    });
-    let lacks_loss = scenario.verdict == ExpectedVerdict::Lost && losses.lost.is_empty();
-    let unread = run.final_state.not_observed.as_ref().filter(|_| lacks_loss);
-    let undecided = undecided(scenario.verdict, played, &verdict).or(unread.cloned());
+
+    let failed = match &played.failed {
+        Some(step) => Some(step.clone()),
+        None => final_mismatch(scenario.verdict, run, &verdict, &losses).map(failure_at_end),
+    };
     ScenarioOutcome {
-        undecided,
+        undecided: undecided(scenario.verdict, run, &verdict, &losses),
+        measures: measure(run),
         verdict,
         losses,
-        measures,
         failed,
     }
 }
 
-/// An interrupted run may have missed the expected violation.
+fn failure_at_end(what: String) -> StepFailure {
+    StepFailure {
+        line: END_OF_RUN,
+        what,
+    }
+}
+
+/// Returns what is wrong with the end of a run in which no step has failed.
+fn final_mismatch(
+    expected: ExpectedVerdict,
+    run: &RecordedRun,
+    verdict: &Verdict,
+    losses: &Losses,
+) -> Option<String> {
+    let end = &run.final_state;
+    if let Some(why) = &end.not_converged {
+        return Some(format!("after all faults were healed: {why}"));
+    }
+
+    // Without all steps and the final reads, an expected violation may have gone unseen.
+    if end.is_interrupted || end.not_observed.is_some() {
+        return early_mismatch(expected, verdict);
+    }
+    mismatch(expected, verdict, losses)
+}
+
+/// Returns why the run cannot show whether its verdict is the expected one.
 fn undecided(
     expected: ExpectedVerdict,
-    played: &PlayedScenario,
+    run: &RecordedRun,
     verdict: &Verdict,
+    losses: &Losses,
 ) -> Option<String> {
+    if run.final_state.is_interrupted {
+        return Some("it was ended before its time".to_owned());
+    }
+
     match (expected, verdict) {
-        _ if played.run.final_state.is_interrupted => {
-            Some("it was ended before its time".to_owned())
+        (ExpectedVerdict::Lost, _) if losses.lost.is_empty() => {
+            run.final_state.not_observed.clone()
         }
         (ExpectedVerdict::Kept | ExpectedVerdict::Broken, Verdict::Unknown(why)) => {
             Some(why.clone())
