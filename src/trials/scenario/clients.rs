@@ -1,4 +1,7 @@
 //! The step `clients`: clients that read and write at the same time, while the following steps run.
+//!
+//! Each client is a task with a seeded generator of its own. It chooses an operation, sends it, records it in the history
+//! of the run, and pauses. Every value that it writes is unique, so the checker can tell which write a read has seen.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -25,6 +28,13 @@ pub(super) const MAX_READERS: usize = 8;
 const MAX_OPERATIONS: usize = 10_000;
 /// A later write hides the loss of an earlier one, so each client also writes keys that nothing overwrites.
 const MAX_OWN_KEYS: usize = 12;
+const DEFAULT_PAUSE: Micros = 50_000;
+
+const READ_PERMILLE: u16 = 500;
+/// The share of a client's writes that go to its own keys.
+const OWN_KEY_PERMILLE: u16 = 200;
+/// How often a client leaves a node that serves it.
+const SWITCH_PERMILLE: u16 = 50;
 
 /// `clients = { count = 4 }`
 #[derive(Debug, Clone, Deserialize)]
@@ -36,7 +46,7 @@ pub(super) struct ClientsTable {
     #[serde(default = "default_keys")]
     pub(super) keys: Vec<String>,
     /// The mean pause between two operations of a client.
-    pub(super) every: Option<Span>,
+    every: Option<Span>,
     only: Option<Only>,
     /// Further clients for each node, which only read there.
     #[serde(default)]
@@ -46,20 +56,42 @@ pub(super) struct ClientsTable {
 }
 
 impl ClientsTable {
-    /// Returns the table and the nodes of each client.
-    pub(super) fn each_client(&self, nodes: &[NodeId]) -> Vec<(ClientsTable, Vec<NodeId>)> {
-        let reader = ClientsTable {
-            only: Some(Only::Get),
-            ..self.clone()
-        };
-        let readers = nodes
-            .iter()
-            .flat_map(|node| vec![(reader.clone(), vec![node.clone()]); self.readers]);
-        vec![(self.clone(), nodes.to_vec()); self.count]
-            .into_iter()
-            .chain(readers)
-            .collect()
+    pub(super) fn pause(&self) -> Micros {
+        self.every.map_or(DEFAULT_PAUSE, Span::micros)
     }
+
+    /// Returns one assignment for each client: first those that use all `nodes`, and then the readers of each node.
+    pub(super) fn assignments(&self, nodes: &[NodeId]) -> Vec<Assignment> {
+        let roaming = Assignment {
+            nodes: nodes.to_vec(),
+            keys: self.keys.clone(),
+            only: self.only,
+            operations: self
+                .operations
+                .unwrap_or(MAX_OPERATIONS)
+                .min(MAX_OPERATIONS),
+        };
+        let mut assignments = vec![roaming.clone(); self.count];
+
+        for node in nodes {
+            let reader = Assignment {
+                nodes: vec![node.clone()],
+                only: Some(Only::Get),
+                ..roaming.clone()
+            };
+            assignments.extend(vec![reader; self.readers]);
+        }
+        assignments
+    }
+}
+
+/// What one client sends, and to which nodes.
+#[derive(Clone)]
+pub(super) struct Assignment {
+    nodes: Vec<NodeId>,
+    keys: Vec<String>,
+    only: Option<Only>,
+    operations: usize,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Deserialize)]
@@ -88,65 +120,115 @@ impl Processes {
 }
 
 pub(super) struct Client {
-    pub(super) driver: LiveDriver,
-    pub(super) recorder: SharedRecorder,
+    pub(super) session: Session,
     pub(super) processes: Processes,
-    pub(super) table: ClientsTable,
-    pub(super) nodes: Vec<NodeId>,
+    pub(super) assignment: Assignment,
     pub(super) reads: Consistency,
+    /// The mean time between two operations.
     pub(super) pause: Micros,
     pub(super) rng: Rng,
 }
 
+/// The kind of a client's next operation.
+#[derive(Clone, Copy, PartialEq)]
+enum Choice {
+    Read,
+    WriteSharedKey,
+    WriteOwnKey,
+}
+
 impl Client {
-    /// Stays with a node for as long as it serves, so that a deposed leader keeps its clients. Returns which
-    /// kinds of operations succeeded.
-    pub(super) async fn run(mut self, stop: CancellationToken) -> Kinds {
-        let (mut process, mut node) = (self.processes.next(), self.any_node());
-        let (name, mut own_keys, mut served) = (process, 0, Kinds::default());
-        for count in 0..MAX_OPERATIONS.min(self.table.operations.unwrap_or(usize::MAX)) {
-            let is_read = self
-                .table
-                .only
-                .map_or(self.rng.chance(500), |only| only == Only::Get);
-            let is_own = !is_read && own_keys < MAX_OWN_KEYS && self.rng.chance(200);
-            let key = if is_own {
-                format!("client-{name}-{own_keys}")
-            } else {
-                self.any_key()
+    /// Returns which kinds of operations succeeded.
+    pub(super) async fn run(mut self) -> Kinds {
+        let id = self.processes.next();
+        let mut process = id;
+        let mut node = self.any_node();
+        let mut own_keys = 0;
+        let mut served = Kinds::default();
+
+        for count in 0..self.assignment.operations {
+            let choice = self.choose(own_keys);
+            let key = match choice {
+                Choice::WriteOwnKey => Key::new(&format!("client-{id}-{own_keys}")),
+                Choice::Read | Choice::WriteSharedKey => self.any_key(),
             };
-            let value =
-                Value::stored(&format!("\"client-{process}-{count}\"")).filter(|_| !is_read);
-            let call = value.map_or(Call::Read(self.reads), Call::Put);
-            let through = (&self.driver, &self.recorder);
-            let outcome = execute_until(&stop, through, process, &node, &key, call).await;
-            served.reads |= is_read && outcome == Outcome::Done;
-            served.writes |= !is_read && outcome == Outcome::Done;
-            own_keys += usize::from(is_own && outcome != Outcome::NotDone);
-            if outcome == Outcome::Unknown && !is_read {
-                process = self.processes.next();
+            let call = match choice {
+                Choice::Read => Call::Read(self.reads),
+                Choice::WriteOwnKey | Choice::WriteSharedKey => {
+                    Call::Put(unique_value(process, count))
+                }
+            };
+            let request = Request {
+                process,
+                node: node.clone(),
+                key,
+                call,
+            };
+            let outcome = self.session.execute(&request).await;
+
+            match (outcome, choice) {
+                (Outcome::Done, Choice::Read) => served.reads = true,
+                (Outcome::Done, _) => served.writes = true,
+                // The write may still take effect, and a process has only one operation at a time.
+                (Outcome::Unknown, Choice::WriteOwnKey | Choice::WriteSharedKey) => {
+                    process = self.processes.next();
+                }
+                _ => {}
             }
-            if outcome != Outcome::Done || self.rng.chance(50) {
+            if choice == Choice::WriteOwnKey && outcome != Outcome::NotDone {
+                own_keys += 1;
+            }
+
+            // A client mostly stays with a node that serves it, so that a deposed leader keeps its clients.
+            if outcome != Outcome::Done || self.rng.chance(SWITCH_PERMILLE) {
                 node = self.any_node();
             }
-            let pause = self.driver.advance(self.rng.between(0, 2 * self.pause));
-            if stop.run_until_cancelled(pause).await.is_none() {
+
+            let pause = self
+                .session
+                .driver
+                .advance(self.rng.between(0, 2 * self.pause));
+            if self.session.stop.run_until_cancelled(pause).await.is_none() {
                 break;
             }
         }
         served
     }
 
-    fn any_node(&mut self) -> NodeId {
-        self.nodes[self.rng.below(self.nodes.len() as u64) as usize].clone()
+    fn choose(&mut self, own_keys: usize) -> Choice {
+        // This number is drawn even with `only`. Otherwise a seed would give other operations.
+        let would_read = self.rng.chance(READ_PERMILLE);
+        let is_read = self
+            .assignment
+            .only
+            .map_or(would_read, |only| only == Only::Get);
+
+        if is_read {
+            Choice::Read
+        } else if own_keys < MAX_OWN_KEYS && self.rng.chance(OWN_KEY_PERMILLE) {
+            Choice::WriteOwnKey
+        } else {
+            Choice::WriteSharedKey
+        }
     }
 
-    fn any_key(&mut self) -> String {
-        self.table.keys[self.rng.below(self.table.keys.len() as u64) as usize].clone()
+    fn any_node(&mut self) -> NodeId {
+        let nodes = &self.assignment.nodes;
+        nodes[self.rng.below(nodes.len() as u64) as usize].clone()
+    }
+
+    fn any_key(&mut self) -> Key {
+        let keys = &self.assignment.keys;
+        Key::new(&keys[self.rng.below(keys.len() as u64) as usize])
     }
 }
 
-#[derive(Clone, Copy, Default, PartialEq)]
+fn unique_value(process: usize, count: usize) -> Value {
+    Value::stored(&format!("\"client-{process}-{count}\"")).expect("a JSON string")
+}
+
+/// A set of kinds of operations.
+#[derive(Clone, Copy, Default)]
 pub(super) struct Kinds {
     pub(super) reads: bool,
     pub(super) writes: bool,
@@ -160,58 +242,87 @@ impl Kinds {
         }
     }
 
+    pub(super) fn any(self) -> bool {
+        self.reads || self.writes
+    }
+
     pub(super) fn add(&mut self, other: Kinds) {
         self.reads |= other.reads;
         self.writes |= other.writes;
     }
 }
 
-/// Performs and records a read or a plain write. After `stop`, its outcome is unknown.
-pub(super) async fn execute_until(
-    stop: &CancellationToken,
-    (driver, recorder): (&LiveDriver, &SharedRecorder),
-    process: usize,
-    node: &NodeId,
-    key: &str,
-    call: Call,
-) -> Outcome {
-    let kind = match &call {
-        Call::Read(consistency) => OperationKind::Read(*consistency),
-        Call::Put(value) => OperationKind::Put(value.clone(), None),
-        Call::Cas(..) | Call::Delete => {
-            unreachable!("only reads and plain writes run concurrently")
-        }
-    };
-    let number = invoke(recorder, process, node, key, &call, driver.now());
-    let result = stop
-        .run_until_cancelled(driver.execute(node, &Key::new(key), &kind))
-        .await;
-    let result =
-        result.unwrap_or_else(|| OperationResult::Unknown("the client stopped".to_owned()));
-    recorder.lock().complete_with(number, &result, driver.now());
-    result.outcome()
+/// The way of one concurrent client to the nodes and to the history.
+pub(super) struct Session {
+    pub(super) driver: LiveDriver,
+    pub(super) recorder: SharedRecorder,
+    pub(super) stop: CancellationToken,
 }
 
-/// Records an invocation and returns the number of the operation.
-pub(super) fn invoke(
+/// A read or a plain write.
+pub(super) struct Request {
+    pub(super) process: usize,
+    pub(super) node: NodeId,
+    pub(super) key: Key,
+    pub(super) call: Call,
+}
+
+impl Session {
+    /// Performs and records a request. If the session stops first, the outcome is unknown.
+    pub(super) async fn execute(&self, request: &Request) -> Outcome {
+        let Request {
+            process,
+            node,
+            key,
+            call,
+        } = request;
+        let kind = match call {
+            Call::Read(consistency) => OperationKind::Read(*consistency),
+            Call::Put(value) => OperationKind::Put(value.clone(), None),
+            Call::Cas(..) | Call::Delete => {
+                unreachable!("only reads and plain writes run concurrently")
+            }
+        };
+
+        let number =
+            record_invocation(&self.recorder, *process, node, key, call, self.driver.now());
+        let answer = self.driver.execute(node, key, &kind);
+        let result = match self.stop.run_until_cancelled(answer).await {
+            Some(result) => result,
+            None => OperationResult::Unknown("the client stopped".to_owned()),
+        };
+
+        self.recorder
+            .lock()
+            .complete_with(number, &result, self.driver.now());
+        result.outcome()
+    }
+}
+
+/// Returns the number of the operation.
+pub(super) fn record_invocation(
     recorder: &SharedRecorder,
     process: usize,
     node: &NodeId,
-    key: &str,
+    key: &Key,
     call: &Call,
     now: Micros,
 ) -> usize {
-    let ((call, reading), mut recorder) = (call_and_reading(call, node), recorder.lock());
-    let key = recorder.key_index(key);
+    let (call, reading) = call_and_reading(call, node);
+
+    let mut recorder = recorder.lock();
+    let key = recorder.key_index(key.as_str());
     let number = recorder.invoke(RecordedOperation {
         asked_one_node: true,
         ..RecordedOperation::new(process, key, call, reading, now)
     });
+
     let invoked = recorder.run.operations[number].invoked;
     recorder.asked.insert(invoked, node.clone());
     number
 }
 
+/// Returns a call as the history has it, and the consistency of a read.
 fn call_and_reading(call: &Call, node: &NodeId) -> (history::Call, Option<ReadConsistency>) {
     let text = |value: &Value| JsonText::from(value.as_str());
     let index = node.number().map_or(0, |number| number - 1) as NodeIndex;

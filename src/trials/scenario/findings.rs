@@ -1,6 +1,7 @@
 //! What the player learns besides the public [`PlayedScenario`](super::PlayedScenario), which can gain no field.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use serde::Serialize;
 
@@ -8,20 +9,36 @@ use crate::base::event::event_text::{Lang, say};
 use crate::base::types::NodeId;
 use crate::model::plan::Micros;
 use crate::trials::scenario::failure::Failure;
-use crate::trials::scenario::script::Narration;
+use crate::trials::scenario::narration::Narration;
 
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
-    /// Whether a trigger for a new term has ever seen a candidate; `None` if none has fired at a node without terms.
-    pub(super) shows_candidates: Option<bool>,
+    pub(super) candidates: Candidates,
     /// The step that did not go as written.
     pub(crate) failure: Option<Failure>,
     /// One for each schedule that was played, together with those that stand in for it.
     pub(crate) schedules: Vec<PlayedSchedule>,
-    /// When each section began, and the position of its first step.
-    pub(crate) sections: Vec<(Micros, usize)>,
+    pub(super) sections: Vec<SectionStart>,
     /// The node that each operation went to, by the number of its invocation. Final reads have none.
     pub(crate) asked: BTreeMap<usize, NodeId>,
+}
+
+/// Whether nodes that report no terms show their elections before they are won. Only a trigger for a new term tells.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Candidates {
+    /// No such trigger has fired at a node without terms.
+    #[default]
+    Untested,
+    Seen,
+    /// Each trigger of a schedule fired at a node that had already won.
+    NeverSeen,
+}
+
+#[derive(Debug)]
+pub(super) struct SectionStart {
+    pub(super) at: Micros,
+    /// The positions of its steps.
+    pub(super) steps: Range<usize>,
 }
 
 #[derive(Debug, Clone, Serialize)]
@@ -47,17 +64,34 @@ pub(crate) enum ScheduleOutcome {
 impl Findings {
     /// Returns what stopped the first schedule that the file has and the run lacks.
     pub(crate) fn missed(&self) -> Option<&str> {
-        self.schedules.iter().find_map(|it| match &it.outcome {
-            ScheduleOutcome::Missed(why) => Some(why.as_str()),
-            _ => None,
-        })
+        self.schedules
+            .iter()
+            .find_map(|schedule| match &schedule.outcome {
+                ScheduleOutcome::Missed(why) => Some(why.as_str()),
+                _ => None,
+            })
     }
 
     pub(crate) fn count(&self, outcome: &ScheduleOutcome) -> usize {
         self.schedules
             .iter()
-            .filter(|it| it.outcome == *outcome)
+            .filter(|schedule| schedule.outcome == *outcome)
             .count()
+    }
+
+    pub(super) fn last_schedule_came_about(&self) -> bool {
+        let last = self.schedules.last();
+        last.is_some_and(|schedule| schedule.outcome == ScheduleOutcome::CameAbout)
+    }
+
+    /// Adds a schedule with `otherwise = true`. It shares one entry with the schedule that it stands in for, and the
+    /// better outcome counts.
+    pub(super) fn add_fallback(&mut self, fallback: PlayedSchedule) {
+        match self.schedules.last_mut() {
+            Some(earlier) if fallback.outcome == ScheduleOutcome::CameAbout => *earlier = fallback,
+            Some(earlier) => earlier.outcome = fallback.outcome.max(earlier.outcome.clone()),
+            None => self.schedules.push(fallback),
+        }
     }
 }
 

@@ -1,4 +1,8 @@
 //! The step `http`: one request to a node's own port, and what the answer must contain.
+//!
+//! The table `json` lists fields that the answer must have; other fields are ignored. A name may also be spelled in snake
+//! case. Three values are placeholders: `"$any"` is any value, `"$node"` the id of the node that was asked, and
+//! `"$leader"` that of the leader.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,7 +12,7 @@ use serde::Deserialize;
 use serde_json::Value as Json;
 use serde_json::value::RawValue;
 
-use crate::base::event::event_text::say;
+use crate::base::event::event_text::{Lang, say};
 use crate::base::text::cut;
 use crate::base::types::NodeId;
 use crate::model::faults::target::Target;
@@ -17,6 +21,9 @@ use crate::trials::scenario::narration::Narration;
 
 const MAX_ANSWER_BYTES: usize = 1 << 20;
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// How much of a body a message quotes.
+const QUOTED_REQUEST: usize = 60;
+const QUOTED_ANSWER: usize = 300;
 
 /// `http = { request = "PUT /key/name", body = '"Alice"', status = 200, json = { success = true } }`
 #[derive(Debug, Clone, Deserialize)]
@@ -51,66 +58,73 @@ impl TryFrom<String> for RequestLine {
     }
 }
 
-/// The status and the body.
-pub(super) type Answer = Result<(u16, String), reqwest::Error>;
+impl RequestLine {
+    /// Returns whether the request reads a key, and chooses no consistency.
+    pub(super) fn is_plain_read(&self) -> bool {
+        self.method == Method::GET && self.path.starts_with("/key/") && !self.path.contains('?')
+    }
+}
+
+pub(super) struct Answer {
+    pub(super) status: u16,
+    pub(super) body: String,
+}
 
 impl HttpTable {
     pub(super) fn node(&self) -> Target {
         self.node.clone().unwrap_or(Target::Leader)
     }
 
-    pub(super) async fn send(&self, url: &str, is_linearizable: bool) -> Answer {
-        let RequestLine { method, path } = &self.request;
-        let is_read = method == Method::GET && path.starts_with("/key/") && !path.contains('?');
-        let query = if is_read && is_linearizable {
-            "?consistency=linearizable"
-        } else {
-            ""
-        };
-        // Simple servers know the names of headers only as curl spells them.
+    /// Sends the request to `url`, which includes the path.
+    pub(super) async fn send(&self, url: &str) -> reqwest::Result<Answer> {
         let client = Client::builder()
             .no_proxy()
+            // Simple servers know the names of headers only as curl spells them.
             .http1_title_case_headers()
-            .timeout(TIMEOUT);
-        let client = client.redirect(reqwest::redirect::Policy::none()).build()?;
-        let mut request = client.request(method.clone(), format!("{url}{path}{query}"));
+            .timeout(TIMEOUT)
+            .redirect(reqwest::redirect::Policy::none())
+            .build()?;
+
+        let mut request = client.request(self.request.method.clone(), url);
         if let Some(body) = &self.body {
             request = request
                 .header("content-type", "application/json")
                 .body(body.clone());
         }
-        let (mut response, mut body) = (request.send().await?, Vec::new());
+
+        let mut response = request.send().await?;
+        let mut body = Vec::new();
         while body.len() < MAX_ANSWER_BYTES
             && let Some(chunk) = response.chunk().await?
         {
             body.extend(chunk);
         }
-        Ok((
-            response.status().as_u16(),
-            String::from_utf8_lossy(&body).into_owned(),
-        ))
+        Ok(Answer {
+            status: response.status().as_u16(),
+            body: String::from_utf8_lossy(&body).into_owned(),
+        })
     }
 
     pub(super) fn describe(&self) -> String {
-        let body = self.body.as_ref().map(|body| format!(" {}", cut(body, 60)));
-        format!(
-            "{} {}{}",
-            self.request.method,
-            self.request.path,
-            body.unwrap_or_default()
-        )
+        let RequestLine { method, path } = &self.request;
+        match &self.body {
+            Some(body) => format!("{method} {path} {}", cut(body, QUOTED_REQUEST)),
+            None => format!("{method} {path}"),
+        }
     }
 
+    /// Returns how the answer of `node` differs from the expected one.
     pub(super) fn find_unmet(
         &self,
-        answer: &Answer,
+        answer: &reqwest::Result<Answer>,
         node: &NodeId,
         leader: Option<&NodeId>,
     ) -> Option<Mismatch> {
-        let (request, status) = (self.describe(), self.status);
+        let request = self.describe();
+        let status = self.status;
         let expected = match answer {
-            Ok((seen, body)) if *seen == status => {
-                let field = self.find_wrong_field(body, node, leader)?;
+            Ok(answer) if answer.status == status => {
+                let field = self.find_wrong_field(&answer.body, node, leader)?;
                 Narration::new(|lang| {
                     say!(
                         lang,
@@ -127,38 +141,22 @@ impl HttpTable {
                 )
             }),
         };
-        let seen = match answer {
-            Ok((status, body)) => {
-                let body = cut(body.trim(), 300);
-                Narration::new(|lang| {
-                    say!(
-                        lang,
-                        "{node} answered {status} {body}",
-                        "{node} a répondu {status} {body}"
-                    )
-                })
-            }
-            Err(error) if error.is_timeout() => Narration::new(|lang| {
-                say!(
-                    lang,
-                    "{node} did not finish its answer in {TIMEOUT:?}",
-                    "{node} n'a pas terminé sa réponse en {TIMEOUT:?}"
-                )
-            }),
-            Err(_) => Narration::new(|lang| {
-                say!(
-                    lang,
-                    "{node} closed the connection without a whole answer",
-                    "{node} a fermé la connexion sans réponse complète"
-                )
-            }),
-        };
+
+        let seen = Narration::new(|lang| describe_answer(answer, node, lang));
         Some(Mismatch {
-            is_timeout: matches!(answer, Err(_) | Ok((503 | 504, _))),
+            is_timeout: matches!(
+                answer,
+                Err(_)
+                    | Ok(Answer {
+                        status: 503 | 504,
+                        ..
+                    })
+            ),
             ..Mismatch::new(Concern::Answer, expected, seen)
         })
     }
 
+    /// Returns the first expected field that `body` lacks, such as `"success": true`.
     fn find_wrong_field(
         &self,
         body: &str,
@@ -167,24 +165,77 @@ impl HttpTable {
     ) -> Option<String> {
         // A number such as `12e4567` is too large for `Json`, and must not hide the other fields.
         let fields: BTreeMap<String, &RawValue> = serde_json::from_str(body).unwrap_or_default();
-        self.json.iter().find_map(|(name, expected)| {
-            let text = fields.get(name).or_else(|| fields.get(&snake_case(name)));
-            let parsed = text.and_then(|text| serde_json::from_str::<Json>(text.get()).ok());
-            let seen = parsed.as_ref();
-            let is_id = matches!(expected.as_str(), Some("$node" | "$leader"));
-            let as_text = seen
-                .filter(|seen| is_id && seen.is_u64())
-                .map(|id| Json::from(id.to_string()));
-            let seen = as_text.as_ref().or(seen);
-            let expected = match expected.as_str() {
-                Some("$any") => return text.is_none().then(|| format!("\"{name}\": …")),
-                Some("$node") => Json::from(node.as_str()),
-                Some("$leader") => Json::from(leader.map_or("Unknown", NodeId::as_str)),
-                _ => expected.clone(),
-            };
-            (!seen.is_some_and(|seen| is_same(seen, &expected)))
-                .then(|| format!("\"{name}\": {expected}"))
-        })
+
+        for (name, written) in &self.json {
+            let expected = ExpectedField::of(written, node, leader);
+            let field = fields.get(name).or_else(|| fields.get(&snake_case(name)));
+            if !field.is_some_and(|field| expected.matches(field)) {
+                return Some(format!("\"{name}\": {}", expected.describe()));
+            }
+        }
+        None
+    }
+}
+
+/// A value of the table `json`, with its placeholder resolved.
+enum ExpectedField<'a> {
+    Any,
+    /// The id of a node. A program may send a numeric id as a number.
+    Id(&'a str),
+    Value(&'a Json),
+}
+
+impl<'a> ExpectedField<'a> {
+    fn of(written: &'a Json, node: &'a NodeId, leader: Option<&'a NodeId>) -> ExpectedField<'a> {
+        match written.as_str() {
+            Some("$any") => ExpectedField::Any,
+            Some("$node") => ExpectedField::Id(node.as_str()),
+            Some("$leader") => ExpectedField::Id(leader.map_or("Unknown", NodeId::as_str)),
+            _ => ExpectedField::Value(written),
+        }
+    }
+
+    fn matches(&self, field: &RawValue) -> bool {
+        match (self, serde_json::from_str::<Json>(field.get())) {
+            (ExpectedField::Any, _) => true,
+            (ExpectedField::Id(id), Ok(Json::String(seen))) => seen == *id,
+            (ExpectedField::Id(id), Ok(Json::Number(seen))) => {
+                seen.is_u64() && seen.to_string() == *id
+            }
+            (ExpectedField::Value(expected), Ok(seen)) => is_same(&seen, expected),
+            _ => false,
+        }
+    }
+
+    fn describe(&self) -> String {
+        match self {
+            ExpectedField::Any => "…".to_owned(),
+            ExpectedField::Id(id) => Json::from(*id).to_string(),
+            ExpectedField::Value(value) => value.to_string(),
+        }
+    }
+}
+
+fn describe_answer(answer: &reqwest::Result<Answer>, node: &NodeId, lang: Lang) -> String {
+    match answer {
+        Ok(Answer { status, body }) => {
+            let body = cut(body.trim(), QUOTED_ANSWER);
+            say!(
+                lang,
+                "{node} answered {status} {body}",
+                "{node} a répondu {status} {body}"
+            )
+        }
+        Err(error) if error.is_timeout() => say!(
+            lang,
+            "{node} did not finish its answer in {TIMEOUT:?}",
+            "{node} n'a pas terminé sa réponse en {TIMEOUT:?}"
+        ),
+        Err(_) => say!(
+            lang,
+            "{node} closed the connection without a whole answer",
+            "{node} a fermé la connexion sans réponse complète"
+        ),
     }
 }
 
@@ -205,13 +256,14 @@ fn is_same(a: &Json, b: &Json) -> bool {
 }
 
 fn snake_case(name: &str) -> String {
-    let letters = name.chars().flat_map(|letter| {
-        [
-            letter.is_ascii_uppercase().then_some('_'),
-            Some(letter.to_ascii_lowercase()),
-        ]
-    });
-    letters.flatten().collect()
+    let mut snake = String::new();
+    for letter in name.chars() {
+        if letter.is_ascii_uppercase() {
+            snake.push('_');
+        }
+        snake.push(letter.to_ascii_lowercase());
+    }
+    snake
 }
 
 #[cfg(test)]

@@ -31,7 +31,8 @@ mod violation;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(crate) use player::stepper::{PlayedStep, Reply, Stepper};
+pub(crate) use player::operations::Reply;
+pub(crate) use player::stepper::{PlayedStep, Stepper};
 pub use player::{PlayedScenario, StepFailure, StepReport};
 pub use script::{ParseError, Scenario, Setup};
 

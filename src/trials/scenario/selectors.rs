@@ -1,4 +1,7 @@
 //! Resolves targets such as `leader` when a step runs.
+//!
+//! Besides roles and ids, a target can be a name that an earlier step has given: `old-leader`, a name from `bind`, or
+//! the name of a trigger that has fired. Such a name keeps its nodes when their roles change.
 
 use std::collections::BTreeMap;
 
@@ -31,57 +34,79 @@ pub(super) enum BoundRole {
 }
 
 pub(super) struct Selectors {
+    /// The nodes of each name from `bind` or from a trigger.
     pub(super) bound: BTreeMap<String, Vec<NodeId>>,
-    /// The nodes that got a name of their own in this attempt of a schedule. Later names prefer other nodes.
-    pub(super) named_alone: Vec<NodeId>,
     /// The leader and the term that a step remembered.
     pub(super) remembered_leader: Option<(NodeId, Term)>,
     /// Decides which nodes roles select. It is the same for all steps, so that `follower` stays the same node while the
     /// same nodes run.
-    pub(super) seed: u64,
+    seed: u64,
 }
 
 impl Selectors {
+    pub(super) fn new(seed: u64) -> Selectors {
+        Selectors {
+            bound: BTreeMap::new(),
+            remembered_leader: None,
+            seed,
+        }
+    }
+
+    /// Carries out `bind`. In a schedule, `named_alone` collects the nodes that get a name of their own, and those are
+    /// chosen last.
     pub(super) fn bind(
         &mut self,
         names: &BTreeMap<String, BoundRole>,
         observed: &ClusterObservation,
-        is_schedule: bool,
+        mut named_alone: Option<&mut Vec<NodeId>>,
     ) -> Result<(), String> {
         let leader = self.resolve_one(&Target::Leader, observed)?;
-        let running = observed
-            .nodes
-            .iter()
-            .filter(|node| matches!(node.state, Liveness::Up | Liveness::Unresponsive))
-            .map(|node| node.id.clone());
-        let mut free: Vec<NodeId> = running.filter(|id| *id != leader).collect();
-        Rng::new(self.seed).shuffle(&mut free);
-        free.order_by_key(|node| is_schedule && self.named_alone.contains(node));
-        let mut names: Vec<_> = names.iter().collect();
+        let mut free = self.shuffled_followers(&leader, observed);
+        if let Some(named_alone) = &named_alone {
+            free.order_by_key(|node| named_alone.contains(node));
+        }
+
+        let mut names = Vec::from_iter(names);
         names.order_by_key(|(_, role)| **role);
+
+        let size = observed.nodes.len();
         for (name, role) in names {
-            let count = match role {
-                BoundRole::Half => observed.nodes.len() / 2,
-                BoundRole::Few => observed.nodes.len().saturating_sub(3) / 2,
-                _ => 1,
-            };
             let nodes = match role {
-                BoundRole::Leader => vec![leader.clone()],
-                BoundRole::Followers | BoundRole::Rest => free.clone(),
-                _ if count <= free.len() => free.drain(..count).collect(),
-                _ => {
-                    return Err(format!(
-                        "no follower is left for {name}: {}",
-                        observed.describe()
-                    ));
-                }
+                BoundRole::Leader => Some(vec![leader.clone()]),
+                BoundRole::Followers | BoundRole::Rest => Some(free.clone()),
+                BoundRole::Follower => take_first(&mut free, 1),
+                BoundRole::Half => take_first(&mut free, size / 2),
+                // A minority has (size - 1) / 2 nodes, and the leader is one of them.
+                BoundRole::Few => take_first(&mut free, size.saturating_sub(3) / 2),
             };
-            if is_schedule && matches!(role, BoundRole::Leader | BoundRole::Follower) {
-                self.named_alone.extend(nodes.clone());
+            let Some(nodes) = nodes else {
+                return Err(format!(
+                    "no follower is left for {name}: {}",
+                    observed.describe()
+                ));
+            };
+
+            if let Some(named_alone) = &mut named_alone
+                && matches!(role, BoundRole::Leader | BoundRole::Follower)
+            {
+                named_alone.extend_from_slice(&nodes);
             }
             self.bound.insert(name.clone(), nodes);
         }
         Ok(())
+    }
+
+    fn shuffled_followers(&self, leader: &NodeId, observed: &ClusterObservation) -> Vec<NodeId> {
+        let mut followers: Vec<NodeId> = observed
+            .nodes
+            .iter()
+            .filter(|node| matches!(node.state, Liveness::Up | Liveness::Unresponsive))
+            .filter(|node| node.id != *leader)
+            .map(|node| node.id.clone())
+            .collect();
+
+        Rng::new(self.seed).shuffle(&mut followers);
+        followers
     }
 
     pub(super) fn resolve_one(
@@ -112,20 +137,27 @@ impl Selectors {
     ) -> Result<Fault, String> {
         let mut fault = fault.clone();
         match &mut fault {
-            Fault::Links { from, to, .. } => (*from, *to) = (self.expand(from), self.expand(to)),
+            Fault::Links { from, to, .. } => {
+                *from = self.expand(from);
+                *to = self.expand(to);
+            }
             Fault::Partition { groups, .. } => {
-                *groups = groups.iter().map(|it| self.expand(it)).collect()
+                for group in groups {
+                    *group = self.expand(group);
+                }
             }
             Fault::Bridge { node: Some(node) } => *node = self.expand_one(node)?,
             other @ (Fault::Split { .. }
             | Fault::Bridge { .. }
             | Fault::Ring
             | Fault::Isolate { .. }
-            | of_nodes!()) => other
-                .nodes_mut()
-                .into_iter()
-                .for_each(|it| *it = self.expand(it)),
+            | of_nodes!()) => {
+                if let Some(nodes) = other.nodes_mut() {
+                    *nodes = self.expand(nodes);
+                }
+            }
         }
+
         match self.resolver(observed).fault(fault) {
             Ok((fault, _)) => Ok(fault),
             Err(error) => Err(format!("{error}: {}", observed.describe())),
@@ -134,17 +166,25 @@ impl Selectors {
 
     /// Replaces the names that steps gave by their nodes.
     fn expand(&self, names: &[Target]) -> Vec<Target> {
-        let expand = |name: &Target| match (self.bound.get(name.as_str()), &self.remembered_leader)
-        {
-            (Some(nodes), _) => targets(nodes),
-            (_, Some((leader, _))) if name.as_str() == OLD_LEADER => vec![leader.clone().into()],
+        names
+            .iter()
+            .flat_map(|name| self.expand_name(name))
+            .collect()
+    }
+
+    fn expand_name(&self, name: &Target) -> Vec<Target> {
+        if let Some(nodes) = self.bound.get(name.as_str()) {
+            return targets(nodes);
+        }
+
+        match &self.remembered_leader {
+            Some((leader, _)) if name.as_str() == OLD_LEADER => vec![leader.clone().into()],
             _ => vec![name.clone()],
-        };
-        names.iter().flat_map(expand).collect()
+        }
     }
 
     fn expand_one(&self, name: &Target) -> Result<Target, String> {
-        match self.expand(std::slice::from_ref(name)).as_slice() {
+        match self.expand_name(name).as_slice() {
             [one] => Ok(one.clone()),
             _ => Err(format!("{name} does not select exactly one node")),
         }
@@ -158,4 +198,12 @@ impl Selectors {
             self.seed,
         )
     }
+}
+
+/// Removes the first `count` nodes, if there are so many.
+fn take_first(nodes: &mut Vec<NodeId>, count: usize) -> Option<Vec<NodeId>> {
+    if count > nodes.len() {
+        return None;
+    }
+    Some(nodes.drain(..count).collect())
 }

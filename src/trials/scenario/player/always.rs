@@ -1,4 +1,7 @@
-//! Conditions that must hold for a time. A node that cannot be seen neither breaks such a condition nor fulfils it.
+//! The step `always`: a condition that must hold at each poll, for a duration or until the last step.
+//!
+//! A node that cannot be seen neither breaks such a condition nor fulfils it. If that hides the condition for too long,
+//! the run shows nothing about it, and the verdict is unknown.
 
 use crate::base::event::event_text::say;
 use crate::model::plan::Micros;
@@ -6,42 +9,82 @@ use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::scenario::failure::Mismatch;
 use crate::trials::scenario::format::ConditionTable;
-use crate::trials::scenario::player::{Player, StepError};
-use crate::trials::scenario::script::{Narration, Step};
+use crate::trials::scenario::narration::Narration;
+use crate::trials::scenario::player::{Player, StepError, seconds};
+use crate::trials::scenario::script::Step;
 
 pub(super) struct Always {
     line: usize,
     condition: ConditionTable,
     began: Micros,
+    /// Whether any poll has shown that the condition holds.
     was_seen: bool,
-    /// Since when no poll has shown the condition, and why.
-    hidden: Option<(Micros, Narration)>,
+    /// `None` if the latest poll has shown it.
+    gap: Option<Gap>,
+}
+
+/// The latest polls, none of which could show the condition.
+struct Gap {
+    since: Micros,
+    why: Narration,
+}
+
+/// What one poll shows of a condition.
+enum Sample {
+    Holds,
+    Hidden(Narration),
+    Broken(Box<Mismatch>),
 }
 
 impl Always {
-    /// Fails if no poll in the second half of its time has shown the condition.
-    pub(super) fn end(self, now: Micros) -> Result<(), StepError> {
-        match self.hidden {
-            Some((since, why)) if !self.was_seen || since < self.began.midpoint(now) => {
-                let start = Narration::new(|lang| {
-                    say!(
-                        lang,
-                        "the condition could not be observed:",
-                        "la condition n'a pas pu être observée :"
-                    )
-                });
-                let what = Narration::join(&[start, why], " ");
-                Err(StepError {
-                    line: Some(self.line),
-                    ..Mismatch::of_harness(what).unobserved().into()
-                })
+    /// Fails if the sample shows that the condition does not hold.
+    fn add(&mut self, sample: Sample, now: Micros) -> Result<(), StepError> {
+        match sample {
+            Sample::Holds => {
+                self.was_seen = true;
+                self.gap = None;
             }
-            _ => Ok(()),
+            Sample::Hidden(why) => {
+                self.gap.get_or_insert(Gap { since: now, why });
+            }
+            Sample::Broken(unmet) => {
+                let what = format!("the condition no longer holds: {}", unmet.what);
+                return Err(self.error(unmet.worded(what)));
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if no poll in the second half of its time has shown the condition.
+    fn end(&self, now: Micros) -> Result<(), StepError> {
+        let Some(gap) = &self.gap else {
+            return Ok(());
+        };
+        if self.was_seen && gap.since >= self.began.midpoint(now) {
+            return Ok(());
+        }
+
+        let start = Narration::new(|lang| {
+            say!(
+                lang,
+                "the condition could not be observed:",
+                "la condition n'a pas pu être observée :"
+            )
+        });
+        let why = Narration::join(&[start, gap.why.clone()], " ");
+        Err(self.error(Mismatch::of_harness(why).unobserved()))
+    }
+
+    fn error(&self, mismatch: Mismatch) -> StepError {
+        StepError {
+            line: Some(self.line),
+            ..mismatch.into()
         }
     }
 }
 
 impl<D: ClusterDriver> Player<'_, D> {
+    /// Begins to check a condition. If the step has a duration, this waits for its end, and describes the step.
     pub(super) async fn always(
         &mut self,
         condition: &ConditionTable,
@@ -53,18 +96,20 @@ impl<D: ClusterDriver> Player<'_, D> {
             condition: condition.clone(),
             began,
             was_seen: false,
-            hidden: None,
+            gap: None,
         });
         let Some(duration) = step.duration else {
             return Ok(None);
         };
+
         self.check_always().await?;
         self.wait_until(began + duration).await?;
+
         let always = self.always.pop().expect("this step added it");
         always.end(self.now())?;
         Ok(Some(format!(
             "the condition held for {} s",
-            duration as f64 / 1e6
+            seconds(duration)
         )))
     }
 
@@ -72,55 +117,54 @@ impl<D: ClusterDriver> Player<'_, D> {
         if self.always.is_empty() {
             return Ok(());
         }
+
         let observed = self.observe().await?;
         for index in 0..self.always.len() {
-            let why = self.why_hidden(&self.always[index], &observed).await?;
+            let sample = self.sample(&self.always[index].condition, &observed).await;
             let now = self.now();
-            let always = &mut self.always[index];
-            always.was_seen |= why.is_none();
-            let earlier = always.hidden.take();
-            always.hidden = why.map(|why| earlier.unwrap_or((now, why)));
+            self.always[index].add(sample, now)?;
         }
         Ok(())
     }
 
-    /// Returns `None` if the condition holds, and fails if it does not.
-    async fn why_hidden(
-        &self,
-        Always {
-            line, condition, ..
-        }: &Always,
-        observed: &ClusterObservation,
-    ) -> Result<Option<Narration>, StepError> {
-        let silent = self.silent_node(condition, observed);
-        let silence = silent.map(|node| {
-            Narration::new(|lang| {
+    /// Ends the conditions that last until the last step.
+    pub(super) fn end_always(&mut self) -> Result<(), StepError> {
+        let now = self.now();
+        self.always.drain(..).try_for_each(|always| always.end(now))
+    }
+
+    async fn sample(&self, condition: &ConditionTable, observed: &ClusterObservation) -> Sample {
+        if !self.excuses_late_status(condition, observed)
+            && let Some(unmet) = self.find_unmet(condition, observed).await
+        {
+            return if unmet.is_unobserved {
+                Sample::Hidden(Narration::new(|lang| unmet.summary(lang)))
+            } else {
+                Sample::Broken(Box::new(unmet))
+            };
+        }
+
+        match self.silent_node(condition, observed) {
+            Some(node) => Sample::Hidden(Narration::new(|lang| {
                 say!(
                     lang,
                     "{node} gives no status",
                     "{node} ne donne pas son statut"
                 )
-            })
-        });
-        // A leader whose status is late has not stopped leading, unless the term has risen.
+            })),
+            None => Sample::Holds,
+        }
+    }
+
+    /// In a check, a leader whose status is late has not stopped leading, unless the term has risen.
+    fn excuses_late_status(
+        &self,
+        condition: &ConditionTable,
+        observed: &ClusterObservation,
+    ) -> bool {
         let remembered = self.selectors.remembered_leader.as_ref();
         let is_same_term = remembered.is_some_and(|(_, term)| observed.term() <= *term);
-        if self.is_check && !observed.silent.is_empty() && condition.leads.is_some() && is_same_term
-        {
-            return Ok(silence);
-        }
-        match self.find_unmet(condition, observed).await {
-            None => Ok(silence),
-            Some(unmet) if unmet.is_unobserved => {
-                Ok(Some(Narration::new(|lang| unmet.summary(lang))))
-            }
-            Some(unmet) => {
-                let what = format!("the condition no longer holds: {}", unmet.what);
-                Err(StepError {
-                    line: Some(*line),
-                    ..unmet.worded(what).into()
-                })
-            }
-        }
+
+        self.is_check && condition.leads.is_some() && !observed.silent.is_empty() && is_same_term
     }
 }

@@ -1,7 +1,9 @@
 //! Decides when a check stops waiting for a node whose answers are wrong.
 //!
-//! The chapter's contract names the answers of a node without a leader, so any other answer counts at once. A user's
-//! routes may leave out a refusal, so there the wrong answers must last for some time.
+//! The store client of a user's program keeps the latest answer that the program's contract does not define, such as a
+//! 400 to a valid write. The contract of the course chapter names all answers of a node without a leader, so any other
+//! answer is wrong at once. A user's own routes may leave out a refusal. There such an answer is only *suspect*, and
+//! fails the step if the node gives no other kind of answer for some time.
 
 use crate::base::event::event_text::say;
 use crate::model::plan::Micros;
@@ -9,46 +11,104 @@ use crate::stores::{BadAnswer, Badness};
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::scenario::failure::{Concern, Mismatch};
+use crate::trials::scenario::narration::Narration;
 use crate::trials::scenario::player::{Player, StepError};
-use crate::trials::scenario::script::Narration;
+use crate::trials::scenario::script::Call;
 
-/// The first test of the routes waits equally long.
+/// How long suspect answers may last. The test of the routes, which precedes all checks, waits equally long.
 const SUSPECT_TIME: Micros = 3_000_000;
+/// While an election may be under way, they may last so many failovers longer.
+const ELECTION_FAILOVERS: Micros = 2;
+
+/// An unbroken series of suspect answers to one request.
+pub(super) struct Suspicion {
+    is_read: bool,
+    /// When the series began; `None` if there is none.
+    since: Option<Micros>,
+}
+
+impl Suspicion {
+    pub(super) fn of(call: &Call) -> Suspicion {
+        Suspicion {
+            is_read: call.is_read(),
+            since: None,
+        }
+    }
+
+    pub(super) fn of_read() -> Suspicion {
+        Suspicion {
+            is_read: true,
+            since: None,
+        }
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.since = None;
+    }
+
+    /// Adds a suspect answer, and returns how long the series has lasted.
+    fn extend_to(&mut self, now: Micros) -> Micros {
+        let since = *self.since.get_or_insert(now);
+        now.saturating_sub(since)
+    }
+}
 
 impl<D: ClusterDriver> Player<'_, D> {
-    /// Returns the latest bad answer of each store client, and forgets it. Only a check has such answers.
-    pub(super) fn take_bad_answers(&self) -> Vec<BadAnswer> {
-        let clients = self
-            .store_clients
-            .iter()
-            .flat_map(|it| [&it.client, &it.observer]);
-        Vec::from_iter(clients.filter_map(|client| client.take_bad_answer()))
+    /// Only a check has store clients, and so bad answers.
+    fn take_bad_answers(&self) -> Vec<BadAnswer> {
+        let Some(clients) = &self.store_clients else {
+            return Vec::new();
+        };
+
+        [&clients.client, &clients.observer]
+            .into_iter()
+            .filter_map(|client| client.take_bad_answer())
+            .collect()
+    }
+
+    /// Call this before a request, so that it is not blamed for the answer to an earlier one.
+    pub(super) fn forget_bad_answers(&self) {
+        self.take_bad_answers();
     }
 
     /// Concurrent clients get bad answers too, so the node and the key must fit.
     pub(super) fn take_bad_answer(&self, node: &str, key: &str) -> Option<BadAnswer> {
         let mut answers = self.take_bad_answers().into_iter();
-        answers.find(|it| it.node.as_str() == node && it.key.as_str() == key)
+        answers.find(|answer| answer.node.as_str() == node && answer.key.as_str() == key)
     }
 
-    /// Returns whether more waiting cannot help. `since` is when the suspect answers began.
+    /// Returns whether more waiting cannot help. Adds a suspect answer to `suspicion`.
     pub(super) fn is_definite(
         &self,
         answer: &BadAnswer,
-        since: &mut Option<Micros>,
+        suspicion: &mut Suspicion,
         observed: &ClusterObservation,
-        is_read: bool,
     ) -> bool {
-        if answer.badness != Badness::Suspect {
-            return answer.badness == Badness::Wrong;
+        match answer.badness {
+            Badness::Temporary => false,
+            Badness::Wrong => true,
+            Badness::Suspect => {
+                let lasted = suspicion.extend_to(self.driver.now());
+                lasted >= self.tolerated_time(suspicion, observed)
+            }
         }
-        let (now, run) = (self.driver.now(), &self.recorder.lock().run);
-        // The first test of the routes shows how writes are refused before the first election, but not how reads are.
-        let has_led =
-            observed.leader().is_some() || run.operations.iter().any(|it| it.is_acknowledged());
-        let may_elect = !run.faults.is_empty() || (is_read && !has_led);
-        let election = if may_elect { 2 * self.failover() } else { 0 };
-        now >= *since.get_or_insert(now) + SUSPECT_TIME + election
+    }
+
+    fn tolerated_time(&self, suspicion: &Suspicion, observed: &ClusterObservation) -> Micros {
+        let run = &self.recorder.lock().run;
+        let has_write = run
+            .operations
+            .iter()
+            .any(|operation| operation.is_acknowledged());
+        let has_had_leader = observed.leader().is_some() || has_write;
+
+        // The test of the routes shows how writes are refused before the first election, but not how reads are.
+        let may_await_election = !run.faults.is_empty() || (suspicion.is_read && !has_had_leader);
+        if may_await_election {
+            SUSPECT_TIME + ELECTION_FAILOVERS * self.failover()
+        } else {
+            SUSPECT_TIME
+        }
     }
 }
 
@@ -62,6 +122,7 @@ impl StepError {
                 "{call} sur {node} : {text}"
             )
         });
+
         StepError {
             is_final: answer.badness == Badness::Wrong,
             ..Mismatch::new(Concern::Answer, expected, seen).into()

@@ -1,4 +1,7 @@
-//! The steps that inject and heal faults.
+//! The steps that inject and heal faults, and kill and revive nodes.
+//!
+//! Each fault enters the record of the run with its start and its end. The player also keeps the faults that are still
+//! active, so that a later step can heal them by their label: the `name` that the file gives them.
 
 use std::time::{Duration, Instant};
 
@@ -6,6 +9,7 @@ use futures_util::future::try_join_all;
 
 use crate::base::rng::mix;
 use crate::base::task::join_few;
+use crate::base::text::join;
 use crate::base::types::NodeId;
 use crate::model::faults::target::Target;
 use crate::model::faults::{DiskDamage, Fault, LinkExtras, of_links};
@@ -24,9 +28,11 @@ const START_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A fault that a step injected and that is still active.
 pub(super) struct StepFault {
+    /// Its name in the file.
     label: Option<String>,
+    /// Its names in the cluster.
     names: Vec<String>,
-    /// In the time of the nodes.
+    /// When it expires, in the time of the nodes.
     ends: Option<Micros>,
     /// Index in the recorded faults.
     record: usize,
@@ -42,74 +48,68 @@ impl<D: ClusterDriver> Player<'_, D> {
         step: &Step,
         extras: &LinkExtras,
     ) -> Result<String, StepError> {
-        let targets: Vec<Target> = fault
-            .clone()
-            .targets_mut()
-            .into_iter()
-            .map(|it| it.clone())
-            .collect();
-        let observed = self.observe_for(&targets).await?;
+        let observed = self.observe_for(&targets_of(fault)).await?;
         let fault = self.selectors.resolve_fault(fault, &observed)?;
+
         let mut descriptions = Vec::new();
-        for node_fault in split_by_node(fault) {
-            let number = self.recorder.lock().run.faults.len() as u64;
-            let (seed, from) = (mix(self.seed ^ mix(number)), self.driver.now());
-            let ends = step.duration.map(|duration| self.now() + duration);
-            let injected = match self.driver.live() {
-                Some(live) => {
-                    live.inject_with(&node_fault, extras, seed, step.duration)
-                        .await?
-                }
-                None => self.driver.inject(&node_fault, seed, step.duration).await?,
-            };
-            let paused_node = match &node_fault {
-                Fault::Pause { .. } => node_fault.node_ids().pop(),
-                Fault::Client { .. }
-                | Fault::ClockSkew { .. }
-                | Fault::ClockJump { .. }
-                | Fault::SlowDisk { .. }
-                | Fault::FullDisk { .. }
-                | Fault::FailSync { .. }
-                | Fault::Kill { .. }
-                | Fault::CorruptTail { .. }
-                | of_links!() => None,
-            };
-            let record = self.begin_fault(node_fault, &injected.description, from);
-            descriptions.push(injected.description);
-            self.active_faults.push(StepFault {
-                label: step.name.clone(),
-                names: injected.names,
-                ends,
-                record,
-                paused_node,
-            });
+        for part in split_by_node(fault) {
+            descriptions.push(self.inject_resolved(part, step, extras).await?);
         }
         Ok(descriptions.join("; "))
     }
 
-    /// Takes over the fault of a trigger that has fired at `node`, so that later steps can heal it.
-    pub(super) fn adopt_fault(
+    async fn inject_resolved(
         &mut self,
-        label: &str,
-        names: Vec<String>,
-        state: &TriggerState,
-        node: &NodeId,
-    ) {
-        let is_known = self.active_faults.iter().any(|fault| fault.names == names);
-        let Some(fault) = state.trigger.fault.on(node).filter(|_| !is_known) else {
-            return;
+        fault: Fault,
+        step: &Step,
+        extras: &LinkExtras,
+    ) -> Result<String, StepError> {
+        let number = self.recorder.lock().run.faults.len() as u64;
+        let seed = mix(self.seed ^ mix(number));
+        let began = self.driver.now();
+        let ends = step.duration.map(|duration| self.now() + duration);
+
+        let injected = match self.driver.live() {
+            Some(live) => {
+                live.inject_with(&fault, extras, seed, step.duration)
+                    .await?
+            }
+            None => self.driver.inject(&fault, seed, step.duration).await?,
         };
-        let (now, lasts) = (self.driver.now(), fault.lasts());
-        let paused_node = matches!(fault, Fault::Pause { .. }).then(|| node.clone());
-        let record = self.begin_fault(fault, &state.to_string(), now);
-        let ends = state.trigger.for_ms.map(|time| self.now() + 1000 * time);
-        self.active_faults.extend(lasts.then(|| StepFault {
-            label: Some(label.to_owned()),
-            names,
+
+        let paused_node = paused_node(&fault);
+        let record = self.begin_fault(fault, &injected.description, began);
+        self.active_faults.push(StepFault {
+            label: step.name.clone(),
+            names: injected.names,
             ends,
             record,
             paused_node,
-        }));
+        });
+        Ok(injected.description)
+    }
+
+    /// Takes over the fault of a trigger that has fired at `node`, so that later steps can heal it.
+    pub(super) fn adopt_fault(&mut self, label: &str, state: &TriggerState, node: &NodeId) {
+        let names = state.injected.clone().unwrap_or_default();
+        if self.active_faults.iter().any(|fault| fault.names == names) {
+            return;
+        }
+        let Some(fault) = state.trigger.fault.on(node) else {
+            return;
+        };
+
+        let record = self.begin_fault(fault.clone(), &state.to_string(), self.driver.now());
+        if fault.lasts() {
+            let ends = state.trigger.for_ms.map(|time| self.now() + 1000 * time);
+            self.active_faults.push(StepFault {
+                label: Some(label.to_owned()),
+                names,
+                ends,
+                record,
+                paused_node: paused_node(&fault),
+            });
+        }
     }
 
     /// Returns the cluster's name of the active fault that the file calls `label`.
@@ -147,35 +147,32 @@ impl<D: ClusterDriver> Player<'_, D> {
         &mut self,
         matches: impl Fn(&StepFault) -> bool,
     ) -> Result<(), StepError> {
-        let faults = std::mem::take(&mut self.active_faults);
-        let (matching, others): (Vec<StepFault>, _) =
-            faults.into_iter().partition(|fault| matches(fault));
-        self.active_faults = others;
+        let matching = Vec::from_iter(self.active_faults.extract_if(.., |fault| matches(fault)));
+
         // Nodes that resume in one step should wake together.
         try_join_all(matching.iter().map(|fault| self.driver.heal(&fault.names))).await?;
+
         for fault in matching {
-            // A fault with a duration ended by itself, perhaps while the player was waiting for an
-            // operation.
-            let ends = fault.ends.filter(|_| self.time.pace == TimePace::Running);
-            let overdue = ends.map_or(0, |end| self.now().saturating_sub(end));
+            // A fault with a duration ended by itself, perhaps while the player was waiting for an operation.
+            let overdue = match fault.ends {
+                Some(end) if self.time.pace == TimePace::Running => self.now().saturating_sub(end),
+                _ => 0,
+            };
             self.end_fault(fault.record, self.driver.now().saturating_sub(overdue));
         }
         Ok(())
     }
 
-    pub(super) async fn resume(&mut self, nodes: &[Target]) -> Result<String, StepError> {
+    pub(super) async fn resume(&mut self, targets: &[Target]) -> Result<String, StepError> {
         let observed = self.observe().await?;
-        let nodes = self.selectors.resolve_all(nodes, &observed)?;
-        let names: Vec<String> = nodes.iter().map(NodeId::to_string).collect();
-        self.heal_matching(|fault| {
-            fault
-                .paused_node
-                .as_ref()
-                .is_some_and(|node| nodes.contains(node))
-        })
-        .await?;
-        let are = if names.len() == 1 { "is" } else { "are" };
-        Ok(format!("{} {are} resumed", names.join(", ")))
+        let nodes = self.selectors.resolve_all(targets, &observed)?;
+
+        let is_resumed = |node: &NodeId| nodes.contains(node);
+        self.heal_matching(|fault| fault.paused_node.as_ref().is_some_and(is_resumed))
+            .await?;
+
+        let verb = if nodes.len() == 1 { "is" } else { "are" };
+        Ok(format!("{} {verb} resumed", join(&nodes, ", ")))
     }
 
     pub(super) async fn heal(&mut self, name: Option<&str>) -> Result<String, StepError> {
@@ -213,9 +210,11 @@ impl<D: ClusterDriver> Player<'_, D> {
             DiskDamage::Wipe => "is killed and loses its disk",
             DiskDamage::TearTail => "is killed, and the end of its log is torn",
         };
+
         let mut descriptions = Vec::new();
         for node in nodes {
             self.driver.kill(&node, damage).await?;
+
             let description = format!("{node} {effect}");
             let now = self.driver.now();
             let nodes = vec![node.into()];
@@ -264,35 +263,62 @@ impl<D: ClusterDriver> Player<'_, D> {
         observed: &ClusterObservation,
         force_voter: bool,
     ) -> Result<String, StepError> {
-        let mut descriptions = Vec::new();
-        // The processes of one node may wait for those of another.
+        // The nodes start together, because the processes of one may wait for those of another.
         let starts = nodes
             .iter()
             .map(|node| self.driver.revive(node, force_voter));
         let results = join_few(starts).await;
         self.await_start(&nodes).await?;
+
+        let mut descriptions = Vec::new();
         for (node, result) in nodes.into_iter().zip(results) {
             result?;
-            let now = self.driver.now();
-            let count = self.recorder.lock().run.faults.len();
-            for number in 0..count {
-                let is_own = self.recorder.lock().run.faults[number].nodes == [node.clone()];
-                let is_pending = self
-                    .active_faults
-                    .iter()
-                    .any(|fault| fault.record == number);
-                if is_own && !is_pending {
-                    self.end_fault(number, now);
-                }
-            }
-            if !observed.up().any(|it| it.id == node) {
+            self.end_kills(&node);
+
+            let was_up = observed.up().any(|running| running.id == node);
+            if !was_up {
                 descriptions.push(format!("{node} is revived"));
             }
         }
+
         if descriptions.is_empty() {
             return Ok("no node was dead".to_owned());
         }
         Ok(descriptions.join("; "))
+    }
+
+    /// Records the end of the faults of a revived node. Those that are active, such as a partition, go on.
+    fn end_kills(&self, node: &NodeId) {
+        let now = self.driver.now();
+        let records = &mut self.recorder.lock().run.faults;
+
+        for (index, record) in records.iter_mut().enumerate() {
+            let is_active = self.active_faults.iter().any(|fault| fault.record == index);
+            if record.nodes == std::slice::from_ref(node) && !is_active {
+                record.until.get_or_insert(now);
+            }
+        }
+    }
+}
+
+fn targets_of(fault: &Fault) -> Vec<Target> {
+    let mut fault = fault.clone();
+    let targets = fault.targets_mut().into_iter();
+    targets.map(|target| target.clone()).collect()
+}
+
+fn paused_node(fault: &Fault) -> Option<NodeId> {
+    match fault {
+        Fault::Pause { .. } => fault.node_ids().pop(),
+        Fault::Client { .. }
+        | Fault::ClockSkew { .. }
+        | Fault::ClockJump { .. }
+        | Fault::SlowDisk { .. }
+        | Fault::FullDisk { .. }
+        | Fault::FailSync { .. }
+        | Fault::Kill { .. }
+        | Fault::CorruptTail { .. }
+        | of_links!() => None,
     }
 }
 

@@ -1,4 +1,7 @@
 //! How often a check polls, and whether the machine keeps up with it.
+//!
+//! The player and the proxy run in one process. If the player's sleeps end late, the proxy delivers messages late too,
+//! and a failure of the nodes may be that of the machine.
 
 use crate::model::plan::Micros;
 
@@ -6,6 +9,9 @@ pub(super) const POLL_INTERVAL: Micros = 15_000;
 const MAX_POLL_INTERVAL: Micros = 250_000;
 /// The proxy wakes several times for each message, so with more lag than this, heartbeats miss common timeouts.
 const MAX_MEAN_LAG: Micros = 25_000;
+const POLLS_PER_FAILOVER: Micros = 10;
+/// The pause between two observations is at least so many times as long as one of them.
+const PAUSE_PER_OBSERVATION: Micros = 3;
 
 #[derive(Default)]
 pub(super) struct Pace {
@@ -19,8 +25,8 @@ pub(super) struct Pace {
 impl Pace {
     /// Checks run side by side, so they poll more rarely if the nodes or the machine are slow.
     pub(super) fn interval(&self, failover: Micros) -> Micros {
-        (failover / 10)
-            .max(3 * self.observation)
+        (failover / POLLS_PER_FAILOVER)
+            .max(PAUSE_PER_OBSERVATION * self.observation)
             .clamp(POLL_INTERVAL, MAX_POLL_INTERVAL)
     }
 

@@ -3,8 +3,11 @@
 //! Correct nodes may evade that, for example because another one wins an election. So a step that does not go as
 //! written ends only the attempt, and never counts against the nodes. Only what clients saw, two leaders of one term,
 //! a crash, or a cluster that does not recover can do that.
+//!
+//! After each attempt the player judges the history, and lets the cluster recover. [`Tally`] decides whether another
+//! attempt follows, and what the schedule has achieved.
 
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 
 use crate::base::task;
 use crate::base::types::NodeId;
@@ -13,170 +16,189 @@ use crate::model::plan::Micros;
 use crate::trials::chaos::losses::Losses;
 use crate::trials::chaos::verdict::{Judge, Verdict};
 use crate::trials::harness::cluster_driver::ClusterDriver;
-use crate::trials::harness::cluster_observation::{Agreement, Liveness};
+use crate::trials::harness::cluster_observation::{Agreement, ClusterObservation, Liveness};
 use crate::trials::scenario::extras::{Script, Section, StepExtras};
 use crate::trials::scenario::findings::{PlayedSchedule, ScheduleOutcome};
 use crate::trials::scenario::format::ConditionTable;
 use crate::trials::scenario::plan;
+use crate::trials::scenario::player::error::FailedStep;
 use crate::trials::scenario::player::{Player, StepError};
 use crate::trials::scenario::script::{Step, StepAction};
 
-/// A step of a schedule waits for so many failovers, because the next attempt is cheaper than a long wait.
-const PATIENCE: Micros = 4;
-const MIN_PATIENCE: Micros = 2_000_000;
-/// One closed connection may come from a stall of the machine.
+/// A step of a schedule times out after so many failovers, because the next attempt is cheaper than a long wait.
+const TIMEOUT_FAILOVERS: Micros = 4;
+const MIN_TIMEOUT: Micros = 2_000_000;
+/// So many abandoned attempts show a habit of the nodes. A single one may come from a stall of the machine.
 const MIN_ABANDONED: usize = 2;
 
+const BUSY: &str = "the machine was too busy to run its steps in time";
+pub(super) const CLOSED: &str =
+    "the nodes had closed their connections before the held messages arrived";
+
 /// The attempt that is being played.
-#[derive(Clone, Copy)]
-pub(super) struct Attempt {
+#[derive(Default)]
+pub(super) struct ScheduleAttempt {
     /// Counts from 1 over all schedules of the run.
     number: usize,
+    /// A hold was released, and its receivers had closed their connections.
     pub(super) is_abandoned: bool,
+    /// The nodes that `bind` has given a name of their own. Later names prefer other nodes.
+    pub(super) named_alone: Vec<NodeId>,
+    pub(super) latest_observation: Option<ClusterObservation>,
+}
+
+/// The outcomes of the attempts of one schedule.
+#[derive(Default)]
+struct Tally {
+    completed: usize,
+    abandoned: usize,
+    /// What stopped the latest attempt that failed at a step.
+    last_miss: Option<String>,
+}
+
+impl Tally {
+    fn add(&mut self, outcome: ScheduleOutcome) {
+        match outcome {
+            ScheduleOutcome::CameAbout => self.completed += 1,
+            ScheduleOutcome::Abandoned => self.abandoned += 1,
+            ScheduleOutcome::Missed(why) => self.last_miss = Some(why),
+        }
+    }
+
+    /// Returns whether the schedule has come about often enough, or never will.
+    fn is_decided(&self, rounds: usize) -> bool {
+        self.completed == rounds || (self.completed == 0 && self.abandoned == MIN_ABANDONED)
+    }
+
+    fn outcome(self) -> ScheduleOutcome {
+        if self.completed > 0 {
+            ScheduleOutcome::CameAbout
+        } else if self.abandoned >= MIN_ABANDONED {
+            ScheduleOutcome::Abandoned
+        } else {
+            ScheduleOutcome::Missed(self.last_miss.unwrap_or_else(|| CLOSED.to_owned()))
+        }
+    }
 }
 
 impl<D: ClusterDriver> Player<'_, D> {
-    /// Returns whether the run should go on, which it need not once the promise is broken.
-    pub(super) async fn schedule(
+    /// Returns `Break` once the history violates the guarantee, because no later step can change the verdict.
+    pub(super) async fn play_schedule(
         &mut self,
         script: &Script,
         section: Section,
         steps: Range<usize>,
-    ) -> Result<bool, (usize, StepError)> {
-        let (mut rounds, mut abandoned, mut why, mut is_broken) = (0, 0, String::new(), false);
+    ) -> Result<ControlFlow<()>, FailedStep> {
+        let first_step = &script.steps[steps.start];
+        let mut tally = Tally::default();
+
         for _ in 0..section.attempts.max(section.rounds) {
-            let had_clients = !self.clients.is_empty();
-            match self.attempt(script, steps.clone()).await? {
-                ScheduleOutcome::CameAbout => rounds += 1,
-                ScheduleOutcome::Abandoned => abandoned += 1,
-                ScheduleOutcome::Missed(cause) => why = cause,
-            }
-            is_broken = self.has_broken_promise(script).await;
-            if is_broken {
+            let had_clients = self.workload.has_clients();
+            tally.add(self.play_attempt(script, steps.clone()).await?);
+
+            if self.has_broken_promise(script).await {
                 self.report(
-                    "the operations so far violate the guarantee, so the remaining steps are skipped",
+                    "the operations so far violate the guarantee, \
+                    so the remaining steps are skipped",
                 );
-                break;
+                self.record_schedule(section, first_step, tally);
+                return Ok(ControlFlow::Break(()));
             }
-            self.recover(script.steps[steps.start].timeout)
-                .await
-                .map_err(|error| (steps.end - 1, self.unless_overloaded(error)))?;
+
+            if let Err(error) = self.recover(first_step.timeout).await {
+                return Err(self.excuse_overload(error).at(steps.end - 1));
+            }
+            // Clients from before the schedule keep running, and those of the attempt end with it.
             if !had_clients {
-                self.stop_clients().await;
+                self.workload.stop_clients().await;
             }
-            if rounds == section.rounds || (rounds == 0 && abandoned == MIN_ABANDONED) {
+            if tally.is_decided(section.rounds) {
                 break;
             }
         }
-        let first = &script.steps[steps.start];
-        let played = PlayedSchedule {
-            line: first.line,
-            say: first.narration.clone(),
-            outcome: match (rounds, abandoned) {
-                (1.., _) => ScheduleOutcome::CameAbout,
-                _ if self.pace.is_overloaded() => ScheduleOutcome::Missed(BUSY.to_owned()),
-                (_, MIN_ABANDONED..) => ScheduleOutcome::Abandoned,
-                _ if why.is_empty() => ScheduleOutcome::Missed(CLOSED.to_owned()),
-                _ => ScheduleOutcome::Missed(why),
-            },
-        };
-        match self
-            .findings
-            .schedules
-            .last_mut()
-            .filter(|_| section.otherwise)
-        {
-            Some(earlier) if played.outcome == ScheduleOutcome::CameAbout => *earlier = played,
-            Some(earlier) => earlier.outcome = played.outcome.max(earlier.outcome.clone()),
-            None => self.findings.schedules.push(played),
-        }
-        Ok(!is_broken)
+
+        self.record_schedule(section, first_step, tally);
+        Ok(ControlFlow::Continue(()))
     }
 
-    async fn attempt(
+    fn record_schedule(&mut self, section: Section, first_step: &Step, tally: Tally) {
+        let mut outcome = tally.outcome();
+        if outcome != ScheduleOutcome::CameAbout && self.pace.is_overloaded() {
+            outcome = ScheduleOutcome::Missed(BUSY.to_owned());
+        }
+
+        let played = PlayedSchedule {
+            line: first_step.line,
+            say: first_step.narration.clone(),
+            outcome,
+        };
+        if section.otherwise {
+            self.findings.add_fallback(played);
+        } else {
+            self.findings.schedules.push(played);
+        }
+    }
+
+    /// Plays the steps once. Fails only with an error that counts against the nodes.
+    async fn play_attempt(
         &mut self,
         script: &Script,
         steps: Range<usize>,
-    ) -> Result<ScheduleOutcome, (usize, StepError)> {
+    ) -> Result<ScheduleOutcome, FailedStep> {
         self.attempts += 1;
-        self.attempt = Some(Attempt {
+        self.attempt = Some(ScheduleAttempt {
             number: self.attempts,
-            is_abandoned: false,
+            ..ScheduleAttempt::default()
         });
-        self.selectors.named_alone.clear();
-        let (lasting, mut stopped) = (self.always.len(), None);
-        for position in steps.clone() {
-            if let Err(error) = self
-                .step(&script.steps[position], &script.extras[position])
-                .await
-            {
-                stopped = Some((position, error));
-                break;
+
+        let earlier_conditions = self.always.len();
+        let mut played = self.play_steps(script, steps.clone()).await;
+        self.always.truncate(earlier_conditions);
+        if played.is_ok() {
+            let fired = self.check_triggers().await;
+            played = fired.map_err(|error| error.at(steps.end - 1));
+        }
+
+        let attempt = self.attempt.take().expect("no step ends the attempt");
+        match played {
+            Ok(()) if attempt.is_abandoned => Ok(ScheduleOutcome::Abandoned),
+            Ok(()) => Ok(ScheduleOutcome::CameAbout),
+            Err(failed) if failed.error.is_final => Err(failed),
+            Err(failed) => {
+                let why = format!(
+                    "line {}: {}",
+                    failed.line(script),
+                    failed.error.mismatch.what
+                );
+                self.report(&format!("{why}; this attempt ends"));
+                Ok(ScheduleOutcome::Missed(why))
             }
         }
-        self.always.truncate(lasting);
-        if stopped.is_none() {
-            let unfired = self.check_triggers().await.err();
-            stopped = unfired.map(|error| (steps.end - 1, error));
-        }
-        let is_abandoned = self
-            .attempt
-            .take()
-            .is_some_and(|attempt| attempt.is_abandoned);
-        let Some((position, error)) = stopped else {
-            return Ok(match is_abandoned {
-                true => ScheduleOutcome::Abandoned,
-                false => ScheduleOutcome::CameAbout,
-            });
-        };
-        if error.is_final {
-            return Err((position, error));
-        }
-        let why = format!(
-            "line {}: {}",
-            error.line.unwrap_or(script.steps[position].line),
-            error.mismatch.what
-        );
-        self.report(&format!("{why}; this attempt ends"));
-        Ok(ScheduleOutcome::Missed(why))
     }
 
     /// Shortens the waits of a step, and gives each attempt keys of its own, so that it hides no earlier loss.
     pub(super) fn adapt_to_attempt(&self, step: &mut Step, extras: &mut StepExtras) {
-        let Some(Attempt { number, .. }) = self.attempt else {
+        let Some(attempt) = &self.attempt else {
             return;
         };
-        let patience = MIN_PATIENCE.max(PATIENCE * self.failover());
+
+        let timeout = MIN_TIMEOUT.max(TIMEOUT_FAILOVERS * self.failover());
         step.timeout = if extras.has_within {
-            patience.max(step.timeout)
+            timeout.max(step.timeout)
         } else {
-            patience
+            timeout
         };
-        if number == 1 {
-            return;
+
+        if attempt.number > 1 {
+            append_to_keys(step, extras, &format!("-{}", attempt.number));
         }
-        let mut keys: Vec<&mut String> = step
-            .after
-            .iter_mut()
-            .filter_map(ConditionTable::key_mut)
-            .collect();
-        keys.extend(extras.trigger.iter_mut().flat_map(|it| &mut it.key));
-        keys.extend(extras.clients.iter_mut().flat_map(|it| &mut it.keys));
-        match &mut step.action {
-            StepAction::Operation(it) => {
-                it.key = Key::new(&format!("{}-{number}", it.key.as_str()))
-            }
-            StepAction::Eventually(it) | StepAction::Always(it) => keys.extend(it.key_mut()),
-            _ => {}
-        }
-        keys.into_iter()
-            .for_each(|key| *key += &format!("-{number}"));
     }
 
     /// Heals all faults, revives all nodes, and waits until they follow one leader.
     async fn recover(&mut self, within: Micros) -> Result<(), StepError> {
         self.heal_all().await?;
         self.triggers.clear();
+
         let observed = self.observe().await?;
         let dead = observed
             .nodes
@@ -186,24 +208,88 @@ impl<D: ClusterDriver> Player<'_, D> {
         if !dead.is_empty() {
             self.revive_nodes(dead, &observed, false).await?;
         }
+
         let recovered = ConditionTable {
             settled: observed.agreement != Agreement::Nothing,
             up: Some(observed.nodes.len()),
             ..ConditionTable::default()
         };
-        self.wait_for(&recovered, within).await.map(drop)
+        self.wait_for(&recovered, within).await?;
+        Ok(())
     }
 
     /// Judges the operations so far. Those that still run count as unknown, so later events cannot undo a violation.
     async fn has_broken_promise(&self, script: &Script) -> bool {
-        let (plan, store) = (plan(script, self.seed), self.driver.store().cloned());
+        let plan = plan(script, self.seed);
+        let store = self.driver.store().cloned();
         let run = self.recorder.lock().run.clone();
+
         let judge =
             move || Judge::new(&plan, store.as_ref()).observations(&run, &Losses::default());
         matches!(task::run_blocking(judge).await, Ok(Verdict::Broken(_)))
     }
 }
 
-const BUSY: &str = "the machine was too busy to run its steps in time";
-pub(super) const CLOSED: &str =
-    "the nodes had closed their connections before the held messages arrived";
+/// Appends `suffix` to the keys of a step's operation, `after`, `eventually`, `always`, trigger and clients.
+fn append_to_keys(step: &mut Step, extras: &mut StepExtras, suffix: &str) {
+    let mut keys: Vec<&mut String> = Vec::new();
+    keys.extend(step.after.as_mut().and_then(ConditionTable::key_mut));
+    keys.extend(
+        extras
+            .trigger
+            .iter_mut()
+            .flat_map(|trigger| &mut trigger.key),
+    );
+    keys.extend(
+        extras
+            .clients
+            .iter_mut()
+            .flat_map(|clients| &mut clients.keys),
+    );
+
+    match &mut step.action {
+        StepAction::Operation(operation) => {
+            operation.key = Key::new(&format!("{}{suffix}", operation.key.as_str()));
+        }
+        StepAction::Eventually(condition) | StepAction::Always(condition) => {
+            keys.extend(condition.key_mut());
+        }
+        _ => {}
+    }
+
+    for key in keys {
+        key.push_str(suffix);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ScheduleOutcome::{Abandoned, CameAbout};
+    use super::*;
+
+    #[test]
+    fn schedule_of_two_rounds_is_decided_by_two_completed_or_two_abandoned_attempts() {
+        let missed = |why: &str| ScheduleOutcome::Missed(why.to_owned());
+
+        for (attempts, is_decided, expected) in [
+            (vec![CameAbout, missed("a")], false, CameAbout),
+            (vec![CameAbout, CameAbout], true, CameAbout),
+            (vec![CameAbout, Abandoned, Abandoned], false, CameAbout),
+            (vec![Abandoned, missed("a"), Abandoned], true, Abandoned),
+            (
+                vec![missed("a"), missed("b"), Abandoned],
+                false,
+                missed("b"),
+            ),
+            (vec![Abandoned], false, missed(CLOSED)),
+        ] {
+            let mut tally = Tally::default();
+            for outcome in attempts.clone() {
+                tally.add(outcome);
+            }
+
+            assert_eq!(tally.is_decided(2), is_decided, "{attempts:?}");
+            assert_eq!(tally.outcome(), expected, "{attempts:?}");
+        }
+    }
+}

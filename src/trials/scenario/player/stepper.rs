@@ -3,19 +3,19 @@
 
 use std::sync::Arc;
 
-use super::Player;
-use super::operations::matches_expected;
 use crate::client::control::ControlClient;
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::faults::target::Target;
 use crate::model::plan::Micros;
 use crate::model::wire::time::TimePace;
-use crate::trials::harness::cluster_driver::{ClusterDriver, OperationResult};
+use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::live::LiveDriver;
 use crate::trials::scenario::connect_as;
 use crate::trials::scenario::extras::Script;
 use crate::trials::scenario::failure::Mismatch;
+use crate::trials::scenario::player::Player;
+use crate::trials::scenario::player::operations::Reply;
 use crate::trials::scenario::question::{Choice, Question};
 use crate::trials::scenario::script::StepAction;
 use crate::trials::scenario::selectors::OLD_LEADER;
@@ -27,13 +27,6 @@ const MAX_OBSERVATIONS: u32 = 3;
 pub(crate) struct Stepper<'s> {
     script: &'s Script,
     player: Player<'static, LiveDriver>,
-}
-
-/// The answer to an operation.
-#[derive(Debug, Clone)]
-pub(crate) struct Reply {
-    pub(crate) node: String,
-    pub(crate) result: OperationResult,
 }
 
 pub(crate) struct PlayedStep {
@@ -68,7 +61,10 @@ impl<'s> Stepper<'s> {
         step.timeout = step.timeout.min(limit);
 
         self.player.action_began = self.player.now();
-        let played = self.player.step(&step, &self.script.extras[position]).await;
+        let played = self
+            .player
+            .play_step(&step, &self.script.extras[position])
+            .await;
         let report = self.player.steps.pop();
 
         if played.is_err() {
@@ -151,16 +147,10 @@ impl<'s> Stepper<'s> {
         reply: Option<&Reply>,
         observed: &ClusterObservation,
     ) -> bool {
-        if let Some(expected) = &choice.reply {
-            let is_match = |reply: &Reply| {
-                expected
-                    .0
-                    .iter()
-                    .any(|one| matches_expected(one, &reply.result))
-            };
-            if !reply.is_some_and(is_match) {
-                return false;
-            }
+        if let Some(expected) = &choice.reply
+            && !reply.is_some_and(|reply| reply.is_one_of(&expected.0))
+        {
+            return false;
         }
 
         match &choice.state {

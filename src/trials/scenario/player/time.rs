@@ -21,15 +21,18 @@ use crate::trials::harness::observer::describe_error;
 use crate::trials::scenario::player::{Player, StepError};
 use crate::trials::scenario::time::TimeAction;
 
-/// How far a stopped time moves between two looks at the nodes.
+/// How far a stopped time moves between two polls.
 pub(super) const STRIDE: Micros = 50_000;
-/// The first strides of a request are as short as the way of a message.
+/// The first strides of a request are as short as the latency of a message.
 const SHORT_STRIDE: Micros = 10_000;
+/// Later strides are the time that the request has waited, divided by this.
+const STRIDE_DIVISOR: Micros = 10;
 /// The real time that an answer gets before each stride.
 const ANSWER_TIME: Duration = Duration::from_millis(2);
 
-/// In the simulator, a step looks for a change in these intervals, and for so many election timeouts.
+/// In the simulator, `time = "step"` polls for a change at this interval.
 const SIMULATED_STRIDE: Micros = 100;
+/// It gives up after so many election timeouts.
 const HORIZON: u32 = 10;
 
 #[derive(Default)]
@@ -48,9 +51,11 @@ pub(super) struct PlayerTime {
 /// What the clocks showed at the latest answer of the cluster.
 #[derive(Default, Clone, Copy)]
 struct Reading {
+    /// What [`Player::now`] returned.
     player: Micros,
+    /// The clock of the driver, which never stops on a live cluster.
     driver: Micros,
-    /// `None` while the time runs.
+    /// The virtual clock of the cluster; `None` while the time runs.
     cluster: Option<Micros>,
 }
 
@@ -89,7 +94,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         Ok(())
     }
 
-    /// Returns `None` if nobody can stop the time of this cluster.
+    /// Returns `None` if the time of this cluster cannot be stopped.
     pub(super) async fn time_state(&self) -> Option<TimeState> {
         let live = self.driver.live().filter(|live| live.store().is_none())?;
         live.observer.control.time().await.ok()
@@ -102,7 +107,9 @@ impl<D: ClusterDriver> Player<'_, D> {
         }
 
         let before = std::mem::replace(&mut self.time.pace, pace);
-        self.time.known_stops += u64::from(before == TimePace::Running && pace != before);
+        if before == TimePace::Running && pace != TimePace::Running {
+            self.time.known_stops += 1;
+        }
 
         let request = match pace {
             TimePace::Running => TimeRequest::Run,
@@ -113,7 +120,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         self.request_time(request).await
     }
 
-    /// Lets the time run at the end of a scenario. Fails if somebody else has stopped it meanwhile.
+    /// Lets the time run at the end of a scenario. Fails if another program has stopped it meanwhile.
     pub(super) async fn end_time(&mut self) -> Result<(), StepError> {
         let Some(state) = self.time_state().await else {
             return Ok(());
@@ -147,11 +154,11 @@ impl<D: ClusterDriver> Player<'_, D> {
     pub(super) fn needs_messages(&self, kind: &OperationKind) -> bool {
         match kind {
             OperationKind::Read(level) => *level == Consistency::Linearizable,
-            OperationKind::Put(..) | OperationKind::Delete => self.awaits_copies(),
+            OperationKind::Put(..) | OperationKind::Delete => self.awaits_replication(),
         }
     }
 
-    pub(super) fn awaits_copies(&self) -> bool {
+    pub(super) fn awaits_replication(&self) -> bool {
         self.setup.mode.replication != Replication::Async
     }
 
@@ -172,7 +179,7 @@ impl<D: ClusterDriver> Player<'_, D> {
                 return answer;
             }
 
-            let stride = ((self.now() - began) / 10).clamp(SHORT_STRIDE, STRIDE);
+            let stride = ((self.now() - began) / STRIDE_DIVISOR).clamp(SHORT_STRIDE, STRIDE);
             if self.let_time_pass(stride).await.is_err() {
                 // The cluster is gone, and the request will say so.
                 return answer.await;
@@ -217,7 +224,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         let end = self.now() + (self.setup.election_timeout * HORIZON).as_micros() as Micros;
         let before = self.observe().await?;
         while self.now() < end && self.observe().await? == before {
-            self.poll(SIMULATED_STRIDE).await?;
+            self.poll_within(SIMULATED_STRIDE).await?;
         }
         Ok(())
     }

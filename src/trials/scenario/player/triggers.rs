@@ -1,21 +1,27 @@
 //! The steps that arm a trigger, wait for a trigger or a hold, and end a hold.
+//!
+//! A *trigger* injects a fault at a certain request or term. A *hold* keeps messages in flight until a step releases it.
+//! Both live in the cluster, so the player polls the control API for their state. A step refers to them by a label: the
+//! `name` that the file gives them.
 
+use crate::base::types::NodeId;
 use crate::client::control::ControlClient;
 use crate::model::faults::target::targets;
 use crate::model::plan::Micros;
 use crate::model::wire::faults::HoldState;
-use crate::model::wire::triggers::{OF_CANDIDATE, OF_LEADER, TriggerState};
+use crate::model::wire::triggers::{ClientRequest, OF_CANDIDATE, OF_LEADER, TriggerState};
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::observer::describe_error;
 use crate::trials::scenario::extras::{AwaitTable, TriggerTable};
+use crate::trials::scenario::findings::Candidates;
 use crate::trials::scenario::player::schedules::CLOSED;
-use crate::trials::scenario::player::{Player, StepError};
+use crate::trials::scenario::player::{Player, StepError, seconds};
 use crate::trials::scenario::script::Step;
 
 /// The next step should follow an event before a node gives up on its request.
 const EVENT_INTERVAL: Micros = 3_000;
-/// So many of these looks pass before the player also looks at the nodes.
-const LOOKS_PER_POLL: usize = 20;
+/// After so many queries the player also observes the nodes, which takes much longer.
+const QUERIES_PER_POLL: usize = 20;
 
 pub(super) struct ArmedTrigger {
     line: usize,
@@ -41,6 +47,7 @@ impl<D: ClusterDriver> Player<'_, D> {
                 *names = targets(&self.resolve(names).await?);
             }
         }
+
         let armed = self
             .control()?
             .arm(&trigger)
@@ -54,116 +61,126 @@ impl<D: ClusterDriver> Player<'_, D> {
         Ok(armed.what)
     }
 
-    /// Calls `look` until it finds something.
+    /// Calls `query` until it finds something. `expected` names that for errors.
     async fn await_event<T>(
         &mut self,
-        what: &str,
+        expected: &str,
         within: Micros,
-        look: impl AsyncFn(&ControlClient) -> Result<Option<T>, String>,
+        query: impl AsyncFn(&ControlClient) -> Result<Option<T>, String>,
     ) -> Result<T, StepError> {
-        let (control, end) = (self.control()?, self.driver.now() + within);
-        let old_term = self.led_term;
+        let control = self.control()?;
+        let deadline = self.driver.now() + within;
+        let led_before = self.leadership.led_term;
+
         for count in 1.. {
-            if let Some(found) = look(&control).await? {
+            if let Some(found) = query(&control).await? {
                 return Ok(found);
             }
-            if self.attempt.is_some() && self.led_term > old_term {
-                return Err(format!("{what}, but a node has won an election meanwhile").into());
+            if self.attempt.is_some() && self.leadership.led_term > led_before {
+                return Err(format!("{expected}, but a node has won an election meanwhile").into());
             }
-            if self.driver.now() >= end {
+            if self.driver.now() >= deadline {
                 break;
             }
+
             self.driver.advance(EVENT_INTERVAL).await;
-            if count % LOOKS_PER_POLL == 0 {
-                self.poll(1).await?;
+            if count % QUERIES_PER_POLL == 0 {
+                self.poll_within(0).await?;
                 self.observe().await?;
             }
         }
-        let why = format!("not within {} s: {what}", within as f64 / 1e6);
+
+        let why = format!("not within {} s: {expected}", seconds(within));
         Err(StepError::unobserved(why))
     }
 
-    /// Waits until a trigger has fired, or a hold has caught a message.
+    /// Carries out `await`: waits until a trigger has fired, or a hold has caught a message.
     pub(super) async fn await_named(
         &mut self,
         table: &AwaitTable,
         within: Micros,
     ) -> Result<(), StepError> {
         let label = &table.name;
-        let Some(armed) = self
-            .triggers
-            .iter()
-            .rfind(|it| it.label.as_ref() == Some(label))
-        else {
-            let what = format!("expected {label} to catch a message");
+        let has_label = |armed: &&ArmedTrigger| armed.label.as_ref() == Some(label);
+        let Some(armed) = self.triggers.iter().rfind(has_label) else {
             let name = self.fault_name(label)?;
-            return self
-                .await_hold(&name, &what, within, |hold| hold.waiting > 0)
-                .await
-                .map(drop);
+            let expected = format!("expected {label} to catch a message");
+            self.await_hold(&name, &expected, within, |hold| hold.waiting > 0)
+                .await?;
+            return Ok(());
         };
+
         let name = armed.name.clone();
-        let look = async |control: &ControlClient| {
-            let mut all = control
-                .triggers()
-                .await
-                .map_err(describe_error)?
-                .into_iter();
-            match all.find(|state| state.name == name) {
+        let node = self.await_trigger(&name, label, within).await?;
+        if let Some(allowed) = &table.node
+            && !self.resolve(&allowed.0).await?.contains(&node)
+        {
+            return Err(format!("the trigger {label} fired at another node, {node}").into());
+        }
+        Ok(())
+    }
+
+    /// Returns the node at which the trigger has fired. From then on, `label` names that node and the injected fault.
+    async fn await_trigger(
+        &mut self,
+        name: &str,
+        label: &str,
+        within: Micros,
+    ) -> Result<NodeId, StepError> {
+        let query = async |control: &ControlClient| {
+            let states = control.triggers().await.map_err(describe_error)?;
+            match states.into_iter().find(|state| state.name == name) {
                 None => Err(format!("healing has removed the trigger {label}")),
                 Some(state) if state.error.is_some() => Err(state.to_string()),
-                Some(state) => Ok(state.injected.is_some().then_some(state)),
+                Some(state) if state.injected.is_some() => Ok(Some(state)),
+                Some(_) => Ok(None),
             }
         };
-        let state = self
-            .await_event(
-                &format!("expected the trigger {label} to fire"),
-                within,
-                look,
-            )
-            .await?;
+        let expected = format!("expected the trigger {label} to fire");
+        let state: TriggerState = self.await_event(&expected, within, query).await?;
         self.report(&state.to_string());
-        let TriggerState {
-            fired, injected, ..
-        } = &state;
-        let node = fired
-            .as_ref()
-            .map(|event| event.node.clone())
-            .ok_or_else(|| state.to_string())?;
-        self.adopt_fault(label, injected.clone().unwrap_or_default(), &state, &node);
+
+        let event = state.fired.as_ref().ok_or_else(|| state.to_string())?;
+        self.adopt_fault(label, &state, &event.node);
         self.selectors
             .bound
-            .insert(label.clone(), vec![node.clone()]);
-        match fired.as_ref().and_then(|event| event.term) {
-            Some(OF_CANDIDATE) => self.findings.shows_candidates = Some(true),
+            .insert(label.to_owned(), vec![event.node.clone()]);
+
+        self.check_fired_in_time(label, event)?;
+        Ok(event.node.clone())
+    }
+
+    /// A node without terms shows a new term only by its role. If the trigger first sees it as the leader, the election
+    /// that a schedule wanted to interrupt is over.
+    fn check_fired_in_time(&mut self, label: &str, event: &ClientRequest) -> Result<(), StepError> {
+        match event.term {
+            Some(OF_CANDIDATE) => self.findings.candidates = Candidates::Seen,
             Some(OF_LEADER) if self.attempt.is_some() => {
-                self.findings.shows_candidates.get_or_insert(false);
-                return Err(format!("{node} had already won when {label} fired").into());
+                if self.findings.candidates == Candidates::Untested {
+                    self.findings.candidates = Candidates::NeverSeen;
+                }
+                return Err(format!("{} had already won when {label} fired", event.node).into());
             }
             _ => {}
         }
-        match &table.node {
-            Some(names) if !self.resolve(&names.0).await?.contains(&node) => {
-                Err(format!("the trigger {label} fired at another node, {node}").into())
-            }
-            _ => Ok(()),
-        }
+        Ok(())
     }
 
     async fn await_hold(
         &mut self,
         name: &str,
-        what: &str,
+        expected: &str,
         within: Micros,
         is_ready: fn(&HoldState) -> bool,
     ) -> Result<HoldState, StepError> {
-        self.await_event(what, within, async |control| {
+        self.await_event(expected, within, async |control| {
             let mut holds = control.holds().await.map_err(describe_error)?.into_iter();
             Ok(holds.find(|hold| hold.name == name && is_ready(hold)))
         })
         .await
     }
 
+    /// Lets later messages through a hold, which keeps those that it has caught.
     pub(super) async fn let_pass(&mut self, label: &str) -> Result<String, StepError> {
         let hold = self.control()?.let_pass(&self.fault_name(label)?).await;
         let waiting = hold.map_err(describe_error)?.waiting;
@@ -180,23 +197,25 @@ impl<D: ClusterDriver> Player<'_, D> {
     ) -> Result<String, StepError> {
         let name = self.fault_name(label)?;
         self.heal(Some(label)).await?;
-        let what = format!("expected the messages of {label} to arrive");
+
+        let expected = format!("expected the messages of {label} to arrive");
         let hold = self
-            .await_hold(&name, &what, within, |hold| hold.waiting == 0)
+            .await_hold(&name, &expected, within, |hold| hold.waiting == 0)
             .await?;
-        let is_abandoned = hold.delivered == 0 && hold.abandoned > 0;
-        match &mut self.attempt {
-            // The attempt goes on, because nodes may send their real answers as requests.
-            Some(attempt) if is_abandoned => {
-                attempt.is_abandoned = true;
-                Ok(format!("{label}: {CLOSED}"))
-            }
-            _ if hold.delivered > 0 => Ok(format!("{label} delivers {}", hold.delivered)),
-            _ => {
-                let why = format!("no message of {label} reached a node");
-                Err(StepError::unobserved(why))
-            }
+        if hold.delivered > 0 {
+            return Ok(format!("{label} delivers {}", hold.delivered));
         }
+
+        // The attempt goes on, because nodes may send their real answers as requests.
+        if hold.abandoned > 0
+            && let Some(attempt) = &mut self.attempt
+        {
+            attempt.is_abandoned = true;
+            return Ok(format!("{label}: {CLOSED}"));
+        }
+
+        let why = format!("no message of {label} reached a node");
+        Err(StepError::unobserved(why))
     }
 
     /// Fails if a trigger still waits or has failed, because the run then lacked a fault that the file names.
@@ -204,6 +223,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         if self.triggers.is_empty() {
             return Ok(());
         }
+
         for state in self.control()?.triggers().await.map_err(describe_error)? {
             let what = match (&state.fired, &state.error) {
                 (None, _) => format!("no request fired the trigger: {}", state.what),

@@ -1,0 +1,155 @@
+//! Checks: scenarios that grade a student's node. `manual/student.md` states their contracts.
+//!
+//! A check is a scenario file with a table `[check]`. [`play_check`] plays it, and `verdict` decides what it has shown.
+
+mod verdict;
+
+use serde::{Deserialize, Serialize};
+use tokio_util::sync::CancellationToken;
+
+pub(crate) use verdict::CheckVerdict;
+
+use crate::base::event::event_text::Lang;
+use crate::base::task;
+use crate::client::control::ControlClient;
+use crate::stores::StoreClients;
+use crate::trials::chaos::reach::store_after;
+use crate::trials::chaos::replication::find_doubt;
+use crate::trials::harness::observer::describe_error;
+use crate::trials::scenario::check::verdict::Evidence;
+use crate::trials::scenario::extras::Script;
+use crate::trials::scenario::findings::{Candidates, PlayedSchedule};
+use crate::trials::scenario::narration::Narration;
+use crate::trials::scenario::verdict::{
+    ScenarioOutcome, judge_for, judge_on_store, shows_replication,
+};
+use crate::trials::scenario::{LogFn, PlayedScenario, plan, play_with_clients};
+
+/// Each level includes those before it.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum,
+)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Level {
+    Chapter,
+    Votes,
+    Raft,
+}
+
+/// `[check]`, which `ScenarioSource::check` returns.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub(crate) struct CheckTable {
+    pub(crate) id: String,
+    pub(crate) level: Level,
+    /// The checks on which this one rests. Each has a cluster of its own, so they can run at the same time.
+    #[serde(default)]
+    pub(crate) needs: Vec<String>,
+    pub(crate) title: String,
+    pub(crate) title_fr: Option<String>,
+    /// What a failure usually means, unless its step has a hint.
+    pub(crate) hint: Option<String>,
+    pub(crate) hint_fr: Option<String>,
+    /// One schedule of each shape of the hunt follows the steps.
+    #[serde(default)]
+    pub(crate) hunt: bool,
+    /// With a user's routes, the check is played without its `http` steps, and not skipped.
+    #[serde(default)]
+    pub(crate) http_is_optional: bool,
+    /// A correct Raft may fail the check. With a user's routes, that counts only if the user asks for this check alone.
+    #[serde(default)]
+    pub(crate) beyond_raft: bool,
+    /// What the check can do without, if a user's routes lack it.
+    #[serde(default)]
+    pub(crate) optional: Vec<Feature>,
+    /// The check runs only if a user's routes rule out the one with this id.
+    pub(crate) instead_of: Option<String>,
+    /// The check is skipped if a Compose file has fewer nodes.
+    #[serde(default)]
+    pub(crate) min_nodes: usize,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Feature {
+    /// Without them, a new claim to lead counts as a new term, and `one-leader-per-term` demands nothing.
+    Terms,
+    /// Without it, the operations on deleted keys are left out.
+    Delete,
+    /// Without them, a condition on a key waits for the copies, and then reads at the leader.
+    FollowerReads,
+}
+
+impl CheckTable {
+    pub(super) fn hint(&self) -> Option<Narration> {
+        Narration::of(&self.hint, &self.hint_fr)
+    }
+}
+
+pub(crate) struct PlayedCheck {
+    pub(crate) verdict: CheckVerdict,
+    /// A failure may come from connections that opened during a cut.
+    pub(crate) is_doubted: bool,
+    pub(crate) schedules: Vec<PlayedSchedule>,
+    /// The nodes report no terms, and showed each election only when it was won.
+    pub(crate) lacks_candidates: bool,
+    /// This and `outcome` serve the page of the run.
+    pub(crate) played: PlayedScenario,
+    pub(crate) outcome: ScenarioOutcome,
+}
+
+/// Plays and judges a check, from `ScenarioSource::for_store`, on a new cluster that need not have a leader yet.
+pub(crate) async fn play_check(
+    script: &Script,
+    control: ControlClient,
+    clients: Option<StoreClients>,
+    seed: u64,
+    lang: Lang,
+    log: LogFn<'_>,
+    stop: &CancellationToken,
+) -> Result<PlayedCheck, String> {
+    let (played, findings) =
+        play_with_clients(script, control.clone(), clients, seed, log, stop).await?;
+    let store = store_after(&control, &played.run, lang)
+        .await
+        .map_err(describe_error)?;
+    let store = store.ok_or("a check needs nodes that run as processes")?;
+
+    // A long search must not hold up the checks that run beside this one.
+    let scenario = script.scenario.clone();
+    let judging = task::run_blocking(move || {
+        let (outcome, _) = judge_on_store(&scenario, &plan(&scenario, seed), &played, &store);
+        (played, outcome, store)
+    });
+    let (played, mut outcome, store) = judging.await.map_err(|error| error.to_string())?;
+
+    let plan = plan(script, seed);
+    let judge = judge_for(&plan, &store);
+    let is_doubted = outcome.weigh_openings(script, &judge, &played.run, &findings);
+
+    let evidence = Evidence {
+        script,
+        played: &played,
+        outcome: &outcome,
+        findings: &findings,
+        store: &store,
+    };
+    let mut verdict = evidence.verdict(lang);
+
+    // Nodes that only share a folder would pass without any replication.
+    if matches!(verdict, CheckVerdict::Passed)
+        && shows_replication(script, &played)
+        && let Some(doubt) = find_doubt(&control, &store, &played.run).await
+    {
+        verdict = CheckVerdict::Unknown(doubt.describe(lang));
+    }
+
+    Ok(PlayedCheck {
+        verdict,
+        is_doubted,
+        lacks_candidates: findings.candidates == Candidates::NeverSeen && !script.is_hunt(),
+        schedules: findings.schedules,
+        played,
+        outcome,
+    })
+}

@@ -1,0 +1,252 @@
+//! Observes the nodes, and evaluates targets and conditions on an observation.
+//!
+//! Each observation also updates what the player knows about leaders. So any step can fail because a term has a second
+//! leader, or because the program of a check has crashed.
+//!
+//! A *silent* node runs but gives no status. A condition that depends on it is then unobserved: neither true nor false.
+
+use crate::base::event::event_text::say;
+use crate::base::types::{NodeId, Term};
+use crate::model::faults::target::Target;
+use crate::trials::harness::cluster_driver::ClusterDriver;
+use crate::trials::harness::cluster_observation::{ClusterObservation, Liveness};
+use crate::trials::harness::final_reads::readable_keys;
+use crate::trials::scenario::claims::Claims;
+use crate::trials::scenario::conditions::find_unmet;
+use crate::trials::scenario::failure::{Concern, Mismatch};
+use crate::trials::scenario::format::ConditionTable;
+use crate::trials::scenario::leaders::TermLeaders;
+use crate::trials::scenario::narration::Narration;
+use crate::trials::scenario::player::{Player, StepError};
+
+/// What the observations so far have shown about leaders.
+#[derive(Default)]
+pub(super) struct Leadership {
+    /// The highest term in which a node was seen to lead.
+    pub(super) led_term: Term,
+    pub(super) remembered: RememberedLeader,
+    /// `None` until a step has `one-leader-per-term`.
+    safety: Option<ElectionSafety>,
+    claims: Claims,
+}
+
+/// What has become of the leader and the term that the current round has remembered.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum RememberedLeader {
+    #[default]
+    None,
+    Unchanged,
+    Changed,
+}
+
+struct ElectionSafety {
+    /// The line of the step that demands it.
+    line: usize,
+    leaders: TermLeaders,
+}
+
+impl Leadership {
+    pub(super) fn demand_one_leader_per_term(&mut self, line: usize) {
+        self.safety.get_or_insert(ElectionSafety {
+            line,
+            leaders: TermLeaders::default(),
+        });
+    }
+
+    pub(super) fn demands_one_leader_per_term(&self) -> bool {
+        self.safety.is_some()
+    }
+
+    fn update(&mut self, observed: &ClusterObservation, remembered: Option<&(NodeId, Term)>) {
+        if let Some(leader) = observed.leader() {
+            self.led_term = self.led_term.max(leader.term);
+        }
+
+        if self.remembered == RememberedLeader::Unchanged
+            && let Some((leader, term)) = remembered
+        {
+            let mut nodes = observed.nodes.iter();
+            let has_same_roles = nodes.all(|node| node.is_leader == (node.id == *leader));
+            if !has_same_roles || observed.term() != *term {
+                self.remembered = RememberedLeader::Changed;
+            }
+        }
+    }
+
+    fn check_safety(&mut self, observed: &ClusterObservation) -> Result<(), StepError> {
+        if !observed.lacks_terms
+            && let Some(safety) = &mut self.safety
+            && let Some(mismatch) = safety.leaders.add(observed)
+        {
+            return Err(StepError {
+                line: Some(safety.line),
+                is_final: true,
+                ..mismatch.into()
+            });
+        }
+        Ok(())
+    }
+}
+
+impl<D: ClusterDriver> Player<'_, D> {
+    pub(super) async fn observe(&mut self) -> Result<ClusterObservation, StepError> {
+        let began = self.driver.now();
+        let mut observed = self.driver.observe().await.map_err(StepError::unobserved)?;
+        self.pace.observation = self.driver.now() - began;
+
+        observed.lost = observed.lost.saturating_sub(self.lost_before);
+        if observed.lacks_terms {
+            let faults = &self.recorder.lock().run.faults;
+            self.leadership.claims.rank(&mut observed, faults);
+        }
+
+        self.leadership
+            .update(&observed, self.selectors.remembered_leader.as_ref());
+        self.leadership.check_safety(&observed)?;
+        if self.is_check {
+            check_no_crash(&observed)?;
+        }
+
+        if let Some(attempt) = &mut self.attempt {
+            attempt.latest_observation = Some(observed.clone());
+        }
+        Ok(observed)
+    }
+
+    /// Returns an observation that can resolve `targets`. The steps of a schedule must follow each other quickly, so
+    /// there only roles get a new one.
+    pub(super) async fn observe_for(
+        &mut self,
+        targets: &[Target],
+    ) -> Result<ClusterObservation, StepError> {
+        let is_named = |target: &Target| matches!(target, Target::Node(_) | Target::All);
+        let needs_no_roles = !targets.is_empty() && targets.iter().all(is_named);
+
+        if needs_no_roles
+            && let Some(attempt) = &self.attempt
+            && let Some(latest) = &attempt.latest_observation
+        {
+            return Ok(latest.clone());
+        }
+        self.observe().await
+    }
+
+    pub(super) async fn resolve(&mut self, targets: &[Target]) -> Result<Vec<NodeId>, StepError> {
+        let observed = self.observe_for(targets).await?;
+        Ok(self.selectors.resolve_all(targets, &observed)?)
+    }
+
+    pub(super) async fn resolve_one(&mut self, target: &Target) -> Result<NodeId, StepError> {
+        let observed = self.observe_for(std::slice::from_ref(target)).await?;
+        Ok(self.selectors.resolve_one(target, &observed)?)
+    }
+
+    /// Carries out the key `remember`.
+    pub(super) fn remember_leader(
+        &mut self,
+        observed: &ClusterObservation,
+    ) -> Result<(), StepError> {
+        let Some(leader) = observed.leader() else {
+            return Err(format!("there is no leader: {}", observed.describe()).into());
+        };
+        self.selectors.remembered_leader = Some((leader.id.clone(), observed.term()));
+        self.leadership.remembered = RememberedLeader::Unchanged;
+
+        if observed.lacks_terms {
+            self.report(&format!("{} leads", leader.id));
+        } else {
+            self.report(&format!("{} leads term {}", leader.id, leader.term));
+        }
+        Ok(())
+    }
+
+    /// Returns what does not hold of `condition`, or `None` if all of it holds.
+    pub(super) async fn find_unmet(
+        &self,
+        condition: &ConditionTable,
+        observed: &ClusterObservation,
+    ) -> Option<Mismatch> {
+        let silent = self.silent_node(condition, observed);
+
+        // A slow node gives no status for a moment. Later steps would miss it if the cluster counted as settled now.
+        if let Some(id) = silent
+            && (condition.settled || condition.equal)
+        {
+            let expected = Narration::new(|lang| {
+                say!(lang, "{id} to give its status", "{id} donne son statut")
+            });
+            return Some(Mismatch::roles(expected, observed).unobserved());
+        }
+
+        let keys = if condition.equal {
+            readable_keys(&self.driver, &self.recorder.lock())
+        } else {
+            Default::default()
+        };
+        let mut unmet =
+            find_unmet(condition, observed, &self.selectors, &self.driver, &keys).await?;
+
+        // A check demands a status from each node, so there silence is no excuse.
+        if silent.is_some() && may_fail_by_silence(condition) && !self.is_check {
+            unmet.is_unobserved = true;
+        }
+        Some(unmet)
+    }
+
+    /// Returns a silent node that the condition is about.
+    pub(super) fn silent_node<'a>(
+        &self,
+        condition: &ConditionTable,
+        observed: &'a ClusterObservation,
+    ) -> Option<&'a NodeId> {
+        let targets = Vec::from_iter(condition.targets().cloned());
+        if targets.is_empty() || is_about_all_nodes(condition) {
+            return observed.silent.first();
+        }
+
+        match self.selectors.resolve_all(&targets, observed) {
+            Ok(nodes) => observed.silent.iter().find(|node| nodes.contains(node)),
+            // Any silent node may have the role that is missing.
+            Err(_) => observed.silent.first(),
+        }
+    }
+}
+
+fn is_about_all_nodes(condition: &ConditionTable) -> bool {
+    condition.settled
+        || condition.equal
+        || condition.leaders.is_some()
+        || condition.max_leaders.is_some()
+        || condition.up.is_some()
+}
+
+/// Silence can hide a leader, but not invent one. So it does not explain why `max-leaders` or `not-leading` fails.
+fn may_fail_by_silence(condition: &ConditionTable) -> bool {
+    condition.leads.is_some()
+        || condition.key.is_some()
+        || condition.term.is_some()
+        || condition.leaders.is_some()
+        || condition.up.is_some()
+}
+
+fn check_no_crash(observed: &ClusterObservation) -> Result<(), StepError> {
+    let mut nodes = observed.nodes.iter();
+    let Some(crashed) = nodes.find(|node| node.state == Liveness::Crashed) else {
+        return Ok(());
+    };
+
+    let id = &crashed.id;
+    let expected =
+        Narration::new(|lang| say!(lang, "{id} to keep running", "{id} reste en marche"));
+    let seen = Narration::new(|lang| {
+        say!(
+            lang,
+            "the program of {id} has ended",
+            "le programme de {id} s'est terminé"
+        )
+    });
+    Err(StepError {
+        is_final: true,
+        ..Mismatch::new(Concern::Crash(id.clone()), expected, seen).into()
+    })
+}

@@ -1,0 +1,141 @@
+//! Waits for a time or for a condition.
+//!
+//! Every wait is a series of polls. So while any step waits, faults end on time and `always` conditions are checked.
+
+use crate::model::plan::Micros;
+use crate::model::wire::time::TimePace;
+use crate::stores::Badness;
+use crate::trials::harness::cluster_driver::ClusterDriver;
+use crate::trials::harness::cluster_observation::ClusterObservation;
+use crate::trials::scenario::conditions::reads_only_at_leader;
+use crate::trials::scenario::failure::Mismatch;
+use crate::trials::scenario::format::ConditionTable;
+use crate::trials::scenario::player::bad_answers::Suspicion;
+use crate::trials::scenario::player::pace::POLL_INTERVAL;
+use crate::trials::scenario::player::time::STRIDE;
+use crate::trials::scenario::player::{Player, StepError};
+
+/// In a schedule, a shorter wait does not observe the nodes, which could make it several times as long.
+const BRIEF_WAIT: Micros = 50_000;
+/// The time that a write gets to reach followers which cannot be asked. The chapter's heartbeat takes 2 s.
+const REPLICATION_TIME: Micros = 3_000_000;
+
+impl<D: ClusterDriver> Player<'_, D> {
+    /// Waits for one poll interval. Then it heals expired faults, and checks the invariants and `always` conditions.
+    pub(super) async fn poll(&mut self) -> Result<(), StepError> {
+        self.poll_within(Micros::MAX).await
+    }
+
+    /// Does the same as [`Player::poll`], but waits at most `limit`.
+    pub(super) async fn poll_within(&mut self, limit: Micros) -> Result<(), StepError> {
+        let began = self.driver.now();
+        let interval = self.poll_interval().min(limit.max(1));
+        self.let_time_pass(interval).await?;
+        self.pace.add_sleep(interval, self.driver.now() - began);
+
+        self.heal_expired().await?;
+        if let Some((invariant, description)) = self.driver.violation() {
+            return Err(format!("{invariant}: {description}").into());
+        }
+        self.check_always().await
+    }
+
+    fn poll_interval(&self) -> Micros {
+        if self.time.pace == TimePace::Stopped {
+            STRIDE
+        } else if self.is_check {
+            // Until a step has measured the failover, the length of the run is the best guess at the nodes' speed.
+            let failover = self.measured_failover.unwrap_or(self.driver.now());
+            self.pace.interval(failover)
+        } else {
+            POLL_INTERVAL
+        }
+    }
+
+    pub(super) async fn wait_until(&mut self, at: Micros) -> Result<(), StepError> {
+        let is_brief = self.attempt.is_some() && at < self.now() + BRIEF_WAIT;
+        let watches_leaders = self.leadership.demands_one_leader_per_term() && !is_brief;
+
+        while self.now() < at {
+            self.poll_within(at.saturating_sub(self.now())).await?;
+            if watches_leaders {
+                self.observe().await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Performs the step `eventually`, and describes it.
+    pub(super) async fn eventually(
+        &mut self,
+        condition: &ConditionTable,
+        within: Micros,
+    ) -> Result<String, StepError> {
+        let is_about_replicas = condition.key.is_some() && condition.node.is_some();
+        if is_about_replicas && reads_only_at_leader(&self.driver) {
+            self.wait_until(self.acted_at + REPLICATION_TIME).await?;
+        }
+
+        let observed = self.wait_for(condition, within).await?;
+        Ok(format!("the condition holds: {}", observed.describe()))
+    }
+
+    /// Waits until a condition holds, and returns the state at that time.
+    pub(super) async fn wait_for(
+        &mut self,
+        condition: &ConditionTable,
+        within: Micros,
+    ) -> Result<ClusterObservation, StepError> {
+        let deadline = self.now() + within;
+        let mut suspicion = Suspicion::of_read();
+
+        loop {
+            let observed = self.observe().await?;
+            self.forget_bad_answers();
+
+            let will_change =
+                self.waits_for_takeover && condition.settled && observed.has_successor;
+            if will_change && self.now() < deadline {
+                self.poll().await?;
+                continue;
+            }
+
+            let Some(unmet) = self.find_unmet(condition, &observed).await else {
+                return Ok(observed);
+            };
+            self.check_read_answer(condition, &unmet, &observed, &mut suspicion)?;
+            if self.now() >= deadline {
+                return Err(unmet.after_waiting(within).into());
+            }
+            self.poll().await?;
+        }
+    }
+
+    /// Fails if a node has answered the read of a condition in a way that breaks its contract.
+    fn check_read_answer(
+        &self,
+        condition: &ConditionTable,
+        unmet: &Mismatch,
+        observed: &ClusterObservation,
+        suspicion: &mut Suspicion,
+    ) -> Result<(), StepError> {
+        if let (Some(node), Some(key)) = (&unmet.unread, &condition.key)
+            && let Some(answer) = self.take_bad_answer(node.as_str(), key)
+        {
+            if self.is_definite(&answer, suspicion, observed) {
+                let call = format!("get {key}");
+                return Err(StepError::of_wrong_answer(
+                    &call,
+                    unmet.expected.clone(),
+                    answer,
+                ));
+            }
+            if answer.badness == Badness::Suspect {
+                return Ok(());
+            }
+        }
+
+        suspicion.clear();
+        Ok(())
+    }
+}
