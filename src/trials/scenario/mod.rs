@@ -1,5 +1,12 @@
-//! Parses and validates scenario files, plays them on a live or simulated cluster, and judges the
-//! result.
+//! Parses and validates scenario files, plays them on a live or simulated cluster, and judges the result.
+//! `src/manual/scenarios.md` describes the files for users.
+//!
+//! 1. `document` deserializes a file into the tables of [`mod@format`], and `engine` fits them to a store.
+//! 2. `read` and `actions` turn the tables into steps, and `validate` checks those. The result is a `Script`: the public
+//!    [`Scenario`], and the further keys of `extras`.
+//! 3. `player` plays the steps, and records the run. It evaluates `conditions` on the nodes that `selectors` resolves,
+//!    and a step that does not go as written becomes a `failure`.
+//! 4. [`verdict`] judges the run. `check` adds the rules for grading a user's program.
 
 mod actions;
 pub(crate) mod check;
@@ -41,13 +48,19 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::event::Event;
 use crate::client::control::ControlClient;
-use crate::model::plan::{Expect, Plan, Scale};
+use crate::model::plan::{Expect, Micros, Plan, Scale};
 use crate::model::wire::time::TimePace;
 use crate::stores::StoreClients;
 use crate::trials::harness::live::LiveDriver;
 use crate::trials::harness::simulated::SimulatedDriver;
 use crate::trials::scenario::extras::Script;
 use crate::trials::scenario::findings::Findings;
+
+/// A client waits so much longer than a node's own write timeout, to learn the outcome of a write.
+const RESPONSE_MARGIN: Duration = Duration::from_secs(2);
+/// The delay of a simulated message is that of a local network.
+const SIMULATED_LATENCY: Micros = 200;
+const SIMULATED_JITTER: Micros = 300;
 
 /// Receives one line for each thing that happens.
 pub type LogFn<'a> = &'a dyn Fn(&str);
@@ -63,8 +76,7 @@ async fn connect_as(
     control: ControlClient,
     setup: &Setup,
 ) -> Result<LiveDriver, String> {
-    // Waits longer than the node itself, to learn the outcome.
-    let response_timeout = setup.write_timeout + Duration::from_secs(2);
+    let response_timeout = setup.write_timeout + RESPONSE_MARGIN;
     let driver = LiveDriver::connect(control, issuer, response_timeout).await;
     driver.map_err(|error| error.to_string())
 }
@@ -120,7 +132,8 @@ async fn play_with_clients(
 /// Plays a scenario in virtual time. The same seed gives the same run.
 pub fn play_simulated(scenario: &Scenario, seed: u64, log: LogFn<'_>) -> PlayedScenario {
     let driver = SimulatedDriver::new(&plan(scenario, seed));
-    play_on(driver, &scenario.into(), seed, log).0
+    let (played, ..) = play_on(driver, &scenario.into(), seed, log);
+    played
 }
 
 /// Does the same as [`play_simulated`], and returns the text of the cluster's recording, too. `words` puts events into
@@ -131,7 +144,7 @@ pub fn record_simulated(
     log: LogFn<'_>,
     words: fn(&Event) -> String,
 ) -> (PlayedScenario, String) {
-    let ((played, _), recording) = record_with_findings(&scenario.into(), seed, log, words);
+    let (played, _, recording) = record_with_findings(&scenario.into(), seed, log, words);
     (played, recording)
 }
 
@@ -141,10 +154,10 @@ pub(crate) fn record_with_findings(
     seed: u64,
     log: LogFn<'_>,
     words: fn(&Event) -> String,
-) -> ((PlayedScenario, Findings), String) {
+) -> (PlayedScenario, Findings, String) {
     let driver = SimulatedDriver::recorded(&plan(scenario, seed), words);
     let (played, findings, driver) = play_on(driver, scenario, seed, log);
-    ((played, findings), driver.recording().unwrap_or_default())
+    (played, findings, driver.recording().unwrap_or_default())
 }
 
 fn play_on(
@@ -176,8 +189,8 @@ pub(crate) fn plan_of(setup: &Setup, expect: Expect, seed: u64) -> Plan {
             heartbeat: micros(setup.heartbeat),
             election_timeout: micros(setup.election_timeout),
             write_timeout: micros(setup.write_timeout),
-            latency: 200,
-            jitter: 300,
+            latency: SIMULATED_LATENCY,
+            jitter: SIMULATED_JITTER,
             ..Scale::default()
         },
         kinds: Vec::new(),

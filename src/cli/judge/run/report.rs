@@ -1,0 +1,287 @@
+//! Describes a judged run of a scenario in three forms: as text, as JSON, and as the page of `--html`.
+
+use serde_json::json;
+
+use crate::base::text::clean;
+use crate::check::history::Call;
+use crate::cli::judge::run::Experiment;
+use crate::cli::shared::GlobalArgs;
+use crate::cli::shared::command_line::CommandLine;
+use crate::cli::shared::ending::{Summary, Verdict};
+use crate::cli::shared::report::{
+    self, broken_promise, promise, repeat_line, to_sentence, verdict_name, verdict_reason,
+    write_facts,
+};
+use crate::front::views::chaos::RunPage;
+use crate::front::views::page::Tone;
+use crate::model::plan::Expect;
+use crate::model::wire::store::StoreInfo;
+use crate::sim::recording::without_views;
+use crate::trials::chaos::not_checked::NotChecked;
+use crate::trials::chaos::verdict::Judge;
+use crate::trials::scenario::findings::{Findings, ScheduleOutcome};
+use crate::trials::scenario::format::ExpectedVerdict;
+use crate::trials::scenario::verdict::ScenarioOutcome;
+use crate::trials::scenario::{PlayedScenario, StepFailure, StepReport};
+
+pub(super) struct ScenarioReport<'a> {
+    pub(super) experiment: &'a Experiment<'a>,
+    pub(super) played: PlayedScenario,
+    pub(super) findings: Findings,
+    /// The text of the cluster's recording, if there is one.
+    pub(super) recording: Option<String>,
+    /// `None`: the built-in store.
+    pub(super) store: Option<StoreInfo>,
+    pub(super) outcome: ScenarioOutcome,
+    pub(super) not_checked: Vec<NotChecked>,
+    /// The run failed, but that may come from connections that opened during a cut.
+    pub(super) is_doubted: bool,
+}
+
+impl ScenarioReport<'_> {
+    /// Writes the page, if the user has asked for one, and returns what the command prints.
+    pub(super) fn write(&self, global: &GlobalArgs) -> Summary {
+        let Experiment {
+            args, script, plan, ..
+        } = self.experiment;
+
+        let mut errors = Vec::new();
+        if let Some(file) = &args.html {
+            errors.extend(report::write_page(file, &self.page(), global).err());
+        }
+
+        let not_tried = if script.verdict == ExpectedVerdict::Kept {
+            report::no_power_failure(self.store.as_ref(), plan.expect)
+        } else {
+            None
+        };
+        let verdict = Verdict::of(self.outcome.is_as_expected());
+        Summary {
+            name: script.name.clone(),
+            not_tried,
+            errors,
+            ..Summary::new(verdict, self.is_interrupted(), self.text(), &self.json())
+        }
+    }
+
+    pub(super) fn is_interrupted(&self) -> bool {
+        self.played.run.final_state.is_interrupted
+    }
+
+    fn promise(&self) -> String {
+        let plan = &self.experiment.plan;
+        match &self.store {
+            Some(store) if plan.expect == Expect::Promised => store.engine.clone(),
+            _ => promise(plan),
+        }
+    }
+
+    /// Returns a headline about lost writes if the scenario does not mention them, but went as written. This happens
+    /// with weak modes, which keep their promise although writes are lost.
+    fn unexpected_losses(&self) -> Option<String> {
+        let expects_kept = self.experiment.script.verdict == ExpectedVerdict::Kept;
+        if !expects_kept || self.outcome.is_as_expected() != Some(true) {
+            return None;
+        }
+
+        self.outcome.losses.headline(
+            &self.promise(),
+            "promise = \"no-lost-acks\"; to expect it: verdict = \"lost\"",
+        )
+    }
+
+    /// Returns the reasons for the verdict, all lost writes, and what was not checked.
+    fn reasons(&self) -> Vec<String> {
+        let ScenarioOutcome {
+            verdict, losses, ..
+        } = &self.outcome;
+
+        let mut reasons = Vec::from_iter(verdict_reason(verdict));
+        reasons.extend(losses.lost.iter().map(|number| self.describe_loss(*number)));
+
+        for schedule in &self.findings.schedules {
+            if schedule.outcome == ScheduleOutcome::Abandoned {
+                reasons.push(format!(
+                    "note: in the schedule of line {}, the nodes always closed their connections \
+                    before the held messages arrived",
+                    schedule.line
+                ));
+            }
+        }
+
+        let judge = Judge::new(&self.experiment.plan, self.store.as_ref());
+        reasons.extend(judge.witness(&self.played.run, losses, verdict, &self.findings.asked));
+        reasons.extend(self.not_checked.iter().map(NotChecked::to_string));
+
+        // A reason can quote values that clients read, so control characters are escaped.
+        reasons.iter().map(|why| clean(why)).collect()
+    }
+
+    /// Describes the lost write with this number.
+    fn describe_loss(&self, number: usize) -> String {
+        let operation = &self.played.run.operations[number];
+        let key = &self.played.run.keys[operation.key];
+
+        match &operation.call {
+            Call::Write(value) | Call::Cas(_, value) => {
+                format!("lost: {key} = {value} was acknowledged, and is gone")
+            }
+            _ => format!("lost: a delete of {key} was acknowledged, and is undone"),
+        }
+    }
+
+    fn facts(&self) -> [String; 3] {
+        write_facts(&self.outcome.measures, &self.outcome.losses)
+    }
+
+    fn text(&self) -> String {
+        let verdict = &self.outcome.verdict;
+        let facts = self.facts().join(", ");
+
+        let mut lines = vec![self.headline()];
+        lines.push(match self.unexpected_losses() {
+            Some(_) => format!("  all steps went as written: {facts}"),
+            None => format!(
+                "  the promise of {} is {}: {facts}",
+                self.promise(),
+                verdict_name(verdict)
+            ),
+        });
+        lines.extend(self.reasons().into_iter().map(|why| format!("  {why}")));
+        lines.extend(report::operations(
+            verdict,
+            &self.played.run,
+            &self.findings.asked,
+        ));
+        lines.push(repeat_line(&self.repeat_command()));
+        lines.join("\n")
+    }
+
+    /// Says whether the run went as written. If not, a second line says why.
+    fn headline(&self) -> String {
+        let name = &self.experiment.script.name;
+
+        if let Some(StepFailure { line, what }) = &self.outcome.failed {
+            let file = self.experiment.file.display();
+            return match line {
+                // The failure belongs to the end of the run.
+                0 => format!("NOT AS WRITTEN: {name}\n  {what}"),
+                _ => format!("NOT AS WRITTEN: {name}\n  {file}:{line}: {what}"),
+            };
+        }
+
+        if let Some(why) = &self.outcome.undecided {
+            let head = if self.is_interrupted() {
+                "INTERRUPTED"
+            } else {
+                "UNKNOWN"
+            };
+            return format!(
+                "{head}: {name}\n  it is unknown whether the scenario goes as written: {why}"
+            );
+        }
+
+        match self.unexpected_losses() {
+            Some(lost) => format!("{name}: {lost}"),
+            None => format!("AS WRITTEN: {name}"),
+        }
+    }
+
+    fn page(&self) -> String {
+        let Experiment { script, plan, .. } = self.experiment;
+
+        let mut why = Vec::from_iter(
+            script
+                .source
+                .iter()
+                .map(|source| format!("After {source}.")),
+        );
+        why.extend(self.reasons().iter().map(|reason| to_sentence(reason)));
+
+        let steps = Vec::from_iter(self.played.steps.iter().map(describe_step));
+        let broken = broken_promise(&self.outcome.verdict);
+        let page = RunPage {
+            name: &script.name,
+            verdict: &self.page_headline(),
+            tone: match self.outcome.is_as_expected() {
+                Some(true) if self.unexpected_losses().is_none() => Tone::Good,
+                Some(true) | None => Tone::Unknown,
+                Some(false) => Tone::Bad,
+            },
+            facts: self.facts().into(),
+            why,
+            explanation: broken.and_then(|broken| broken.explanation.as_ref()),
+            broken,
+            lost: &self.outcome.losses.lost,
+            run: &self.played.run,
+            measured: steps.join("\n"),
+            repeat_command: &self.repeat_command(),
+        };
+
+        let recording = self.recording.clone();
+        page.saved(recording.unwrap_or_else(|| without_views(plan)))
+    }
+
+    fn page_headline(&self) -> String {
+        let promise = verdict_name(&self.outcome.verdict);
+
+        match (&self.outcome.failed, &self.outcome.undecided) {
+            (Some(failed), _) => format!("not as written: {}", failed.what),
+            (None, Some(why)) => format!("{why}; the promise is {promise}"),
+            (None, None) => match self.unexpected_losses() {
+                Some(lost) => lost,
+                None => format!("as written; the promise is {promise}"),
+            },
+        }
+    }
+
+    fn repeat_command(&self) -> String {
+        let Experiment {
+            args, file, seed, ..
+        } = self.experiment;
+
+        CommandLine::new("run")
+            .path(file)
+            .flag("sim", args.sim)
+            .options(args.store.given())
+            .option("seed", *seed)
+            .to_string()
+    }
+
+    fn json(&self) -> serde_json::Value {
+        let Experiment {
+            args,
+            script,
+            plan,
+            seed,
+            ..
+        } = self.experiment;
+        let measures = &self.outcome.measures;
+
+        json!({
+            "scenario": script.name,
+            "asWritten": self.outcome.is_as_expected(),
+            "interrupted": self.is_interrupted(),
+            "failed": self.outcome.failed,
+            "verdict": verdict_name(&self.outcome.verdict),
+            "why": self.reasons(),
+            "acknowledged": measures.acknowledged,
+            "lost": self.outcome.losses.lost.len(),
+            "ambiguous": measures.ambiguous,
+            "leaderChanges": measures.leader_changes,
+            "mode": self.store.is_none().then(|| plan.mode.to_string()),
+            "engine": self.store.as_ref().map(|store| &store.engine),
+            "notChecked": self.not_checked,
+            "nodes": plan.nodes,
+            "seed": seed,
+            "sim": args.sim,
+            "steps": self.played.steps,
+            "schedules": self.findings.schedules,
+        })
+    }
+}
+
+fn describe_step(step: &StepReport) -> String {
+    let seconds = step.at_ms as f64 / 1e3;
+    format!("{seconds:7.3} s  line {:3}  {}", step.line, step.what)
+}
