@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::base::event::{Event, Loss, LostWrite};
-use crate::base::text::format_count;
+use crate::base::text::{format_count, format_number, join};
 use crate::base::types::{Election, Mode, NodeId, RaftOptions};
 use crate::base::value::Key;
 
@@ -16,7 +16,7 @@ pub enum Lang {
     Fr,
 }
 
-/// Formats the English or the French text.
+/// Formats the English or the French text. Each names the variables that it needs, as in `format!`.
 macro_rules! say {
     ($lang:expr, $english:literal, $french:literal) => {
         match $lang {
@@ -30,9 +30,14 @@ pub(crate) use say;
 impl Lang {
     /// Returns the event in words, without its node and time. Texts from clients and servers are not escaped.
     pub fn sentence(self, event: &Event) -> String {
-        match self {
-            Lang::En => english(event),
-            Lang::Fr => french(event),
+        sentence(self, event)
+    }
+
+    /// Returns the regular ending of a word that follows `count`: `s` or nothing. In French, 0 takes the singular, too.
+    pub(crate) fn plural_ending(self, count: u64) -> &'static str {
+        match (self, count) {
+            (_, 1) | (Lang::Fr, 0) => "",
+            _ => "s",
         }
     }
 
@@ -59,7 +64,9 @@ impl Lang {
     /// Like [`Lang::sentence`], but puts no brackets around the cause of a loss, which may have brackets itself.
     pub(crate) fn recorded_sentence(self, event: &Event) -> String {
         match (self, event) {
-            (Lang::En, Event::Lost(loss)) => format!("{}; {}", what_is_lost(loss), why_lost(loss)),
+            (Lang::En, Event::Lost(loss)) => {
+                format!("{}; {}", what_is_lost(self, loss), why_lost(self, loss))
+            }
             _ => self.sentence(event),
         }
     }
@@ -123,82 +130,211 @@ impl Lang {
             return self.recorded_sentence(event);
         };
 
-        match self {
-            Lang::En => format!("hears no leader in term {term}, and asks for pre-votes"),
-            Lang::Fr => {
-                format!("n'entend aucun leader au terme {term}, et demande des pré-votes")
-            }
-        }
+        say!(
+            self,
+            "hears no leader in term {term}, and asks for pre-votes",
+            "n'entend aucun leader au terme {term}, et demande des pré-votes"
+        )
     }
 }
 
-fn english(event: &Event) -> String {
+fn sentence(lang: Lang, event: &Event) -> String {
     match event {
-        Event::Listening { url } => format!("listens on {url}"),
-        Event::ElectionStarted { term } => {
-            format!("hears no leader in term {term}, and starts an election")
-        }
-        Event::WaitingForLeader { leader } => format!("waits for {leader} to lead"),
+        // Elections
+        Event::ElectionStarted { term } => say!(
+            lang,
+            "hears no leader in term {term}, and starts an election",
+            "n'entend aucun leader au terme {term}, et démarre une élection"
+        ),
+        Event::WaitingForLeader { leader } => say!(
+            lang,
+            "waits for {leader} to lead",
+            "attend que {leader} devienne leader"
+        ),
         // A store without terms reports the term 0, which no node of another store leads.
-        Event::Leader { term: 0 } => "leads".to_owned(),
-        Event::Following { leader, term: 0 } => format!("follows {leader}"),
-        Event::SteppedDown { term: 0, .. } => "steps down".to_owned(),
-        Event::Leader { term } => format!("leads term {term}"),
-        Event::Following { leader, term } => format!("follows {leader} in term {term}"),
+        Event::Leader { term: 0 } => say!(lang, "leads", "est leader"),
+        Event::Following { leader, term: 0 } => say!(lang, "follows {leader}", "suit {leader}"),
+        Event::SteppedDown { term: 0, .. } => say!(lang, "steps down", "se retire"),
+        Event::Leader { term } => say!(lang, "leads term {term}", "est leader du terme {term}"),
+        Event::Following { leader, term } => say!(
+            lang,
+            "follows {leader} in term {term}",
+            "suit {leader} au terme {term}"
+        ),
         Event::SteppedDown {
             term,
             leader: Some(leader),
-        } => format!("steps down: {leader} leads term {term}"),
-        Event::SteppedDown { term, leader: None } => format!("steps down in term {term}"),
-        Event::HandingOver { to } => {
-            format!("hands over to {to}: its entries do not reach a majority")
-        }
+        } => say!(
+            lang,
+            "steps down: {leader} leads term {term}",
+            "se retire : {leader} est leader du terme {term}"
+        ),
+        Event::SteppedDown { term, leader: None } => say!(
+            lang,
+            "steps down in term {term}",
+            "se retire au terme {term}"
+        ),
+        Event::HandingOver { to } => say!(
+            lang,
+            "hands over to {to}: its entries do not reach a majority",
+            "cède sa place à {to} : ses entrées n'atteignent pas de majorité"
+        ),
         Event::NoQuorum { term, heard, of } => {
-            format!("steps down: in term {term} it hears {heard} of {of} voters, no majority")
-        }
-        Event::Replicated { entries, from } => format!("stores {} from {from}", count(*entries)),
-        Event::Snapshot { from, keys, index } => {
-            let noun = key_noun(*keys);
-            format!("installs a snapshot from {from}: {keys} {noun}, up to entry {index}")
-        }
-        Event::Merged { from, keys } => {
-            let noun = key_noun(*keys);
-            format!("merges the whole map of {from}: {keys} {noun}")
-        }
-        Event::Lost(loss) => format!("{} ({})", what_is_lost(loss), why_lost(loss)),
-        Event::Found { count, writes, .. } => {
-            let (noun, verb) = match count {
-                1 => ("write", "was"),
-                _ => ("writes", "were"),
-            };
-            format!(
-                "receives {count} acknowledged {noun} that counted as lost and {verb} still in flight: {}",
-                lost_keys(writes, *count, EVENT_KEYS)
+            let s = lang.plural_ending(*heard as u64);
+            say!(
+                lang,
+                "steps down: in term {term} it hears {heard} of {of} voters, no majority",
+                "se retire : au terme {term} il n'entend que {heard} votant{s} sur {of}, \
+                pas de majorité"
             )
         }
-        Event::TailTruncated { entries, to, .. } => {
-            let entries = count(*entries);
-            format!("replaces {entries} that it had not applied by those of {to}")
+
+        // Replication
+        Event::Replicated { entries: 1, from } => say!(
+            lang,
+            "stores 1 entry from {from}",
+            "stocke 1 entrée de {from}"
+        ),
+        Event::Replicated { entries, from } => {
+            let number = format_number(*entries);
+            say!(
+                lang,
+                "stores {number} entries from {from}",
+                "stocke {entries} entrées de {from}"
+            )
         }
-        Event::VotingRestored { by: Some(leader) } => {
-            format!("has recovered from the loss of its disk, says {leader}")
+        Event::Snapshot { from, keys, index } => {
+            let keys = count_keys(lang, *keys);
+            say!(
+                lang,
+                "installs a snapshot from {from}: {keys}, up to entry {index}",
+                "installe un instantané de {from} : {keys}, jusqu'à l'entrée {index}"
+            )
         }
-        Event::VotingRestored { by: None } => {
-            "may vote again after the loss of its disk: an operator allowed it with --bootstrap"
-                .to_owned()
+        Event::Merged { from, keys } => {
+            let keys = count_keys(lang, *keys);
+            say!(
+                lang,
+                "merges the whole map of {from}: {keys}",
+                "fusionne la table entière de {from} : {keys}"
+            )
         }
-        Event::MembersChanged { voters } => format!("commits the members {}", list(voters)),
+        Event::TailTruncated { entries, to, .. } => tail_truncated(lang, *entries, to),
+        Event::Lost(loss) => format!("{} ({})", what_is_lost(lang, loss), why_lost(lang, loss)),
+        Event::Found { count, writes, .. } => found(lang, writes, *count),
+
+        // Disks
         Event::DiskFailed {
             why,
             cannot_start: true,
-        } => format!("cannot start: {why}"),
-        Event::DiskFailed { why, .. } => {
-            format!("cannot use its disk, and takes no part until the disk works again: {why}")
+        } => say!(lang, "cannot start: {why}", "ne peut pas démarrer : {why}"),
+        Event::DiskFailed { why, .. } => say!(
+            lang,
+            "cannot use its disk, and takes no part until the disk works again: {why}",
+            "ne peut pas utiliser son disque, et ne participe plus tant qu'il ne refonctionne \
+            pas : {why}"
+        ),
+        Event::DiskRecovered => say!(
+            lang,
+            "restarts with the synced data: its disk works again",
+            "redémarre avec les données synchronisées : son disque refonctionne"
+        ),
+        Event::Wiped => say!(
+            lang,
+            "lost its disk: it is empty now",
+            "a perdu son disque : il est vide maintenant"
+        ),
+        Event::VotingRestored { by: Some(leader) } => say!(
+            lang,
+            "has recovered from the loss of its disk, says {leader}",
+            "s'est remis de la perte de son disque, dit {leader}"
+        ),
+        Event::VotingRestored { by: None } => say!(
+            lang,
+            "may vote again after the loss of its disk: an operator allowed it with --bootstrap",
+            "peut de nouveau voter après la perte de son disque : un opérateur l'a permis avec \
+            --bootstrap"
+        ),
+        Event::OtherMode { was, is } => say!(
+            lang,
+            "runs in {is}; its disk was last used in {was}",
+            "fonctionne en {is} ; son disque a servi en {was}"
+        ),
+        Event::OldDisk {
+            peer,
+            last,
+            confirmed,
+        } => say!(
+            lang,
+            "finds an old copy on the disk of {peer}: its log ends at position \
+            {last}, and it had confirmed {confirmed}; it copies the rest again, \
+            but has forgotten its votes, and writes that no other node has are lost",
+            "trouve une ancienne copie sur le disque de {peer} : son journal s'arrête à la \
+            position {last}, alors qu'il avait confirmé {confirmed} ; il recopie la suite, mais \
+            a oublié ses votes, et les écritures qu'aucun autre nœud ne possède sont perdues"
+        ),
+
+        // Membership
+        Event::MembersChanged { voters } => {
+            let voters = join(voters, ", ");
+            say!(
+                lang,
+                "commits the members {voters}",
+                "valide les membres {voters}"
+            )
         }
-        Event::DiskRecovered => "restarts with the synced data: its disk works again".to_owned(),
-        Event::Wiped => "lost its disk: it is empty now".to_owned(),
-        Event::OtherMode { was, is } => format!("runs in {is}; its disk was last used in {was}"),
-        Event::Removed => "was removed from the cluster, and stopped".to_owned(),
+        Event::Removed => say!(
+            lang,
+            "was removed from the cluster, and stopped",
+            "n'est plus membre, et s'arrête"
+        ),
+        Event::PeerRejected { peer, why } => {
+            say!(lang, "refuses {peer}: {why}", "refuse {peer} : {why}")
+        }
+
+        // Starts and stops
+        Event::Listening { url } => say!(lang, "listens on {url}", "écoute sur {url}"),
+        Event::Killed => say!(
+            lang,
+            "was killed: its port refuses connections",
+            "a été tué : son port refuse les connexions"
+        ),
+        Event::Crashed { why } => {
+            let (why, _) = split_crash(why);
+            say!(
+                lang,
+                "crashed: {why}; its port refuses connections",
+                "a planté : {why} ; son port refuse les connexions"
+            )
+        }
+        Event::Revived => say!(lang, "was revived", "a été ranimé"),
+        Event::Stopping => say!(lang, "the cluster stops", "le cluster s'arrête"),
+
+        // Faults. `what` and `by` may be English, so in French the name stands for the fault.
+        Event::FaultInjected {
+            name,
+            what,
+            until: None,
+            ..
+        } => say!(lang, "{name}: {what}", "la panne {name} commence"),
+        Event::FaultInjected {
+            name,
+            what,
+            until: Some(until),
+            ..
+        } => say!(
+            lang,
+            "{name}: {what}, until {until}",
+            "la panne {name} commence, et dure jusqu'à {until}"
+        ),
+        Event::FaultHealed { name, by, .. } if by.is_empty() => {
+            say!(lang, "{name} is undone", "la panne {name} est levée")
+        }
+        Event::FaultHealed { name, by, .. } => {
+            say!(lang, "{name} is undone: {by}", "la panne {name} est levée")
+        }
+
+        // Requests of clients. The first three are the same in both languages.
         Event::Set { key, value } => format!("SET {} = {value}", key.as_str()),
         Event::Get { key, value } => {
             let value = value.as_deref().unwrap_or("null");
@@ -208,191 +344,97 @@ fn english(event: &Event) -> String {
             let result = if *existed { "success" } else { "not found" };
             format!("DELETE {} => {result}", key.as_str())
         }
-        Event::PeerRejected { peer, why } => format!("refuses {peer}: {why}"),
-        Event::OldDisk {
-            peer,
-            last,
-            confirmed,
-        } => format!(
-            "finds an old copy on the disk of {peer}: its log ends at position \
-            {last}, and it had confirmed {confirmed}; it copies the rest again, \
-            but has forgotten its votes, and writes that no other node has are lost"
-        ),
-        Event::Killed => "was killed: its port refuses connections".to_owned(),
-        Event::Crashed { why } => {
-            let (why, _) = split_crash(why);
-            format!("crashed: {why}; its port refuses connections")
-        }
-        Event::Revived => "was revived".to_owned(),
-        Event::FaultInjected {
-            name, what, until, ..
-        } => {
-            let until = until.as_deref().map(|at| format!(", until {at}"));
-            format!("{name}: {what}{}", until.unwrap_or_default())
-        }
-        Event::FaultHealed { name, by, .. } if by.is_empty() => format!("{name} is undone"),
-        Event::FaultHealed { name, by, .. } => format!("{name} is undone: {by}"),
         Event::ClientLeft { request, error } => {
-            let outcome = error.as_deref().unwrap_or("done");
-            format!("{request} (its client left before the answer): {outcome}")
+            let outcome = error.clone().unwrap_or_else(|| say!(lang, "done", "fait"));
+            say!(
+                lang,
+                "{request} (its client left before the answer): {outcome}",
+                "{request}, dont le client est parti : {outcome}"
+            )
         }
-        Event::Stopping => "the cluster stops".to_owned(),
     }
 }
 
-fn what_is_lost(loss: &Loss) -> String {
-    let writes = if loss.count == 1 { "write" } else { "writes" };
-    let keys = lost_keys_of(loss);
-
-    format!("LOST {} acknowledged {writes}: {keys}", loss.count)
+fn count_keys(lang: Lang, count: u64) -> String {
+    let s = lang.plural_ending(count);
+    say!(lang, "{count} key{s}", "{count} clé{s}")
 }
 
-fn why_lost(loss: &Loss) -> String {
+fn tail_truncated(lang: Lang, count: u64, leader: &NodeId) -> String {
+    let entries = format_count(count, "entry", "entries");
+    let s = lang.plural_ending(count);
+
+    say!(
+        lang,
+        "replaces {entries} that it had not applied by those of {leader}",
+        "remplace {count} entrée{s} non appliquée{s} par celles de {leader}"
+    )
+}
+
+fn found(lang: Lang, writes: &[LostWrite], count: u64) -> String {
+    let keys = keys_of(lang, writes, count);
+    let s = lang.plural_ending(count);
+    let were = if count == 1 { "was" } else { "were" };
+
+    say!(
+        lang,
+        "receives {count} acknowledged write{s} that counted as lost and {were} still in flight: \
+        {keys}",
+        "reçoit {count} écriture{s} confirmée{s}, comptée{s} comme perdue{s} mais encore en \
+        route : {keys}"
+    )
+}
+
+fn what_is_lost(lang: Lang, loss: &Loss) -> String {
+    let count = loss.count;
+    let keys = keys_of(lang, &loss.writes, count);
+    let s = lang.plural_ending(count);
+
+    say!(
+        lang,
+        "LOST {count} acknowledged write{s}: {keys}",
+        "a PERDU {count} écriture{s} confirmée{s} : {keys}"
+    )
+}
+
+fn why_lost(lang: Lang, loss: &Loss) -> String {
     let them = if loss.count == 1 { "it" } else { "them" };
     let how = match &loss.to {
         // The monitor of an engine sees no log.
-        Some(to) if loss.entries.is_empty() && loss.because.is_some() => {
-            format!("the data of {to} replaced {them}")
-        }
-        Some(to) => format!("the log of {to} replaced {them}"),
-        None => format!("only this disk held {them}"),
+        Some(to) if loss.entries.is_empty() && loss.because.is_some() => say!(
+            lang,
+            "the data of {to} replaced {them}",
+            "les données de {to} l'ont emporté"
+        ),
+        Some(to) if loss.entries.is_empty() => say!(
+            lang,
+            "the log of {to} replaced {them}",
+            "les données de {to} l'ont emporté"
+        ),
+        Some(to) => say!(
+            lang,
+            "the log of {to} replaced {them}",
+            "le journal de {to} l'a emporté"
+        ),
+        None => say!(
+            lang,
+            "only this disk held {them}",
+            "aucun autre disque n'en avait de copie"
+        ),
     };
 
     match &loss.because {
-        Some(because) => format!("{how}; {because}"),
+        // The event has the cause only as an English sentence, so French leaves it out.
+        Some(because) => say!(lang, "{how}; {because}", "{how}"),
         None => how,
     }
 }
 
-fn french(event: &Event) -> String {
-    match event {
-        Event::Listening { url } => format!("écoute sur {url}"),
-        Event::ElectionStarted { term } => {
-            format!("n'entend aucun leader au terme {term}, et démarre une élection")
-        }
-        Event::WaitingForLeader { leader } => format!("attend que {leader} devienne leader"),
-Event::Leader { term: 0 } => "est leader".to_owned(),
-Event::Following { leader, term: 0 } => format!("suit {leader}"),
-Event::SteppedDown { term: 0, .. } => "se retire".to_owned(),
-        Event::Leader { term } => format!("est leader du terme {term}"),
-        Event::Following { leader, term } => format!("suit {leader} au terme {term}"),
-        Event::SteppedDown {
-            term,
-            leader: Some(leader),
-        } => format!("se retire : {leader} est leader du terme {term}"),
-        Event::SteppedDown { term, leader: None } => format!("se retire au terme {term}"),
-        Event::HandingOver { to } => {
-            format!("cède sa place à {to} : ses entrées n'atteignent pas de majorité")
-        }
-        Event::NoQuorum { term, heard, of } => {
-            let heard = french_count(*heard as u64, "votant", "votants");
-            format!("se retire : au terme {term} il n'entend que {heard} sur {of}, pas de majorité")
-        }
-        Event::Replicated { entries: 1, from } => format!("stocke 1 entrée de {from}"),
-        Event::Replicated { entries, from } => format!("stocke {entries} entrées de {from}"),
-        Event::Snapshot { from, keys, index } => {
-            let keys = french_count(*keys, "clé", "clés");
-            format!("installe un instantané de {from} : {keys}, jusqu'à l'entrée {index}")
-        }
-        Event::Merged { from, keys } => {
-            let keys = french_count(*keys, "clé", "clés");
-            format!("fusionne la table entière de {from} : {keys}")
-        }
-        Event::Lost(loss) => french_loss(loss),
-        Event::Found { count, writes, .. } => {
-            let keys = french_keys(writes, *count);
-            let writes = french_count(
-                *count,
-                "écriture confirmée, comptée comme perdue",
-                "écritures confirmées, comptées comme perdues",
-            );
-            format!("reçoit {writes} mais encore en route : {keys}")
-        }
-        Event::TailTruncated { entries, to, .. } => {
-            let entries = french_count(*entries, "entrée non appliquée", "entrées non appliquées");
-            format!("remplace {entries} par celles de {to}")
-        }
-        Event::VotingRestored { by: Some(leader) } => {
-            format!("s'est remis de la perte de son disque, dit {leader}")
-        }
-        Event::VotingRestored { by: None } => {
-            "peut de nouveau voter après la perte de son disque : un opérateur l'a permis avec --bootstrap".to_owned()
-        }
-        Event::MembersChanged { voters } => format!("valide les membres {}", list(voters)),
-        Event::DiskFailed {
-            why,
-            cannot_start: true,
-        } => format!("ne peut pas démarrer : {why}"),
-        Event::DiskFailed { why, .. } => format!(
-            "ne peut pas utiliser son disque, et ne participe plus tant qu'il ne refonctionne pas : {why}"
-        ),
-        Event::DiskRecovered => {
-            "redémarre avec les données synchronisées : son disque refonctionne".to_owned()
-        }
-        Event::Wiped => "a perdu son disque : il est vide maintenant".to_owned(),
-        Event::OtherMode { was, is } => {
-            format!("fonctionne en {is} ; son disque a servi en {was}")
-        }
-        Event::Removed => "n'est plus membre, et s'arrête".to_owned(),
-        Event::PeerRejected { peer, why } => format!("refuse {peer} : {why}"),
-        Event::OldDisk {
-            peer,
-            last,
-            confirmed,
-        } => format!(
-            "trouve une ancienne copie sur le disque de {peer} : son journal s'arrête à la \
-            position {last}, alors qu'il avait confirmé {confirmed} ; il recopie la suite, mais \
-            a oublié ses votes, et les écritures qu'aucun autre nœud ne possède sont perdues"
-        ),
-        Event::Killed => "a été tué : son port refuse les connexions".to_owned(),
-        Event::Crashed { why } => {
-            let (why, _) = split_crash(why);
-format!("a planté : {why} ; son port refuse les connexions")
-        }
-        Event::Revived => "a été ranimé".to_owned(),
-        // `what` and `by` may be English, so the name stands for the fault.
-        Event::FaultInjected { name, until, .. } => {
-            let until = until.as_deref().map(|at| format!(", et dure jusqu'à {at}"));
-            format!("la panne {name} commence{}", until.unwrap_or_default())
-        }
-        Event::FaultHealed { name, .. } => format!("la panne {name} est levée"),
-        Event::ClientLeft { request, error } => {
-            let outcome = error.as_deref().unwrap_or("fait");
-            format!("{request}, dont le client est parti : {outcome}")
-        }
-        Event::Stopping => "le cluster s'arrête".to_owned(),
-        Event::Set { .. } | Event::Get { .. } | Event::Delete { .. } => english(event),
-    }
-}
-
-/// Leaves out the cause, which the event has only as an English sentence.
-fn french_loss(loss: &Loss) -> String {
-    let writes = french_count(loss.count, "écriture confirmée", "écritures confirmées");
-    let keys = french_keys(&loss.writes, loss.count);
-
-    let why = match &loss.to {
-        Some(to) if loss.entries.is_empty() => format!("les données de {to} l'ont emporté"),
-        Some(to) => format!("le journal de {to} l'a emporté"),
-        None => "aucun autre disque n'en avait de copie".to_owned(),
-    };
-    format!("a PERDU {writes} : {keys} ({why})")
-}
-
-fn french_keys(writes: &[LostWrite], count: u64) -> String {
+fn keys_of(lang: Lang, writes: &[LostWrite], count: u64) -> String {
     if writes.is_empty() {
-        return "clés inconnues".to_owned();
+        return say!(lang, "unknown keys", "clés inconnues");
     }
     lost_keys(writes, count, EVENT_KEYS)
-}
-
-/// In French, 0 takes the singular, too.
-fn key_noun(count: u64) -> &'static str {
-    if count == 1 { "key" } else { "keys" }
-}
-
-fn french_count(count: u64, singular: &str, plural: &str) -> String {
-    let noun = if count > 1 { plural } else { singular };
-    format!("{count} {noun}")
 }
 
 /// Splits why a node ended into the reason and the last lines of its process, for which one line has no room. Those lines
@@ -401,15 +443,6 @@ pub(crate) fn split_crash(why: &str) -> (&str, &str) {
     let clause = why.find(":\n    ").and_then(|end| why[..end].rfind(';'));
     let (reason, last_lines) = why.split_at(clause.unwrap_or(why.len()));
     (reason.trim_end(), last_lines)
-}
-
-fn count(entries: u64) -> String {
-    format_count(entries, "entry", "entries")
-}
-
-fn list(ids: &[NodeId]) -> String {
-    let ids: Vec<&str> = ids.iter().map(NodeId::as_str).collect();
-    ids.join(", ")
 }
 
 /// How many keys of lost writes a sentence lists.
@@ -451,6 +484,37 @@ pub fn lost_keys<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn plural_follows_the_language() {
+        for (count, english, french) in [
+            (0, "0 keys", "0 clé"),
+            (1, "1 key", "1 clé"),
+            (2, "2 keys", "2 clés"),
+        ] {
+            assert_eq!(count_keys(Lang::En, count), english);
+            assert_eq!(count_keys(Lang::Fr, count), french);
+        }
+    }
+
+    #[test]
+    fn only_english_names_the_cause_of_a_loss() {
+        let event = Event::Lost(Loss {
+            count: 2,
+            to: Some(NodeId::nth(2)),
+            because: Some("a cause".to_owned()),
+            ..Loss::default()
+        });
+
+        assert_eq!(
+            Lang::En.sentence(&event),
+            "LOST 2 acknowledged writes: unknown keys (the data of node-2 replaced them; a cause)"
+        );
+        assert_eq!(
+            Lang::Fr.sentence(&event),
+            "a PERDU 2 écritures confirmées : clés inconnues (les données de node-2 l'ont emporté)"
+        );
+    }
 
     #[test]
     fn lost_writes_are_counted_by_key() {

@@ -4,7 +4,7 @@ use crate::base::event::event_text::{Lang, say};
 use crate::base::event::fact::{
     ConditionKind, Fact, NoEffect, PassReason, Refusal, SomeNodes, WriteFact, WriteStage,
 };
-use crate::base::text::{format_count, join};
+use crate::base::text::{format_number, join};
 use crate::base::types::{NodeId, Term};
 
 impl Fact {
@@ -112,11 +112,12 @@ impl SomeNodes {
 }
 
 fn count_writes(lang: Lang, count: u64) -> String {
-    match lang {
-        Lang::En => format_count(count, "write", "writes"),
-        Lang::Fr if count == 1 => "1 écriture".to_owned(),
-        Lang::Fr => format!("{count} écritures"),
+    if count == 1 {
+        return say!(lang, "1 write", "1 écriture");
     }
+
+    let number = format_number(count);
+    say!(lang, "{number} writes", "{count} écritures")
 }
 
 fn condition(lang: Lang, kind: ConditionKind) -> String {

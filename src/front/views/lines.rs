@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anstyle::{AnsiColor, Style};
 
 use crate::base::event::Event;
-use crate::base::event::event_text::Lang;
+use crate::base::event::event_text::{Lang, say};
 use crate::base::text::clean;
 use crate::base::types::NodeId;
 use crate::model::wire::control::EventRecord;
@@ -71,9 +71,9 @@ impl EventFormatter {
     }
 
     fn chapter(&mut self, record: &EventRecord) -> Option<String> {
-        let french = self.lang == Lang::Fr;
-        let in_lang = |fr: String, en: String| Some(if french { fr } else { en });
-        match &record.event {
+        let lang = self.lang;
+
+        let line = match &record.event {
             // The chapter's programs print the same line for both: they have no word for following a leader.
             Event::WaitingForLeader { leader } | Event::Following { leader, .. } => {
                 let node = record.node.clone()?;
@@ -81,48 +81,55 @@ impl EventFormatter {
                 if previous.as_ref() == Some(leader) {
                     return None;
                 }
-                in_lang(
-                    format!("En attente de {leader} pour devenir leader"),
-                    format!("Waiting for {leader} to become leader"),
+                say!(
+                    lang,
+                    "Waiting for {leader} to become leader",
+                    "En attente de {leader} pour devenir leader"
                 )
             }
             Event::Listening { url } => {
                 let port = clean(url.rsplit(':').next().unwrap_or_default());
-                in_lang(
-                    format!("Store Node écoutant sur le port {port}"),
-                    format!("Store Node listening on port {port}"),
+                say!(
+                    lang,
+                    "Store Node listening on port {port}",
+                    "Store Node écoutant sur le port {port}"
                 )
             }
             Event::ElectionStarted { .. } => {
                 self.forget_awaited_leader(record);
-                in_lang(
-                    "Election timeout ! Démarrage de l'élection...".to_owned(),
-                    "Election timeout! Starting election...".to_owned(),
+                say!(
+                    lang,
+                    "Election timeout! Starting election...",
+                    "Election timeout ! Démarrage de l'élection..."
                 )
             }
             Event::Leader { term } => {
                 self.forget_awaited_leader(record);
-                in_lang(
-                    format!("👑 Devenu LEADER pour le terme {term}"),
-                    format!("👑 Became LEADER for term {term}"),
+                say!(
+                    lang,
+                    "👑 Became LEADER for term {term}",
+                    "👑 Devenu LEADER pour le terme {term}"
                 )
             }
-            Event::SteppedDown { term, .. } => in_lang(
-                format!("Rétrogradation en suiveur, terme {term}"),
-                format!("Stepping down to follower, term {term}"),
+            Event::SteppedDown { term, .. } => say!(
+                lang,
+                "Stepping down to follower, term {term}",
+                "Rétrogradation en suiveur, terme {term}"
             ),
             Event::Replicated { entries: n, .. }
             | Event::Snapshot { keys: n, .. }
-            | Event::Merged { keys: n, .. } => in_lang(
-                format!("{n} clés répliquées depuis le leader"),
-                format!("Replicated {n} keys from leader"),
+            | Event::Merged { keys: n, .. } => say!(
+                lang,
+                "Replicated {n} keys from leader",
+                "{n} clés répliquées depuis le leader"
             ),
             Event::Killed | Event::Crashed { .. } | Event::NoQuorum { .. } => {
                 self.forget_awaited_leader(record);
-                Some(event_line(self.lang, &record.event))
+                event_line(lang, &record.event)
             }
-            other => Some(event_line(self.lang, other)),
-        }
+            other => event_line(lang, other),
+        };
+        Some(line)
     }
 
     fn forget_awaited_leader(&mut self, record: &EventRecord) {

@@ -5,7 +5,7 @@ use std::cell::{Cell, RefCell};
 use anstyle::Style;
 use tokio::sync::Mutex;
 
-use crate::base::event::event_text::Lang;
+use crate::base::event::event_text::{Lang, say};
 use crate::base::task::{LocalBoxFuture, boxed_local};
 use crate::base::text::{fill_lines, wrap};
 use crate::cli::learn::exercise::cluster::run_command;
@@ -263,12 +263,10 @@ impl Terminal {
 
 /// Prints each label above its cells, because they do not fit a terminal side by side.
 fn print_table(table: &Table, lang: Lang) -> Result<(), CliError> {
-    let colon = if lang == Lang::Fr { " :" } else { ":" };
-
     for row in &table.rows {
         print_output(&format!("  {}", row[0]))?;
         for (mode, cell) in table.columns.iter().zip(&row[1..]) {
-            print_output(&format!("    {mode}{colon} {cell}"))?;
+            print_output(&say!(lang, "    {mode}: {cell}", "    {mode} : {cell}"))?;
         }
     }
     Ok(())

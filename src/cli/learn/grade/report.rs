@@ -45,7 +45,7 @@ struct Entry<'a> {
     id: &'a str,
     verdict: Verdict,
     level: Level,
-    title: &'a str,
+    title: String,
     file: &'a str,
     duration_ms: u64,
     blocked_by: Option<&'a str>,
@@ -140,7 +140,7 @@ impl<'a> Report<'a> {
             id: &check.table.id,
             verdict,
             level: check.table.level,
-            title: check.title(self.args.lang),
+            title: check.title(self.args.lang).to_owned(),
             file: &check.file,
             duration_ms: graded.took.as_millis() as u64,
             blocked_by: graded.blocked_by,
@@ -164,10 +164,11 @@ impl<'a> Report<'a> {
             id: "minimum",
             verdict: Verdict::Unknown,
             level: self.args.level,
-            title: match self.args.lang {
-                Lang::En => "Enough was checked to pass this level",
-                Lang::Fr => "Les vérifications ont montré assez pour ce niveau",
-            },
+            title: say!(
+                self.args.lang,
+                "Enough was checked to pass this level",
+                "Les vérifications ont montré assez pour ce niveau"
+            ),
             file: "",
             duration_ms: 0,
             blocked_by: None,
@@ -212,7 +213,7 @@ impl<'a> Report<'a> {
         let seconds = entry.duration_ms as f64 / 1e3;
         format!(
             "{symbol} {id:width$}  {word:7}  {} ({seconds:.1} s)",
-            clean(entry.title)
+            clean(&entry.title)
         )
     }
 
@@ -277,12 +278,9 @@ impl<'a> Report<'a> {
         let lang = self.args.lang;
         let counted = |verdict| {
             let count = self.count(verdict);
-            let plural = if lang == Lang::Fr && count > 1 {
-                "s"
-            } else {
-                ""
-            };
-            (count > 0).then(|| format!("{count} {}{plural}", verdict_word(verdict, lang)))
+            let word = verdict_word(verdict, lang);
+            let s = lang.plural_ending(count as u64);
+            (count > 0).then(|| say!(lang, "{count} {word}", "{count} {word}{s}"))
         };
         let counts = [
             Verdict::Passed,
