@@ -1,13 +1,12 @@
 //! Faults in words: their names, their effects, and how to heal them. Also parses the one value that users write as
 //! text in several places, a bandwidth.
 
-use std::time::Duration;
-
+use crate::base::event::event_text::Lang;
 use crate::base::shell::CommandLine;
 use crate::base::types::NodeId;
-use crate::model::faults::target::{Target, join};
+use crate::model::faults::target::Target;
 use crate::model::faults::{
-    Direction, DiskDamage, Fault, LinkFault, MessageClass, Permille, of_links, of_nodes,
+    Direction, Fault, LinkFault, MessageClass, description, of_links, of_nodes,
 };
 
 /// Returns the first part of a fault's name, such as `cut` in `cut-1`.
@@ -46,61 +45,7 @@ fn link_name_prefix(fault: &LinkFault) -> &'static str {
 
 /// Describes the effect of a fault whose targets are resolved. `total` is the number of nodes in the cluster.
 pub fn describe(fault: &Fault, total: usize) -> String {
-    let list = |nodes: &[Target]| list_nodes(nodes, total, "all");
-    let nodes = fault.nodes().map(list).unwrap_or_default();
-    match fault {
-        Fault::Links {
-            from,
-            to,
-            fault,
-            only,
-            one_way,
-        } => {
-            let arrow = if *one_way || from == to { "→" } else { "↔" };
-            let only: Vec<&str> = only.iter().map(|class| class.as_str()).collect();
-            let only = match only.as_slice() {
-                [] => String::new(),
-                only => format!(", only {}", only.join(" and ")),
-            };
-            let (from, to) = (list(from), list(to));
-            format!("{from} {arrow} {to}: {}{only}", describe_link_fault(fault))
-        }
-        Fault::Partition { groups, one_way } => {
-            let groups: Vec<String> = groups.iter().map(|group| list(group)).collect();
-            let hear = match one_way {
-                true => "messages from earlier groups do not reach later ones",
-                false => "they do not hear each other",
-            };
-            format!("{}: {hear}", groups.join(" / "))
-        }
-        Fault::Split { .. } => "two halves that do not hear each other".to_owned(),
-        Fault::Bridge { node } => format!(
-            "two halves that meet only in {}",
-            node.as_ref().map_or("one node", Target::as_str)
-        ),
-        Fault::Ring => {
-            "a ring: each node hears only its neighbours, which are a majority with it".to_owned()
-        }
-        Fault::Client { fault, .. } => format!("clients ↔ {nodes}: {}", describe_link_fault(fault)),
-        fault @ (Fault::Isolate { .. }
-        | Fault::Pause { .. }
-        | Fault::ClockSkew { .. }
-        | Fault::ClockJump { .. }
-        | Fault::SlowDisk { .. }
-        | Fault::FullDisk { .. }
-        | Fault::FailSync { .. }
-        | Fault::Kill { .. }
-        | Fault::CorruptTail { .. }) => format!("{nodes}: {}", describe_node_fault(fault)),
-    }
-}
-
-/// Lists `nodes`, or returns the word `all` if they are all nodes of a cluster with more than two.
-pub(super) fn list_nodes(nodes: &[Target], total: usize, all: &str) -> String {
-    if nodes.len() == total && total > 2 {
-        all.to_owned()
-    } else {
-        join(nodes, ", ")
-    }
+    description::describe(Lang::En, fault, total)
 }
 
 /// Returns the end of the description of a fault that also selects `paths`.
@@ -112,83 +57,13 @@ pub(crate) fn describe_paths(fault: &Fault, paths: &[String]) -> String {
     }
 }
 
-fn describe_node_fault(fault: &Fault) -> String {
-    let words = match fault {
-        Fault::Isolate {
-            direction: Direction::Both,
-            ..
-        } => "cut off from all others",
-        Fault::Isolate {
-            direction: Direction::Out,
-            ..
-        } => "mute: hears all others, but no other node hears it",
-        Fault::Isolate {
-            direction: Direction::In,
-            ..
-        } => "deaf: all others hear it, but it hears no other node",
-        Fault::Pause { .. } => "paused; its port accepts connections and answers nothing",
-        Fault::ClockSkew { rate_ppm, .. } => {
-            let rate = f64::from(*rate_ppm) / 1e6;
-            return format!("its clock runs {rate} times as fast");
-        }
-        Fault::ClockJump { by, .. } => return format!("its clock jumped ahead by {}", time(*by)),
-        Fault::SlowDisk { by, .. } => {
-            return format!("each synced write takes {} longer", time(*by));
-        }
-        Fault::FullDisk { .. } => "no space left on its disk",
-        Fault::FailSync { .. } => "its next sync fails",
-        Fault::Kill { disk, .. } => match disk {
-            DiskDamage::None => "killed",
-            DiskDamage::LoseUnsynced => "loses power, and all data that was not synced",
-            DiskDamage::Wipe => "killed, and its disk is destroyed",
-            DiskDamage::TearTail => "killed, and the end of its log is torn",
-        },
-        Fault::CorruptTail { .. } => "killed during a write; the end of its log is torn",
-        Fault::Links { .. }
-        | Fault::Partition { .. }
-        | Fault::Split { .. }
-        | Fault::Bridge { .. }
-        | Fault::Ring
-        | Fault::Client { .. } => "its links are faulty",
-    };
-    words.to_owned()
-}
-
 /// Adds to `description` that the link between `a` and `b` is exempt.
 pub fn describe_without_link(description: &str, a: &NodeId, b: &NodeId) -> String {
     format!("{description}, but not between {a} and {b}")
 }
 
 pub fn describe_link_fault(fault: &LinkFault) -> String {
-    if fault.cut {
-        return "cut".to_owned();
-    }
-    let mut parts = Vec::new();
-    if !fault.delay.is_zero() {
-        parts.push(format!("{} late", time(fault.delay)));
-    }
-    if !fault.jitter.is_zero() {
-        parts.push(format!("up to {} more", time(fault.jitter)));
-    }
-    if fault.loss > 0 {
-        parts.push(format!("{} lost", percent(fault.loss)));
-    }
-    if fault.burst > 0 {
-        parts.push(format!(
-            "{} of those after a lost one too",
-            percent(fault.burst)
-        ));
-    }
-    if fault.duplicate > 0 {
-        parts.push(format!("{} twice", percent(fault.duplicate)));
-    }
-    if fault.reorder > 0 {
-        parts.push(format!("{} overtaken", percent(fault.reorder)));
-    }
-    if fault.bandwidth > 0 {
-        parts.push(format!("at most {}/s", bytes_in(fault.bandwidth, "bytes")));
-    }
-    parts.join(", ")
+    description::link_effect(Lang::En, fault)
 }
 
 /// Whether `classes` restricts a fault to a part of `allowed`.
@@ -388,23 +263,6 @@ pub(crate) fn heal_command_in(cluster: Option<&str>, fault: &Fault, name: &str) 
         | of_links!() => CommandLine::new("heal").operand(name),
     };
     command.in_cluster(cluster).to_string()
-}
-
-pub(super) fn time(time: Duration) -> String {
-    humantime::format_duration(time).to_string()
-}
-
-pub(super) fn percent(chance: Permille) -> String {
-    format!("{} %", f64::from(chance) / 10.0)
-}
-
-/// `unit` is the word for bytes.
-pub(super) fn bytes_in(bytes: u64, unit: &str) -> String {
-    match bytes {
-        whole if whole % (1 << 20) == 0 => format!("{} MiB", whole >> 20),
-        whole if whole % (1 << 10) == 0 => format!("{} KiB", whole >> 10),
-        bytes => format!("{bytes} {unit}"),
-    }
 }
 
 /// Parses a bandwidth such as `64KiB/s` into bytes per second. An error says how to write one.

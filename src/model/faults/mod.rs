@@ -6,10 +6,10 @@
 
 pub mod clock;
 mod delivery;
+pub(crate) mod description;
 mod extras;
 mod fault;
 pub mod fault_text;
-pub(crate) mod french_text;
 mod json;
 pub mod partitions;
 pub(crate) mod prediction;

@@ -8,7 +8,7 @@ use serde_json::Value as Json;
 use crate::base::event::Event;
 use crate::base::event::event_text::Lang;
 use crate::base::text::clean;
-use crate::model::faults::french_text;
+use crate::model::faults::description::describe;
 use crate::model::recording::{ClusterView, NodeEntry, Recorder};
 use crate::model::wire::faults::ActiveFault;
 use crate::model::wire::lost::CauseSummary;
@@ -93,7 +93,7 @@ impl Recorder {
         if recording.lang == Lang::Fr
             && let Some(known) = known.rfind(|known| known.name == active.name)
         {
-            let description = french_text::describe(&active.fault, recording.cluster.nodes.len());
+            let description = describe(Lang::Fr, &active.fault, recording.cluster.nodes.len());
             known.french = Some(clean(&description));
         }
     }

@@ -6,8 +6,9 @@
 use std::collections::BTreeMap;
 
 use crate::base::event::Event;
+use crate::base::event::event_text::Lang;
 use crate::base::types::NodeId;
-use crate::model::faults::french_text;
+use crate::model::faults::description::describe;
 use crate::model::recording::ClusterView;
 use crate::model::wire::lost::{Cause, ExplainedLoss};
 
@@ -20,7 +21,7 @@ pub(crate) struct French {
 impl French {
     pub(crate) fn translate_cluster(self, cluster: &mut ClusterView) {
         for active in &mut cluster.faults {
-            active.description = french_text::describe(&active.fault, cluster.nodes.len());
+            active.description = describe(Lang::Fr, &active.fault, cluster.nodes.len());
         }
         for summary in &mut cluster.causes {
             summary.because = self.cause(&summary.cause);
@@ -39,7 +40,7 @@ impl French {
             Event::FaultInjected { name, what, .. } => {
                 let cluster = cluster();
                 if let Some(active) = cluster.faults.iter().find(|active| active.name == *name) {
-                    *what = french_text::describe(&active.fault, cluster.nodes.len());
+                    *what = describe(Lang::Fr, &active.fault, cluster.nodes.len());
                     known.insert(name.clone(), what.clone());
                 }
             }
@@ -105,7 +106,6 @@ mod tests {
 
     use super::*;
     use crate::base::event::Loss;
-    use crate::base::event::event_text::Lang;
     use crate::base::value::Key;
     use crate::model::faults::{Direction, Fault, LinkFault, MessageClass};
     use crate::model::recording::{EndedOperation, Recorder};
@@ -130,11 +130,11 @@ mod tests {
         };
 
         assert_eq!(
-            french_text::describe(&isolation, 3),
+            describe(Lang::Fr, &isolation, 3),
             "node-1 : coupé de tous les autres"
         );
         assert_eq!(
-            french_text::describe(&delay, 3),
+            describe(Lang::Fr, &delay, 3),
             "tous → tous : 500ms de retard, 2,5 % de perte, seulement pour la réplication"
         );
     }
