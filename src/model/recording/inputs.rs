@@ -7,7 +7,8 @@ use std::vec;
 
 use crate::base::memory::{block, list_block};
 use crate::base::types::{NodeId, Time};
-use crate::model::recording::NodeView;
+use crate::model::recording::node_view::micros;
+use crate::model::recording::{NodeView, Recorder, Recording};
 use crate::replica::protocol::{Input, Node, Output};
 
 /// One [`Node::step`].
@@ -237,5 +238,98 @@ impl Inputs {
         };
         self.first = self.first.max(next);
         Some(oldest)
+    }
+}
+
+impl Recorder {
+    pub(super) fn keeps_inputs(&self) -> bool {
+        self.0.keeps_inputs
+    }
+
+    pub(super) fn add_started_node(&self, node: &Node) {
+        if self.keeps_inputs() {
+            self.add_node(node, None, true);
+        }
+    }
+
+    /// Records steps of `node` after they happened, and a copy of it if that is due.
+    pub(super) fn add_steps(&self, node: &Node, steps: Vec<Step>, deadline: Option<Time>) {
+        let mut recording = self.0.recording.lock();
+        let id = &node.config().id;
+        let dropped = recording.add_steps(self.now(), id, steps, deadline);
+        let needs_copy = recording.needs_copy(node);
+        drop(recording);
+        // Other nodes need not wait while old segments are freed and this node is copied.
+        drop(dropped);
+        if needs_copy {
+            self.add_node(node, deadline, false);
+        }
+    }
+
+    fn add_node(&self, node: &Node, deadline: Option<Time>, is_start: bool) {
+        let copy = node.clone();
+        self.0
+            .recording
+            .lock()
+            .add_node(self.now(), copy, deadline, is_start);
+    }
+}
+
+impl Recording {
+    /// Records steps of a node after they happened. `deadline` is the one in the node's view, in the recording's time.
+    /// Returns segments that no longer fit, so that the caller can free them later.
+    pub fn add_steps(
+        &mut self,
+        at: Time,
+        node: &NodeId,
+        steps: Vec<Step>,
+        deadline: Option<Time>,
+    ) -> Vec<Segment> {
+        let at = self.tape.time(micros(at));
+        self.inputs.add(
+            node,
+            Batch {
+                at,
+                steps,
+                deadline,
+            },
+        );
+        self.inputs.shrink_to(self.room_for_inputs())
+    }
+
+    /// Returns whether [`add_node`](Recording::add_node) is due for a running node.
+    pub fn needs_copy(&self, node: &Node) -> bool {
+        self.inputs.needs_copy(node, self.room_for_inputs())
+    }
+
+    /// Records a copy of a node, from which it can be replayed. `is_start`: the node has taken no step yet.
+    pub fn add_node(&mut self, at: Time, node: Node, deadline: Option<Time>, is_start: bool) {
+        if !self.inputs.fits(&node, self.room_for_inputs()) {
+            return self.inputs.clear(&node.config().id);
+        }
+        let at = self.tape.time(micros(at));
+        self.inputs.push(Segment::new(at, node, deadline, is_start));
+        self.inputs.shrink_to(self.room_for_inputs());
+    }
+
+    /// Returns the recorded steps of a node, in order.
+    pub fn segments<'a>(
+        &'a self,
+        node: &NodeId,
+    ) -> impl DoubleEndedIterator<Item = &'a Segment> + use<'a> {
+        self.inputs.segments(node)
+    }
+
+    /// Returns a node as it was after the record at `at`; `None` if it did not run yet, or if its inputs are dropped.
+    pub fn restore(&self, node: &NodeId, at: u64) -> Option<Replay> {
+        let segment = self.segments(node).rfind(|segment| segment.at <= at)?;
+        let mut replay = segment.clone().replay();
+        while replay.step(at).is_some() {}
+        Some(replay)
+    }
+
+    /// Returns the time from which the nodes can be replayed exactly; `None` if they cannot.
+    pub fn inputs_from(&self) -> Option<u64> {
+        self.inputs.first()
     }
 }

@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::recording::{Extra, Recorder, Timestamp};
+use crate::model::recording::lines::Extra;
+use crate::model::recording::{Recorder, Timestamp};
 
 /// A shorter delay, in microseconds, is only the work of the port.
 const NOTABLE_DELAY: u64 = 1000;

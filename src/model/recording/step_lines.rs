@@ -7,8 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::event::message_outcome::{MessageOutcome, Reason};
 use crate::base::types::NodeId;
+use crate::model::recording::lines::Extra;
 use crate::model::recording::outcome_text::{outcome_text, reason_text, timer_text};
-use crate::model::recording::{Extra, Recorder, Timestamp};
+use crate::model::recording::{Recorder, Timestamp};
 use crate::model::wire::time::TravellingMessage;
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use http::{HeaderMap, Method, StatusCode};
 
+use super::lines::{NewView, ViewFields};
 use super::*;
 use crate::base::rng::Rng;
 use crate::base::types::{Config, EntryId, Role};

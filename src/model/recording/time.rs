@@ -1,7 +1,8 @@
 //! Notes each stop and each step of the cluster's time. The field `t` of a record keeps real time.
 
 use crate::base::types::Time;
-use crate::model::recording::{Extra, Recorder, Recording};
+use crate::model::recording::lines::Extra;
+use crate::model::recording::{Recorder, Recording};
 use crate::model::wire::time::{TimePace, TimeState};
 
 impl Recorder {

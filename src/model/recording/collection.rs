@@ -1,0 +1,152 @@
+//! Moves traffic into the recording. A port or a sender puts each operation or message into an inbox (`traffic.rs`), so
+//! that it need not lock the recording. [`Recorder::collect`] empties all inboxes under one lock. What a full inbox
+//! leaves out is only counted.
+
+use std::time::Instant;
+
+use http::StatusCode;
+
+use crate::base::order::Sort;
+use crate::base::types::{NodeId, Time};
+use crate::model::recording::fields::PortFacts;
+use crate::model::recording::lines::{Extra, NewContent, push};
+use crate::model::recording::node_view::micros;
+use crate::model::recording::traffic::{AnyMessage, Inbox, PortOperation};
+use crate::model::recording::waiting::WaitingList;
+use crate::model::recording::{
+    EndedOperation, RecordedMessage, Recorder, Recording, Timestamp, WaitingMessage, WriteCounts,
+};
+
+impl Recorder {
+    /// Records an operation that ends now, unless there are too many.
+    pub fn add_operation(&self, began: Instant, ended: &EndedOperation) {
+        self.add_operation_with(PortFacts::default(), began, ended);
+    }
+
+    pub(crate) fn add_operation_with(
+        &self,
+        facts: PortFacts,
+        began: Instant,
+        ended: &EndedOperation,
+    ) {
+        let began = self.timestamp_of(began, None);
+        self.add_timed_operation(facts, began, || self.timestamp(), ended);
+    }
+
+    /// Calls `end` only if the operation is recorded.
+    pub(crate) fn add_timed_operation(
+        &self,
+        facts: PortFacts,
+        began: Timestamp,
+        end: impl FnOnce() -> Timestamp,
+        ended: &EndedOperation,
+    ) {
+        let status = ended.answer.map(|(status, _)| status);
+        let is_routine = status == Some(StatusCode::OK);
+
+        let inbox = self.operation_inbox(facts.is_load);
+        if inbox.has_room(is_routine) {
+            inbox.push(PortOperation::new(facts, ended, [began, end()]));
+        }
+    }
+
+    /// Returns whether operations that succeed are only counted at the moment.
+    pub(crate) fn is_busy(&self, is_load: bool) -> bool {
+        self.operation_inbox(is_load).is_full(true)
+    }
+
+    fn operation_inbox(&self, is_load: bool) -> &Inbox<PortOperation> {
+        if is_load {
+            &self.0.load_operations
+        } else {
+            &self.0.operations
+        }
+    }
+
+    pub fn add_writes(&self, node: &NodeId, counts: WriteCounts) {
+        self.0.recording.lock().add_writes(self.now(), node, counts);
+    }
+
+    /// Adds the messages and operations to the recording that ended since the last call.
+    pub fn collect(&self) {
+        self.collect_with(&mut self.0.waiting.lock());
+    }
+
+    pub(super) fn collect_with(&self, list: &mut WaitingList) {
+        let waiting = list.take_change(self);
+        let requests = self.take_open_requests();
+
+        // The lock comes first. Otherwise this call could return while another one still carries earlier messages.
+        let mut recording = self.0.recording.lock();
+        let messages = self.0.messages.take();
+        let operations = self.take_operations();
+        recording.add_traffic(self.now(), messages, operations);
+
+        if let Some(waiting) = waiting {
+            recording.set_waiting(self.now(), waiting);
+        }
+        if !requests.is_empty() {
+            recording.add_extra(self.now(), Extra::Requests(&requests));
+        }
+    }
+
+    /// Empties both inboxes of operations. Also returns how many were left out.
+    fn take_operations(&self) -> (Vec<PortOperation>, u64) {
+        let (mut operations, left_out) = self.0.operations.take();
+        let (of_load, left_out_of_load) = self.0.load_operations.take();
+
+        operations.reserve_exact(of_load.len());
+        operations.extend(of_load);
+        operations.order_by_key(|operation| operation.ended.at);
+        (operations, left_out + left_out_of_load)
+    }
+}
+
+impl Recording {
+    /// Adds a message of a simulated run, which is read only at its end.
+    pub fn add_message(&mut self, message: RecordedMessage) {
+        let at = self.tape.last();
+        self.messages
+            .add(at, vec![AnyMessage::BuiltIn(message)], self.limit / 4);
+    }
+
+    pub fn add_writes(&mut self, at: Time, node: &NodeId, counts: WriteCounts) {
+        let at = self.tape.time(micros(at));
+        push(&mut self.tape, at, &NewContent::Writes { node, counts });
+        self.add_state_if_due(at);
+    }
+
+    /// Adds what was collected from the inboxes, and how many messages and operations were left out.
+    fn add_traffic(
+        &mut self,
+        at: Time,
+        (messages, omitted_messages): (Vec<AnyMessage>, u64),
+        (operations, omitted_operations): (Vec<PortOperation>, u64),
+    ) {
+        self.left_out_messages += omitted_messages;
+        if omitted_messages + omitted_operations > 0 {
+            let left_out = NewContent::LeftOut {
+                messages: omitted_messages,
+                operations: omitted_operations,
+            };
+            let at = self.tape.time(micros(at));
+            push(&mut self.tape, at, &left_out);
+        }
+        if messages.len() + operations.len() > 0 {
+            let at = self.tape.advance(micros(at));
+            for dropped in self.messages.add(at, messages, self.limit / 4) {
+                let mut kept =
+                    Vec::from_iter(dropped.items.iter().filter_map(AnyMessage::unless_idle));
+                kept.shrink_to_fit();
+                self.old_messages.add(dropped.at, kept, self.limit / 16);
+            }
+            self.operations.add(at, operations, self.limit / 8);
+        }
+        self.inputs.shrink_to(self.room_for_inputs());
+    }
+
+    fn set_waiting(&mut self, at: Time, waiting: Vec<WaitingMessage>) {
+        self.waiting = waiting.clone();
+        self.add_extra(at, Extra::Waiting(&waiting));
+    }
+}

@@ -1,0 +1,149 @@
+//! The lines of JSON that a recording writes: a [`Header`], and then one record a line. The types of records borrow what
+//! they write. `reader.rs` has the types that read them.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::types::NodeId;
+use crate::model::recording::fault_kinds::ClusterRecord;
+use crate::model::recording::fields::TimedFact;
+use crate::model::recording::node_details::NodeDetails;
+use crate::model::recording::node_view::Changes;
+use crate::model::recording::tape::Tape;
+use crate::model::recording::traffic::{OperationRecord, TrafficRecord};
+use crate::model::recording::{
+    EventTiming, LateResponse, ProbedView, StepLine, WaitingMessage, WriteCounts,
+};
+use crate::model::wire::control::{ClusterInfo, EventRecord};
+use crate::model::wire::lost::ExplainedLoss;
+use crate::model::wire::time::TimeState;
+
+/// The version of the format. Fields may be added under the same version.
+pub(super) const FORMAT: u32 = 1;
+
+/// The first line of a recording.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Header {
+    pub format: u32,
+    pub cluster: ClusterInfo,
+    /// The time 0 of the recording, in milliseconds since 1970. 0: the time is virtual.
+    pub started_at: u64,
+    /// The time of the oldest record.
+    pub first: u64,
+    /// The times from which the recording has messages and operations.
+    #[serde(default)]
+    pub messages_from: u64,
+    #[serde(default)]
+    pub operations_from: u64,
+    /// The time from which the cluster can replay its nodes exactly.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inputs_from: Option<u64>,
+    /// The time when this line was written.
+    pub now: u64,
+}
+
+/// What the released [`Header`] lacks.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct LaterHeaderFields {
+    /// The time from which the recording has the messages that are not idle.
+    pub(crate) active_messages_from: Option<u64>,
+}
+
+/// The fields of a record other than its time, which tell its kind. [`Record`](super::Record) reads it.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum NewContent<'a> {
+    /// The full state: the cluster, and a view of each node.
+    State {
+        cluster: ClusterRecord<'a>,
+        nodes: BTreeMap<&'a NodeId, NewView<'a>>,
+    },
+    /// The cluster's state has changed.
+    Cluster(ClusterRecord<'a>),
+    /// The view of a node has changed.
+    View {
+        node: &'a NodeId,
+        changes: NewView<'a>,
+        #[serde(skip_serializing_if = "<[_]>::is_empty")]
+        facts: &'a [TimedFact],
+    },
+    /// How a node answered the writes of clients since its last such record.
+    Writes {
+        node: &'a NodeId,
+        #[serde(flatten)]
+        counts: WriteCounts,
+    },
+    /// An event, with its sentence.
+    Event {
+        #[serde(flatten)]
+        record: &'a EventRecord,
+        #[serde(flatten)]
+        timing: EventTiming,
+        #[serde(skip_serializing_if = "<[_]>::is_empty")]
+        explained: &'a [ExplainedLoss],
+        #[serde(rename = "faultKind", skip_serializing_if = "Option::is_none")]
+        fault_kind: Option<&'a serde_json::Value>,
+        text: String,
+    },
+    /// How much there was besides what is recorded, since the last such record.
+    LeftOut { messages: u64, operations: u64 },
+    /// A message or an operation.
+    #[serde(untagged)]
+    Traffic(&'a TrafficRecord),
+}
+
+#[derive(Serialize)]
+pub(super) struct NewView<'a> {
+    #[serde(flatten)]
+    pub(super) fields: ViewFields<'a>,
+    #[serde(flatten)]
+    pub(super) details: Option<&'a NodeDetails>,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+pub(super) enum ViewFields<'a> {
+    BuiltIn(Changes<'a>),
+    Probed(&'a ProbedView),
+}
+
+/// Released readers would refuse a new kind of record. So each of these comes with a `leftOut` record that counts
+/// nothing.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Extra<'a> {
+    Waiting(&'a [WaitingMessage]),
+    Time(&'a TimeState),
+    Step(&'a StepLine),
+    Requests(&'a [OperationRecord]),
+    LateResponse(LateResponse),
+}
+
+/// A full state with the messages that wait, and the time.
+#[derive(Serialize)]
+pub(super) struct WithWaiting<'a> {
+    #[serde(flatten)]
+    pub(super) content: NewContent<'a>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) waiting: Option<&'a [WaitingMessage]>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) time: Option<&'a TimeState>,
+}
+
+pub(super) fn push(tape: &mut Tape, at: u64, content: &NewContent) {
+    tape.push(at, &line(at, content));
+}
+
+/// Returns a record with the time `t`, in microseconds since the start of the recording.
+pub(super) fn line(t: u64, content: &impl Serialize) -> Vec<u8> {
+    // `#[serde(flatten)]` would build a tree of the whole content first.
+    let mut line = format!("{{\"t\":{t}").into_bytes();
+    let brace = line.len();
+    line.reserve(256);
+    serde_json::to_writer(&mut line, content).expect("records are always JSON");
+    line[brace] = b',';
+    line
+}
