@@ -25,7 +25,7 @@ use crate::model::faults::{DiskDamage, LinkFault, MessageClass, json};
 /// - **the stores that cannot have it**: `Capabilities` in `src/model/wire/store.rs`;
 /// - **faults of clients**: `check_client` in `src/hosts/cluster/faults/nodes.rs`, if it does not work between clients and
 ///   nodes;
-/// - **how users inject it**: `src/cli/faults/inject.rs` for `cluster link`, and for scenarios `src/trials/scenario/extras.rs`,
+/// - **how users inject it**: `src/cli/faults/inject/links.rs` for `cluster link`, and for scenarios `src/trials/scenario/extras.rs`,
 ///   `src/trials/scenario/script.rs` and `src/manual/schemas/scenario.json`;
 /// - **random faults**, if `sim` and `chaos` should inject it: a `FaultKind` in `src/model/plan/mod.rs`, which
 ///   `src/sim/generate.rs` and `src/trials/chaos/plan_generator.rs` turn into faults;

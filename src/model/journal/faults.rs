@@ -1,4 +1,4 @@
-//! Writes an injected fault as the command that injects it again. It is the reverse of `cli/faults/inject.rs`.
+//! Writes an injected fault as the command that injects it again. It is the reverse of `cli/faults/inject`.
 
 use std::time::Duration;
 
