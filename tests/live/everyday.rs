@@ -6,16 +6,11 @@ use std::sync::mpsc;
 
 use serde_json::json;
 
-use crate::support::{BINARY, Home, STEADY, TIMEOUT, Up, clean, cluster_in};
+use crate::support::{BINARY, Home, STEADY, TIMEOUT, Up, assert_has, clean, cluster_in};
 
 fn notes(up: &Up, line: &str, code: i32) -> String {
     let ended = up.run(&Vec::from_iter(line.split(' '))).assert().code(code);
     String::from_utf8_lossy(&ended.get_output().stderr).into_owned()
-}
-
-#[track_caller]
-fn assert_has(text: &str, part: &str) {
-    assert!(text.contains(part), "no {part:?} in:\n{text}");
 }
 
 #[test]

@@ -7,7 +7,8 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 
 use crate::support::{
-    BINARY, Home, STEADY, await_that, clean, cluster_in, curl, free_urls, shown_on_failure, signal,
+    BINARY, Home, STEADY, assert_has, await_that, clean, cluster_in, curl, free_urls,
+    shown_on_failure, signal,
 };
 
 /// A terminal in the folder `Shop`.
@@ -80,10 +81,6 @@ impl Shell {
             &format!("FROM alpine\nWORKDIR /app\nCOPY . .\n{build}\nCMD [\"sh\", \"start.sh\"]"),
         );
     }
-}
-
-fn assert_has(text: &str, part: &str) {
-    assert!(text.contains(part), "no {part:?} in:\n{text}");
 }
 
 /// Plays steps 2 to 8. `docker` stands in place of `docker-compose`.

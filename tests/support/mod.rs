@@ -60,6 +60,19 @@ pub fn quoted(path: impl AsRef<Path>) -> String {
     shlex::try_quote(text).expect("no NUL").into_owned()
 }
 
+#[track_caller]
+pub fn assert_has(text: &str, part: &str) {
+    assert!(text.contains(part), "no {part:?} in:\n{text}");
+}
+
+/// The parts may occur in any order.
+#[track_caller]
+pub fn assert_has_all(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert_has(text, part);
+    }
+}
+
 /// Polls until a condition holds. For conditions outside of this process, such as files, which cause no event here.
 pub fn await_that(what: impl Display, mut holds: impl FnMut() -> bool) {
     let deadline = Instant::now() + TIMEOUT;

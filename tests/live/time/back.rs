@@ -5,9 +5,10 @@ use std::io::Read;
 use std::process::{Child, Command, Stdio};
 use std::thread;
 
-use super::{assert_has, await_waiting, refusal, seeded, state, stopped};
+use super::{await_waiting, refusal, seeded, state, stopped};
 use crate::support::{
-    BINARY, Home, Up, ask, ask_with, await_that, clean, cluster_in, connect, exit_code, quoted,
+    BINARY, Home, Up, ask, ask_with, assert_has, await_that, clean, cluster_in, connect, exit_code,
+    quoted,
 };
 
 #[test]

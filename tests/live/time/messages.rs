@@ -2,8 +2,8 @@
 
 use predicates::str::contains;
 
-use super::{assert_has, await_message, drop_message, messages};
-use crate::support::Up;
+use super::{await_message, drop_message, messages};
+use crate::support::{Up, assert_has};
 
 /// node-1 leads, and all nodes have `first = 0`.
 fn led_by_node_1(flags: &str) -> Up {

@@ -6,8 +6,8 @@ use std::thread;
 use cluster::rng::Rng;
 use serde_json::{Value, json};
 
-use super::{assert_has, messages};
-use crate::support::{STEADY, Up, cluster_in};
+use super::messages;
+use crate::support::{STEADY, Up, assert_has, cluster_in};
 
 /// `N` stands for a node, and `M` for a message.
 const TIME_COMMANDS: &[&str] = &[

@@ -88,8 +88,3 @@ fn await_message(up: &Up, kind: &str, to: &str) -> String {
 fn drop_message(up: &Up, kind: &str, to: &str) {
     up.says(&["time", "drop", &await_message(up, kind, to)]);
 }
-
-#[track_caller]
-fn assert_has(text: &str, part: &str) {
-    assert!(text.contains(part), "{part:?} is not in:\n{text}");
-}

@@ -2,8 +2,8 @@
 
 use std::thread;
 
-use super::{assert_has, await_waiting, stopped};
-use crate::support::{Up, ask};
+use super::{await_waiting, stopped};
+use crate::support::{Up, ask, assert_has};
 
 const READ: &str = "get name --consistency linearizable --no-wait";
 

@@ -8,8 +8,8 @@ use std::path::Path;
 use std::process::{Command, Output};
 use std::{env, fs};
 
-use super::{assert_has, refusal, state, stopped};
-use crate::support::{BINARY, Home, Up, ask_with, clean, cluster_in, free_ports};
+use super::{refusal, state, stopped};
+use crate::support::{BINARY, Home, Up, ask_with, assert_has, clean, cluster_in, free_ports};
 
 fn save(up: &Up) -> String {
     let file = up.home.path().join("lab.sh");

@@ -1,7 +1,7 @@
 //! `time deliver` and `time drop` without the number of a message.
 
-use super::{assert_has, refusal, state, stopped};
-use crate::support::Up;
+use super::{refusal, state, stopped};
+use crate::support::{Up, assert_has};
 
 /// Two writes are held on the way to each follower.
 fn with_held_writes() -> Up {

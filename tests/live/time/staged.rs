@@ -2,8 +2,8 @@
 
 use std::thread;
 
-use super::{assert_has, drop_message, next_term, seeded, step_until, stopped};
-use crate::support::await_that;
+use super::{drop_message, next_term, seeded, step_until, stopped};
+use crate::support::{assert_has, await_that};
 
 #[test]
 fn read_is_stale_until_the_delayed_copy_arrives() {

@@ -2,10 +2,8 @@
 
 use predicates::str::contains;
 
-use super::{
-    LONG_TIMERS, assert_has, await_message, drop_message, messages, next_term, step_until, stopped,
-};
-use crate::support::{Up, ask, await_that};
+use super::{LONG_TIMERS, await_message, drop_message, messages, next_term, step_until, stopped};
+use crate::support::{Up, ask, assert_has, await_that};
 
 #[test]
 fn step_passes_over_idle_heartbeats_and_says_so() {

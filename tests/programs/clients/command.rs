@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
-use super::{assert_has, files_below, json, run};
-use crate::support::{BINARY, GENTLE, Home, STEADY, clean, shown_on_failure, signal};
+use super::{files_below, json, run};
+use crate::support::{BINARY, GENTLE, Home, STEADY, assert_has, clean, shown_on_failure, signal};
 
 #[test]
 fn command_gets_the_cluster_and_owns_the_output_and_the_exit_code() {

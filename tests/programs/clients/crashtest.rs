@@ -2,8 +2,8 @@
 //!
 //! `crashes/cases.toml` has the series with real migration tools and queues.
 
-use super::{PYTHON, assert_has, file, json, run};
-use crate::support::Home;
+use super::{PYTHON, file, json, run};
+use crate::support::{Home, assert_has};
 
 pub(super) const POSTGRES: &str = "--engine postgres --env DATABASE_URL";
 pub(super) const REDIS: &str = "--engine redis --env REDIS_URL";

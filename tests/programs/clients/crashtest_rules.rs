@@ -1,8 +1,8 @@
 //! What `cluster crashtest` compares, and the options for real applications: one quick case of each.
 
 use super::crashtest::{POSTGRES, REDIS, crashtest};
-use super::{PYTHON, assert_has, file, json, run};
-use crate::support::Home;
+use super::{PYTHON, file, json, run};
+use crate::support::{Home, assert_has};
 
 /// Returns a script that records `step` as done before it does it.
 fn after_its_guard(step: &str) -> String {

@@ -3,8 +3,8 @@
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
-use super::{PYTHON, assert_has, file, json, run};
-use crate::support::{BINARY, Home, clean, signal};
+use super::{PYTHON, file, json, run};
+use crate::support::{BINARY, Home, assert_has, clean, signal};
 
 const TABLES: &str = r#"psql -Xq "$DATABASE_URL" -c 'create table payment (cents int)' -c 'create procedure pay() language sql as $$ insert into payment values (5) $$'"#;
 

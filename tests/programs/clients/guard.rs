@@ -2,8 +2,7 @@
 
 use std::net::TcpListener;
 
-use super::assert_has;
-use crate::support::{Home, cluster_in};
+use crate::support::{Home, assert_has, cluster_in};
 
 const POSTGRES: &str = "crashtest --engine postgres --faults crash --env-file .env";
 const REDIS: &str = "crashtest --engine redis --faults crash --env-file .env --env REDIS_URL";

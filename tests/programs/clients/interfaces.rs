@@ -3,8 +3,8 @@
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
-use super::{PYTHON, assert_has, file, json, run};
-use crate::support::{BINARY, Home, Up, ask, clean, shown_on_failure};
+use super::{PYTHON, file, json, run};
+use crate::support::{BINARY, Home, Up, ask, assert_has, clean, shown_on_failure};
 
 #[test]
 fn up_in_json_names_its_control_server_and_outlives_its_reader() {

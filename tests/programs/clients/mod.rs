@@ -46,10 +46,6 @@ fn json(text: &str) -> serde_json::Value {
     serde_json::from_str(text).expect(text)
 }
 
-fn assert_has(text: &str, part: &str) {
-    assert!(text.contains(part), "no {part:?} in:\n{text}");
-}
-
 fn files_below(directory: &Path) -> Vec<String> {
     let paths = std::fs::read_dir(directory)
         .unwrap()

@@ -5,8 +5,8 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use super::{PYTHON, assert_has, file, run};
-use crate::support::{Home, Up, connect};
+use super::{PYTHON, file, run};
+use crate::support::{Home, Up, assert_has, connect};
 
 const REDIS: &str = "--engine redis --nodes 1";
 

@@ -2,8 +2,8 @@
 
 use std::process::Output;
 
-use super::{PYTHON, assert_has, file, files_below, json, run};
-use crate::support::{self, Home, cluster_in};
+use super::{PYTHON, file, files_below, json, run};
+use crate::support::{self, Home, assert_has, cluster_in};
 
 const PASSWORD: &str = "hunter/2-secret";
 

@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use super::{PYTHON, assert_has, file, files_below, json, run};
-use crate::support::Home;
+use super::{PYTHON, file, files_below, json, run};
+use crate::support::{Home, assert_has};
 
 /// Sweeps `client.py`, with `variables` in its environment.
 fn sweep(home: &Home, flags: &[&str], variables: &[&str], exit: i32) -> String {

@@ -2,8 +2,8 @@
 
 use std::io::{Read, Write};
 
-use super::{assert_has, run};
-use crate::support::{Home, Up, ask, await_that, connect};
+use super::run;
+use crate::support::{Home, Up, ask, assert_has, await_that, connect};
 
 /// Elections are slow enough that a busy machine causes none.
 fn raft() -> (Up, String) {

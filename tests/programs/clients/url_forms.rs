@@ -2,8 +2,7 @@
 
 use std::os::unix::net::UnixListener;
 
-use super::assert_has;
-use crate::support::{Home, TIMEOUT, cluster_in};
+use crate::support::{Home, TIMEOUT, assert_has, cluster_in};
 
 const CRASHTEST: &str = "crashtest --engine postgres --env DATABASE_URL --faults crash --jobs 1";
 const SWEEP: &str = "sweep --engine postgres --env DATABASE_URL --point 1:before:reset";

@@ -3,8 +3,8 @@
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 
-use super::{PYTHON, assert_has, files_below, run};
-use crate::support::Home;
+use super::{PYTHON, files_below, run};
+use crate::support::{Home, assert_has};
 
 /// Returns a project whose `.env` has these `lines`, with the port of a server in place of `{port}`.
 fn project(lines: &str) -> Home {

@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use super::{Lab, SHARED_UP, assert_has};
-use crate::support::await_that;
+use super::{Lab, SHARED_UP};
+use crate::support::{assert_has, await_that};
 
 #[test]
 fn first_exit_is_the_result_although_the_service_restarts() {

@@ -15,7 +15,7 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 
 use crate::support::{
-    BINARY, Home, await_that, clean, cluster_in, curl, free_ports, shown_on_failure,
+    BINARY, Home, assert_has, await_that, clean, cluster_in, curl, free_ports, shown_on_failure,
 };
 
 const DOCKERFILE: &str =
@@ -87,11 +87,6 @@ impl Lab {
     fn await_states(&self, expected: &str) {
         await_that(expected, || self.states() == expected);
     }
-}
-
-#[track_caller]
-fn assert_has(text: &str, part: &str) {
-    assert!(text.contains(part), "no {part:?} in:\n{text}");
 }
 
 const SHARED_UP: &str = "compose --network shared up -d";

@@ -5,8 +5,8 @@ use std::process::Command;
 
 use predicates::str::ends_with;
 
-use super::{Lab, assert_has, obeys_restart, replaces_only_what_has_changed, runs_any_service};
-use crate::support::{BINARY, TIMEOUT, await_that, clean};
+use super::{Lab, obeys_restart, replaces_only_what_has_changed, runs_any_service};
+use crate::support::{BINARY, TIMEOUT, assert_has, await_that, clean};
 
 const UP: &str = "compose up -d";
 /// The replica publishes no port, so only the condition makes `up` wait until it listens.

@@ -3,8 +3,8 @@
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 
-use super::{Lab, assert_has};
-use crate::support::{TIMEOUT, await_that};
+use super::Lab;
+use crate::support::{TIMEOUT, assert_has, await_that};
 
 /// Chooses the network through `compose env`.
 fn start(network: &str) -> Lab {

@@ -5,8 +5,8 @@ use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
-use super::{Lab, SHARED_UP, TWO_NODES, assert_has};
-use crate::support::{BINARY, clean, quoted};
+use super::{Lab, SHARED_UP, TWO_NODES};
+use crate::support::{BINARY, assert_has, clean, quoted};
 
 const SERVER: &str = "\n  a: {build: ., ports: ['@0:8000']}";
 

@@ -1,6 +1,7 @@
 //! A verdict and a hint blame only what the run has shown.
 
-use super::volume_project::{Network, Project, assert_has};
+use super::volume_project::{Network, Project};
+use crate::support::assert_has;
 
 const AGAIN: &str = "runs again with private networks";
 const DOUBT: &str = "connect() succeeded during a cut";

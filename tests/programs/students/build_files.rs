@@ -5,7 +5,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::support::{BINARY, Home, await_that, clean, free_ports};
+use crate::support::{BINARY, Home, assert_has, await_that, clean, free_ports};
 
 const TOKEN: &str = "secret-of-the-user";
 /// A script of the service prints its results, and then this line.
@@ -139,11 +139,6 @@ fn output_of(mut command: Command, exit: i32) -> String {
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert_eq!(output.status.code(), Some(exit), "{command:?}: {text}");
     text
-}
-
-#[track_caller]
-fn assert_has(text: &str, part: &str) {
-    assert!(text.contains(part), "no {part:?} in:\n{text}");
 }
 
 #[test]

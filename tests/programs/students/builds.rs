@@ -11,7 +11,8 @@ mod private_networks {
 
     use crate::support::command::without_wait_notes;
     use crate::support::{
-        BINARY, Home, ask, await_that, clean, descendants, free_ports, process_state, signal,
+        BINARY, Home, ask, assert_has, await_that, clean, descendants, free_ports, process_state,
+        signal,
     };
 
     const TOKEN: &str = "secret-of-the-user";
@@ -104,10 +105,6 @@ with zipfile.ZipFile("shop_tool-1-py3-none-any.whl", "w") as wheel:
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         assert_eq!(output.status.code(), Some(exit), "{command:?}: {text}");
         without_wait_notes(&text)
-    }
-
-    fn assert_has(text: &str, part: &str) {
-        assert!(text.contains(part), "no {part:?} in:\n{text}");
     }
 
     /// Returns each file with its bytes, and each folder with none. It follows no link.

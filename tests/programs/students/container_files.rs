@@ -3,7 +3,8 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 
-use super::volume_project::{Network, Project, assert_has};
+use super::volume_project::{Network, Project};
+use crate::support::assert_has;
 
 const FOLDER: &str = ".cluster-build/projects/shop";
 const ROOT: &str = ".cluster-build/projects/shop/data/node-1.files";

@@ -7,7 +7,7 @@ use std::process::{Command, Output, Stdio};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::support::{BINARY, await_that, clean, signal};
+use crate::support::{BINARY, assert_has_all, await_that, clean, signal};
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 const CHAPTER_NODE: &str = r#"HEARTBEAT=0.2 python3 -B "$NODES/chapter.py""#;
@@ -112,12 +112,6 @@ fn is_empty(directory: &TempDir) -> bool {
     fs::read_dir(directory).unwrap().next().is_none()
 }
 
-fn assert_has(text: &str, parts: &[&str]) {
-    for part in parts {
-        assert!(text.contains(part), "no {part:?} in:\n{text}");
-    }
-}
-
 #[test]
 fn correct_nodes_pass_the_chapter_and_leave_nothing() {
     let all = "starts election api follower-refuses replication delete failover rejoin";
@@ -166,7 +160,7 @@ fn key_that_survives_a_delete_is_explained_by_the_messages() {
         ],
         1,
     );
-    assert_has(
+    assert_has_all(
         &text,
         &[
             "fait :",
@@ -176,7 +170,7 @@ fn key_that_survives_a_delete_is_explained_by_the_messages() {
             "--checks mine --check delete --lang fr",
         ],
     );
-    assert_has(&text, &["a encore la clé", "POST /internal/replicate ×"]);
+    assert_has_all(&text, &["a encore la clé", "POST /internal/replicate ×"]);
 }
 
 #[test]
@@ -195,7 +189,7 @@ fn crash_at_boot_fails_starts_and_any_output_gives_valid_xml() {
         .current_dir(&student.work)
         .output();
     let (text, _) = printed(parsed.unwrap(), 0);
-    assert_has(
+    assert_has_all(
         &text,
         &[
             "le programme s'est terminé avec le code 3",
@@ -237,7 +231,7 @@ fn teachers_checks_follow_their_needs() {
         ("z", "a.toml: it needs the unknown check"),
     ] {
         student.write_check("a", &[need], passes);
-        assert_has(&student.run(&arguments, 2).1, &[error]);
+        assert_has_all(&student.run(&arguments, 2).1, &[error]);
     }
 }
 
@@ -275,7 +269,7 @@ fn interrupt_leaves_no_process_and_no_directory() {
             student.read("pids").lines().count() >= started
         });
         signal(grading.id(), "INT");
-        assert_has(
+        assert_has_all(
             &printed(grading.wait_with_output().unwrap(), 130).0,
             &["UNKNOWN"],
         );
@@ -311,7 +305,7 @@ fn python_program_of_the_course_chapter_fails_first_at_election() {
         [ids(&report, "passed"), ids(&report, "failed")],
         [["starts"], ["election"]]
     );
-    assert_has(report["checks"][1]["hint"].as_str().unwrap(), &["PEER_IDS"]);
+    assert_has_all(report["checks"][1]["hint"].as_str().unwrap(), &["PEER_IDS"]);
 }
 
 /// Serves only its status. `GET /call` posts to a peer, `/crash` ends it, and `/bypass` connects past the proxy.
@@ -350,7 +344,7 @@ fn grade_puppet(path: &str, then: &str, exit: i32) -> String {
 #[test]
 fn failure_names_error_answers_and_silent_nodes() {
     let text = grade_puppet("/call", "eventually = 'leader'\nwithin = '300ms'", 1);
-    assert_has(
+    assert_has_all(
         &text,
         &[
             "POST /vote: node-1→node-2 ×1",
@@ -362,7 +356,7 @@ fn failure_names_error_answers_and_silent_nodes() {
 
 #[test]
 fn failure_quotes_a_node_that_crashes_later() {
-    assert_has(
+    assert_has_all(
         &grade_puppet("/crash", "eventually = 'leader'", 1),
         &["KeyError: term"],
     );
@@ -371,7 +365,7 @@ fn failure_quotes_a_node_that_crashes_later() {
 #[test]
 #[cfg(target_os = "linux")]
 fn bypass_gives_no_verdict() {
-    assert_has(
+    assert_has_all(
         &grade_puppet("/bypass", "isolate = 'node-1'", 4),
         &["faults cannot reach", "is connected straight to"],
     );
@@ -411,7 +405,7 @@ fn correct_raft_node_passes_majority_write_with_three_services() {
     let report = student.grade(&["--compose=compose.yml", "--check=old-match"], 4);
     assert_eq!(ids(&report, "skipped"), ["old-match"]);
     let reason = report["checks"][0]["seen"].as_str().unwrap();
-    assert_has(reason, &["at least 5 nodes"]);
+    assert_has_all(reason, &["at least 5 nodes"]);
 }
 
 #[test]
@@ -462,7 +456,7 @@ http.server.HTTPServer(("127.0.0.1", int(os.environ["PORT"])), Handler).serve_fo
         1,
     );
     let check = &report["checks"][0];
-    assert_has(
+    assert_has_all(
         check["hint"].as_str().unwrap(),
         &["has a higher term than its leader node-1"],
     );
@@ -503,7 +497,7 @@ fn failover_reads_at_the_leader_if_followers_answer_no_read() {
 #[test]
 fn mistake_in_the_log_fails_without_terms() {
     let check = grade_through_routes("MISTAKE=always-truncates", "raft", "late-append", 1);
-    assert_has(check["seen"].as_str().unwrap(), &["was acknowledged"]);
+    assert_has_all(check["seen"].as_str().unwrap(), &["was acknowledged"]);
 }
 
 #[test]
@@ -526,7 +520,7 @@ fn timeout_that_does_not_repeat_is_unknown() {
         &(student.read("a.toml") + "[cluster]\nnodes = 1\n"),
     );
     let (text, _) = student.run(&["--exec", "python3 node.py", "--checks=."], 4);
-    assert_has(&text, &["! a", "the machine was too busy"]);
+    assert_has_all(&text, &["! a", "the machine was too busy"]);
 }
 
 #[test]
@@ -565,18 +559,18 @@ fn store_with_routes_fails_a_check_beyond_raft_only_on_request() {
 #[test]
 fn check_whose_situation_never_happens_is_unknown() {
     let step = "section = { attempts = 2 }\ngiven = { leads = 'node-1' }";
-    assert_has(&grade_puppet("/", step, 4), &["expected node-1 to lead"]);
+    assert_has_all(&grade_puppet("/", step, 4), &["expected node-1 to lead"]);
 }
 
 #[test]
 fn late_append_that_cuts_the_log_is_shown_with_its_schedule_and_its_nodes() {
     let failed = grade_replica("MISTAKE=always-truncates", "late-append", 1);
     assert_eq!(failed["done"].as_array().unwrap().len(), 1);
-    assert_has(
+    assert_has_all(
         failed["done"][0].as_str().unwrap(),
         &["An append reached a follower again"],
     );
-    assert_has(
+    assert_has_all(
         failed["seen"].as_str().unwrap(),
         &["PUT ", "(node-", "was acknowledged", "found no key"],
     );
@@ -585,7 +579,7 @@ fn late_append_that_cuts_the_log_is_shown_with_its_schedule_and_its_nodes() {
 #[test]
 fn correct_node_passes_with_the_schedule_that_came_about() {
     let passed = grade_replica("VARIANT=blocking", "late-append", 0);
-    assert_has(
+    assert_has_all(
         passed["schedules"][0].as_str().unwrap(),
         &["An append reached a follower again"],
     );
@@ -595,7 +589,7 @@ fn correct_node_passes_with_the_schedule_that_came_about() {
 fn node_that_closes_its_connections_early_passes_with_a_note() {
     let passed = grade_replica("VARIANT=short", "late-confirmation", 0);
     assert_eq!(passed["schedules"], serde_json::json!([]));
-    assert_has(
+    assert_has_all(
         passed["notes"][0].as_str().unwrap(),
         &["always closed the connection"],
     );
@@ -632,7 +626,7 @@ fn cause_of_a_failed_boot_gives_one_verdict_in_both_languages() {
     ] {
         for (lang, cause) in [("--lang=en", english), ("--lang=fr", french)] {
             let report = student.grade(&[&arguments[..], &["--check=starts", lang]].concat(), 1);
-            assert_has(report["checks"][0]["seen"].as_str().unwrap(), &[cause]);
+            assert_has_all(report["checks"][0]["seen"].as_str().unwrap(), &[cause]);
         }
     }
 }
@@ -681,7 +675,7 @@ fn wrong_answer_fails_without_a_second_request_or_run() {
         // A second request would succeed.
         let (check, log) = grade_scripted(&format!("{words} 1"), steps, false, 1);
         let status = &words[words.len() - 3..];
-        assert_has(
+        assert_has_all(
             check["seen"].as_str().unwrap(),
             &[&format!("it answered {status}")],
         );
@@ -693,7 +687,7 @@ fn wrong_answer_fails_without_a_second_request_or_run() {
 fn lasting_wrong_answer_behind_routes_fails_before_the_step_ends() {
     let steps = format!("{READ}\nwithin = '10m'");
     let (check, log) = grade_scripted("GET 422", &steps, true, 1);
-    assert_has(check["seen"].as_str().unwrap(), &["it answered 422"]);
+    assert_has_all(check["seen"].as_str().unwrap(), &["it answered 422"]);
     assert!(!log.contains("runs again"), "{log}");
 }
 
@@ -719,7 +713,7 @@ fn example_of_the_manual_finds_the_bug_that_it_names() {
     student.write("a.toml", example.split_once("```").unwrap().0);
     let program = r#"python3 -B "$NODES/scripted.py" hides"#;
     let (text, _) = student.run(&["--exec", program, "--checks=."], 1);
-    assert_has(&text, &["404, no such key", "compare with None"]);
+    assert_has_all(&text, &["404, no such key", "compare with None"]);
 }
 
 #[test]
@@ -736,7 +730,7 @@ fn lost_writes_are_shown_with_the_read_that_misses_one() {
         &["--exec", r#"python3 -B "$NODES/scripted.py""#, "--checks=."],
         1,
     );
-    assert_has(
+    assert_has_all(
         report["checks"][0]["seen"].as_str().unwrap(),
         &[
             "9 acknowledged writes are lost",
@@ -752,7 +746,7 @@ fn checks_are_listed_without_a_program_and_chosen_by_several_names() {
     let student = Student::new();
     let listed = |arguments: &[&str]| student.run(&[&["--list"], arguments].concat(), 0).0;
     assert!(listed(&[]).contains("rejoin") && !listed(&[]).contains("kept-writes"));
-    assert_has(
+    assert_has_all(
         &listed(&["--level=raft", "--lang=fr"]),
         &["kept-writes", "Seule une requête"],
     );
@@ -772,7 +766,7 @@ fn checks_are_listed_without_a_program_and_chosen_by_several_names() {
     );
     assert_eq!(ids(&student.grade(&chosen, 0), "passed"), ["a", "c"]);
     let (_, error) = student.run(&[&chosen[..], &["--check=z"]].concat(), 2);
-    assert_has(&error, &["unknown check \"z\""]);
+    assert_has_all(&error, &["unknown check \"z\""]);
 }
 
 #[test]

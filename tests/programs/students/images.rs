@@ -3,6 +3,7 @@
 /// `scripts/test` leaves out the tests of a module with this name if the system forbids user namespaces.
 mod private_networks {
     use crate::students::volume_project::{Network, Project};
+    use crate::support::assert_has;
 
     /// The folders `one` and `two` each get a Dockerfile with these `steps`, and a file `code`.
     fn project(services: &str, steps: &str) -> Project {
@@ -30,11 +31,6 @@ mod private_networks {
             .find_map(|line| line.strip_prefix("replaced: "));
         assert_eq!(replaced.unwrap_or_default(), services, "{text}");
         assert!(!text.contains("later code"), "{text}");
-    }
-
-    #[track_caller]
-    fn assert_has(text: &str, part: &str) {
-        assert!(text.contains(part), "no {part:?} in:\n{text}");
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::support::{Home, TIMEOUT, cluster_in};
+use crate::support::{Home, TIMEOUT, assert_has_all, cluster_in};
 
 const STORE: &str = include_str!("nodes/hobby.py");
 const ROUTES: &str = r#"values = "string"
@@ -65,13 +65,6 @@ impl Project {
     }
 }
 
-#[track_caller]
-fn assert_has(text: &str, parts: &[&str]) {
-    for part in parts {
-        assert!(text.contains(part), "{part:?} is not in:\n{text}");
-    }
-}
-
 const UP: &str = "up --routes routes.toml";
 const PUT_AND_GET: &str =
     "cluster put 'a/b ?&=' 'x \"y\"'; cluster kill b c; cluster get 'a/b ?&='";
@@ -84,7 +77,7 @@ fn program_without_a_status_keeps_running_and_takes_faults() {
         "cluster isolate b; cluster kill c; cluster revive c; cluster status",
         0,
     );
-    assert_has(
+    assert_has_all(
         &text,
         &[
             "cluster init routes",
@@ -92,14 +85,14 @@ fn program_without_a_status_keeps_running_and_takes_faults() {
             "3 of 3 up",
         ],
     );
-    assert_has(&project.cluster("chaos", "", 4), &["--routes FILE"]);
+    assert_has_all(&project.cluster("chaos", "", 4), &["--routes FILE"]);
 }
 
 #[test]
 fn write_finds_the_node_that_takes_it() {
     for (shape, status) in [("", ""), ("SHAPE: redirects", ""), ("", STATUS)] {
         let project = Project::new(PEERS, shape, &format!("{ROUTES}{status}"));
-        assert_has(&project.cluster(UP, PUT_AND_GET, 0), &["\nx \"y\"\n"]);
+        assert_has_all(&project.cluster(UP, PUT_AND_GET, 0), &["\nx \"y\"\n"]);
     }
 }
 
@@ -110,7 +103,7 @@ fn peers_use_a_second_port_whether_they_bind_or_only_advertise_its_address() {
         // Only a port that a peer uses or the files declare is replaced, so the followers name that of the leader.
         let each = format!("{address}, SEED: 'leader:9000'");
         let project = Project::new("PEERS: 'b:9000,c:9000'", &each, ROUTES);
-        assert_has(&project.cluster(UP, script, 0), &["\n2\n1\n"]);
+        assert_has_all(&project.cluster(UP, script, 0), &["\n2\n1\n"]);
     }
 }
 
@@ -136,7 +129,7 @@ fn nodes_that_write_into_one_directory_of_the_machine_get_no_verdict() {
     fs::write(project.0.path().join("store.py"), code).unwrap();
     let image = DOCKERFILE.replace("COPY", &format!("WORKDIR {}\nCOPY", shared.display()));
     fs::write(project.0.path().join("Dockerfile"), image).unwrap();
-    assert_has(
+    assert_has_all(
         &project.cluster("chaos --routes routes.toml --network shared", "", 4),
         &["the nodes have written into"],
     );
@@ -171,7 +164,7 @@ fn wrong_description_shows_its_line_and_gives_no_verdict() {
         ),
     ] {
         let project = Project::new(PEERS, shape, &ROUTES.replace(right, wrong));
-        assert_has(
+        assert_has_all(
             &project.cluster("chaos --routes routes.toml --network shared", "", 4),
             &parts,
         );
@@ -201,7 +194,7 @@ fn conviction_says_when_it_rests_on_not_done() {
 fn store_without_elections_is_graded_for_copies_and_stale_reads() {
     let project = Project::new(PEERS, "", &format!("{ROUTES}{STATUS}"));
     let text = project.cluster("grade --routes routes.toml", "", 0);
-    assert_has(
+    assert_has_all(
         &text,
         &[
             "only for the chapter's API",
@@ -211,12 +204,12 @@ fn store_without_elections_is_graded_for_copies_and_stale_reads() {
         ],
     );
     let text = project.cluster("grade --routes routes.toml --level votes", "", 4);
-    assert_has(
+    assert_has_all(
         &text,
         &["! minimum", "no check showed that a write survives"],
     );
     let text = project.cluster("grade --routes routes.toml --check fresh-reads", "", 1);
-    assert_has(&text, &["✗ fresh-reads"]);
+    assert_has_all(&text, &["✗ fresh-reads"]);
     project.cluster("grade --routes routes.toml --check api", "", 4);
 }
 
@@ -285,5 +278,5 @@ fn trigger_finds_its_key_in_a_body_and_in_a_query() {
     let project = Project::new(PEERS, "", &format!("{ROUTES}{STATUS}"));
     fs::write(project.0.path().join("own.toml"), scenario).unwrap();
     let text = project.cluster("run own.toml --routes routes.toml -v", "", 0);
-    assert_has(&text, &["fired: POST /set n ", "fired: GET /get n "]);
+    assert_has_all(&text, &["fired: POST /set n ", "fired: GET /get n "]);
 }

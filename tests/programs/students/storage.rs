@@ -3,8 +3,8 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 
-use super::volume_project::{Network, Project, assert_has};
-use crate::support::cluster_in;
+use super::volume_project::{Network, Project};
+use crate::support::{assert_has, cluster_in};
 
 const OURS: &str = ".cluster-build/projects/shop";
 

@@ -3,7 +3,8 @@
 use std::fs;
 use std::thread;
 
-use super::volume_project::{Network, Project, assert_has};
+use super::volume_project::{Network, Project};
+use crate::support::assert_has;
 
 /// The image has only the program, so an edit of the Compose file does not change it.
 pub fn project_with_small_image(network: Network) -> Project {

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 
 use serde_json::{Map, Value, json};
 
-use super::volume_project::{Network, Project, assert_has};
-use crate::support::free_ports;
+use super::volume_project::{Network, Project};
+use crate::support::{assert_has, free_ports};
 
 const FOLDER: &str = ".cluster-build/projects/shop";
 

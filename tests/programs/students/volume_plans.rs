@@ -6,7 +6,8 @@ use std::os::unix::fs::PermissionsExt;
 use serde_json::Value;
 
 use super::volume_commands::project_with_small_image;
-use super::volume_project::{Network, Project, assert_has};
+use super::volume_project::{Network, Project};
+use crate::support::assert_has;
 
 const FOLDER: &str = ".cluster-build/projects/shop";
 

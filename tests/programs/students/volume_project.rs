@@ -155,8 +155,3 @@ fn add_entries(folder: &Path, all: &mut BTreeMap<PathBuf, Option<String>>) {
         all.insert(path.clone(), fs::read_to_string(path).ok());
     }
 }
-
-#[track_caller]
-pub fn assert_has(text: &str, part: &str) {
-    assert!(text.contains(part), "no {part:?} in:\n{text}");
-}

@@ -1,6 +1,7 @@
 //! What becomes of the volumes and the bind mounts of a Compose project.
 
-use super::volume_project::{Network, Project, assert_has};
+use super::volume_project::{Network, Project};
+use crate::support::assert_has;
 
 /// The data of a volume follows its name, whatever happens to its service.
 fn check_named_volumes(network: Network) {
