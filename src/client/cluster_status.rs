@@ -495,7 +495,8 @@ fn mixed_clusters(rows: &[NodeRow]) -> Option<String> {
     let groups: Vec<String> = groups.collect();
     (groups.len() > 1).then(|| {
         format!(
-            "the nodes have the data of different clusters and refuse each other: {}; start each node with the data directory that it had",
+            "the nodes have the data of different clusters and refuse each other: {}; \
+            start each node with the data directory that it had",
             groups.join("; ")
         )
     })

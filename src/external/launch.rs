@@ -138,20 +138,31 @@ impl Launch {
             StartError::failed(ErrorCode::ForeignDisk, what, hint)
         });
         match self.nodes {
-            Nodes::BuiltIn => match options.data_dir.as_deref().and_then(processes::stored_engine) {
+            Nodes::BuiltIn => match options
+                .data_dir
+                .as_deref()
+                .and_then(processes::stored_engine)
+            {
                 Some((engine, _)) => Err(foreign(
                     format!("--data-dir holds the data of {engine}"),
-                    "nothing was changed; add --engine, --exec or --compose as before, or choose another --data-dir",
+                    "nothing was changed; add --engine, --exec or --compose as before, \
+                    or choose another --data-dir",
                 )),
                 None => Ok(Cluster::boot_with(options, self.extras).await?),
             },
-            Nodes::Sites(topology) => sites::boot(topology, options, &self.extras).await.map_err(|error| match error {
-                SitesError::Boot(error) => error.into(),
-                SitesError::ForeignDirectory(what) => foreign(
-                    what,
-                    "nothing was changed; start it with the options that it had, or choose another --data-dir; to move the keys, use `cluster export FILE`, and `cluster import FILE` in a new cluster",
-                ),
-            }),
+            Nodes::Sites(topology) => {
+                sites::boot(topology, options, &self.extras)
+                    .await
+                    .map_err(|error| match error {
+                        SitesError::Boot(error) => error.into(),
+                        SitesError::ForeignDirectory(what) => foreign(
+                            what,
+                            "nothing was changed; start it with the options that it had, \
+                            or choose another --data-dir; to move the keys, \
+                            use `cluster export FILE`, and `cluster import FILE` in a new cluster",
+                        ),
+                    })
+            }
             Nodes::Processes(spec) => processes::boot(*spec, &options, notify).await,
             Nodes::Servers(servers) => servers.boot(&options, notify).await,
         }

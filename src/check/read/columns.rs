@@ -101,7 +101,9 @@ fn event(mut rest: &str) -> Result<Event, String> {
                     && !is_in_next_column
                     && !after.starts_with(':')
                 {
-                    return Err("the value has several words; put it in quotes, or give the history.edn of the same run".to_owned());
+                    return Err("the value has several words; put it in quotes, \
+                        or give the history.edn of the same run"
+                        .to_owned());
                 }
                 event.set(name, || Ok(value))?;
                 rest = after;

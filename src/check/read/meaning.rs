@@ -123,7 +123,8 @@ fn split_key(pair: &mut Pair) -> Result<(), ParseError> {
         (None, None) if is_read => return Ok(()),
         _ => {
             return Err(pair.error(
-                "an operation names no key; expected the value [key value], or the option: --independent no",
+                "an operation names no key; expected the value [key value], or the option: \
+                --independent no",
             ));
         }
     };
@@ -137,9 +138,16 @@ fn check_unknown_writes(pairs: &[Pair]) -> Result<(), ParseError> {
         |pair: &&Pair| pair.function == Function::Write && &*pair.invocation.value == NULL;
     let blank = || pairs.iter().filter(is_blank);
     match blank().find(|pair| pair.outcome() == EventType::Info) {
-        Some(write) if blank().filter_map(Pair::result).any(|value| &**value != NULL) => Err(write.error(
-            "neither the outcome nor the value of this write is known; record the value in its invoke event",
-        )),
+        Some(write)
+            if blank()
+                .filter_map(Pair::result)
+                .any(|value| &**value != NULL) =>
+        {
+            Err(write.error(
+                "neither the outcome nor the value of this write is known; \
+                record the value in its invoke event",
+            ))
+        }
         _ => Ok(()),
     }
 }
@@ -184,7 +192,8 @@ impl Conventions {
         {
             let word: String = rest.chars().take_while(|c| *c != '"').take(40).collect();
             return Err(pair.error(format!(
-                "a value holds {word}, which cannot be compared; write it as a decimal number or a string"
+                "a value holds {word}, which cannot be compared; \
+                write it as a decimal number or a string"
             )));
         }
         let read = pair.result().filter(|_| pair.function == Function::Read);

@@ -507,7 +507,10 @@ impl Writer<'_> {
 
     fn not_written(&self, error: CliError) -> CliError {
         error.context(match self.args.idempotency_key {
-            Some(_) => "not written by this command (an earlier one with this idempotency key may take effect)",
+            Some(_) => {
+                "not written by this command \
+                (an earlier one with this idempotency key may take effect)"
+            }
             None => "not written",
         })
     }
@@ -608,7 +611,10 @@ fn rejected(node: &NodeId, status: u16, body: &str) -> CliError {
     );
     let error = CliError::new(ErrorCode::Rejected, message);
     match status {
-        413 => error.hint("the limit is in bytes: write a smaller value, or start a cluster with a larger limit: cluster up --max-value SIZE"),
+        413 => error.hint(
+            "the limit is in bytes: write a smaller value, or start a cluster with a larger limit: \
+            cluster up --max-value SIZE",
+        ),
         _ => error,
     }
 }

@@ -265,7 +265,8 @@ fn banner(global: &GlobalArgs, cluster: &dyn NodeHost, state: &StateFile) -> Str
     let command = |name| CommandLine::for_cluster(global, name);
     if has_servers {
         return format!(
-            "{head}\n  {}\n\nnext, in another terminal:\n  {} reset\n  {} node-1 --outage --for 2s\n  {}\n",
+            "{head}\n  {}\n\n\
+            next, in another terminal:\n  {} reset\n  {} node-1 --outage --for 2s\n  {}\n",
             control_address(state),
             command("trigger"),
             command("client"),
@@ -273,14 +274,16 @@ fn banner(global: &GlobalArgs, cluster: &dyn NodeHost, state: &StateFile) -> Str
         );
     }
     head.push_str(&format!(
-        "\n  {}\n\nwhat to expect: {}\nnext, in another terminal:\n  {} name Alice\n  {}\n  {} leader\nto see it live: {}; or in a browser: {}\n",
+        "\n  {}\n\nwhat to expect: {}\n\
+        next, in another terminal:\n  {} name Alice\n  {}\n  {} leader\n\
+        to see it live: {}; or in a browser: {}\n",
         control_address(state),
         info.mode.promise,
         command("put"),
         command("status"),
         command("kill"),
-command("watch"),
-command("open")
+        command("watch"),
+        command("open")
     ));
     head
 }

@@ -62,29 +62,35 @@ impl From<RegistryError> for CliError {
     fn from(error: RegistryError) -> CliError {
         let message = error.to_string();
         match error {
-        RegistryError::Running { name, .. } => {
-            let revive = CommandLine::new("start").in_cluster(crate::base::shell::unless_default(&name));
-            let end = end_other_cluster(&name);
-            let rename = if typed_command::accepts(FREE_PORTS) {
-                format!("; or give this one another name and free ports: --cluster NAME {FREE_PORTS}")
-            } else {
-                String::new()
-            };
-            CliError::new(ErrorCode::NameTaken, message).hint(format!(
-                "{end}{rename}; to revive its dead nodes: {revive}"
-            ))
+            RegistryError::Running { name, .. } => {
+                let revive =
+                    CommandLine::new("start").in_cluster(crate::base::shell::unless_default(&name));
+                let end = end_other_cluster(&name);
+                let rename = if typed_command::accepts(FREE_PORTS) {
+                    format!(
+                        "; or give this one another name and free ports: --cluster NAME {FREE_PORTS}"
+                    )
+                } else {
+                    String::new()
+                };
+                CliError::new(ErrorCode::NameTaken, message)
+                    .hint(format!("{end}{rename}; to revive its dead nodes: {revive}"))
+            }
+            RegistryError::Untrusted {
+                path,
+                why: UnsafeReason::Mode(_),
+            } => CliError::new(ErrorCode::NoStateDirectory, message).hint(format!(
+                "if only you use this directory: chmod 700 {}",
+                quote_path(&path)
+            )),
+            RegistryError::Untrusted { .. }
+            | RegistryError::Directory { .. }
+            | RegistryError::Write { .. } => CliError::new(ErrorCode::NoStateDirectory, message)
+                .hint(
+                    "use your own directory, in every terminal: mkdir -p ~/.cluster; \
+                    export XDG_RUNTIME_DIR=~/.cluster",
+                ),
         }
-        RegistryError::Untrusted {
-            path,
-            why: UnsafeReason::Mode(_),
-        } => CliError::new(ErrorCode::NoStateDirectory, message)
-            .hint(format!("if only you use this directory: chmod 700 {}", quote_path(&path))),
-        RegistryError::Untrusted { .. }
-        | RegistryError::Directory { .. }
-        | RegistryError::Write { .. } => CliError::new(ErrorCode::NoStateDirectory, message).hint(
-            "use your own directory, in every terminal: mkdir -p ~/.cluster; export XDG_RUNTIME_DIR=~/.cluster",
-        ),
-    }
     }
 }
 
@@ -92,24 +98,30 @@ impl From<BootError> for CliError {
     fn from(error: BootError) -> CliError {
         let message = error.to_string();
         match error {
-        BootError::PortTaken { node, .. } => CliError::new(ErrorCode::PortTaken, message).hint(other_ports(&node)),
-        BootError::Listen { .. } => {
-            let hint = match typed_command::spell("--host 127.0.0.1 --port 4201") {
-                Some(flags) => format!("choose another address, such as: {flags}"),
-                None => "check that this machine lets you listen on that address".to_owned(),
-            };
-            CliError::new(ErrorCode::CannotListen, message).hint(hint)
+            BootError::PortTaken { node, .. } => {
+                CliError::new(ErrorCode::PortTaken, message).hint(other_ports(&node))
+            }
+            BootError::Listen { .. } => {
+                let hint = match typed_command::spell("--host 127.0.0.1 --port 4201") {
+                    Some(flags) => format!("choose another address, such as: {flags}"),
+                    None => "check that this machine lets you listen on that address".to_owned(),
+                };
+                CliError::new(ErrorCode::CannotListen, message).hint(hint)
+            }
+            BootError::Descriptors(few) => CliError::new(ErrorCode::TooFewDescriptors, message)
+                .hint(format!("raise the limit: ulimit -n {}", few.needed)),
+            BootError::MemberMismatch { .. } => CliError::new(ErrorCode::OtherMembers, message)
+                .hint(format!(
+                    "leave --nodes out to start the existing nodes{}; {OTHER_SIZE}",
+                    or_other_directory()
+                )),
+            BootError::ModeChange { .. } => CliError::new(ErrorCode::Damaged, message).hint(
+                "start the cluster without mode options, and repair that node as the status says; \
+                then change the mode",
+            ),
+            BootError::Disk(error) => disk_failure(&error),
+            BootError::Random(_) => CliError::new(ErrorCode::System, message),
         }
-        BootError::Descriptors(few) => CliError::new(ErrorCode::TooFewDescriptors, message)
-            .hint(format!("raise the limit: ulimit -n {}", few.needed)),
-        BootError::MemberMismatch { .. } => CliError::new(ErrorCode::OtherMembers, message)
-            .hint(format!("leave --nodes out to start the existing nodes{}; {OTHER_SIZE}", or_other_directory())),
-        BootError::ModeChange { .. } => CliError::new(ErrorCode::Damaged, message).hint(
-            "start the cluster without mode options, and repair that node as the status says; then change the mode",
-        ),
-        BootError::Disk(error) => disk_failure(&error),
-        BootError::Random(_) => CliError::new(ErrorCode::System, message),
-    }
     }
 }
 
@@ -117,8 +129,10 @@ impl From<BootError> for CliError {
 pub(crate) fn disk_failure(error: &DiskError) -> CliError {
     let message = error.to_string();
     match error {
-        DiskError::InUse { .. } => CliError::new(ErrorCode::InUse, message)
-            .hint(format!("stop the other cluster (see: cluster ls){}", or_other_directory())),
+        DiskError::InUse { .. } => CliError::new(ErrorCode::InUse, message).hint(format!(
+            "stop the other cluster (see: cluster ls){}",
+            or_other_directory()
+        )),
         DiskError::TooNew { .. } => CliError::new(ErrorCode::TooNew, message)
             .hint("nothing was changed; use the version of cluster that wrote it"),
         DiskError::WrongNode { path, found, .. } => {
@@ -127,15 +141,19 @@ pub(crate) fn disk_failure(error: &DiskError) -> CliError {
             let command = match (right.exists(), quote_path(&right)) {
                 (false, right) => format!("mv {place} {right}"),
                 (true, right) => format!(
-                    "stop both nodes, and exchange the two: mv {place} {place}.moved; mv {right} {place}; mv {place}.moved {right}"
+                    "stop both nodes, and exchange the two: mv {place} {place}.moved; \
+                    mv {right} {place}; mv {place}.moved {right}"
                 ),
             };
             CliError::new(ErrorCode::ForeignDisk, message).hint(format!(
-                "nothing was changed; each directory in --data-dir must have the name of its node: {command}"
+                "nothing was changed; each directory in --data-dir must have the name of its node: \
+                {command}"
             ))
         }
-        DiskError::OldCopy { .. } => CliError::new(ErrorCode::OldCopy, message)
-            .hint("nothing was changed; put the newer directory back; or, to discard all later writes, move this one alone into a new --data-dir"),
+        DiskError::OldCopy { .. } => CliError::new(ErrorCode::OldCopy, message).hint(
+            "nothing was changed; put the newer directory back; \
+            or, to discard all later writes, move this one alone into a new --data-dir",
+        ),
         DiskError::WrongCluster { .. } => CliError::new(ErrorCode::ForeignDisk, message)
             .hint("put the directory that this node had in its place"),
         DiskError::Damaged { path, .. } if path.ends_with("nodes.json") => {

@@ -68,15 +68,21 @@ impl Args for SubjectList {
             .mut_arg("engine", |arg| {
                 arg.action(ArgAction::Append)
                     .help("Start this database for your command: postgres or redis")
-                    .long_help("Start this database for your command: postgres or redis\n\n\
-                        To start both, repeat the option. With --state, you can use any engine that `cluster engines` \
-                        lists, or a recipe: a TOML file that describes how to start a database.")
+                    .long_help(
+                        "Start this database for your command: postgres or redis\n\n\
+                        To start both, repeat the option. With --state, \
+                        you can use any engine that `cluster engines` lists, or a recipe: \
+                        a TOML file that describes how to start a database.",
+                    )
             })
             .mut_arg("variables", |arg| {
                 arg.help("Pass the server address to your command in this environment variable")
-                    .long_help("Pass the server address to your command in this environment variable\n\n\
-                        Each --env applies to the preceding --engine. If your command reads the host and the port from \
-                        separate variables, specify both: --env DB_HOST --env DB_PORT.")
+                    .long_help(
+                        "Pass the server address to your command in this environment variable\n\n\
+                        Each --env applies to the preceding --engine. \
+                        If your command reads the host and the port from separate variables, \
+                        specify both: --env DB_HOST --env DB_PORT.",
+                    )
             })
             .mut_arg("urls", |arg| arg.hide(true))
             .mut_arg("remote", |arg| arg.hide(true))
@@ -100,9 +106,17 @@ impl SubjectList {
         let mut all = self.0[0].clone();
         all.variables = self.0.iter().flat_map(|it| it.variables.clone()).collect();
         all.check_variables()?;
-        match self.0.iter().find(|it| self.0.len() > 1 && it.variables.is_empty()) {
-            Some(_) => Err(CliError::usage("with several engines, each needs an --env after it")
-                .hint("for example: --engine postgres --env DATABASE_URL --engine redis --env REDIS_URL")),
+        match self
+            .0
+            .iter()
+            .find(|it| self.0.len() > 1 && it.variables.is_empty())
+        {
+            Some(_) => Err(
+                CliError::usage("with several engines, each needs an --env after it").hint(
+                    "for example: --engine postgres --env DATABASE_URL \
+                    --engine redis --env REDIS_URL",
+                ),
+            ),
             None => Ok(()),
         }
     }

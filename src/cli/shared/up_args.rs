@@ -330,8 +330,10 @@ impl Up {
         }
         if *remote {
             return Err(
-                CliError::usage("--remote is for a server that already runs")
-                    .hint("leave it out, or give --server URL or --env NAME without --engine, --exec or --compose"),
+                CliError::usage("--remote is for a server that already runs").hint(
+                    "leave it out, or give --server URL or --env NAME without --engine, \
+                    --exec or --compose",
+                ),
             );
         }
         if let Some(spec) = spec {

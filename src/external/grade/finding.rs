@@ -61,8 +61,12 @@ impl Finding {
                 ScheduleOutcome::CameAbout => finding.schedules.push(said),
                 ScheduleOutcome::Abandoned => finding.notes.push(say!(
                     lang,
-                    "Your nodes always closed the connection before the held message arrived, so it cannot harm them. With longer timeouts, grade again. The schedule: {said}",
-                    "Vos nœuds ont toujours fermé la connexion avant l'arrivée du message retenu, donc il ne peut pas leur nuire. Avec des timeouts plus longs, relancez l'évaluation. Le scénario : {said}"
+                    "Your nodes always closed the connection before the held message arrived, \
+                    so it cannot harm them. With longer timeouts, grade again. \
+                    The schedule: {said}",
+                    "Vos nœuds ont toujours fermé la connexion avant l'arrivée du message retenu, \
+                    donc il ne peut pas leur nuire. Avec des timeouts plus longs, \
+                    relancez l'évaluation. Le scénario : {said}"
                 )),
                 ScheduleOutcome::Missed(_) => finding.notes.push(say!(
                     lang,

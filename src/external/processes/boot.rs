@@ -226,13 +226,17 @@ pub(super) async fn try_routes(environment: &Environment) -> Result<(), StartErr
     };
     let tried = tried.await;
     let notices = tried.map_err(|error| match error {
-        TrialError::Routes(why) => {
-            StartError::failed(ErrorCode::RoutesFailed, why, environment.spec.with_advice(ROUTES_HINT))
-        }
+        TrialError::Routes(why) => StartError::failed(
+            ErrorCode::RoutesFailed,
+            why,
+            environment.spec.with_advice(ROUTES_HINT),
+        ),
         TrialError::NoSteadyLeader => StartError::failed(
             ErrorCode::BootFailed,
-            "the leader kept changing without any fault, so cluster could not try the routes".to_owned(),
-            "let the leader send several heartbeats in each election timeout; on a busy machine, close other programs or make that timeout longer",
+            "the leader kept changing without any fault, so cluster could not try the routes"
+                .to_owned(),
+            "let the leader send several heartbeats in each election timeout; \
+            on a busy machine, close other programs or make that timeout longer",
         ),
     })?;
     notices.into_iter().for_each(environment.notify);

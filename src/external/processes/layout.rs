@@ -407,7 +407,8 @@ impl Layout {
         for (position, ports) in self.nodes.clone().iter().enumerate() {
             let reserve = |port| {
                 reserve_port(loopback(port), spec.id(position).as_str()).map_err(|error| {
-                    let hint = "the nodes in this --data-dir know each other by their ports: free that port";
+                    let hint = "the nodes in this --data-dir know each other by their ports: \
+                        free that port";
                     StartError::failed(ErrorCode::PortTaken, error.to_string(), hint)
                 })
             };

@@ -453,7 +453,10 @@ impl NodeProcesses {
         if (environment.proxy.has_foreign_listener(&self.id, backend)).await {
             let holder = sockets::owner(backend.port());
             let holder = clean(holder.as_deref().unwrap_or("another program"));
-            return Err(self.problem(format!("its port {port} ({backend}) is held by {holder}, which is not a process of this node, so no fault would reach it")));
+            return Err(self.problem(format!(
+                "its port {port} ({backend}) is held by {holder}, which is not a process of this \
+                node, so no fault would reach it"
+            )));
         }
         let has_links = environment.spec.own_programs.is_some();
         for (_, front) in (self.fronts.iter()).filter(|(name, _)| has_links || *name == port) {

@@ -329,7 +329,9 @@ impl Recipe {
         }
         match &self.client {
             Some(Client::Redis {}) if self.ports().all(|port| port != "sentinel") => {
-                return Err("no process lists \"sentinel\" in its `ports`, which the client of the kind redis needs".to_owned());
+                return Err("no process lists \"sentinel\" in its `ports`, \
+                    which the client of the kind redis needs"
+                    .to_owned());
             }
             Some(Client::Program(program))
                 if program.command.is_empty() || program.reads.is_empty() =>

@@ -70,11 +70,16 @@ pub(super) fn of_question(
     match reply.map(|reply| for_file(&as_expected(&reply.result))) {
         Some(reply) => lines.extend([
             say_with(lang, "The reply was {reply}.", &reply),
-            say_with(lang, "Give a choice the line reply = {reply}, and run this command again.", &reply),
+            say_with(
+                lang,
+                "Give a choice the line reply = {reply}, and run this command again.",
+                &reply,
+            ),
         ]),
         None => lines.push(say(
             lang,
-            "This question has no operation, so give a choice a state that holds, and run this command again.",
+            "This question has no operation, so give a choice a state that holds, \
+            and run this command again.",
         )),
     }
     lines.join("\n  ")

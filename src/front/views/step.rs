@@ -108,7 +108,10 @@ impl StepText {
         let is_untold = |node: &NodeId| lines.iter().all(|line| !line.nodes.contains(node));
         let has_event = |number: u64| {
             let mut subjects = events.iter().map(|event| &event.subject);
-            subjects.any(|subject| matches!(subject, EventSubject::Message { message, .. } if message.number == number))
+            subjects.any(|subject| match subject {
+                EventSubject::Message { message, .. } => message.number == number,
+                _ => false,
+            })
         };
 
         let mut sentences = Vec::new();

@@ -438,12 +438,16 @@ impl<'a> Operation<'a> {
             Refusal::NeedsContext => self.failed(
                 StatusCode::PRECONDITION_REQUIRED,
                 "Context required",
-                "a delete removes only what it has seen: read the key, and send its ETag in X-Cluster-Context",
+                "a delete removes only what it has seen: \
+                read the key, and send its ETag in X-Cluster-Context",
             ),
             Refusal::TooManySiblings { count, bytes } => self.failed(
                 StatusCode::CONFLICT,
                 "Too many siblings",
-                &format!("a key holds at most {count} siblings with {bytes} bytes: read the key, and send its ETag in X-Cluster-Context"),
+                &format!(
+                    "a key holds at most {count} siblings with {bytes} bytes: \
+                    read the key, and send its ETag in X-Cluster-Context"
+                ),
             ),
         }
     }

@@ -34,8 +34,13 @@ impl Script {
         let mut lines = vec!["#!/bin/sh".to_owned()];
         lines.extend(about.iter().map(|line| format!("# {line}")));
         lines.extend([
-            format!("# Written by cluster {version}. It repeats a run, and leaves the cluster running with stopped time."),
-            "# It stops at the first line that no longer fits. Set CLUSTER_NAME to run it beside another cluster.".to_owned(),
+            format!(
+                "# Written by cluster {version}. It repeats a run, \
+                and leaves the cluster running with stopped time."
+            ),
+            "# It stops at the first line that no longer fits. \
+            Set CLUSTER_NAME to run it beside another cluster."
+                .to_owned(),
             "set -e".to_owned(),
             "export CLUSTER_NAME=\"${CLUSTER_NAME:-default}\"".to_owned(),
         ]);

@@ -286,7 +286,8 @@ impl StoreInfo {
             Some("the links between sites hold no messages; use a delay")
         } else {
             (self.capabilities.links != LinkControl::Messages && hold != Hold::All).then_some(
-                "the links carry byte streams, in which the proxy sees no requests or answers; hold all",
+                "the links carry byte streams, in which the proxy sees no requests or answers; \
+                hold all",
             )
         }
     }
@@ -332,6 +333,7 @@ const REAL_DISK: &str =
 
 fn stream_refusal(fault: &LinkFault) -> Option<&'static str> {
     (fault.loss > 0 || fault.duplicate > 0 || fault.reorder > 0).then_some(
-        "the links carry TCP byte streams, in which nothing is lost, duplicated or reordered; use a cut, a delay or jitter",
+        "the links carry TCP byte streams, in which nothing is lost, duplicated or reordered; \
+        use a cut, a delay or jitter",
     )
 }

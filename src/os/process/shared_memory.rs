@@ -87,7 +87,8 @@ pub(crate) fn left_behind() -> Option<String> {
         .collect();
     (!commands.is_empty()).then(|| {
         format!(
-            "killed nodes left shared memory, which cluster does not remove; once no program needs it, type: {}",
+            "killed nodes left shared memory, which cluster does not remove; \
+            once no program needs it, type: {}",
             commands.join("; ")
         )
     })

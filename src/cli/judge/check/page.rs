@@ -84,7 +84,8 @@ fn explain_verdict(report: &CheckReport) -> Vec<String> {
         if let Some(stuck) = &report.stuck {
             let key = explanation.history.keys.first().map_or("", String::as_str);
             words.push(format!(
-                "The results{} before event {} fit into one order. With this event, no order is left.",
+                "The results{} before event {} fit into one order. \
+                With this event, no order is left.",
                 if key.is_empty() {
                     String::new()
                 } else {

@@ -336,7 +336,8 @@ impl<'a> CheckReport<'a> {
             && !self.shown().any(follows_write)
         {
             assumptions.push(
-                "the check assumes that no key exists at the start; if keys begin with a value, add: --initial VALUE"
+                "the check assumes that no key exists at the start; \
+                if keys begin with a value, add: --initial VALUE"
                     .to_owned(),
             );
         }

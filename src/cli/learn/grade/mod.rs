@@ -221,9 +221,10 @@ impl Grade {
             let file = file.display();
             let message =
                 format!("the checks need at least {MIN_NODES} nodes, and {file} has {count}");
-            return Err(
-                CliError::usage(message).hint("add services, or name the program instead of the file: cluster grade --exec COMMAND")
-            );
+            return Err(CliError::usage(message).hint(
+                "add services, or name the program instead of the file: \
+                cluster grade --exec COMMAND",
+            ));
         }
 
         let checks = folder::load(self.checks.as_deref(), program, self.level, self.seed)?;

@@ -140,7 +140,10 @@ impl Node {
                     known.join(", ")
                 ),
             )
-            .hint("start the node with the PEERS that it had; use a new --data-dir only if all nodes of a new cluster get one"));
+            .hint(
+                "start the node with the PEERS that it had; \
+                use a new --data-dir only if all nodes of a new cluster get one",
+            ));
         }
         let meta = Meta {
             format: FORMAT,
@@ -162,10 +165,13 @@ impl Node {
 fn unreadable(error: DiskError) -> CliError {
     match error {
         DiskError::Damaged { .. } => CliError::new(ErrorCode::Damaged, error.to_string()).hint(
-            "nothing was changed; if other nodes have the data, move this node's directory to another place and start the node with --lost-disk: it catches up from them",
+            "nothing was changed; if other nodes have the data, move this node's directory to \
+            another place and start the node with --lost-disk: it catches up from them",
         ),
         DiskError::OldCopy { .. } => CliError::new(ErrorCode::OldCopy, error.to_string()).hint(
-            "nothing was changed; put the newer directory back; or move this one to another place and start the node with --lost-disk: it catches up from the other nodes",
+            "nothing was changed; put the newer directory back; \
+            or move this one to another place and start the node with --lost-disk: \
+            it catches up from the other nodes",
         ),
         _ => disk_failure(&error),
     }

@@ -108,11 +108,14 @@ impl PeerList {
             .peers
             .iter()
             .find(|peer| !peer.addresses.iter().any(is_near))?;
-        host.is_loopback().then(|| format!(
-            "warning: this node listens only on {host}, but PEERS names {}; nodes that look for it at another \
-            address cannot reach it: set CLUSTER_HOST or --host to that address, or to 0.0.0.0",
-            far.url
-        ))
+        host.is_loopback().then(|| {
+            format!(
+                "warning: this node listens only on {host}, but PEERS names {}; \
+                nodes that look for it at another address cannot reach it: \
+                set CLUSTER_HOST or --host to that address, or to 0.0.0.0",
+                far.url
+            )
+        })
     }
 }
 

@@ -46,7 +46,10 @@ impl Mode {
             _ => changes(text).map(Mode::Changes),
         };
         mode.with_context(|| {
-            format!("--chmod={text:.40} is no mode; write a number such as 755, or changes such as u+x,go-w")
+            format!(
+                "--chmod={text:.40} is no mode; write a number such as 755, \
+                or changes such as u+x,go-w"
+            )
         })
     }
 

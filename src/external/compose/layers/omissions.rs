@@ -26,8 +26,10 @@ impl Omissions {
         let mut warnings = Vec::new();
         for directory in &self.too_large {
             warnings.push(format!(
-                "warning: {} is too large to copy (over {} MiB or {MAX_ENTRIES} files), so the build gets an empty directory; \
-                list it or its large files in .dockerignore, and mount what the program needs of them",
+                "warning: {} is too large to copy (over {} MiB or {MAX_ENTRIES} files), \
+                so the build gets an empty directory; \
+                list it or its large files in .dockerignore, \
+                and mount what the program needs of them",
                 shown(directory, context),
                 MAX_BYTES >> 20
             ));

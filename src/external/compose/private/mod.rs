@@ -144,14 +144,19 @@ impl Project {
             && let Some(image) = &service.image
             && image.contains("bitnami")
         {
-            self.note(format!("warning: your installed {} runs without the scripts of {image}, so their variables have no effect; put the settings into `command`", server.program()));
+            self.note(format!(
+                "warning: your installed {} runs without the scripts of {image}, \
+                so their variables have no effect; put the settings into `command`",
+                server.program()
+            ));
         }
     }
 
     fn note_services_beside(&mut self, beside: &[Program]) {
         if !beside.is_empty() && !self.only_runs {
             self.note(format!(
-                "note: these services are not nodes, so they run without faults: {}; to choose the nodes yourself: cluster up --compose . --services NAMES",
+                "note: these services are not nodes, so they run without faults: {}; \
+                to choose the nodes yourself: cluster up --compose . --services NAMES",
                 join(beside.iter().map(|service| &service.id), ", ")
             ));
         }

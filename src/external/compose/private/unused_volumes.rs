@@ -37,8 +37,13 @@ pub(super) fn warn(container: &Container, project: &mut Project) {
         if should_last && !is_used {
             let target = mount.target.display();
             project.note(format!(
-"warning: service {}: the volume at {target} gets no data, because your installed {} writes elsewhere, so `down` can remove the data; the `command` of that service needs `{} {target}`",
-container.name, server.program(), database.folder_option));
+                "warning: service {}: the volume at {target} gets no data, \
+                because your installed {} writes elsewhere, so `down` can remove the data; \
+                the `command` of that service needs `{} {target}`",
+                container.name,
+                server.program(),
+                database.folder_option
+            ));
         }
     }
 }

@@ -40,7 +40,9 @@ fn add_required(own: &mut Container, project: &mut Project) {
         };
         own.env.insert(name.to_owned(), value);
         project.note(format!(
-            "note: the code of service {} needs the variable {name}, so cluster sets it; Docker would not", own.name
+            "note: the code of service {} needs the variable {name}, so cluster sets it; \
+            Docker would not",
+            own.name
         ));
     }
 }

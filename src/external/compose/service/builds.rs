@@ -156,8 +156,14 @@ pub(in crate::external::compose) fn separate_rival_builds(
         }
 
         project.note(format!(
-            "warning: the services {} ({}) and {} ({}) build the image {} differently; here each runs its own build, but Docker would run one for both; give each its own `image`",
-            first.name.builder, first.shown_file, build.name.builder, build.shown_file, build.name.text
+            "warning: the services {} ({}) and {} ({}) build the image {} differently; \
+            here each runs its own build, but Docker would run one for both; \
+            give each its own `image`",
+            first.name.builder,
+            first.shown_file,
+            build.name.builder,
+            build.shown_file,
+            build.name.text
         ));
         build.name.text = default_image(&build.name.builder, project);
     }

@@ -69,6 +69,9 @@ fn parse(short: &str, project: &mut Project) -> Result<Option<Port>> {
 /// `field` is a part of `short`, which the error shows.
 fn number(field: &str, short: &str) -> Result<u16> {
     scalars::whole_number(field).ok_or_else(|| {
-        anyhow!("cannot use the port {short:?}: a port is one number, up to 65535; write it as \"4001:4000\"")
+        anyhow!(
+            "cannot use the port {short:?}: a port is one number, up to 65535; \
+            write it as \"4001:4000\""
+        )
     })
 }

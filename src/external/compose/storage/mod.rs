@@ -89,9 +89,12 @@ impl Project {
             match self.declared_volumes.get(key) {
                 Some(declared) => all.add(&format!("volume {key}"), declared.findings.clone()),
                 None if mounts::is_path(key) => all.tolerate(format!(
-"{key} counts as the name of a volume, so your folder gets no data; write `type: bind`")),
-None => all.tolerate(format!(
-                    "the file does not declare the volume {key}; add `{key}:` to the top-level `volumes`, or write ./{key} for a folder"
+                    "{key} counts as the name of a volume, so your folder gets no data; \
+                    write `type: bind`"
+                )),
+                None => all.tolerate(format!(
+                    "the file does not declare the volume {key}; \
+                    add `{key}:` to the top-level `volumes`, or write ./{key} for a folder"
                 )),
             }
         }
@@ -121,7 +124,11 @@ None => all.tolerate(format!(
                 .iter()
                 .filter(|other| self.source_of(other) == source);
             if of_same_volume.any(|other| other.subpath != volume.subpath) {
-                findings.object(format!("`subpath` is not supported, so the service could overwrite the other parts of the volume {}; declare one volume for each part", volume.name));
+                findings.object(format!(
+                    "`subpath` is not supported, so the service could overwrite the other parts of \
+                    the volume {}; declare one volume for each part",
+                    volume.name
+                ));
             }
         }
     }
@@ -149,7 +156,8 @@ None => all.tolerate(format!(
         let protected = service.volumes.iter().filter(|volume| volume.is_read_only);
         for volume in protected.filter(|volume| volume.is_named()) {
             self.note(format!(
-                "warning: a shared network cannot make the volume {} read-only, so {} can change it",
+                "warning: a shared network cannot make the volume {} read-only, \
+                so {} can change it",
                 volume.name, service.name
             ));
         }

@@ -353,12 +353,21 @@ impl Reader<'_> {
         let can_write = self.project.is_private && !volume.is_read_only;
 
         match self.findings.text(options, "recursive") {
-None => {}
-Some("disabled") if can_write && has_mount_below(source) => self.findings.object(format!(
-"`recursive: disabled` is not supported, so the service could change what is mounted below {}; mount a smaller folder", source.display())),
-Some("disabled" | "enabled" | "readonly" | "writable") => { self.findings.ignore("bind.recursive"); }
-Some(_) => self.findings.tolerate("`recursive` has an unknown value; remove it"),
-}
+            None => {}
+            Some("disabled") if can_write && has_mount_below(source) => {
+                self.findings.object(format!(
+                    "`recursive: disabled` is not supported, so the service could change what is \
+                    mounted below {}; mount a smaller folder",
+                    source.display()
+                ))
+            }
+            Some("disabled" | "enabled" | "readonly" | "writable") => {
+                self.findings.ignore("bind.recursive");
+            }
+            Some(_) => self
+                .findings
+                .tolerate("`recursive` has an unknown value; remove it"),
+        }
     }
 
     fn complete_volume(&mut self, options: &Value, volume: &mut Volume) {

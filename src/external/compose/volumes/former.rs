@@ -227,9 +227,12 @@ impl Volumes {
     pub(super) fn describe_copies(&self) -> Option<String> {
         let folder = self.folder.join(COPIES);
         let shown = self.shown(&folder);
-        folder.exists().then(|| format!(
-            "note: {shown} has the former copies of your files, with what the services wrote there; take what you need, and remove that directory"
-        ))
+        folder.exists().then(|| {
+            format!(
+                "note: {shown} has the former copies of your files, \
+                with what the services wrote there; take what you need, and remove that directory"
+            )
+        })
     }
 
     pub(super) fn describe_unnamed_volumes(&self) -> impl Iterator<Item = String> {
@@ -240,7 +243,8 @@ impl Volumes {
         unnamed.map(|entry| {
             let folder = self.shown(&entry.path());
             format!(
-                "note: {folder} has the data of a volume that no service mounts at its former place; to use it, give its service that mount again"
+                "note: {folder} has the data of a volume that no service mounts at its former \
+                place; to use it, give its service that mount again"
             )
         })
     }

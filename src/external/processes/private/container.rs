@@ -218,7 +218,9 @@ impl Environment {
     ) -> Result<Entrance, EngineError> {
         let Some(service) = self.isolated(position) else {
             return Err(EngineError::Refused(
-                "a command inside a service needs private networks; here it would change the files of your machine".to_owned(),
+                "a command inside a service needs private networks; \
+                here it would change the files of your machine"
+                    .to_owned(),
             ));
         };
 

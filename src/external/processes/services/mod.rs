@@ -179,7 +179,12 @@ impl Services {
             let before = service.state;
             change(service);
             if service.state != before {
-                debug!(service = service.name(), ?before, now = ?service.state, "a service changes its state");
+                debug!(
+                    service = service.name(),
+                    ?before,
+                    now = ?service.state,
+                    "a service changes its state"
+                );
             }
 
             let has_ended = service.state == ServiceState::Restarting || !service.state.is_active();

@@ -125,7 +125,8 @@ pub(super) fn read_object(text: impl Read, is_chosen: bool, check: &mut Check) -
         }
         Stop::refusal(
             format!("line {}: more text follows the first object", error.line()),
-            r#"give one object with all keys, or a line such as {"key":"name","value":"Alice"} for each key"#,
+            "give one object with all keys, or a line such as \
+            {\"key\":\"name\",\"value\":\"Alice\"} for each key",
         )
     })
 }
