@@ -16,8 +16,11 @@ use super::comparison::{Comparison, Start, State};
 use super::execution::{CommandRunner, Failure};
 use super::listening::says_port_is_taken;
 use super::point::PointList;
-use super::servers::{ServerPool, ServerSet};
-use super::trace::{Trace, traced_run};
+use super::reading;
+use super::server_set::ServerSet;
+use super::servers::ServerPool;
+use super::trace::{Counter, Trace};
+use super::tracer::traced_run;
 use crate::base::error_code::ErrorCode;
 use crate::base::text::format_duration;
 use crate::external::points::run::{RunError, indented};
@@ -62,8 +65,26 @@ impl Baseline<'_> {
 enum Gaps<'a> {
     None,
     InSequences,
-    /// Has the position of the subject, and the key.
-    InCounter(usize, &'a str),
+    InCounter(&'a Counter),
+}
+
+impl Gaps<'_> {
+    async fn make(self, servers: &ServerSet) -> Result<(), RunError> {
+        match self {
+            Gaps::None => {}
+            Gaps::InSequences => {
+                for database in servers.databases() {
+                    database.advance_sequences().await?;
+                }
+            }
+            Gaps::InCounter(counter) => {
+                if let Some(database) = servers.database(counter.subject) {
+                    database.advance_counter(&counter.key).await?;
+                }
+            }
+        }
+        Ok(())
+    }
 }
 
 /// The requests of a run without faults, and the data that it has left.
@@ -124,7 +145,9 @@ pub(super) fn no_change() -> RunError {
 }
 
 async fn read_clean(runner: CommandRunner<'_, '_>) -> Result<State, RunError> {
-    runner.pool.read(runner.servers).await?
+    reading::read(runner.pool, runner.servers)
+        .await?
+        .into_state()
 }
 
 async fn clean_run(runner: CommandRunner<'_, '_>) -> Result<CleanRun, RunError> {
@@ -187,15 +210,7 @@ async fn clean_start<'b>(
     gaps: Gaps<'_>,
 ) -> Result<CleanRun, RunError> {
     pool.with(async |servers: &ServerSet| {
-        for (position, database) in servers.databases.iter().enumerate() {
-            match (database, gaps) {
-                (Some(database), Gaps::InSequences) => database.advance_sequences().await?,
-                (Some(database), Gaps::InCounter(at, key)) if at == position => {
-                    database.advance_counter(key).await?
-                }
-                _ => {}
-            }
-        }
+        gaps.make(servers).await?;
         clean_run(CommandRunner {
             pool,
             servers,
@@ -298,7 +313,7 @@ async fn read_start(pool: &ServerPool<'_>) -> Result<StartReading, RunError> {
     let prepared = Instant::now();
     let reading = pool.with(async |servers: &ServerSet| {
         let began = Instant::now();
-        let state = pool.read(servers).await?;
+        let state = reading::read(pool, servers).await?.into_state();
         Ok(StartReading {
             has_succeeded: state.is_ok(),
             // Before the first run, the tables that `--state` reads may not exist yet.
@@ -438,8 +453,8 @@ impl Learner<'_, '_> {
             return;
         }
 
-        for (subject, key) in first.counters().into_iter().take(MAX_COUNTERS) {
-            let Ok(run) = self.run(Gaps::InCounter(subject, &key)).await else {
+        for counter in first.counters().into_iter().take(MAX_COUNTERS) {
+            let Ok(run) = self.run(Gaps::InCounter(&counter)).await else {
                 continue;
             };
 

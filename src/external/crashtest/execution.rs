@@ -13,7 +13,9 @@ use tokio::time::{Instant, sleep};
 
 use super::comparison::Comparison;
 use super::listening::{Listening, says_port_is_taken};
-use super::servers::{ServerPool, ServerSet};
+use super::reading;
+use super::server_set::ServerSet;
+use super::servers::ServerPool;
 use crate::external::points::command::Running;
 use crate::external::points::errors::StatedError;
 use crate::external::points::run::{Ending, RunError};
@@ -170,9 +172,10 @@ impl Execution<'_, '_> {
         let (mut last, mut equal_looks, mut statements) = (None, 0, HashMap::new());
         loop {
             // A read fails if the command has just dropped a table, which is a change.
-            let state = pool.read_data(servers, true).await.ok();
+            let state = reading::poll(pool, servers).await.ok();
             let now = state.map(|state| {
                 state
+                    .into_state()
                     .ok()
                     .map(|it| self.runner.comparison.borrow().activity(&it))
             });
@@ -198,7 +201,7 @@ impl Execution<'_, '_> {
     /// first statement of each kind since the last change.
     async fn is_working(&self, seen: &mut HashMap<String, String>) -> bool {
         let mut is_working = false;
-        for database in self.runner.servers.each_database() {
+        for database in self.runner.servers.databases() {
             for work in database.work().await.unwrap_or_default() {
                 is_working |= seen
                     .get(&work.kind)

@@ -9,7 +9,9 @@ use tokio::time::{Instant, sleep, timeout};
 use super::comparison::State;
 use super::execution::{CommandRunner, Execution, Failure, Passages};
 use super::listening::processes;
-use super::trace::{Occurrence, Occurrences, Trace};
+use super::occurrence::{Occurrence, Occurrences};
+use super::reading::{self, Reading};
+use super::trace::Trace;
 use crate::external::points::run::RunError;
 use crate::hosts::cluster::requests::Passage;
 use crate::model::wire::triggers::Moment;
@@ -52,8 +54,18 @@ pub(crate) struct Story {
 
 pub(super) struct Played {
     pub(super) story: Story,
-    /// `None` after a failure. The error is that of `--state` or `--check`.
-    pub(super) state: Option<Result<State, RunError>>,
+    /// `None` if the story ends with a failure.
+    pub(super) reading: Option<Reading>,
+}
+
+impl Played {
+    /// Returns the data at the end, if the command has recovered and the data could be read.
+    pub(super) fn state(&self) -> Option<&State> {
+        match &self.reading {
+            Some(Reading::Data(state)) => Some(state),
+            _ => None,
+        }
+    }
 }
 
 /// Returns the answer to `target`, and all other answers that arrive until the requests under way have passed. With
@@ -69,8 +81,8 @@ async fn hold(
             return std::future::pending().await;
         };
         let is_target = occurrences
-            .of(passage.position, &passage.logged.request)
-            .contains(&target);
+            .identify(passage.position, &passage.logged.request)
+            .matches(target);
         held.extend(
             (is_target && is_early == (passage.moment == Moment::Before)).then_some(passage),
         );
@@ -126,7 +138,7 @@ async fn cancel(
     story: &mut Story,
 ) -> Result<(), RunError> {
     let (position, mut obstacles) = (held[0].position, Vec::new());
-    for database in runner.servers.each_database() {
+    for database in runner.servers.databases() {
         obstacles.push(database.obstruct().await?);
     }
     drop(held);
@@ -139,7 +151,7 @@ async fn cancel(
     };
     let cancelling = async {
         loop {
-            for database in runner.servers.each_database() {
+            for database in runner.servers.databases() {
                 if database.cancel_obstructed().await? {
                     return Ok::<_, RunError>(());
                 }
@@ -216,7 +228,7 @@ async fn until_waiting(
     // A copy that polls for a lock may soon give up and go on, so it gets this time too.
     let (began, usual) = (Instant::now(), Duration::from_secs(1) + 2 * clean.took);
     while began.elapsed() < (usual + PATIENCE).min(runner.limit * 3 / 4) {
-        for database in runner.servers.each_database() {
+        for database in runner.servers.databases() {
             if database.has_session_waiting_for_lock().await? {
                 return Ok(true);
             }
@@ -272,27 +284,28 @@ async fn finish(
         sleep(time).await;
         rerun(runner, &mut story).await?;
     }
-    let mut state = read_unless_failed(runner, &story).await?;
+    let mut reading = read_unless_failed(runner, &story).await?;
     // On a busy machine, our SIGTERM may have come before the worker was done. A real one would still be running.
-    let is_wrong = |state: &Result<State, RunError>| match state {
-        Ok(state) => {
+    let is_wrong = |reading: &Reading| match reading {
+        Reading::Data(state) => {
             matches!(runner.comparison.borrow().differences(state), (found, None) if !found.is_empty())
         }
-        Err(_) => setup.check.is_some(),
+        Reading::StateFailed(_) => false,
+        Reading::CheckFailed(_) => true,
     };
-    if setup.idle.is_some() && state.iter().any(is_wrong) {
+    if setup.idle.is_some() && reading.iter().any(is_wrong) {
         rerun(runner, &mut story).await?;
-        state = read_unless_failed(runner, &story).await?;
+        reading = read_unless_failed(runner, &story).await?;
     }
-    Ok(Played { story, state })
+    Ok(Played { story, reading })
 }
 
 async fn read_unless_failed(
     runner: CommandRunner<'_, '_>,
     story: &Story,
-) -> Result<Option<Result<State, RunError>>, RunError> {
+) -> Result<Option<Reading>, RunError> {
     match story.failure {
         Some(_) => Ok(None),
-        None => runner.pool.read(runner.servers).await.map(Some),
+        None => reading::read(runner.pool, runner.servers).await.map(Some),
     }
 }

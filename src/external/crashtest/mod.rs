@@ -19,11 +19,15 @@ pub(crate) mod execution;
 pub(crate) mod faults;
 pub(crate) mod limits;
 mod listening;
+mod occurrence;
 pub(crate) mod point;
+mod reading;
 pub(crate) mod result;
+mod server_set;
 pub(crate) mod servers;
 mod sizes;
 mod trace;
+mod tracer;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -47,8 +51,10 @@ use comparison::shapes::Measure;
 use execution::CommandRunner;
 use faults::{Action, Played, Story};
 use point::{CommandFault, Point, Shard};
+use reading::Reading;
 use result::{CrashtestResult, Finding, Outcome, Signature};
-use servers::{ServerPool, ServerSet, UsedStore};
+use server_set::ServerSet;
+use servers::{ServerPool, UsedStore};
 
 /// Connections race, so a run may lack the request of a point.
 const ATTEMPTS: usize = 3;
@@ -246,7 +252,7 @@ impl Trial<'_, '_> {
                 _ => "the second instance neither ended nor showed that it waits for the first, so the two may not have overlapped. If the machine was busy, try again with --jobs 1; if your lock is outside the servers, add --faults crash,cancel",
             }.to_owned());
         }
-        let states = played.state.iter().flatten();
+        let states = played.state().into_iter();
         let reordered = states
             .flat_map(|it| self.baseline.comparison.borrow().reordered(it))
             .collect();
@@ -279,12 +285,12 @@ impl Trial<'_, '_> {
 
     fn judge(&self, fault: CommandFault, played: &Played) -> Option<(Finding, Option<Repeat>)> {
         let (setup, story) = (self.pool.setup, &played.story);
-        let finding = match &played.state {
+        let finding = match &played.reading {
             None if story.failure.as_ref()?.has_hung() => Finding::Hangs,
             None => Finding::RerunFails,
-            Some(Err(error)) if setup.check.is_some() => Finding::CheckFails(error.to_string()),
-            Some(Err(error)) => Finding::Unreadable(error.to_string()),
-            Some(Ok(state)) => {
+            Some(Reading::CheckFailed(error)) => Finding::CheckFails(error.to_string()),
+            Some(Reading::StateFailed(error)) => Finding::Unreadable(error.to_string()),
+            Some(Reading::Data(state)) => {
                 let (differences, repeat) = self.baseline.comparison.borrow().differences(state);
                 let is_allowed = setup.allows_repeats && repeat == Some(Repeat::Again);
                 let is_right = differences.is_empty() || is_allowed;

@@ -20,7 +20,8 @@ use clap::ValueEnum;
 use serde::Serialize;
 
 use super::Setup;
-use super::trace::{Occurrence, Step, Trace};
+use super::occurrence::{Identity, Occurrence, Occurrences};
+use super::trace::{Step, Trace};
 use crate::base::order::{CollectMap, Sort};
 use crate::base::text::{format_count, name_of};
 use crate::external::points::run::RunError;
@@ -112,7 +113,7 @@ pub(crate) struct PointList {
 struct Requests<'a> {
     steps: &'a [Step],
     /// The number of requests of each shape in a second run.
-    other_counts: &'a HashMap<u64, usize>,
+    other_counts: &'a Occurrences,
     /// For each request, the positions of the first and the last one of its pipeline.
     pipelines: Vec<(usize, usize)>,
     /// For each request, the position at which its transaction begins.
@@ -153,7 +154,7 @@ impl<'a> Requests<'a> {
         );
         Requests {
             steps,
-            other_counts: &other.counts,
+            other_counts: &other.occurrences,
             pipelines,
             transactions,
         }
@@ -161,10 +162,10 @@ impl<'a> Requests<'a> {
 
     /// Returns how to find a request again; `None` if the second run did not get so far in a loop.
     fn target(&self, position: usize) -> Option<Occurrence> {
-        let [exact, by_method] = self.steps[position].occurrences?;
+        let Identity { exact, by_method } = self.steps[position].identity?;
         let mut known = [exact, by_method]
             .into_iter()
-            .filter_map(|it| Some((it, *self.other_counts.get(&it.shape)?)));
+            .filter_map(|it| Some((it, self.other_counts.count(it.shape)?)));
         // A request that the second run lacks altogether stays a point. If no later run has it, the result is unknown.
         known.next().map_or(Some(exact), |(found, count)| {
             (found.number <= count).then_some(found)
@@ -186,14 +187,14 @@ impl<'a> Requests<'a> {
     fn first_of_each_kind(&self, end: usize) -> impl Iterator<Item = usize> {
         let is_first = |at: &usize| {
             let step = &self.steps[*at];
-            step.occurrences.is_some_and(|it| it[0].number == 1)
+            step.identity.is_some_and(|it| it.exact.number == 1)
                 && !SAYS_NOTHING.contains(&&*step.logged.request.method)
         };
         let firsts = (0..end).filter(is_first).map(|at| self.pipelines[at].1);
         // A request that only one run has would leave its point unknown.
         let is_in_both = |at: &usize| {
             self.target(*at)
-                .is_some_and(|it| self.other_counts.contains_key(&it.shape))
+                .is_some_and(|it| self.other_counts.count(it.shape).is_some())
         };
         firsts.filter(|at| self.is_point(*at)).filter(is_in_both)
     }
@@ -216,9 +217,7 @@ impl PointList {
     /// Takes two runs without faults. The numbers of the requests are those of the first.
     pub(super) fn new(setup: &Setup, trace: &Trace, other: &Trace) -> Result<PointList, RunError> {
         let (requests, all) = (Requests::new(trace, other), 0..trace.steps.len());
-        let durable = all
-            .clone()
-            .filter(|at| trace.steps[*at].is_durable && !trace.steps[*at].is_idle);
+        let durable = all.clone().filter(|at| trace.steps[*at].commits_work());
         let durable = BTreeSet::from_iter(durable.map(|at| requests.pipelines[at].1));
         let (steady, unsteady): (Vec<usize>, Vec<usize>) = durable
             .iter()
@@ -264,7 +263,7 @@ impl PointList {
             let target = position.and_then(|at| {
                 requests
                     .target(at)
-                    .or(Some(trace.steps[at].occurrences?[0]))
+                    .or(Some(trace.steps[at].identity?.exact))
             });
             let message = format!(
                 "the command sent {}, and {point} is no point among them",

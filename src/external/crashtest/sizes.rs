@@ -64,7 +64,7 @@ impl Trial<'_, '_> {
 
     /// Returns the measures that differ from those without faults, unless `--allow-repeats` accepts that.
     fn resized(&self, played: &Played) -> BTreeSet<Measure> {
-        let Some(Ok(state)) = &played.state else {
+        let Some(state) = played.state() else {
             return BTreeSet::new();
         };
 
@@ -82,7 +82,7 @@ impl Trial<'_, '_> {
         played: Played,
         wrong: &BTreeSet<Measure>,
     ) -> Outcome {
-        let Some(Ok(state)) = &played.state else {
+        let Some(state) = played.state() else {
             return self.without_finding(fault, played);
         };
 
@@ -96,5 +96,5 @@ impl Trial<'_, '_> {
 }
 
 fn has_data(played: &Played) -> bool {
-    matches!(played.state, Some(Ok(_))) && !played.story.has_missed
+    played.state().is_some() && !played.story.has_missed
 }
