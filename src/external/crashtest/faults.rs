@@ -1,26 +1,28 @@
-//! Plays one point: stops the command there, applies the fault, and runs the command again as a supervisor would.
+//! Plays one point: holds the command at its request, injects the fault, and runs the command again as a supervisor would.
+//!
+//! ```text
+//! start ─▶ hold ─▶ kill, overlap or cancel ─▶ rerun, if a copy was killed or has failed ─▶ read the data
+//! ```
+//!
+//! A crash is only a kill. The other two faults have modules of their own, `overlap` and `cancel`. This module decides
+//! nothing about the command: it returns the [`Story`] of the copies, and the data that they have left.
 
-use std::pin::pin;
 use std::time::Duration;
 
-use futures_util::future::{MaybeDone, maybe_done};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 use super::comparison::State;
-use super::execution::{CommandRunner, Execution, Failure, Passages};
-use super::listening::processes;
+use super::execution::{CommandRunner, Failure, Passages};
 use super::occurrence::{Occurrence, Occurrences};
 use super::reading::{self, Reading};
 use super::trace::Trace;
+use super::{cancel, overlap};
 use crate::external::points::run::RunError;
 use crate::hosts::cluster::requests::Passage;
 use crate::model::wire::triggers::Moment;
 
 /// After this time without a request, the rest of a pipeline has left the gate.
 const QUIET_TIME: Duration = Duration::from_millis(3);
-const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// So much longer we wait for a second copy that neither ends nor shows that it waits. Some tools poll every 10 s.
-const PATIENCE: Duration = Duration::from_secs(12);
 
 /// What happens while the answer is held.
 #[derive(Clone, Copy)]
@@ -37,6 +39,7 @@ pub(super) enum Action<'a> {
 /// What the copies of the command did at a point.
 #[derive(Default, Clone)]
 pub(crate) struct Story {
+    /// How long the answer was held for an overlap.
     pub(crate) held: Duration,
     /// Whether the first copy exited while its answer was held.
     pub(crate) gave_up_waiting: bool,
@@ -50,6 +53,16 @@ pub(crate) struct Story {
     pub(crate) reruns: usize,
     /// How the last run failed, or which copy hung.
     pub(crate) failure: Option<Failure>,
+}
+
+impl Story {
+    /// Takes the copies that have failed during the fault. A supervisor restarts one that exits, but not one that hangs.
+    pub(super) fn note_failures(&mut self, failures: impl IntoIterator<Item = Failure>) {
+        self.earlier_failures.extend(failures);
+
+        let mut copies = self.earlier_failures.iter();
+        self.failure = copies.find(|failure| failure.has_hung()).cloned();
+    }
 }
 
 pub(super) struct Played {
@@ -68,244 +81,167 @@ impl Played {
     }
 }
 
-/// Returns the answer to `target`, and all other answers that arrive until the requests under way have passed. With
-/// `is_early`, returns only the request.
-async fn hold(
-    mut passages: Passages,
-    target: Occurrence,
-    is_early: bool,
-) -> (Vec<Passage>, Passages) {
-    let (mut occurrences, mut held) = (Occurrences::default(), Vec::new());
-    while held.is_empty() {
-        let Some(passage) = passages.recv().await else {
-            return std::future::pending().await;
-        };
-        let is_target = occurrences
-            .identify(passage.position, &passage.logged.request)
-            .matches(target);
-        held.extend(
-            (is_target && is_early == (passage.moment == Moment::Before)).then_some(passage),
-        );
-    }
-    while !is_early && let Ok(Some(passage)) = timeout(QUIET_TIME, passages.recv()).await {
-        held.extend((passage.moment != Moment::Before).then_some(passage));
-    }
-    (held, passages)
-}
-
-/// Returns `None` if the command ended before it sent that request.
+/// Returns `None` if the command ended before it sent the request of `target`.
 pub(super) async fn play(
     runner: CommandRunner<'_, '_>,
     target: Occurrence,
     action: Action<'_>,
 ) -> Result<Option<Played>, RunError> {
     let (first, passages) = runner.start().await?;
-    let (mut held, passages) = tokio::select! {
-        held = hold(passages, target, matches!(action, Action::Cancel)) => held,
+    let hold = tokio::select! {
+        hold = Hold::at(target, action, passages) => hold,
         ended = first.end() => return ended.map(|_| None),
     };
+
     // The requests of a worker that already shuts down come too late.
     if first.stopped_after.get().is_some() {
         first.kill().await;
         return Ok(None);
     }
-    let setup = runner.pool.setup;
-    let mut story = Story {
-        is_stopped_by_us: setup.idle.is_some() || setup.stops_when_listening,
-        ..Story::default()
-    };
-    if let Action::Crash = action {
-        first.kill().await;
-    } else if let Action::Cancel = action {
-        cancel(runner, &first, held, passages, &mut story).await?;
-    } else {
-        // The other connections of the first copy go on, as they would behind one slow request.
-        held.truncate(1);
-        drop(passages);
-        overlap(runner, &first, held, action, &mut story).await?;
-    }
-    runner.servers.end_sessions().await?;
-    let is_unfinished = matches!(action, Action::Crash) || !story.earlier_failures.is_empty();
-    finish(runner, story, is_unfinished).await.map(Some)
-}
 
-/// An open transaction of ours stops the statement after its first step, so the cancel needs no luck.
-async fn cancel(
-    runner: CommandRunner<'_, '_>,
-    first: &Execution<'_, '_>,
-    held: Vec<Passage>,
-    mut passages: Passages,
-    story: &mut Story,
-) -> Result<(), RunError> {
-    let (position, mut obstacles) = (held[0].position, Vec::new());
-    for database in runner.servers.databases() {
-        obstacles.push(database.obstruct().await?);
-    }
-    drop(held);
-    let answered = async move {
-        while passages
-            .recv()
-            .await
-            .is_some_and(|it| it.position != position)
-        {}
-    };
-    let cancelling = async {
-        loop {
-            for database in runner.servers.databases() {
-                if database.cancel_obstructed().await? {
-                    return Ok::<_, RunError>(());
-                }
-            }
-            sleep(LOCK_POLL_INTERVAL).await;
+    let mut story = match action {
+        Action::Crash => {
+            first.kill().await;
+            Story::default()
         }
+        Action::Cancel => cancel::inject(runner, &first, hold.target, hold.later).await?,
+        Action::Overlap(clean) => {
+            overlap::inject(runner, &first, hold.release_others(), clean).await?
+        }
+        Action::Wait(time) => overlap::only_hold(&first, hold.release_others(), time).await?,
     };
-    let mut cancelling = pin!(maybe_done(cancelling));
-    let is_answered = tokio::select! {
-        _ = timeout(runner.limit, answered) => true,
-        () = &mut cancelling => false,
-    };
-    // The error of a cancelled statement may come before the answer to our cancel.
-    if is_answered {
-        let _ = timeout(Duration::from_secs(1), &mut cancelling).await;
-    }
-    story.has_missed = cancelling.take_output().transpose()?.is_none();
-    drop(obstacles);
-    story.earlier_failures.extend(first.end().await?);
-    story.failure = story
-        .earlier_failures
-        .iter()
-        .find(|it| it.has_hung())
-        .cloned();
-    Ok(())
+    runner.servers.end_sessions().await?;
+
+    let setup = runner.pool.setup;
+    story.is_stopped_by_us = setup.idle.is_some() || setup.stops_when_listening;
+
+    let reading = recover(runner, action, &mut story).await?;
+    Ok(Some(Played { story, reading }))
 }
 
-async fn overlap(
+/// The requests and answers of the first copy that wait in its gate. Each goes on when it is dropped.
+struct Hold {
+    /// The answer of the point, or its request for a cancel.
+    target: Passage,
+    /// The other answers that have arrived meanwhile.
+    others: Vec<Passage>,
+    /// All that reaches the gate from now on.
+    later: Passages,
+}
+
+impl Hold {
+    /// Lets everything pass until the command reaches `target`. Never returns if it does not.
+    async fn at(target: Occurrence, action: Action<'_>, mut passages: Passages) -> Hold {
+        let holds_request = matches!(action, Action::Cancel);
+
+        let mut occurrences = Occurrences::default();
+        let held = loop {
+            let Some(passage) = passages.recv().await else {
+                return std::future::pending().await;
+            };
+
+            let identity = occurrences.identify(passage.position, &passage.logged.request);
+            if identity.matches(target) && is_request(&passage) == holds_request {
+                break passage;
+            }
+        };
+
+        // The requests that the client has already sent must reach the server, as they would in a real crash.
+        let mut others = Vec::new();
+        if !holds_request {
+            others = answers_until_quiet(&mut passages).await;
+        }
+
+        Hold {
+            target: held,
+            others,
+            later: passages,
+        }
+    }
+
+    /// Keeps only the target. The other connections of the copy go on, as they would beside one slow request.
+    fn release_others(self) -> Passage {
+        drop(self.others);
+        drop(self.later);
+        self.target
+    }
+}
+
+fn is_request(passage: &Passage) -> bool {
+    passage.moment == Moment::Before
+}
+
+/// Lets requests pass, and collects answers, until nothing arrives for a moment.
+async fn answers_until_quiet(passages: &mut Passages) -> Vec<Passage> {
+    let mut answers = Vec::new();
+    while let Ok(Some(passage)) = timeout(QUIET_TIME, passages.recv()).await {
+        if !is_request(&passage) {
+            answers.push(passage);
+        }
+    }
+    answers
+}
+
+/// Gives the command each chance to finish its work that it would have in production, and then reads the data.
+async fn recover(
     runner: CommandRunner<'_, '_>,
-    first: &Execution<'_, '_>,
-    held: Vec<Passage>,
     action: Action<'_>,
     story: &mut Story,
-) -> Result<(), RunError> {
-    let began = Instant::now();
-    let second = match action {
-        Action::Overlap(_) => Some(runner.start().await?.0),
-        Action::Crash | Action::Cancel | Action::Wait(_) => None,
-    };
-    let mut second_end = pin!(
-        second
-            .as_ref()
-            .map_or(MaybeDone::Done(Ok(None)), |it| maybe_done(it.end()))
-    );
-    match (action, &second) {
-        (Action::Overlap(clean), Some(second)) => tokio::select! {
-            () = &mut second_end => {}
-            waits = until_waiting(runner, second, clean) => story.has_missed = !waits?,
-        },
-        (Action::Wait(time), _) => sleep(time).await,
-        _ => {}
-    }
-    (story.held, story.gave_up_waiting) = (began.elapsed(), first.has_exited());
-    drop(held);
-    let (first_end, ()) = tokio::join!(first.end(), &mut second_end);
-    let second_end = second_end.take_output().expect("it has ended");
-    story
-        .earlier_failures
-        .extend(first_end?.into_iter().chain(second_end?));
-    story.failure = story
-        .earlier_failures
-        .iter()
-        .find(|it| it.has_hung())
-        .cloned();
-    Ok(())
-}
+) -> Result<Option<Reading>, RunError> {
+    let setup = runner.pool.setup;
 
-/// Returns whether the second copy waits for the first. If it does not, returns only at a time limit.
-async fn until_waiting(
-    runner: CommandRunner<'_, '_>,
-    second: &Execution<'_, '_>,
-    clean: &Trace,
-) -> Result<bool, RunError> {
-    // A copy that polls for a lock may soon give up and go on, so it gets this time too.
-    let (began, usual) = (Instant::now(), Duration::from_secs(1) + 2 * clean.took);
-    while began.elapsed() < (usual + PATIENCE).min(runner.limit * 3 / 4) {
-        for database in runner.servers.databases() {
-            if database.has_session_waiting_for_lock().await? {
-                return Ok(true);
-            }
-        }
-        if began.elapsed() > usual {
-            let log = second.gate.requests().log();
-            // In SQL, a request without an answer may also be a slow one.
-            let blocks = log
-                .last()
-                .is_some_and(|it| it.answered_at.is_none() && it.request.sql.is_none());
-            if blocks || clean.shows_polling(&log) || waits_for_file_lock(second) {
-                return Ok(true);
-            }
-        }
-        sleep(LOCK_POLL_INTERVAL).await;
+    let has_hung = story.failure.is_some();
+    if has_hung {
+        return Ok(None);
     }
-    Ok(false)
-}
 
-/// Linux lists a process that waits as `1: -> FLOCK ADVISORY WRITE 812 …`.
-fn waits_for_file_lock(copy: &Execution<'_, '_>) -> bool {
-    let locks = std::fs::read_to_string("/proc/locks").unwrap_or_default();
-    let waiter = |line: &str| {
-        line.split_once("->")?
-            .1
-            .split_whitespace()
-            .nth(3)?
-            .parse()
-            .ok()
-    };
-    locks
-        .lines()
-        .filter_map(waiter)
-        .any(|id| processes(&copy.running).contains(&id))
+    if matches!(action, Action::Crash) || !story.earlier_failures.is_empty() {
+        rerun(runner, story).await?;
+    }
+
+    // `--settle` lets the leases and the locks of a dead copy expire.
+    if let Some(time) = setup.settle {
+        sleep(time).await;
+        rerun(runner, story).await?;
+    }
+
+    // On a busy machine, our SIGTERM may have come before the worker was done. A real one would still be running.
+    let reading = read_unless_failed(runner, story).await?;
+    if setup.idle.is_some()
+        && let Some(reading) = &reading
+        && is_wrong(runner, reading)
+    {
+        rerun(runner, story).await?;
+        return read_unless_failed(runner, story).await;
+    }
+    Ok(reading)
 }
 
 async fn rerun(runner: CommandRunner<'_, '_>, story: &mut Story) -> Result<(), RunError> {
     story.earlier_failures.extend(story.failure.take());
-    (story.reruns, story.failure) = (story.reruns + 1, runner.run().await?);
+    story.failure = runner.run().await?;
+    story.reruns += 1;
     Ok(())
-}
-
-async fn finish(
-    runner: CommandRunner<'_, '_>,
-    mut story: Story,
-    is_unfinished: bool,
-) -> Result<Played, RunError> {
-    let (setup, has_hung) = (runner.pool.setup, story.failure.is_some());
-    if is_unfinished && !has_hung {
-        rerun(runner, &mut story).await?;
-    }
-    if let Some(time) = setup.settle.filter(|_| !has_hung) {
-        sleep(time).await;
-        rerun(runner, &mut story).await?;
-    }
-    let mut reading = read_unless_failed(runner, &story).await?;
-    // On a busy machine, our SIGTERM may have come before the worker was done. A real one would still be running.
-    let is_wrong = |reading: &Reading| match reading {
-        Reading::Data(state) => {
-            matches!(runner.comparison.borrow().differences(state), (found, None) if !found.is_empty())
-        }
-        Reading::StateFailed(_) => false,
-        Reading::CheckFailed(_) => true,
-    };
-    if setup.idle.is_some() && reading.iter().any(is_wrong) {
-        rerun(runner, &mut story).await?;
-        reading = read_unless_failed(runner, &story).await?;
-    }
-    Ok(Played { story, reading })
 }
 
 async fn read_unless_failed(
     runner: CommandRunner<'_, '_>,
     story: &Story,
 ) -> Result<Option<Reading>, RunError> {
-    match story.failure {
-        Some(_) => Ok(None),
-        None => reading::read(runner.pool, runner.servers).await.map(Some),
+    if story.failure.is_some() {
+        return Ok(None);
+    }
+    Ok(Some(reading::read(runner.pool, runner.servers).await?))
+}
+
+/// Whether the data is wrong in a way that a second run without faults does not explain.
+fn is_wrong(runner: CommandRunner<'_, '_>, reading: &Reading) -> bool {
+    match reading {
+        Reading::Data(state) => {
+            let (differences, repeat) = runner.comparison.borrow().differences(state);
+            !differences.is_empty() && repeat.is_none()
+        }
+        Reading::CheckFailed(_) => true,
+        Reading::StateFailed(_) => false,
     }
 }

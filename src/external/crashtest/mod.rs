@@ -14,12 +14,15 @@
 //! A random value that only has another size needs more runs, which `sizes` makes.
 
 pub(crate) mod baseline;
+mod cancel;
 pub(crate) mod comparison;
 pub(crate) mod execution;
 pub(crate) mod faults;
+mod idle;
 pub(crate) mod limits;
 mod listening;
 mod occurrence;
+mod overlap;
 pub(crate) mod point;
 mod reading;
 pub(crate) mod result;

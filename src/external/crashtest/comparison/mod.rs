@@ -38,7 +38,7 @@ use crate::external::stores::contents::{Rows, Table};
 pub(crate) use coverage::Extent;
 use difference::Difference;
 use filter::Filter;
-use group::Digests;
+pub(super) use group::Digests;
 use names::without_numbers;
 use repeats::Repeat;
 use rules::Rules;
