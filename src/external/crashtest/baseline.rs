@@ -15,8 +15,8 @@ use super::Setup;
 use super::comparison::{Comparison, Start, State};
 use super::execution::{CommandRunner, Failure};
 use super::listening::says_port_is_taken;
-use super::point::PointList;
 use super::reading;
+use super::selection::PointList;
 use super::server_set::ServerSet;
 use super::servers::ServerPool;
 use super::trace::{Counter, Trace};
@@ -288,7 +288,7 @@ async fn try_baseline<'b>(
         return Err(no_change());
     }
 
-    let plan = PointList::new(pool.setup, &in_a_row.trace, &other_trace)?;
+    let plan = PointList::new(pool.setup.scope, &in_a_row.trace, &other_trace)?;
     Ok(Baseline {
         trace: in_a_row.trace,
         plan,

@@ -153,7 +153,7 @@ impl Execution<'_, '_> {
     async fn failure(&self, ending: Ending) -> Option<Failure> {
         let pool = self.runner.pool;
         let mask = |line: &str| pool.setup.mask(line);
-        let is_one_point = pool.setup.point.is_some();
+        let is_one_point = pool.setup.scope.point.is_some();
         let error = self.running.error(&mask, is_one_point).await;
         let failure = Failure { ending, error };
 

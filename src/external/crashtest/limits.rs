@@ -26,7 +26,7 @@ pub(super) fn doubts(setup: &Setup, baseline: &Baseline, result: &CrashtestResul
             "the time of {budget} ran out with {untried} left; raise --budget, {FEWER_POINTS}"
         ));
     }
-    let no_point = match setup.faults {
+    let no_point = match setup.scope.faults {
         _ if baseline.plan.of_all_shards > 0 => "this shard has no point; use fewer shards",
         [CommandFault::Cancel] => {
             "no statement of PostgreSQL with CONCURRENTLY has changed the data, so there is nothing to cancel; name another fault in --faults"
@@ -36,7 +36,10 @@ pub(super) fn doubts(setup: &Setup, baseline: &Baseline, result: &CrashtestResul
         }
     };
     doubts.extend((result.planned == 0).then(|| no_point.to_owned()));
-    if result.planned > 0 && result.count_accepted() == result.planned && setup.point.is_none() {
+    if result.planned > 0
+        && result.count_accepted() == result.planned
+        && setup.scope.point.is_none()
+    {
         doubts.push(
             "--accept matches a finding at every point, so no point has shown right data; fix the finding, or try more points"
                 .to_owned(),

@@ -14,6 +14,7 @@
 //! A random value that only has another size needs more runs, which `sizes` makes.
 
 pub(crate) mod baseline;
+mod boundaries;
 mod cancel;
 pub(crate) mod comparison;
 pub(crate) mod execution;
@@ -26,6 +27,7 @@ mod overlap;
 pub(crate) mod point;
 mod reading;
 pub(crate) mod result;
+mod selection;
 mod server_set;
 pub(crate) mod servers;
 mod sizes;
@@ -53,7 +55,7 @@ use comparison::repeats::Repeat;
 use comparison::shapes::Measure;
 use execution::CommandRunner;
 use faults::{Action, Played, Story};
-use point::{CommandFault, Point, Shard};
+use point::{CommandFault, Point, Scope};
 use reading::Reading;
 use result::{CrashtestResult, Finding, Outcome, Signature};
 use server_set::ServerSet;
@@ -80,11 +82,8 @@ pub(crate) struct Setup<'a> {
     pub(crate) needs_every_copy: bool,
     /// The texts of `--accept`.
     pub(crate) accepted: &'a [String],
-    pub(crate) shard: Option<Shard>,
+    pub(crate) scope: Scope<'a>,
     pub(crate) stops_when_listening: bool,
-    pub(crate) faults: &'a [CommandFault],
-    pub(crate) tries_all: bool,
-    pub(crate) point: Option<Point>,
     /// The times of `--stop-when-idle` and `--settle`.
     pub(crate) idle: Option<Duration>,
     pub(crate) settle: Option<Duration>,

@@ -29,7 +29,7 @@ use crate::cli::shared::{CliError, GlobalArgs, out, up_option};
 use crate::external::crashtest::baseline::{Baseline, baseline};
 use crate::external::crashtest::comparison::filter::Filter;
 use crate::external::crashtest::limits::FEWER_POINTS;
-use crate::external::crashtest::point::{CommandFault, Point, Shard};
+use crate::external::crashtest::point::{CommandFault, Point, Scope, Shard};
 use crate::external::crashtest::servers::{ServerPool, UsedStore};
 use crate::external::crashtest::{self, Setup};
 use crate::external::launch::Launch;
@@ -337,15 +337,17 @@ impl Crashtest {
             allows_repeats: self.allow_repeats,
             needs_every_copy: self.every_copy,
             accepted: &self.accept,
-            shard: self.shard,
             stops_when_listening: self.stop_when_listening,
-            faults: if self.faults.is_empty() {
-                CommandFault::value_variants()
-            } else {
-                &self.faults
+            scope: Scope {
+                faults: if self.faults.is_empty() {
+                    CommandFault::value_variants()
+                } else {
+                    &self.faults
+                },
+                tries_all: self.all,
+                point: self.point,
+                shard: self.shard,
             },
-            tries_all: self.all,
-            point: self.point,
             idle: self.stop_when_idle,
             settle: self.settle,
             timeout: self.timeout,

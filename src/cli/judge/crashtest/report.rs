@@ -116,7 +116,7 @@ impl Report<'_> {
             .into_iter()
             .flatten()
             .collect(),
-            shard: self.setup.shard,
+            shard: self.setup.scope.shard,
             accepted: result.count_accepted(),
             points: result
                 .points

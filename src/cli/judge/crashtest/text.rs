@@ -155,6 +155,7 @@ impl Report<'_> {
         let all = points(self.baseline.plan.of_all_shards);
         let shard = String::from_iter(
             self.setup
+                .scope
                 .shard
                 .map(|it| format!("; shard {}/{} of {all}", it.number, it.of)),
         );
