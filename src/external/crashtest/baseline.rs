@@ -1,38 +1,42 @@
 //! Runs the command without faults, to learn its requests and the data that it should leave.
 //!
-//! The first run goes alone, because it stops the crash test if the command does not use our servers. Then the command
-//! runs again on the same data, and beside that from the start, with gaps in all sequences. A counter of Redis gets a gap
-//! in a run of its own, which shows whether it numbers other keys.
+//! 1. The first run goes alone, because it stops the crash test if the command does not use our servers.
+//! 2. The command runs again on the data of the first run. That shows whether it is idempotent.
+//! 3. Beside that, it runs from the start, with *gaps* in all sequences, as a rolled-back transaction leaves them. All
+//!    that differs from the first run is noise, such as ids and times.
+//! 4. A counter of Redis gets a gap in a run of its own, which shows whether it numbers other keys.
+//!
+//! This module puts the runs in order. `clean_runs` does the single runs, and `mistakes` has the errors with which they
+//! can end the crash test.
 
 use std::cell::RefCell;
-use std::future::ready;
+use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::Setup;
+use super::clean_runs::{CleanRun, Gaps, Learner, clean_start, read_clean, successful_run};
 use super::comparison::{Comparison, Start, State};
 use super::execution::{CommandRunner, Failure};
-use super::listening::says_port_is_taken;
+use super::mistakes::{IDLE_HINT, check_change, check_requests, no_change};
 use super::reading;
 use super::selection::PointList;
 use super::server_set::ServerSet;
 use super::servers::ServerPool;
-use super::trace::{Counter, Trace};
-use super::tracer::traced_run;
-use crate::base::error_code::ErrorCode;
+use super::trace::Trace;
 use crate::base::text::format_duration;
-use crate::external::points::run::{RunError, indented};
+use crate::external::points::run::RunError;
 use crate::external::points::schedule::{MIN_LIMIT, Progress};
 use crate::external::points::urls::UrlForms;
 
 /// After this time, a command may be a worker that never exits.
 const LONG_RUN: Duration = Duration::from_secs(15);
-const IDLE_HINT: &str = "if it is a worker that never exits, add --stop-when-idle 2s; if it is a server, add --stop-when-listening";
-/// A time in whole seconds may be rounded up.
+/// After this wait, the clock shows a later second than any time in the initial data, even one that was rounded up.
 const NEXT_SECOND: Duration = Duration::from_millis(1500);
-const MAX_COUNTERS: usize = 4;
+/// A run may take so many times as long as the first one, besides [`MIN_LIMIT`].
+const SLOWDOWN: u32 = 10;
 
 pub(crate) struct Baseline<'a> {
     pub(crate) trace: Trace,
@@ -51,203 +55,18 @@ pub(crate) struct Baseline<'a> {
 impl Baseline<'_> {
     /// Returns about how long all points take. Each has two runs, one restore, and one read of the data.
     pub(crate) fn estimate(&self, setup: &Setup) -> Duration {
-        let settling = setup
-            .settle
-            .map(|it| it + self.trace.took)
-            .unwrap_or_default();
-        let one = 2 * (self.trace.took + self.read_time) + settling;
-        one * self.plan.points.len().div_ceil(setup.jobs) as u32
+        let mut one_point = 2 * (self.trace.took + self.read_time);
+        if let Some(wait) = setup.settle {
+            one_point += wait + self.trace.took;
+        }
+
+        let rounds = self.plan.points.len().div_ceil(setup.jobs);
+        one_point * rounds as u32
     }
 }
 
-/// Where a run without faults finds a gap in the ids.
-#[derive(Clone, Copy)]
-enum Gaps<'a> {
-    None,
-    InSequences,
-    InCounter(&'a Counter),
-}
-
-impl Gaps<'_> {
-    async fn make(self, servers: &ServerSet) -> Result<(), RunError> {
-        match self {
-            Gaps::None => {}
-            Gaps::InSequences => {
-                for database in servers.databases() {
-                    database.advance_sequences().await?;
-                }
-            }
-            Gaps::InCounter(counter) => {
-                if let Some(database) = servers.database(counter.subject) {
-                    database.advance_counter(&counter.key).await?;
-                }
-            }
-        }
-        Ok(())
-    }
-}
-
-/// The requests of a run without faults, and the data that it has left.
-struct CleanRun {
-    trace: Trace,
-    state: State,
-}
-
-fn failed_without_faults(failure: &Failure, pool: &ServerPool) -> RunError {
-    let hint = match (failure.has_hung(), pool.setup.idle) {
-        (true, None) if pool.setup.stops_when_listening => "it has not opened a port; raise --timeout, or use --stop-when-idle 2s".to_owned(),
-        (true, None) => format!("{IDLE_HINT}; otherwise raise --timeout"),
-        (true, Some(_)) => "the data kept changing, or no request came; choose what counts with --only or --ignore, or raise --timeout".to_owned(),
-        (false, _) if failure.error.excerpt.iter().any(|it| says_port_is_taken(it)) => "stop the program that has this port, or give the command another one".to_owned(),
-        (false, _) => "it starts on an empty server, whose address is in the variables of --env; --before creates the tables and the data that it needs".to_owned(),
-    };
-    let message = format!(
-        "without any fault, {}{}",
-        failure.ending,
-        indented(&failure.error.excerpt)
-    );
-    RunError::failed(ErrorCode::FailsWithoutFaults, message, hint)
-}
-
-fn check_requests(trace: &Trace, pool: &ServerPool) -> Result<(), RunError> {
-    let mut subjects = pool.setup.subjects.iter().enumerate();
-    let Some((_, unused)) = subjects.find(|(at, _)| trace.steps.iter().all(|it| it.subject != *at))
-    else {
-        return Ok(());
-    };
-    let place = match &*unused.launch.variables {
-        [] => {
-            "name the variable from which the command takes the address, such as --env DATABASE_URL"
-                .to_owned()
-        }
-        names => format!(
-            "let the command take the address from {}",
-            names.join(" and ")
-        ),
-    };
-    let hint = format!(
-        "{place}. If it has another address, for example from a file, it has just run against that server"
-    );
-    Err(RunError::failed(
-        ErrorCode::NoRequests,
-        format!("the command sent no request to {}", unused.name()),
-        hint,
-    ))
-}
-
-pub(super) fn no_change() -> RunError {
-    let message = "the command changes nothing that is compared, so no fault could show".to_owned();
-    RunError::failed(
-        ErrorCode::NoChange,
-        message,
-        "let --before leave work for it to do, and check --only and --ignore; keys that expire soon, and values that differ between runs without faults, show no change",
-    )
-}
-
-async fn read_clean(runner: CommandRunner<'_, '_>) -> Result<State, RunError> {
-    reading::read(runner.pool, runner.servers)
-        .await?
-        .into_state()
-}
-
-async fn clean_run(runner: CommandRunner<'_, '_>) -> Result<CleanRun, RunError> {
-    let (trace, failure) = traced_run(runner).await?;
-    failure.map_or(Ok(()), |it| Err(failed_without_faults(&it, runner.pool)))?;
-
-    let state = read_clean(runner).await?;
-    Ok(CleanRun { trace, state })
-}
-
-async fn first_run(
-    runner: CommandRunner<'_, '_>,
-    progress: &dyn Progress,
-) -> Result<Trace, RunError> {
-    let hinting = async {
-        sleep(LONG_RUN).await;
-        if runner.pool.setup.idle.is_none() && !runner.pool.setup.stops_when_listening {
-            progress.tell(&format!(
-                "the command has run for {}; {IDLE_HINT}",
-                format_duration(LONG_RUN)
-            ));
-        }
-        std::future::pending().await
-    };
-    let (trace, failure) =
-        tokio::select! { traced = traced_run(runner) => traced?, never = hinting => never };
-    failure.map_or(Ok(()), |it| Err(failed_without_faults(&it, runner.pool)))?;
-    check_requests(&trace, runner.pool)?;
-    let state = read_clean(runner).await?;
-    runner.comparison.borrow_mut().accept(state);
-    let sees_a_change =
-        runner.pool.setup.check.is_some() || runner.comparison.borrow().sees_a_change();
-    sees_a_change.then_some(trace).ok_or_else(no_change)
-}
-
-/// After a fault, the command can run up to three times. This shows what those runs do without a fault.
-async fn further_runs(runner: CommandRunner<'_, '_>) -> Result<Option<Failure>, RunError> {
-    for pause in [None, runner.pool.setup.settle]
-        .into_iter()
-        .filter(|_| runner.pool.setup.check.is_none())
-    {
-        sleep(pause.unwrap_or_default()).await;
-        if let Some(failure) = runner.run().await? {
-            return Ok(Some(failure));
-        }
-        let state = read_clean(runner).await?;
-        if !runner.comparison.borrow_mut().accept(state) && runner.pool.setup.settle.is_none() {
-            break;
-        }
-    }
-    Ok(None)
-}
-
-/// Runs the command from the start without faults, and returns the state that it leaves. The servers start
-/// while `limit` is not yet known.
-async fn clean_start<'b>(
-    pool: &ServerPool<'b>,
-    comparison: &RefCell<Comparison<'b>>,
-    limit: impl Future<Output = Result<Duration, RunError>>,
-    gaps: Gaps<'_>,
-) -> Result<CleanRun, RunError> {
-    pool.with(async |servers: &ServerSet| {
-        gaps.make(servers).await?;
-        clean_run(CommandRunner {
-            pool,
-            servers,
-            comparison,
-            limit: limit.await?,
-        })
-        .await
-    })
-    .await
-}
-
-/// Runs the command without faults once more, so that the comparison learns what differs by chance.
-pub(super) async fn learn_more<'b>(
-    pool: &ServerPool<'b>,
-    baseline: &Baseline<'b>,
-) -> Result<(), RunError> {
-    let (comparison, limit) = (&baseline.comparison, baseline.limit);
-    pool.with(async |servers: &ServerSet| {
-        let runner = CommandRunner {
-            pool,
-            servers,
-            comparison,
-            limit,
-        };
-        let run = clean_run(runner).await?;
-        comparison.borrow_mut().learn(&run.state);
-        let is_idempotent = comparison.borrow().is_idempotent();
-        if !is_idempotent && runner.run().await?.is_none() {
-            let state = read_clean(runner).await?;
-            comparison.borrow_mut().learn_from_second_run(&state);
-        }
-        Ok(())
-    })
-    .await
-}
-
-/// Runs the command without faults, and changes `urls` until that succeeds.
+/// Runs the command without faults. If that fails, the form of PostgreSQL's URL may be the cause, so this tries the other
+/// forms in `urls`.
 pub(crate) async fn baseline<'b>(
     pool: &mut ServerPool<'b>,
     urls: &UrlForms,
@@ -266,6 +85,7 @@ async fn try_baseline<'b>(
     pool: &mut ServerPool<'b>,
     progress: &dyn Progress,
 ) -> Result<Baseline<'b>, RunError> {
+    // After an interruption, the next use of the pool returns the error.
     let interrupted = pool.interrupted.clone();
     let prepared = interrupted.run_until_cancelled(pool.prepare()).await;
     prepared.transpose()?;
@@ -284,9 +104,7 @@ async fn try_baseline<'b>(
     learner.learn_counters(&in_a_row.trace).await;
 
     // The change that the first run has shown may have been nothing but noise.
-    if pool.setup.check.is_none() && !comparison.borrow().sees_a_change() {
-        return Err(no_change());
-    }
+    check_change(&comparison.borrow(), pool.setup)?;
 
     let plan = PointList::new(pool.setup.scope, &in_a_row.trace, &other_trace)?;
     Ok(Baseline {
@@ -308,7 +126,7 @@ struct StartReading {
     took: Duration,
 }
 
-/// Reads the data that `--before` has left. It returns only when a run can no longer write one of its times again.
+/// Reads the data that `--before` has left.
 async fn read_start(pool: &ServerPool<'_>) -> Result<StartReading, RunError> {
     let prepared = Instant::now();
     let reading = pool.with(async |servers: &ServerSet| {
@@ -323,6 +141,7 @@ async fn read_start(pool: &ServerPool<'_>) -> Result<StartReading, RunError> {
     });
     let start = reading.await?;
 
+    // A first run in the same second would write the same time again, and that change would not show.
     if pool.restores() && start.state.has_coarse_time() {
         sleep(NEXT_SECOND.saturating_sub(prepared.elapsed())).await;
     }
@@ -337,6 +156,7 @@ fn new_comparison<'b>(pool: &ServerPool<'b>, state: State) -> Comparison<'b> {
     };
 
     let setup = pool.setup;
+    // The longest that a point waits besides its runs: for `--settle`, and until each of up to four runs is idle.
     let waits = setup.settle.unwrap_or_default() + 4 * setup.idle.unwrap_or_default();
     Comparison::new(&setup.filter, start, waits)
 }
@@ -385,12 +205,12 @@ async fn run_in_a_row<'b>(
         };
         let trace = first_run(runner, progress).await?;
 
-        let usual_limit = Duration::from_secs((MIN_LIMIT + 10 * trace.took).as_secs());
+        let usual_limit = Duration::from_secs((MIN_LIMIT + SLOWDOWN * trace.took).as_secs());
         let limit = setup.timeout.unwrap_or(usual_limit);
         // Nobody waits for the limit if the run with gaps has already failed.
         let _ = limit_sender.send(limit);
 
-        let second_failure = further_runs(CommandRunner { limit, ..runner }).await?;
+        let second_failure = second_and_third_run(CommandRunner { limit, ..runner }).await?;
         Ok(RunsInARow {
             trace,
             limit,
@@ -398,6 +218,57 @@ async fn run_in_a_row<'b>(
         })
     })
     .await
+}
+
+/// Does the run whose data we expect after each fault, and checks that there is something to test.
+async fn first_run(
+    runner: CommandRunner<'_, '_>,
+    progress: &dyn Progress,
+) -> Result<Trace, RunError> {
+    let setup = runner.pool.setup;
+    let trace = tokio::select! {
+        trace = successful_run(runner) => trace?,
+        never = hint_after_long_run(setup, progress) => match never {},
+    };
+    check_requests(&trace, setup)?;
+
+    let state = read_clean(runner).await?;
+    runner.comparison.borrow_mut().accept(state);
+    check_change(&runner.comparison.borrow(), setup)?;
+    Ok(trace)
+}
+
+async fn hint_after_long_run(setup: &Setup<'_>, progress: &dyn Progress) -> Infallible {
+    sleep(LONG_RUN).await;
+
+    if setup.idle.is_none() && !setup.stops_when_listening {
+        let time = format_duration(LONG_RUN);
+        progress.tell(&format!("the command has run for {time}; {IDLE_HINT}"));
+    }
+    std::future::pending().await
+}
+
+/// After a fault, the command runs again on its own data. This shows what such runs do without a fault.
+async fn second_and_third_run(runner: CommandRunner<'_, '_>) -> Result<Option<Failure>, RunError> {
+    let setup = runner.pool.setup;
+    if setup.check.is_some() {
+        return Ok(None);
+    }
+
+    for pause in [Duration::ZERO, setup.settle.unwrap_or_default()] {
+        sleep(pause).await;
+        if let Some(failure) = runner.run().await? {
+            return Ok(Some(failure));
+        }
+
+        // If the second run changes nothing, a third one can do so only after the pause of `--settle`.
+        let state = read_clean(runner).await?;
+        let has_changed = runner.comparison.borrow_mut().accept(state);
+        if !has_changed && setup.settle.is_none() {
+            break;
+        }
+    }
+    Ok(None)
 }
 
 async fn run_with_gaps<'b>(
@@ -415,66 +286,15 @@ async fn run_with_gaps<'b>(
     clean_start(pool, comparison, limit, gaps).await
 }
 
-/// Shows the comparison further runs from the start, so that it learns what differs without a fault.
-struct Learner<'a, 'b> {
-    pool: &'a ServerPool<'b>,
-    comparison: &'a RefCell<Comparison<'b>>,
-    limit: Duration,
-}
-
-impl Learner<'_, '_> {
-    /// Learns from the run with gaps, from a new run without gaps, or from both. Returns the trace of the run from which it
-    /// has learned last.
-    async fn learn_noise(
-        &self,
-        first: &Trace,
-        with_gaps: Option<CleanRun>,
-    ) -> Result<Trace, RunError> {
-        // A command that relies on its ids fails with the gaps, or does less. What it leaves then is no noise.
-        let mut with_gaps = with_gaps.filter(|run| first.writes().is_subset(&run.trace.writes()));
-        if let Some(run) = with_gaps.take_if(|run| self.has_same_counts(run)) {
-            return Ok(self.learn(run));
-        }
-
-        let without_gaps = self.run(Gaps::None).await?;
-        let trace = self.learn(without_gaps);
-
-        // The table whose number of rows differed may now be left out.
-        match with_gaps {
-            Some(run) if self.has_same_counts(&run) => Ok(self.learn(run)),
-            _ => Ok(trace),
-        }
-    }
-
-    /// Gives counters of Redis a gap, one in each run, to learn which keys they number.
-    async fn learn_counters(&self, first: &Trace) {
-        let setup = self.pool.setup;
-        if setup.check.is_some() || setup.state.is_some() {
-            return;
-        }
-
-        for counter in first.counters().into_iter().take(MAX_COUNTERS) {
-            let Ok(run) = self.run(Gaps::InCounter(&counter)).await else {
-                continue;
-            };
-
-            let numbers_keys = self.comparison.borrow().has_renumbered_keys(&run.state);
-            if numbers_keys {
-                self.learn(run);
-            }
-        }
-    }
-
-    async fn run(&self, gaps: Gaps<'_>) -> Result<CleanRun, RunError> {
-        clean_start(self.pool, self.comparison, ready(Ok(self.limit)), gaps).await
-    }
-
-    fn has_same_counts(&self, run: &CleanRun) -> bool {
-        self.comparison.borrow().has_same_counts(&run.state)
-    }
-
-    fn learn(&self, run: CleanRun) -> Trace {
-        self.comparison.borrow_mut().learn(&run.state);
-        run.trace
-    }
+/// Runs the command without faults once more, so that the comparison learns what differs by chance.
+pub(super) async fn learn_more<'b>(
+    pool: &ServerPool<'b>,
+    baseline: &Baseline<'b>,
+) -> Result<(), RunError> {
+    let learner = Learner {
+        pool,
+        comparison: &baseline.comparison,
+        limit: baseline.limit,
+    };
+    learner.learn_more().await
 }

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Setup;
-use super::baseline::{Baseline, no_change};
+use super::baseline::Baseline;
+use super::mistakes::no_change;
 use super::point::CommandFault;
 use super::result::{CrashtestResult, Outcome, cause_of};
 use crate::base::text::{cut, format_count, format_duration};

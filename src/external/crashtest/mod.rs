@@ -16,12 +16,14 @@
 pub(crate) mod baseline;
 mod boundaries;
 mod cancel;
+mod clean_runs;
 pub(crate) mod comparison;
 pub(crate) mod execution;
 pub(crate) mod faults;
 mod idle;
 pub(crate) mod limits;
 mod listening;
+mod mistakes;
 mod occurrence;
 mod overlap;
 pub(crate) mod point;
