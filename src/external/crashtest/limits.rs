@@ -1,142 +1,231 @@
-//! Says what keeps a crash test from passing, and what else its user should know.
+//! Writes the limits of a crash test, which its report lists below the findings.
+//!
+//! A *doubt* says why the test has shown too little, and keeps it from passing. A *note* says what else the user should
+//! know, and does not change the verdict.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Setup;
 use super::baseline::Baseline;
-use super::mistakes::no_change;
+use super::faults::Story;
+use super::finding::cause_of;
+use super::mistakes::check_change;
+use super::outcome::Outcome;
 use super::point::CommandFault;
-use super::result::{CrashtestResult, Outcome, cause_of};
-use crate::base::text::{cut, format_count, format_duration};
+use super::result::CrashtestResult;
+use crate::base::text::{cut, format_count, format_duration, join};
+use crate::external::sweep::limits::Limits;
 
 /// What to do if the points take too long.
-pub(crate) const FEWER_POINTS: &str = "let --before build the previous release, so that only the new steps are points, or split the points with --shard K/N";
+pub(crate) const FEWER_POINTS: &str = "let --before build the previous release, so that only the \
+    new steps are points, or split the points with --shard K/N";
+/// A note quotes at most so many characters.
+const MAX_QUOTED: usize = 200;
 
-pub(super) fn doubts(setup: &Setup, baseline: &Baseline, result: &CrashtestResult) -> Vec<String> {
-    let (mut doubts, untried) = (Vec::new(), result.planned - result.points.len());
-    if let Some(budget) = setup
-        .budget
-        .limit
-        .filter(|_| untried > 0 && !result.is_interrupted)
+pub(super) fn of(setup: &Setup, baseline: &Baseline, result: &CrashtestResult) -> Limits {
+    let doubts = doubts(setup, baseline, result);
+
+    let mut notes = notes_of_baseline(setup, baseline);
+    notes.extend(notes_of_points(result));
+    notes.extend(notes_of_unused_texts(setup.accepted, result));
+
+    Limits { doubts, notes }
+}
+
+fn doubts(setup: &Setup, baseline: &Baseline, result: &CrashtestResult) -> Vec<String> {
+    let mut doubts = Vec::new();
+
+    if let Some(budget) = setup.budget.limit
+        && result.count_untried() > 0
+        && !result.is_interrupted
     {
-        let (budget, untried) = (
-            format_duration(budget),
-            format_count(untried, "point", "points"),
-        );
+        let budget = format_duration(budget);
+        let untried = format_count(result.count_untried(), "point", "points");
         doubts.push(format!(
             "the time of {budget} ran out with {untried} left; raise --budget, {FEWER_POINTS}"
         ));
     }
-    let no_point = match setup.scope.faults {
-        _ if baseline.plan.of_all_shards > 0 => "this shard has no point; use fewer shards",
-        [CommandFault::Cancel] => {
-            "no statement of PostgreSQL with CONCURRENTLY has changed the data, so there is nothing to cancel; name another fault in --faults"
-        }
-        _ => {
-            "no request whose answer we can delay has changed the data, so there is no place for a fault; try --all"
-        }
-    };
-    doubts.extend((result.planned == 0).then(|| no_point.to_owned()));
-    if result.planned > 0
-        && result.count_accepted() == result.planned
-        && setup.scope.point.is_none()
-    {
-        doubts.push(
-            "--accept matches a finding at every point, so no point has shown right data; fix the finding, or try more points"
-                .to_owned(),
-        );
+
+    if result.planned == 0 {
+        doubts.push(why_no_point(setup, baseline).to_owned());
+    } else if result.count_accepted() == result.planned && setup.scope.point.is_none() {
+        doubts.push(String::from(
+            "--accept matches a finding at every point, so no point has shown right data; fix the \
+             finding, or try more points",
+        ));
     }
-    if setup.check.is_none() && !baseline.comparison.borrow().sees_a_change() {
-        doubts.push(no_change().to_string());
+
+    // The further runs of the points may have shown that the only change is noise.
+    if let Err(error) = check_change(&baseline.comparison.borrow(), setup) {
+        doubts.push(error.to_string());
     }
     doubts
 }
 
-pub(super) fn notes(setup: &Setup, baseline: &Baseline, result: &CrashtestResult) -> Vec<String> {
-    let mut notes = Vec::new();
-    let changes = baseline.comparison.borrow().changes_of_second_run();
-    let allowed = if setup.allows_repeats {
-        "; --allow-repeats accepts that state too"
+fn why_no_point(setup: &Setup, baseline: &Baseline) -> &'static str {
+    if baseline.plan.of_all_shards > 0 {
+        "this shard has no point; use fewer shards"
+    } else if setup.scope.faults == [CommandFault::Cancel] {
+        "no statement of PostgreSQL with CONCURRENTLY has changed the data, so there is nothing to \
+         cancel; name another fault in --faults"
     } else {
-        ""
-    };
-    notes.extend(changes.first().map(|it| format!("the command is not idempotent: a second run without faults changes the data ({}){allowed}", it.what)));
-    notes.extend(baseline.second_failure.iter().map(|it| {
-        format!(
-            "the command is not idempotent: in a second run without faults, {}",
-            it.sentence()
-        )
-    }));
-    if setup.check.is_some() && baseline.passes_at_start {
-        notes.push("the command of --check also succeeds before your command has run, so it cannot notice work that is not done".to_owned());
+        "no request whose answer we can delay has changed the data, so there is no place for a \
+         fault; try --all"
     }
-    if let count @ 1.. = baseline.plan.unsteady {
-        notes.push(format!(
-            "we did not try {} that only one of two runs without faults made",
-            format_count(count, "repetition of a write", "repetitions of writes")
+}
+
+/// Returns what the runs without faults have shown.
+fn notes_of_baseline(setup: &Setup, baseline: &Baseline) -> Vec<String> {
+    let mut notes = notes_of_second_run(setup, baseline);
+
+    if setup.check.is_some() && baseline.passes_at_start {
+        notes.push(String::from(
+            "the command of --check also succeeds before your command has run, so it cannot \
+             notice work that is not done",
         ));
     }
-    let unused = setup
-        .filter
-        .unused_patterns()
-        .into_iter()
-        .filter(|_| setup.check.is_none());
-    notes.extend(unused.map(|pattern| format!("--only {pattern} matches no table, column or key")));
-    notes.extend(notes_of_points(result));
-    let is_used = |text: &String| {
-        let mut outcomes = result.points.values();
-        outcomes.any(|(it, _)| matches!(it, Outcome::Accepted(_, texts) if texts.contains(text)))
-    };
-    let unused = setup.accepted.iter().filter(|it| !is_used(it));
-    notes.extend(unused.map(|text| {
-        format!("--accept {text:?} is in the evidence of no finding (the indented lines)")
-    }));
+
+    let unsteady = baseline.plan.unsteady;
+    if unsteady > 0 {
+        let writes = format_count(unsteady, "repetition of a write", "repetitions of writes");
+        notes.push(format!(
+            "we did not try {writes} that only one of two runs without faults made"
+        ));
+    }
+
+    if setup.check.is_none() {
+        for pattern in setup.filter.unused_patterns() {
+            notes.push(format!("--only {pattern} matches no table, column or key"));
+        }
+    }
     notes
 }
 
-/// Gives one note for each cause, with the number of its points.
-fn notes_of_points(result: &CrashtestResult) -> impl Iterator<Item = String> {
-    let (mut notes, mut lists) = (
-        BTreeMap::<(u8, String), (usize, String)>::new(),
-        BTreeSet::new(),
-    );
-    let mut count = |key, what| notes.entry(key).or_insert((0, what)).0 += 1;
-    for (point, (outcome, _)) in &result.points {
-        match outcome {
-            Outcome::Accepted(_, texts) => texts.iter().for_each(|text| {
-                count(
-                    (0, text.clone()),
-                    format!("there was a finding that --accept {text:?} matches"),
-                );
-            }),
-            Outcome::Passed(story, reordered) => {
-                let but = "the data was right in the end, but";
-                match story.earlier_failures.first() {
-                    _ if point.fault == CommandFault::Cancel => {}
-                    _ if story.gave_up_waiting => count(
-                        (1, String::new()),
-                        format!("{but} the hold outlasted a timeout of the client, which exited"),
-                    ),
-                    Some(failure) => count(
-                        (2, cause_of(failure)),
-                        format!("{but} a copy failed: {}", cut(&failure.sentence(), 200)),
-                    ),
-                    None => {}
+fn notes_of_second_run(setup: &Setup, baseline: &Baseline) -> Vec<String> {
+    let mut notes = Vec::new();
+
+    let changes = baseline.comparison.borrow().changes_of_second_run();
+    if let Some(change) = changes.first() {
+        let mut note = format!(
+            "the command is not idempotent: a second run without faults changes the data ({})",
+            change.what
+        );
+        if setup.policy.allows_repeats {
+            note += "; --allow-repeats accepts that state too";
+        }
+        notes.push(note);
+    }
+
+    if let Some(failure) = &baseline.second_failure {
+        let failure = failure.sentence();
+        notes.push(format!(
+            "the command is not idempotent: in a second run without faults, {failure}"
+        ));
+    }
+    notes
+}
+
+/// Points with the same topic share one note. The notes appear in this order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Topic {
+    Accepted { text: String },
+    ClientTimedOut,
+    CopyFailed { cause: String },
+    Reordered,
+}
+
+/// The notes about the points that have passed.
+#[derive(Default)]
+struct PointNotes(BTreeMap<Topic, PointNote>);
+
+struct PointNote {
+    points: usize,
+    /// The text of the first of them.
+    text: String,
+}
+
+impl PointNotes {
+    fn add(&mut self, topic: Topic, text: String) {
+        let note = self.0.entry(topic).or_insert(PointNote { points: 0, text });
+        note.points += 1;
+    }
+
+    fn add_failed_copy(&mut self, story: &Story) {
+        let but = "the data was right in the end, but";
+
+        if story.gave_up_waiting {
+            let text = format!("{but} the hold outlasted a timeout of the client, which exited");
+            self.add(Topic::ClientTimedOut, text);
+        } else if let Some(failure) = story.earlier_failures.first() {
+            let cause = cause_of(failure);
+            let sentence = cut(&failure.sentence(), MAX_QUOTED);
+            let text = format!("{but} a copy failed: {sentence}");
+            self.add(Topic::CopyFailed { cause }, text);
+        }
+    }
+}
+
+fn notes_of_points(result: &CrashtestResult) -> Vec<String> {
+    let mut notes = PointNotes::default();
+    let lists = cut(&join(all_reordered_lists(result), ", "), MAX_QUOTED);
+
+    for (point, tried) in &result.points {
+        match &tried.outcome {
+            Outcome::Accepted { texts, .. } => {
+                for text in texts {
+                    let note = format!("there was a finding that --accept {text:?} matches");
+                    notes.add(Topic::Accepted { text: text.clone() }, note);
                 }
-                lists.extend(reordered.iter().cloned());
-                if !reordered.is_empty() {
-                    count(
-                        (3, String::new()),
-                        "a list had the right values in another order: ".to_owned(),
-                    );
+            }
+            Outcome::Passed {
+                story,
+                reordered_lists,
+            } => {
+                // A command whose statement is cancelled is meant to fail.
+                if point.fault != CommandFault::Cancel {
+                    notes.add_failed_copy(story);
+                }
+                if !reordered_lists.is_empty() {
+                    let note = format!("a list had the right values in another order: {lists}");
+                    notes.add(Topic::Reordered, note);
                 }
             }
             Outcome::Found(..) | Outcome::Unknown(_) => {}
         }
     }
-    if let Some((_, what)) = notes.get_mut(&(3, String::new())) {
-        *what += &cut(&Vec::from_iter(lists).join(", "), 200);
+
+    let sentence = |note: PointNote| {
+        let points = format_count(note.points, "point", "points");
+        format!("at {points}, {}", note.text)
+    };
+    notes.0.into_values().map(sentence).collect()
+}
+
+fn all_reordered_lists(result: &CrashtestResult) -> BTreeSet<&String> {
+    let mut all = BTreeSet::new();
+    for outcome in result.outcomes() {
+        if let Outcome::Passed {
+            reordered_lists, ..
+        } = outcome
+        {
+            all.extend(reordered_lists);
+        }
     }
-    let note = |(count, what)| format!("at {}, {what}", format_count(count, "point", "points"));
-    notes.into_values().map(note)
+    all
+}
+
+/// Names the texts of `--accept` that have matched nothing.
+fn notes_of_unused_texts(accepted: &[String], result: &CrashtestResult) -> Vec<String> {
+    let mut used = BTreeSet::<&String>::new();
+    for outcome in result.outcomes() {
+        if let Outcome::Accepted { texts, .. } = outcome {
+            used.extend(texts);
+        }
+    }
+
+    let unused = accepted.iter().filter(|text| !used.contains(text));
+    let note = |text: &String| {
+        format!("--accept {text:?} is in the evidence of no finding (the indented lines)")
+    };
+    unused.map(note).collect()
 }

@@ -5,17 +5,19 @@
 
 use std::collections::BTreeSet;
 
+use super::baseline;
 use super::comparison::shapes::Measure;
 use super::faults::{Action, Played};
+use super::finding::Finding;
+use super::outcome::Outcome;
 use super::point::{CommandFault, Point};
-use super::result::{Finding, Outcome};
-use super::{HOLD_IS_TO_BLAME, Trial, baseline};
+use super::suspicion::Suspicion;
+use super::trial::Trial;
 use crate::external::points::run::RunError;
 
 /// A false alarm needs 7 faults with another size, and 7 further runs without faults with the size of the first. If a run
 /// has another size with the chance p, that chance is p^7 * (1 - p)^7. This is at most 1 in 16,384, whatever p is.
 const ROUNDS: usize = 6;
-const NOT_REPEATED: &str = "a random value has another size than without faults. That may be chance, and we could not repeat the fault to find out; try again with --jobs 1";
 
 impl Trial<'_, '_> {
     /// Takes a run in which the comparison has found no other difference.
@@ -26,11 +28,14 @@ impl Trial<'_, '_> {
         played: Played,
     ) -> Result<Outcome, RunError> {
         let mut suspects = self.resized(&played);
+
+        // Another point may already have done the further runs for one of these measures.
         let known = &suspects & &*self.confirmed_sizes.borrow();
         if !known.is_empty() {
             return Ok(self.with_sizes(point.fault, played, &known));
         }
 
+        // A measure stays a suspect only while each fault changes it, and no run without faults does.
         for _ in 0..ROUNDS {
             if suspects.is_empty() {
                 break;
@@ -42,7 +47,7 @@ impl Trial<'_, '_> {
             }
 
             let Some(again) = self.reach(point, action).await?.filter(has_data) else {
-                return Ok(Outcome::Unknown(NOT_REPEATED.to_owned()));
+                return Ok(Outcome::size_not_confirmed());
             };
             suspects = &suspects & &self.resized(&again);
         }
@@ -50,10 +55,11 @@ impl Trial<'_, '_> {
             return Ok(self.without_finding(point.fault, played));
         }
 
+        // The delay alone may have changed the size, without a second copy.
         if point.fault == CommandFault::Overlap {
             let alone = self.reach(point, Action::Wait(played.story.held)).await?;
             if alone.is_some_and(|run| !self.resized(&run).is_disjoint(&suspects)) {
-                return Ok(Outcome::Unknown(HOLD_IS_TO_BLAME.to_owned()));
+                return Ok(Outcome::caused_by_hold());
             }
         }
 
@@ -70,7 +76,7 @@ impl Trial<'_, '_> {
 
         let comparison = self.baseline.comparison.borrow();
         let mut measures = comparison.resized(state);
-        if self.pool.setup.allows_repeats {
+        if self.pool.setup.policy.allows_repeats {
             measures.retain(|measure| !comparison.second_run_resizes(measure));
         }
         measures
@@ -91,7 +97,10 @@ impl Trial<'_, '_> {
         if differences.is_empty() {
             return self.without_finding(fault, played);
         }
-        self.with_finding(fault, played.story, Finding::WrongData(differences), repeat)
+
+        let finding = Finding::WrongData(differences);
+        let suspicion = Suspicion { finding, repeat };
+        Outcome::confirmed(suspicion, fault, played.story, self.pool.setup)
     }
 }
 

@@ -7,9 +7,10 @@ use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
 
 use super::occurrence::{Identity, Occurrences, Shape};
+use super::point::Point;
 use crate::hosts::cluster::requests::LoggedRequest;
 use crate::model::wire::effect::Effect;
-use crate::model::wire::triggers::Sql;
+use crate::model::wire::triggers::{ClientRequest, Sql};
 
 pub(crate) struct Trace {
     /// In the order in which the requests began.
@@ -74,6 +75,10 @@ impl Step {
 }
 
 impl Trace {
+    pub(crate) fn request_at(&self, point: Point) -> &ClientRequest {
+        &self.steps[point.request - 1].logged.request
+    }
+
     pub(crate) fn changes_schema(&self) -> bool {
         let mut statements = self.steps.iter().filter_map(Step::sql);
         statements.any(|sql| sql.changes_schema)
@@ -111,7 +116,7 @@ pub(super) mod tests {
     use super::*;
     use crate::base::types::NodeId;
     use crate::model::wire::effect::SqlEffect;
-    use crate::model::wire::triggers::{ClientRequest, Protocol};
+    use crate::model::wire::triggers::Protocol;
 
     /// Returns a log in which one connection sends each request after the answer to the previous one.
     pub(crate) fn log(methods: &[&str]) -> Vec<LoggedRequest> {

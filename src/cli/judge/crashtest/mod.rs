@@ -1,5 +1,6 @@
 //! `crashtest`: kills a command at each write, or runs a second copy beside it, and compares the data.
 
+mod hints;
 mod report;
 mod text;
 
@@ -31,7 +32,7 @@ use crate::external::crashtest::comparison::filter::Filter;
 use crate::external::crashtest::limits::FEWER_POINTS;
 use crate::external::crashtest::point::{CommandFault, Point, Scope, Shard};
 use crate::external::crashtest::servers::{ServerPool, UsedStore};
-use crate::external::crashtest::{self, Setup};
+use crate::external::crashtest::{self, Policy, Setup};
 use crate::external::launch::Launch;
 use crate::external::points::schedule::{Budget, DEFAULT_BUDGET, JOBS_PER_CORE, Progress};
 use crate::external::points::urls::{Role, UrlForms};
@@ -334,8 +335,10 @@ impl Crashtest {
                 .as_ref()
                 .map(|line| client_of_all(shell(line), subjects, urls, Role::Reader, true)),
             filter: Filter::new(&self.only, &self.ignore),
-            allows_repeats: self.allow_repeats,
-            needs_every_copy: self.every_copy,
+            policy: Policy {
+                allows_repeats: self.allow_repeats,
+                needs_every_copy: self.every_copy,
+            },
             accepted: &self.accept,
             stops_when_listening: self.stop_when_listening,
             scope: Scope {

@@ -1,4 +1,7 @@
-//! Writes the result of a crash test as JSON and JUnit XML. `text` has the form for people.
+//! Writes the result of a crash test as JSON and JUnit XML.
+//!
+//! The [`Summary`] is the JSON. `text` makes the form for people from it, so that both say the same. JUnit gets one test
+//! case for each point, and one for each reason why the whole test cannot pass.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,15 +11,17 @@ use serde::Serialize;
 use crate::base::shell;
 use crate::base::text::join;
 use crate::cli::judge::crashtest::Crashtest;
+use crate::cli::judge::crashtest::hints::{CommandKind, hints};
 use crate::cli::shared::ending::{self, outcome_of};
 use crate::cli::shared::report::repeat_line;
 use crate::external::crashtest::Setup;
 use crate::external::crashtest::baseline::Baseline;
 use crate::external::crashtest::comparison::Extent;
-use crate::external::crashtest::comparison::difference::{Difference, Kind};
-use crate::external::crashtest::faults::Story;
+use crate::external::crashtest::comparison::difference::Difference;
+use crate::external::crashtest::finding::Finding;
+use crate::external::crashtest::outcome::Outcome;
 use crate::external::crashtest::point::{CommandFault, Point, Shard};
-use crate::external::crashtest::result::{CrashtestResult, Finding, Outcome};
+use crate::external::crashtest::result::{CrashtestResult, FoundAt, Tried};
 use crate::external::sweep::limits::Limits;
 use crate::external::sweep::result::Verdict;
 use crate::front::views::junit::TestCase;
@@ -30,6 +35,7 @@ pub(super) struct Report<'a> {
     pub(super) took: Duration,
 }
 
+/// A group of findings with one cause. All but `points` and `also_in` describe the first of them.
 #[derive(Serialize)]
 pub(super) struct Failure<'a> {
     kind: &'static str,
@@ -42,6 +48,7 @@ pub(super) struct Failure<'a> {
     pub(super) also_in: BTreeSet<String>,
     /// The options that leave these differences out.
     pub(super) ignore: Option<String>,
+    /// The command that tries this point again.
     pub(super) repeat: String,
 }
 
@@ -57,6 +64,7 @@ struct PointSummary {
     duration_ms: u64,
 }
 
+/// The output of `--json`.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Summary<'a> {
@@ -76,6 +84,7 @@ pub(super) struct Summary<'a> {
     shard: Option<Shard>,
     accepted: usize,
     points: Vec<PointSummary>,
+    /// The number of points that were not tried.
     left_out: usize,
     pub(super) failures: Vec<Failure<'a>>,
     pub(super) hints: Vec<&'static str>,
@@ -83,219 +92,232 @@ pub(super) struct Summary<'a> {
 
 impl Report<'_> {
     pub(super) fn summary(&self) -> ending::Summary {
-        let (result, groups) = (&self.result, self.result.groups(&self.baseline.trace));
+        let result = &self.result;
+        let json = self.json();
+        let text = self.text(&json);
+
+        ending::Summary {
+            cases: self.cases(),
+            ..ending::Summary::new(result.verdict(), result.is_interrupted, text, &json)
+        }
+    }
+
+    fn json(&self) -> Summary<'_> {
+        let result = &self.result;
+        let trace = &self.baseline.trace;
         let comparison = self.baseline.comparison.borrow();
-        let [reduced, uncompared] = comparison.reduced_and_uncompared();
-        let overlaps = result
-            .points
-            .keys()
-            .any(|it| it.fault == CommandFault::Overlap);
-        let summary = Summary {
+        let noisy = comparison.noisy_parts();
+
+        let mut points = Vec::new();
+        for (point, tried) in &result.points {
+            points.push(self.point_summary(*point, tried));
+        }
+
+        let mut failures = Vec::new();
+        for group in result.groups(trace) {
+            failures.push(self.failure(group.first, &group.points));
+        }
+
+        Summary {
             verdict: result.verdict(),
             interrupted: result.is_interrupted,
             timeout_ms: self.baseline.limit.as_millis() as u64,
             duration_ms: self.took.as_millis() as u64,
-            requests: self
-                .baseline
-                .trace
-                .steps
-                .iter()
-                .map(|it| &it.logged.request)
-                .collect(),
+            requests: Vec::from_iter(trace.steps.iter().map(|step| &step.logged.request)),
             commits: self.baseline.plan.commits,
             limits: &result.limits,
             compared: self.setup.check.is_none().then(|| comparison.extent()),
-            compared_roughly: reduced,
-            not_compared: self.not_compared(uncompared),
-            not_covered: [
-                overlaps.then_some("races inside one request"),
-                self.setup
-                    .stops_when_listening
-                    .then_some("what the command does after it has opened its port"),
-            ]
-            .into_iter()
-            .flatten()
-            .collect(),
+            compared_roughly: noisy.reduced,
+            not_compared: self.not_compared(noisy.uncompared),
+            not_covered: self.not_covered(),
             shard: self.setup.scope.shard,
             accepted: result.count_accepted(),
-            points: result
-                .points
-                .iter()
-                .map(|(point, (outcome, took))| self.point(*point, outcome, *took))
-                .collect(),
-            left_out: result.planned - result.points.len(),
-            failures: groups
-                .iter()
-                .map(|(story, finding, points)| self.failure(story, finding, points))
-                .collect(),
-            hints: self.hints(),
-        };
-        let text = self.text(&summary);
-        ending::Summary {
-            cases: self.cases(),
-            ..ending::Summary::new(result.verdict(), result.is_interrupted, text, &summary)
+            points,
+            left_out: result.count_untried(),
+            failures,
+            hints: hints(result, self.command_kind(), self.setup.settle),
         }
     }
 
-    fn fault(&self, point: Point) -> String {
-        let request = &self.baseline.trace.steps[point.request - 1].logged.request;
+    fn point_summary(&self, point: Point, tried: &Tried) -> PointSummary {
+        let found = self.result.finding_at(point);
+
+        PointSummary {
+            id: point.to_string(),
+            request: point.request,
+            fault: point.fault,
+            verdict: tried.outcome.verdict(),
+            kind: found.map(|found| found.finding.kind()),
+            what: self.describe_outcome(point, &tried.outcome),
+            duration_ms: tried.took.as_millis() as u64,
+        }
+    }
+
+    fn describe_outcome(&self, point: Point, outcome: &Outcome) -> String {
+        let fault = self.describe_fault(point);
+
+        match outcome {
+            Outcome::Passed { .. } => format!("{fault}; the data was right"),
+            Outcome::Accepted { sentence, .. } => {
+                format!("{fault}; {sentence}; --accept matches that")
+            }
+            Outcome::Found(story, finding) => self.describe_finding(FoundAt {
+                point,
+                story,
+                finding,
+            }),
+            Outcome::Unknown(why) => why.clone(),
+        }
+    }
+
+    fn describe_finding(&self, found: FoundAt) -> String {
+        let FoundAt {
+            point,
+            story,
+            finding,
+        } = found;
+
+        let sentence = finding.sentence(point.fault, story, self.setup.settle);
+        format!("{}; {sentence}", self.describe_fault(point))
+    }
+
+    fn describe_fault(&self, point: Point) -> String {
         let what = match point.fault {
             CommandFault::Crash => "the command was killed after",
             CommandFault::Overlap => "a second copy ran after",
             CommandFault::Cancel => "we cancelled",
         };
+
+        let request = self.baseline.trace.request_at(point);
         format!("{what} request {}, {request}", point.request)
     }
 
-    fn point(&self, point: Point, outcome: &Outcome, took: Duration) -> PointSummary {
-        let (kind, what) = match outcome {
-            Outcome::Accepted(what, _) => (
-                None,
-                format!("{}; {what}; --accept matches that", self.fault(point)),
-            ),
-            Outcome::Passed(..) => (None, format!("{}; the data was right", self.fault(point))),
-            Outcome::Found(story, finding) => (
-                Some(finding.kind()),
-                self.failure(story, finding, &[point]).what,
-            ),
-            Outcome::Unknown(why) => (None, why.clone()),
-        };
-        let (id, duration_ms) = (point.to_string(), took.as_millis() as u64);
-        PointSummary {
-            id,
-            request: point.request,
-            fault: point.fault,
-            verdict: outcome.verdict(),
-            kind,
-            what,
-            duration_ms,
-        }
-    }
+    /// Describes the findings at `points` by the `first` of them.
+    fn failure<'a>(&self, first: FoundAt<'a>, points: &[Point]) -> Failure<'a> {
+        let finding = first.finding;
 
-    fn failure<'a>(&self, story: &Story, finding: &'a Finding, points: &[Point]) -> Failure<'a> {
-        let patterns = finding
-            .differences()
+        let all_patterns: BTreeSet<String> = points
             .iter()
-            .map(|it| &it.pattern)
-            .filter(|it| !it.is_empty());
-        let options = BTreeSet::from_iter(patterns.map(|it| shell::option("ignore", it)));
-        let of_point = |point| match self.result.points.get(point) {
-            Some((Outcome::Found(_, it), _)) => it.differences(),
-            _ => &[],
-        };
-        let places =
-            |all: &[Difference]| BTreeSet::from_iter(all.iter().map(|it| it.pattern.clone()));
-        let all = BTreeSet::from_iter(points.iter().map(of_point).flat_map(places));
+            .filter_map(|point| self.result.finding_at(*point))
+            .flat_map(|found| patterns(found.finding))
+            .collect();
+
         Failure {
-            also_in: &all - &places(finding.differences()),
             kind: finding.kind(),
-            what: format!(
-                "{}; {}",
-                self.fault(points[0]),
-                finding.sentence(points[0].fault, story, self.setup.settle)
-            ),
+            what: self.describe_finding(first),
             differences: finding.differences(),
-            output: finding.output(story),
+            output: finding.output(first.story),
             points: points.iter().map(Point::to_string).collect(),
-            ignore: (!options.is_empty()).then(|| join(&options, " ")),
-            repeat: self.args.repeat_command(self.setup, points[0]),
+            also_in: &all_patterns - &patterns(finding),
+            ignore: ignore_options(finding),
+            repeat: self.args.repeat_command(self.setup, first.point),
         }
     }
 
+    /// Names all that the comparison has left out. `varying` is what differs between runs without faults.
     fn not_compared(&self, varying: BTreeSet<String>) -> Vec<String> {
         if self.setup.check.is_some() {
             return Vec::new();
         }
+
         let mut names = Vec::from_iter(varying);
         let seen = self.setup.filter.seen.borrow();
-        names.extend(seen.expiring.iter().map(|key| format!("{key} (expires)")));
-        for (library, patterns) in &seen.libraries {
-            names.extend(
-                patterns
-                    .iter()
-                    .map(|it| format!("{it} (records of {library})")),
-            );
+        for key in &seen.expiring {
+            names.push(format!("{key} (expires)"));
         }
-        names.extend(self.args.ignore.iter().map(|it| format!("{it} (--ignore)")));
-        names.extend(
-            (!self.args.only.is_empty())
-                .then(|| format!("all but {} (--only)", self.args.only.join(" and "))),
-        );
+        for (library, patterns) in &seen.libraries {
+            for pattern in patterns {
+                names.push(format!("{pattern} (records of {library})"));
+            }
+        }
+
+        for pattern in &self.args.ignore {
+            names.push(format!("{pattern} (--ignore)"));
+        }
+        if !self.args.only.is_empty() {
+            names.push(format!("all but {} (--only)", self.args.only.join(" and ")));
+        }
         names
     }
 
-    fn hints(&self) -> Vec<&'static str> {
-        let is_cancel = |point: &Point| point.fault == CommandFault::Cancel;
-        let has = |kind| {
-            let mut others = self
-                .result
-                .findings()
-                .filter(|(point, ..)| !is_cancel(point));
-            others.any(|(.., it)| it.differences().iter().any(|it| it.kind == kind))
-        };
-        let cancel = "an interrupted CREATE INDEX CONCURRENTLY leaves an invalid index, which IF NOT EXISTS takes for a finished one; drop such an index before you create it";
-        let missing = match self.setup.settle {
-            None => {
-                "the missing work may still be done after a lease or a lock expires; to wait for that, add --settle 10s"
-            }
-            Some(_) => {
-                "the missing work may still be done after a longer lease expires; shorten the lease for this test, or raise --settle"
-            }
-        };
-        let job = "if this is a job of a queue: a queue may deliver a job twice, so the job must be idempotent (a second run changes nothing)";
-        let migration = "if this is a migration: make the change and its record in one transaction, and take a lock before you check that record";
-        let is_worker = self.setup.settle.or(self.setup.idle).is_some();
-        // A command that changes the schema is most likely a migration. One that changes only data may be either.
-        let may_be_worker = is_worker || !self.baseline.trace.changes_schema();
-        let is_repeated = has(Kind::Twice) || has(Kind::Differs);
-        let hints = [
-            (
-                self.result.findings().any(|(point, ..)| is_cancel(&point)),
-                cancel,
-            ),
-            (has(Kind::Missing) && may_be_worker, missing),
-            (is_repeated && !is_worker, migration),
-            (is_repeated && may_be_worker, job),
-        ];
-        hints
-            .into_iter()
-            .filter_map(|(applies, hint)| applies.then_some(hint))
-            .collect()
+    /// Names the bugs that this test could not find, although a reader might think so.
+    fn not_covered(&self) -> Vec<&'static str> {
+        let mut cases = Vec::new();
+
+        let mut points = self.result.points.keys();
+        if points.any(|point| point.fault == CommandFault::Overlap) {
+            cases.push("races inside one request");
+        }
+        if self.setup.stops_when_listening {
+            cases.push("what the command does after it has opened its port");
+        }
+        cases
+    }
+
+    fn command_kind(&self) -> CommandKind {
+        if self.setup.settle.is_some() || self.setup.idle.is_some() {
+            CommandKind::Worker
+        } else if self.baseline.trace.changes_schema() {
+            CommandKind::Migration
+        } else {
+            CommandKind::Either
+        }
     }
 
     fn cases(&self) -> Vec<TestCase> {
-        let case = |(point, (outcome, took)): (&Point, &(Outcome, Duration))| {
-            let mut details = match outcome {
-                Outcome::Found(story, finding) => {
-                    self.failure(story, finding, &[*point]).evidence()
-                }
-                _ => Vec::new(),
-            };
-            if outcome.verdict() != Verdict::Passed {
-                details.push(repeat_line(&self.args.repeat_command(self.setup, *point)));
-            }
-            TestCase {
-                name: format!("{point} {}", self.fault(*point)),
-                took: *took,
-                outcome: outcome_of(outcome.verdict()),
-                message: self.point(*point, outcome, *took).what,
-                details: details.join("\n"),
-            }
-        };
+        let mut cases = Vec::new();
+        for (point, tried) in &self.result.points {
+            cases.push(self.case(*point, tried));
+        }
+
         // A CI service would otherwise show a crash test that was cut short as a success.
-        let interrupted = self
-            .result
-            .is_interrupted
-            .then(|| "the crash test was interrupted".to_owned());
-        let doubts = interrupted
-            .into_iter()
-            .chain(self.result.limits.doubts.iter().cloned());
-        let cases = self
-            .result
-            .points
-            .iter()
-            .map(case)
-            .chain(doubts.map(|it| TestCase::error("all points", it)));
-        cases.collect()
+        if self.result.is_interrupted {
+            let message = "the crash test was interrupted".to_owned();
+            cases.push(TestCase::error("all points", message));
+        }
+        for doubt in &self.result.limits.doubts {
+            cases.push(TestCase::error("all points", doubt.clone()));
+        }
+        cases
     }
+
+    fn case(&self, point: Point, tried: &Tried) -> TestCase {
+        let verdict = tried.outcome.verdict();
+
+        let mut details = match self.result.finding_at(point) {
+            Some(found) => self.failure(found, &[point]).evidence(),
+            None => Vec::new(),
+        };
+        if verdict != Verdict::Passed {
+            details.push(repeat_line(&self.args.repeat_command(self.setup, point)));
+        }
+
+        TestCase {
+            name: format!("{point} {}", self.describe_fault(point)),
+            took: tried.took,
+            outcome: outcome_of(verdict),
+            message: self.describe_outcome(point, &tried.outcome),
+            details: details.join("\n"),
+        }
+    }
+}
+
+fn patterns(finding: &Finding) -> BTreeSet<String> {
+    finding
+        .differences()
+        .iter()
+        .map(|difference| difference.pattern.clone())
+        .collect()
+}
+
+/// Returns the `--ignore` options that would leave out the differences of a finding.
+fn ignore_options(finding: &Finding) -> Option<String> {
+    // No pattern selects a line of `--state`.
+    let options: BTreeSet<String> = patterns(finding)
+        .iter()
+        .filter(|pattern| !pattern.is_empty())
+        .map(|pattern| shell::option("ignore", pattern))
+        .collect();
+
+    (!options.is_empty()).then(|| join(&options, " "))
 }

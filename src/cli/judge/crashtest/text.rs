@@ -1,4 +1,7 @@
-//! Writes the result of a crash test for people: the verdict, the findings with their evidence, and then the limits.
+//! Writes the result of a crash test for people.
+//!
+//! The text has the verdict, then each group of findings with its evidence, then the unknown points, and last the limits:
+//! what keeps the test from passing, and what was compared. Long lists are cut, and `--json` has them in full.
 
 use std::collections::BTreeMap;
 
@@ -6,58 +9,133 @@ use crate::base::text::{clean, format_count, join};
 use crate::cli::judge::crashtest::report::{Failure, Report, Summary};
 use crate::cli::shared::report::{MAX_LISTED, also, repeat_line, shortened};
 use crate::external::crashtest::comparison::Extent;
-use crate::external::crashtest::result::{Finding, Outcome};
+use crate::external::crashtest::finding::Finding;
+use crate::external::crashtest::outcome::Outcome;
+use crate::external::crashtest::result::CrashtestResult;
 use crate::external::sweep::result::Verdict;
 
 /// The text shows so many differences of a finding, and so many names of what is not compared.
 const SHOWN_DIFFERENCES: usize = 5;
 const SHOWN_NAMES: usize = 60;
 
-fn rest(all: usize, shown: usize) -> Option<String> {
-    (all > shown).then(|| format!("… and {} more, which --json lists", all - shown))
+impl Report<'_> {
+    pub(super) fn text(&self, summary: &Summary) -> String {
+        let mut details = Vec::new();
+        for failure in summary.failures.iter().take(MAX_LISTED) {
+            details.extend(failure.lines());
+        }
+        details.extend(omitted(summary.failures.len(), MAX_LISTED));
+        details.extend(unknown_lines(&self.result));
+
+        let limits = self.limit_lines(summary);
+        if !details.is_empty() && !limits.is_empty() {
+            details.push(String::new());
+        }
+
+        let lines = [vec![self.headline()], details, limits].concat();
+        join(lines.iter().map(|line| clean(line)), "\n")
+    }
+
+    /// Returns a line such as `FAILED: wrong data at 4 of 7 points (7 requests, 1 commit); 2 points not tried`.
+    fn headline(&self) -> String {
+        let result = &self.result;
+        let points = |count: usize| format_count(count, "point", "points");
+
+        let verdict = describe_verdict(result);
+        let tried = points(result.points.len());
+        let mut line = format!("{verdict} of {tried} ({})", self.size_of_run());
+
+        if result.count_accepted() > 0 {
+            line += &format!("; {} accepted", result.count_accepted());
+        }
+        if let Some(shard) = self.setup.scope.shard {
+            let all = points(self.baseline.plan.of_all_shards);
+            line += &format!("; shard {}/{} of {all}", shard.number, shard.of);
+        }
+        if result.count_untried() > 0 {
+            line += &format!("; {} not tried", points(result.count_untried()));
+        }
+        if result.is_interrupted {
+            line += "; the crash test was interrupted";
+        }
+        line
+    }
+
+    fn size_of_run(&self) -> String {
+        let requests = format_count(self.baseline.trace.steps.len(), "request", "requests");
+
+        // In a store that we cannot read, each request counts as a commit, so that number would mislead.
+        let mut subjects = self.setup.subjects.iter();
+        if !subjects.all(|subject| subject.has_contents) {
+            return requests;
+        }
+
+        let commits = format_count(self.baseline.plan.commits, "commit", "commits");
+        format!("{requests}, {commits}")
+    }
+
+    fn limit_lines(&self, summary: &Summary) -> Vec<String> {
+        let limits = &self.result.limits;
+
+        let mut lines = Vec::from_iter(limits.doubts.iter().map(|gap| format!("  gap:   {gap}")));
+        lines.extend(limits.notes.iter().map(|note| format!("  note:  {note}")));
+        lines.extend(summary.compared.as_ref().map(extent_line));
+        lines.extend(list("compared roughly", summary.compared_roughly.iter()));
+        lines.extend(list("not compared", summary.not_compared.iter()));
+
+        // Only a pass could be mistaken for a claim about these.
+        if self.result.verdict() == Verdict::Passed {
+            for case in &summary.not_covered {
+                lines.push(format!("  not covered: {case}"));
+            }
+        }
+
+        lines.extend(summary.hints.iter().map(|hint| format!("  hint:  {hint}")));
+        lines
+    }
 }
 
-fn list<'a>(label: &str, names: impl ExactSizeIterator<Item = &'a String>) -> Option<String> {
-    let count = names.len();
-    let shown = names
-        .take(SHOWN_NAMES)
-        .cloned()
-        .chain(rest(count, SHOWN_NAMES));
-    (count > 0).then(|| format!("  {label}: {}", join(shown, ", ")))
+fn describe_verdict(result: &CrashtestResult) -> String {
+    let right = result.count(Verdict::Passed) - result.count_accepted();
+
+    match result.verdict() {
+        Verdict::Passed => format!("PASSED: right data at {right}"),
+        Verdict::Unknown => format!("UNKNOWN: right data at {right}"),
+        Verdict::Failed => format!("FAILED: {}", describe_findings(result)),
+    }
 }
 
-fn extent_line(extent: &Extent) -> String {
-    let tables = format_count(extent.tables, "table", "tables");
-    let parts = [
-        (
-            extent.tables,
-            format!("{tables} with {}", format_count(extent.rows, "row", "rows")),
-        ),
-        (extent.definitions, "the schema".to_owned()),
-        (
-            extent.keys,
-            format_count(extent.keys, "key or field", "keys and fields"),
-        ),
-        (extent.lines, format_count(extent.lines, "line", "lines")),
-    ];
-    let parts = Vec::from_iter(parts.into_iter().filter(|it| it.0 > 0).map(|it| it.1));
-    match parts.is_empty() {
-        true => "  compared: that the data is empty".to_owned(),
-        false => format!("  compared: {}", parts.join(", ")),
+fn describe_findings(result: &CrashtestResult) -> String {
+    let count = |is_counted: fn(&Finding) -> bool| {
+        let findings = result.findings();
+        findings.filter(|found| is_counted(found.finding)).count()
+    };
+    let wrong_data = count(Finding::is_about_data);
+    let failed_copy = count(|finding| matches!(finding, Finding::CopyFails));
+    let no_recovery = result.count(Verdict::Failed) - wrong_data - failed_copy;
+
+    match (failed_copy, wrong_data, no_recovery) {
+        (0, _, 0) => format!("wrong data at {wrong_data}"),
+        (0, 0, _) => format!("the command did not recover at {no_recovery}"),
+        (0, _, _) => format!("wrong data at {wrong_data}, and no recovery at {no_recovery}"),
+        (_, 0, 0) => format!("a copy failed at {failed_copy}"),
+        (_, _, _) => {
+            let others = wrong_data + no_recovery;
+            format!("a copy failed at {failed_copy}, and there are other findings at {others}")
+        }
     }
 }
 
 impl Failure<'_> {
+    /// Returns the indented lines, in which `--accept` looks for its texts.
     pub(super) fn evidence(&self) -> Vec<String> {
-        let differences = self
-            .differences
-            .iter()
-            .take(SHOWN_DIFFERENCES)
-            .map(|it| it.what.clone());
-        let lines = differences
-            .chain(rest(self.differences.len(), SHOWN_DIFFERENCES))
-            .chain(self.output.clone());
-        lines.map(|line| format!("    {line}")).collect()
+        let shown = self.differences.iter().take(SHOWN_DIFFERENCES);
+
+        let mut lines = Vec::from_iter(shown.map(|difference| difference.what.clone()));
+        lines.extend(omitted(self.differences.len(), SHOWN_DIFFERENCES));
+        lines.extend(self.output.iter().cloned());
+
+        lines.iter().map(|line| format!("    {line}")).collect()
     }
 
     fn lines(&self) -> Vec<String> {
@@ -65,128 +143,84 @@ impl Failure<'_> {
         lines.extend(self.evidence());
         lines.extend(also(&self.points));
         lines.extend(list("those also differ in", self.also_in.iter()));
-        let ignore = self
-            .ignore
-            .iter()
-            .filter(|_| self.differences.len() <= SHOWN_DIFFERENCES);
-        lines.extend(ignore.map(|options| format!("  if this may differ, add: {options}")));
+
+        // The user should not ignore differences that the text has not shown.
+        if let Some(options) = &self.ignore
+            && self.differences.len() <= SHOWN_DIFFERENCES
+        {
+            lines.push(format!("  if this may differ, add: {options}"));
+        }
+
         lines.push(repeat_line(&self.repeat));
         lines
     }
 }
 
-impl Report<'_> {
-    pub(super) fn text(&self, summary: &Summary) -> String {
-        let mut lines = vec![self.headline()];
-        lines.extend(
-            summary
-                .failures
-                .iter()
-                .take(MAX_LISTED)
-                .flat_map(Failure::lines),
-        );
-        lines.extend(rest(summary.failures.len(), MAX_LISTED));
-        lines.extend(self.unknown_lines());
-        let limits = &self.result.limits;
-        let mut last = Vec::from_iter(limits.doubts.iter().map(|it| format!("  gap:   {it}")));
-        last.extend(limits.notes.iter().map(|it| format!("  note:  {it}")));
-        last.extend(summary.compared.iter().map(extent_line));
-        last.extend(list("compared roughly", summary.compared_roughly.iter()));
-        last.extend(list("not compared", summary.not_compared.iter()));
-        let claims = summary
-            .not_covered
-            .iter()
-            .filter(|_| self.result.verdict() == Verdict::Passed);
-        last.extend(claims.map(|it| format!("  not covered: {it}")));
-        last.extend(summary.hints.iter().map(|it| format!("  hint:  {it}")));
-        lines.extend((lines.len() > 1 && !last.is_empty()).then(String::new));
-        join(lines.iter().chain(&last).map(|line| clean(line)), "\n")
+/// The points that are unknown for one reason.
+struct UnknownPoints<'a> {
+    /// The reason, with the evidence of the first point.
+    why: &'a str,
+    points: Vec<String>,
+}
+
+fn unknown_lines(result: &CrashtestResult) -> Vec<String> {
+    let mut by_reason = BTreeMap::new();
+    for (point, tried) in &result.points {
+        if let Outcome::Unknown(why) = &tried.outcome {
+            let reason = why.lines().next();
+            let group = by_reason.entry(reason).or_insert(UnknownPoints {
+                why,
+                points: Vec::new(),
+            });
+            group.points.push(point.to_string());
+        }
     }
 
-    fn headline(&self) -> String {
-        let result = &self.result;
-        let failed = result.count(Verdict::Failed);
-        let wrong = result
-            .findings()
-            .filter(|(.., it)| it.is_about_data())
-            .count();
-        let accepted = result.count_accepted();
-        let right = result.count(Verdict::Passed) - accepted;
-        let copies = result
-            .findings()
-            .filter(|(.., it)| matches!(it, Finding::CopyFails))
-            .count();
-        let what = match result.verdict() {
-            Verdict::Failed if wrong == failed => format!("FAILED: wrong data at {wrong}"),
-            Verdict::Failed if copies == failed => format!("FAILED: a copy failed at {failed}"),
-            Verdict::Failed if copies > 0 => format!(
-                "FAILED: a copy failed at {copies}, and there are other findings at {}",
-                failed - copies
-            ),
-            Verdict::Failed if wrong == 0 => {
-                format!("FAILED: the command did not recover at {failed}")
-            }
-            Verdict::Failed => format!(
-                "FAILED: wrong data at {wrong}, and no recovery at {}",
-                failed - wrong
-            ),
-            Verdict::Passed => format!("PASSED: right data at {right}"),
-            Verdict::Unknown => format!("UNKNOWN: right data at {right}"),
-        };
-        let mut facts = format_count(self.baseline.trace.steps.len(), "request", "requests");
-        if self.setup.subjects.iter().all(|it| it.has_contents) {
-            facts += &format!(
-                ", {}",
-                format_count(self.baseline.plan.commits, "commit", "commits")
-            );
-        }
-        let interrupted = if result.is_interrupted {
-            "; the crash test was interrupted"
-        } else {
-            ""
-        };
-        let points = |count| format_count(count, "point", "points");
-        let untried = match result.planned - result.points.len() {
-            0 => String::new(),
-            count => format!("; {} not tried", points(count)),
-        };
-        let tried = points(result.points.len());
-        let accepted = String::from_iter((accepted > 0).then(|| format!("; {accepted} accepted")));
-        let all = points(self.baseline.plan.of_all_shards);
-        let shard = String::from_iter(
-            self.setup
-                .scope
-                .shard
-                .map(|it| format!("; shard {}/{} of {all}", it.number, it.of)),
-        );
-        format!("{what} of {tried} ({facts}){accepted}{shard}{untried}{interrupted}")
+    let mut lines = Vec::new();
+    for group in by_reason.into_values().take(MAX_LISTED) {
+        lines.push(String::new());
+        lines.push(format!("? no verdict at {}", shortened(&group.points)));
+        lines.extend(group.why.lines().map(|line| format!("  {line}")));
+    }
+    lines
+}
+
+fn extent_line(extent: &Extent) -> String {
+    let mut parts = Vec::new();
+    if extent.tables > 0 {
+        let tables = format_count(extent.tables, "table", "tables");
+        let rows = format_count(extent.rows, "row", "rows");
+        parts.push(format!("{tables} with {rows}"));
+    }
+    if extent.definitions > 0 {
+        parts.push("the schema".to_owned());
+    }
+    if extent.keys > 0 {
+        parts.push(format_count(extent.keys, "key or field", "keys and fields"));
+    }
+    if extent.lines > 0 {
+        parts.push(format_count(extent.lines, "line", "lines"));
     }
 
-    fn unknown_lines(&self) -> Vec<String> {
-        let mut causes = BTreeMap::<_, (&str, Vec<String>)>::new();
-        for (point, (outcome, _)) in &self.result.points {
-            if let Outcome::Unknown(why) = outcome {
-                // The other lines are the evidence of this point.
-                let cause = causes
-                    .entry(why.lines().next())
-                    .or_insert((why, Vec::new()));
-                cause.1.push(point.to_string());
-            }
-        }
-        let lines = |(why, points): (&str, Vec<String>)| {
-            let head = [
-                String::new(),
-                format!("? no verdict at {}", shortened(&points)),
-            ];
-            Vec::from_iter(
-                head.into_iter()
-                    .chain(why.lines().map(|line| format!("  {line}"))),
-            )
-        };
-        causes
-            .into_values()
-            .take(MAX_LISTED)
-            .flat_map(lines)
-            .collect()
+    if parts.is_empty() {
+        return "  compared: that the data is empty".to_owned();
     }
+    format!("  compared: {}", parts.join(", "))
+}
+
+/// Returns a line with the first `names`, or `None` if there are none.
+fn list<'a>(label: &str, names: impl ExactSizeIterator<Item = &'a String>) -> Option<String> {
+    let count = names.len();
+    if count == 0 {
+        return None;
+    }
+
+    let mut shown = Vec::from_iter(names.take(SHOWN_NAMES).cloned());
+    shown.extend(omitted(count, SHOWN_NAMES));
+    Some(format!("  {label}: {}", shown.join(", ")))
+}
+
+/// Says how many of `all` items a list leaves out, if any.
+fn omitted(all: usize, shown: usize) -> Option<String> {
+    (all > shown).then(|| format!("… and {} more, which --json lists", all - shown))
 }

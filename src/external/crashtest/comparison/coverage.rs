@@ -23,6 +23,13 @@ pub(crate) struct Extent {
     pub(crate) lines: usize,
 }
 
+/// The names of the tables, columns and keys that differ between runs without faults.
+pub(crate) struct NoisyParts {
+    /// They are compared roughly.
+    pub(crate) reduced: BTreeSet<String>,
+    pub(crate) uncompared: BTreeSet<String>,
+}
+
 impl Extent {
     fn add(&mut self, table: &Table) {
         let rows = table.rows.len();
@@ -51,8 +58,7 @@ impl Comparison<'_> {
         extent
     }
 
-    /// Names the columns and keys that are compared roughly, and those that the rules leave out.
-    pub(crate) fn reduced_and_uncompared(&self) -> [BTreeSet<String>; 2] {
+    pub(crate) fn noisy_parts(&self) -> NoisyParts {
         let mut reduced = BTreeSet::new();
         let mut uncompared = BTreeSet::new();
 
@@ -68,7 +74,10 @@ impl Comparison<'_> {
         }
 
         uncompared.extend(self.rules.groups_left_out().map(describe_group));
-        [reduced, uncompared]
+        NoisyParts {
+            reduced,
+            uncompared,
+        }
     }
 }
 

@@ -58,6 +58,7 @@ fn of_tables(tables: Vec<Table>) -> State {
     }
 }
 
+/// Returns a comparison that has learned from two runs without faults.
 fn comparison(filter: &Filter, start: State, [one, other]: [State; 2]) -> Comparison<'_> {
     let mut comparison = Comparison::new(filter, Start::Copied(start), Duration::ZERO);
     comparison.accept(one);
@@ -122,6 +123,8 @@ fn each_kind_of_difference_shows_its_values() {
             [(kind, what.to_owned())]
         );
     }
+
+    // The order of rows and columns does not count.
     assert_eq!(
         differences(&start, &clean, &["t cents name: 200 bob, 100 ann"]),
         []
@@ -145,6 +148,7 @@ fn foreign_key_counts_by_the_row_that_it_leads_to() {
         ),
         []
     );
+
     let swapped = differences(&[], &clean, &["user id name: 1 bob, 2 ann", clean[1]]);
     assert!(
         swapped[0]
@@ -152,11 +156,12 @@ fn foreign_key_counts_by_the_row_that_it_leads_to() {
             .starts_with("bill (@user = 1, cents = 10): an id does not lead to the same row"),
         "{swapped:?}"
     );
+
     let wrong_parent = differences(&[], &clean, &["user id name: 1 ann, 2 eve", clean[1]]);
     assert_eq!(wrong_parent.len(), 1, "{wrong_parent:?}");
 }
 
-/// Takes the value of one cell: at the start, after two runs without faults, and after a fault.
+/// Whether the comparison reports a cell. Takes its value at the start, after two runs without faults, and after a fault.
 fn differs([start, one, other]: [&str; 3], found: &str) -> bool {
     let filter = Filter::new(&[], &[]);
     let cell = |value: &str| {
@@ -175,6 +180,8 @@ fn varying_value_must_be_new() {
         assert!(differs(UUIDS, wrong), "{wrong:?}");
     }
     assert!(differs(["000000", "271828", "314159"], "000000"));
+
+    // The id of the order may vary, but its amount may not.
     let texts = ["", "order 1 paid 500", "order 1001 paid 500"];
     assert!(!differs(texts, "order 500 paid 500"));
     assert!(differs(texts, "order 3 paid 1000"));
@@ -191,10 +198,14 @@ fn varying_time_counts_by_its_distance_in_any_zone() {
             assert!(differs(times, wrong), "{hour} {wrong:?}");
         }
     }
+
+    // The same moments, in other formats.
     assert!(!differs(
         ["", "1800000001.5", "2027-01-15T13:30:30+05:30"],
         "1800000042000"
     ));
+
+    // A time that does not vary is compared exactly.
     assert!(differs(
         ["", "2020-02-01T00:00:00Z", "2020-02-01T00:00:00Z"],
         "2020-03-01T00:00:00Z"
@@ -209,6 +220,8 @@ fn json_is_compared_leaf_by_leaf() {
     assert!(!differs(docs, &doc(500, 500)));
     assert!(differs(docs, &doc(1000, 3)));
     assert!(differs(docs, r#"{"cents": 500, "steps": []}"#));
+
+    // A random key does not hide its value.
     let by_id = UUIDS.map(|id| format!(r#"{{"{id}": 5}}"#));
     assert!(!differs(["{}", &by_id[0], &by_id[1]], &by_id[2]));
     assert!(differs(
@@ -226,6 +239,7 @@ fn secret_among_settings_hides_no_other_setting() {
         )])
     };
     let comparison = comparison(&filter, state(&[]), [run(UUIDS[0], 3), run(UUIDS[1], 3)]);
+
     assert!(sentences(&comparison, &run(UUIDS[2], 3)).is_empty());
     assert_eq!(
         sentences(&comparison, &run(UUIDS[2], 4)),
@@ -239,6 +253,7 @@ fn values_in_other_rows_reduce_only_their_column() {
     let [one, other] =
         ["ann t, bob f", "ann f, bob t"].map(|rows| state(&[&format!("t name flag: {rows}")]));
     let comparison = comparison(&filter, state(&[]), [one, other]);
+
     assert!(sentences(&comparison, &state(&["t name flag: ann t, bob t"])).is_empty());
     assert_eq!(
         sentences(&comparison, &state(&["t name flag: ann t, ann f"])).len(),
@@ -256,6 +271,7 @@ fn new_id_must_lead_to_its_row() {
     let by_uuid = comparison(&filter, state(&[]), clean);
     assert!(sentences(&by_uuid, &run(UUIDS[2], UUIDS[2])).is_empty());
     assert!(!sentences(&by_uuid, &run(UUIDS[2], UUIDS[0])).is_empty());
+
     let run = |ann: u32, bob: u32, boss: u32| {
         state(&[
             &format!("user id name: {ann} ann, {bob} bob"),
@@ -283,6 +299,7 @@ fn key_that_lasts_is_compared_but_a_lock_that_remains_is_not() {
     };
     let clean = ["=usage: 2", "=beat: 1"];
     let comparison = comparison(&filter, run(&["=cache: 1"]), [run(&clean), run(&clean)]);
+
     assert!(sentences(&comparison, &run(&["=usage: 2", "=lock: 1"])).is_empty());
     assert_eq!(
         sentences(&comparison, &run(&["=usage: 3", "=cache: 1"])).len(),
@@ -290,43 +307,52 @@ fn key_that_lasts_is_compared_but_a_lock_that_remains_is_not() {
     );
 }
 
+/// Takes one table at the start, after one run without faults, and after two in a row.
+fn after_two_runs<'a>(filter: &'a Filter, [start, first, second]: [&str; 3]) -> Comparison<'a> {
+    let mut comparison = Comparison::new(filter, Start::Copied(state(&[start])), Duration::ZERO);
+    comparison.accept(state(&[first]));
+    comparison.accept(state(&[second]));
+    comparison.learn(&state(&[first]));
+    comparison
+}
+
 #[test]
 fn second_run_explains_only_what_it_does() {
-    let repeat = |states: [&str; 3], found: &str| {
-        let filter = Filter::new(&[], &[]);
-        let [start, first, second] = states.map(|table| state(&[table]));
-        let mut comparison = Comparison::new(&filter, Start::Copied(start), Duration::ZERO);
-        comparison.accept(first);
-        comparison.accept(second);
-        comparison.learn(&state(&[states[1]]));
-        let (differences, repeat) = comparison.differences(&state(&[found]));
-        (!differences.is_empty()).then_some(repeat)
-    };
     let transfer = [
         "t name cents: a 10, b 0",
         "t name cents: a 9, b 1",
         "t name cents: a 8, b 2",
     ];
-    assert_eq!(repeat(transfer, transfer[2]), Some(Some(Repeat::Again)));
-    assert_eq!(repeat(transfer, "t name cents: a 8, b 1"), Some(None));
     let batches = [
         "t n runs: 1 0, 2 0, 3 0",
         "t n runs: 1 1, 2 0, 3 0",
         "t n runs: 1 1, 2 1, 3 1",
     ];
-    assert_eq!(
-        repeat(batches, "t n runs: 1 1, 2 1, 3 0"),
-        Some(Some(Repeat::Again))
-    );
-    assert_eq!(repeat(batches, "t n runs: 1 2, 2 1, 3 0"), Some(None));
     let list = ["=list: a", "=list: a, b", "=list: a, b, c"];
-    assert_eq!(repeat(list, "=list: b"), Some(None));
-    let stamps = [
-        "t n at: 0 \u{1e}",
-        "t n at: 1 \u{1e}",
-        "t n at: 1 1800000001.5",
-    ];
-    assert_eq!(repeat(stamps, "t n at: 1 1800000030.5"), None);
+
+    for (runs, found, expected) in [
+        (transfer, transfer[2], Some(Repeat::Again)),
+        (transfer, "t name cents: a 8, b 1", None),
+        (batches, "t n runs: 1 1, 2 1, 3 0", Some(Repeat::Again)),
+        (batches, "t n runs: 1 2, 2 1, 3 0", None),
+        (list, "=list: b", None),
+    ] {
+        let filter = Filter::new(&[], &[]);
+        let (differences, repeat) = after_two_runs(&filter, runs).differences(&state(&[found]));
+
+        assert!(!differences.is_empty(), "{found}");
+        assert_eq!(repeat, expected, "{found}");
+    }
+}
+
+#[test]
+fn time_that_only_a_second_run_writes_is_no_difference() {
+    let filter = Filter::new(&[], &[]);
+    let start = format!("t n at: 0 {NULL}");
+    let first = format!("t n at: 1 {NULL}");
+    let comparison = after_two_runs(&filter, [&start, &first, "t n at: 1 1800000001.5"]);
+
+    assert!(sentences(&comparison, &state(&["t n at: 1 1800000030.5"])).is_empty());
 }
 
 #[test]
@@ -344,10 +370,11 @@ fn noise_is_left_out_and_named_but_hides_nothing_else() {
         state(&[]),
         [run("abc", 1, "a"), run("xyz", 1, "a, a")],
     );
-    assert_eq!(
-        comparison.reduced_and_uncompared().map(Vec::from_iter),
-        [["t.token"], ["log"]]
-    );
+
+    let noisy = comparison.noisy_parts();
+    assert_eq!(Vec::from_iter(noisy.reduced), ["t.token"]);
+    assert_eq!(Vec::from_iter(noisy.uncompared), ["log"]);
+
     assert!(sentences(&comparison, &run("new", 1, "b")).is_empty());
     assert_eq!(
         sentences(&comparison, &run("new", 2, "b")),
@@ -379,6 +406,7 @@ fn random_word_in_one_line_does_not_hide_another_line() {
         state(&[]),
         [run("a", "08:00:01", 100), run("b", "08:00:02", 100)],
     );
+
     assert!(sentences(&comparison, &run("c", "08:00:30", 100)).is_empty());
     assert!(
         sentences(&comparison, &run("c", "08:00:01", 200))[0]
@@ -406,9 +434,11 @@ fn patterns_choose_tables_and_columns() {
         let (differences, _) = comparison.differences(&run(2));
         Vec::from_iter(differences.into_iter().map(|difference| difference.pattern))
     };
+
     assert_eq!(found(&[], &[]), ["t.b"]);
     assert_eq!(found(&["rq:*"], &[]), ["rq:workers"]);
     assert_eq!(found(&["t.b"], &[]), ["t.b"]);
+
     for (only, ignore) in [
         (&["t.a"][..], &[][..]),
         (&[], &["t.b"]),
@@ -448,6 +478,7 @@ fn pattern_of_a_library_needs_its_signs() {
         differences(&[], &["processes n: 1"], &["processes n: 1, 1"]).len(),
         1
     );
+
     let is_record = |keys: &[&str]| {
         let filter = Filter::new(&[], &[]);
         let state = state(keys);

@@ -1,0 +1,125 @@
+//! Decides what is wrong with one played point, if anything.
+//!
+//! A copy may fail during the fault. What counts is that the last run succeeds, and leaves the right data. The answer is
+//! only a [`Suspicion`], because the `trial` must still rule out other causes than our fault.
+
+use super::comparison::Comparison;
+use super::comparison::difference::Difference;
+use super::comparison::repeats::Repeat;
+use super::faults::{Played, Story};
+use super::finding::Finding;
+use super::point::CommandFault;
+use super::reading::Reading;
+
+/// The flags that change what counts as wrong.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Policy {
+    /// `--allow-repeats`: the data of several runs in a row is right too.
+    pub(crate) allows_repeats: bool,
+    /// `--every-copy`: neither copy of an overlap may fail.
+    pub(crate) needs_every_copy: bool,
+}
+
+pub(super) struct Suspicion {
+    pub(super) finding: Finding,
+    /// How a second run without faults explains the wrong data, if it does.
+    pub(super) repeat: Option<Repeat>,
+}
+
+impl Suspicion {
+    pub(super) fn of(
+        played: &Played,
+        fault: CommandFault,
+        comparison: &Comparison,
+        policy: Policy,
+    ) -> Option<Suspicion> {
+        let story = &played.story;
+
+        let finding = match &played.reading {
+            Some(Reading::Data(state)) => {
+                let (differences, repeat) = comparison.differences(state);
+                return Suspicion::of_data(differences, repeat, fault, story, policy);
+            }
+            Some(Reading::CheckFailed(error)) => Finding::CheckFails(error.to_string()),
+            Some(Reading::StateFailed(error)) => Finding::Unreadable(error.to_string()),
+            None if story.failure.as_ref()?.has_hung() => Finding::Hangs,
+            None => Finding::RerunFails,
+        };
+        Some(Suspicion::unexplained(finding))
+    }
+
+    fn of_data(
+        differences: Vec<Difference>,
+        repeat: Option<Repeat>,
+        fault: CommandFault,
+        story: &Story,
+        policy: Policy,
+    ) -> Option<Suspicion> {
+        // Wrong data is graver than a failed copy. But if a second run explains it, it would leave the point unknown.
+        let has_failed_copy = fault == CommandFault::Overlap && !story.earlier_failures.is_empty();
+        let is_surely_wrong = !differences.is_empty() && repeat.is_none();
+        if policy.needs_every_copy && has_failed_copy && !is_surely_wrong {
+            return Some(Suspicion::unexplained(Finding::CopyFails));
+        }
+
+        let is_allowed_repeat = policy.allows_repeats && repeat == Some(Repeat::Again);
+        if differences.is_empty() || is_allowed_repeat {
+            return None;
+        }
+
+        Some(Suspicion {
+            finding: Finding::WrongData(differences),
+            repeat,
+        })
+    }
+
+    fn unexplained(finding: Finding) -> Suspicion {
+        Suspicion {
+            finding,
+            repeat: None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::comparison::difference::Kind;
+    use super::super::finding::tests::{difference, failure};
+    use super::CommandFault::{Crash, Overlap};
+    use super::Repeat::{Again, Recorded};
+    use super::*;
+
+    #[test]
+    fn policy_decides_about_repeats_and_failed_copies() {
+        let plain = Policy::default();
+        let repeats = Policy {
+            allows_repeats: true,
+            ..plain
+        };
+        let every_copy = Policy {
+            needs_every_copy: true,
+            ..plain
+        };
+        let story = Story {
+            earlier_failures: vec![failure("locked")],
+            ..Story::default()
+        };
+        let wrong = [difference(Kind::Twice, "orders")];
+
+        for (policy, fault, differences, repeat, expected) in [
+            (plain, Overlap, &[][..], None, None),
+            (plain, Crash, &wrong, Some(Again), Some("twice")),
+            (repeats, Crash, &wrong, Some(Again), None),
+            (repeats, Crash, &wrong, Some(Recorded), Some("twice")),
+            (every_copy, Crash, &[], None, None),
+            (every_copy, Overlap, &[], None, Some("copy-fails")),
+            (every_copy, Overlap, &wrong, Some(Again), Some("copy-fails")),
+            (every_copy, Overlap, &wrong, None, Some("twice")),
+        ] {
+            let found = Suspicion::of_data(differences.to_vec(), repeat, fault, &story, policy);
+
+            let kind = found.map(|suspicion| suspicion.finding.kind());
+            assert_eq!(kind, expected, "{fault:?} {differences:?} {repeat:?}");
+        }
+    }
+}
