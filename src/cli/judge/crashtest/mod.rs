@@ -1,22 +1,25 @@
 //! `crashtest`: kills a command at each write, or runs a second copy beside it, and compares the data.
+//!
+//! This file has the flags and the order of the steps. `setup` checks the flags and translates them for
+//! `external::crashtest`, which does the work. `report` writes the result, with `text` and `hints`.
 
 mod hints;
 mod report;
+mod setup;
 mod text;
 
 use std::ffi::OsString;
 use std::time::{Duration, Instant};
 
+use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use clap::{Args, ValueEnum};
-use futures_util::FutureExt;
 
 use crate::base::event::event_text::Lang;
 use crate::base::text::format_count;
 use crate::cli::judge::crashtest::report::Report;
 use crate::cli::shared::args::duration;
-use crate::cli::shared::client_command::{ClientCommand, client_of_all};
-use crate::cli::shared::command_line::{CommandLine, format_duration};
+use crate::cli::shared::client_command::ClientCommand;
+use crate::cli::shared::command_line::format_duration;
 use crate::cli::shared::ending::{self, Ending, JunitArg};
 use crate::cli::shared::files::Files;
 use crate::cli::shared::notices::notify;
@@ -26,26 +29,16 @@ use crate::cli::shared::runtime::serve;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::subject_args::KeepEnvArgs;
 use crate::cli::shared::subject_list::SubjectList;
-use crate::cli::shared::{CliError, GlobalArgs, out, up_option};
+use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::external::crashtest::baseline::{Baseline, baseline};
-use crate::external::crashtest::comparison::filter::Filter;
 use crate::external::crashtest::limits::FEWER_POINTS;
-use crate::external::crashtest::point::{CommandFault, Point, Scope, Shard};
+use crate::external::crashtest::point::{CommandFault, Point, Shard};
+use crate::external::crashtest::result::CrashtestResult;
 use crate::external::crashtest::servers::{ServerPool, UsedStore};
-use crate::external::crashtest::{self, Policy, Setup};
+use crate::external::crashtest::{self, Setup};
 use crate::external::launch::Launch;
-use crate::external::points::schedule::{Budget, DEFAULT_BUDGET, JOBS_PER_CORE, Progress};
-use crate::external::points::urls::{Role, UrlForms};
-use crate::model::wire::triggers::Protocol;
-use crate::trials::harness::temporary_cluster::TemporaryCluster;
-
-const COPY_HINT: &str = "let it start a server of its own, and copy your schema into that:
-
-    SOURCE_URL=$DATABASE_URL cluster crashtest --engine postgres --env DATABASE_URL \\
-      --before 'pg_dump --schema-only --no-owner --no-privileges \"$SOURCE_URL\" -f schema.sql &&
-                psql -q -v ON_ERROR_STOP=1 \"$DATABASE_URL\" -f schema.sql' -- COMMAND
-
-If you also copy rows, their values can appear in reports, and copied jobs repeat their outside effects, such as emails";
+use crate::external::points::schedule::Progress;
+use crate::external::points::urls::UrlForms;
 
 /// Kill a migration or a worker at each write, and compare the data
 ///
@@ -162,11 +155,8 @@ fn files(args: &Crashtest) -> Files {
         files.starts(args.up.as_deref(), subject);
     }
 
-    files.runs(
-        [&args.before, &args.state, &args.check]
-            .into_iter()
-            .flatten(),
-    );
+    let helpers = [&args.before, &args.state, &args.check];
+    files.runs(helpers.into_iter().flatten());
     files.runs_command(&args.command);
     files
 }
@@ -177,41 +167,33 @@ async fn crashtest(
     ending: &Ending<'_>,
 ) -> Result<(), CliError> {
     let mut subjects = args.subjects(global)?;
-    let launches = subjects.iter_mut().map(|it| &mut it.launch).collect();
-    let guard = Launch::guard(launches, args.keep_env.names()?, notify)?;
+    let launches = subjects.iter_mut().map(|subject| &mut subject.launch);
+    let guard = Launch::guard(launches.collect(), args.keep_env.names()?, notify)?;
+
+    // This only checks the command, so that a wrong one fails before any server starts.
     ClientCommand::new(&args.command)?;
-    subjects
-        .iter()
-        .for_each(|it| ending.hide_secrets_of(&it.launch));
-    let store = subjects.first().and_then(|it| it.launch.store());
-    ending.name_network(store.as_ref(), Lang::En);
+
+    for subject in &subjects {
+        ending.hide_secrets_of(&subject.launch);
+    }
+    name_network(ending, &subjects);
+
     let urls = args.url_forms(&subjects);
     let setup = args.setup(&subjects, &urls);
-    let mut pool = ServerPool::new(&setup, guard.watch(ShutdownSignal::new()?.into_token()))?;
-    let (progress, began) = (ProgressLine::new(global), Instant::now());
-    progress.summarize("running the command without faults".to_owned());
-    let played = match progress
-        .show_during(baseline(&mut pool, &urls, &progress))
-        .await
-    {
-        Ok(baseline) => {
-            announce(&baseline, &setup, global);
-            Ok((
-                progress
-                    .show_during(crashtest::play(&pool, &baseline, &progress))
-                    .await,
-                baseline,
-            ))
-        }
-        Err(_) if pool.interrupted.is_cancelled() => Err(CliError::silent(INTERRUPTED)),
-        Err(error) => Err(error.into()),
-    };
+    let interrupted = guard.watch(ShutdownSignal::new()?.into_token());
+    let mut pool = ServerPool::new(&setup, interrupted)?;
+    let progress = ProgressLine::new(global);
+    let began = Instant::now();
+
+    // The servers stop also after an error. An error of the guard comes first, since it may have caused the other.
+    let played = play(&mut pool, &setup, &urls, &progress, global).await;
     pool.stop().await;
     guard.check()?;
-    let (result, baseline) = played?;
+    let (baseline, result) = played?;
+
     // The first boot may have changed the network.
-    let store = subjects.first().and_then(|subject| subject.launch.store());
-    ending.name_network(store.as_ref(), Lang::En);
+    name_network(ending, &subjects);
+
     let report = Report {
         args,
         setup: &setup,
@@ -223,175 +205,64 @@ async fn crashtest(
     Ok(())
 }
 
+fn name_network(ending: &Ending<'_>, subjects: &[UsedStore]) {
+    let store = subjects.first().and_then(|subject| subject.launch.store());
+    ending.name_network(store.as_ref(), Lang::En);
+}
+
+/// Runs the command without faults and then at each point, and shows the progress.
+async fn play<'a>(
+    pool: &mut ServerPool<'a>,
+    setup: &Setup<'_>,
+    urls: &UrlForms,
+    progress: &ProgressLine<'_>,
+    global: &GlobalArgs,
+) -> Result<(Baseline<'a>, CrashtestResult), CliError> {
+    progress.summarize("running the command without faults".to_owned());
+
+    let learned = progress.show_during(baseline(pool, urls, progress)).await;
+    let baseline = match learned {
+        Ok(baseline) => baseline,
+        Err(_) if pool.interrupted.is_cancelled() => return Err(CliError::silent(INTERRUPTED)),
+        Err(error) => return Err(error.into()),
+    };
+    announce(&baseline, setup, global);
+
+    let playing = crashtest::play(pool, &baseline, progress);
+    let result = progress.show_during(playing).await;
+    Ok((baseline, result))
+}
+
+/// Tells the user how many points there are, and how long they will take.
 fn announce(baseline: &Baseline, setup: &Setup, global: &GlobalArgs) {
-    let (jobs, estimate) = (setup.jobs, baseline.estimate(setup));
-    let unit = if estimate.as_secs() < 120 { 1 } else { 60 };
-    let about = format_duration(Duration::from_secs(
-        (estimate.as_secs() + 1).next_multiple_of(unit),
-    ));
+    let estimate = baseline.estimate(setup);
     let plan = format!(
-        "the command sent {} in {:.2} s; trying {}, {jobs} at a time, in about {about}; a run may take {}",
-        format_count(baseline.trace.steps.len(), "request", "requests"),
-        baseline.trace.took.as_secs_f64(),
-        format_count(baseline.plan.points.len(), "point", "points"),
-        format_duration(baseline.limit),
+        "the command sent {requests} in {seconds:.2} s; trying {points}, {jobs} at a time, in \
+         about {total}; a run may take {limit}",
+        requests = format_count(baseline.trace.steps.len(), "request", "requests"),
+        seconds = baseline.trace.took.as_secs_f64(),
+        points = format_count(baseline.plan.points.len(), "point", "points"),
+        jobs = setup.jobs,
+        total = format_duration(rounded_up(estimate)),
+        limit = format_duration(baseline.limit),
     );
     out::note(global, &plan);
-    if let Some(budget) = setup.budget.limit.filter(|it| estimate > *it) {
+
+    if let Some(budget) = setup.budget.limit
+        && estimate > budget
+    {
         let budget = format_duration(budget);
-        out::note(
-            global,
-            &format!(
-                "that exceeds the budget of {budget}, so we spread the points over the whole run. To try them all, raise --budget, {FEWER_POINTS}"
-            ),
+        let warning = format!(
+            "that exceeds the budget of {budget}, so we spread the points over the whole run. To \
+             try them all, raise --budget, {FEWER_POINTS}"
         );
+        out::note(global, &warning);
     }
 }
 
-fn users_server() -> CliError {
-    CliError::usage("a crash test overwrites the data, so it does not run on your own server")
-        .hint(COPY_HINT)
-}
-
-impl Crashtest {
-    fn subjects(&self, global: &GlobalArgs) -> Result<Vec<UsedStore>, CliError> {
-        self.subjects.check_variables()?;
-        if self.subjects.names_users_server(self.up.is_some()) {
-            return Err(users_server());
-        }
-        self.subjects.check_usual_variables()?;
-        if self.stop_when_idle.is_some_and(|it| it.is_zero()) {
-            return Err(CliError::usage("--stop-when-idle needs a time above 0")
-                .hint("for example: --stop-when-idle 2s"));
-        }
-        if self.stop_when_listening && !cfg!(target_os = "linux") {
-            return Err(CliError::usage("--stop-when-listening works only on Linux")
-                .hint("use --stop-when-idle 2s"));
-        }
-        let needs_data = self.check.is_none() || self.stop_when_idle.is_some();
-        let subject = |flags| {
-            let nothing = || {
-                CliError::usage("name the server that the command uses")
-                    .hint("for example: --engine postgres --env DATABASE_URL")
-            };
-            let launch = up_option::parse(self.up.as_deref(), flags)?
-                .ok_or_else(nothing)?
-                .launch(global)?;
-            if launch.servers().is_some() {
-                return Err(users_server());
-            }
-            if launch.options.data_dir.is_some() || launch.options.port != 0 {
-                return Err(CliError::usage("each run needs fresh data, and free ports")
-                    .hint("leave --data-dir and --port out of --up"));
-            }
-            let subject = UsedStore::new(launch);
-            if !subject.has_contents && self.state.is_none() && needs_data {
-                let error = CliError::usage(
-                    "a crash test can only read the data of a single node of postgres, redis or valkey",
-                );
-                return Err(error.hint("add a command that prints the state, such as: --state 'curl -fsS $CLUSTER_URLS/orders'"));
-            }
-            Ok(subject)
-        };
-        self.subjects.0.iter().map(subject).collect()
-    }
-
-    fn url_forms(&self, subjects: &[UsedStore]) -> UrlForms {
-        let before = self.before.as_ref().map(|_| Role::Before);
-        let reader = self.state.as_ref().or(self.check.as_ref());
-        let helpers = before.into_iter().chain(reader.map(|_| Role::Reader));
-        let postgres = subjects
-            .iter()
-            .filter(|subject| subject.protocol == Protocol::Postgres);
-
-        UrlForms::new(postgres.map(|subject| &subject.launch), helpers)
-    }
-
-    fn setup<'a>(&'a self, subjects: &'a [UsedStore], urls: &'a UrlForms) -> Setup<'a> {
-        let shell = |line: &String| ["/bin/sh", "-c", line].map(OsString::from).to_vec();
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        // A point that mostly waits leaves its core to others.
-        let waits = self.settle.is_some() || self.stop_when_idle.is_some();
-        let jobs = match waits {
-            // The copies of a server want the same port, and often the same files.
-            _ if self.stop_when_listening => 1,
-            true => JOBS_PER_CORE * cores,
-            false => cores,
-        };
-        Setup {
-            subjects,
-            boot: |launch| TemporaryCluster::boot_unique(launch, Default::default()).boxed_local(),
-            command: client_of_all(self.command.clone(), subjects, urls, Role::Command, true),
-            before: self
-                .before
-                .as_ref()
-                .map(|line| client_of_all(shell(line), subjects, urls, Role::Before, true)),
-            state: self
-                .state
-                .as_ref()
-                .map(|line| client_of_all(shell(line), subjects, urls, Role::Reader, false)),
-            check: self
-                .check
-                .as_ref()
-                .map(|line| client_of_all(shell(line), subjects, urls, Role::Reader, true)),
-            filter: Filter::new(&self.only, &self.ignore),
-            policy: Policy {
-                allows_repeats: self.allow_repeats,
-                needs_every_copy: self.every_copy,
-            },
-            accepted: &self.accept,
-            stops_when_listening: self.stop_when_listening,
-            scope: Scope {
-                faults: if self.faults.is_empty() {
-                    CommandFault::value_variants()
-                } else {
-                    &self.faults
-                },
-                tries_all: self.all,
-                point: self.point,
-                shard: self.shard,
-            },
-            idle: self.stop_when_idle,
-            settle: self.settle,
-            timeout: self.timeout,
-            budget: Budget::begin(
-                self.budget
-                    .or((!self.all && self.point.is_none()).then_some(DEFAULT_BUDGET)),
-            ),
-            jobs: self.jobs.map_or(jobs.min(16), usize::from),
-        }
-    }
-
-    fn repeat_command(&self, setup: &Setup, point: Point) -> String {
-        let lines = [
-            ("before", &self.before),
-            ("state", &self.state),
-            ("check", &self.check),
-        ]
-        .into_iter();
-        let lines = lines.filter_map(|(name, line)| Some((name, setup.mask(line.as_ref()?))));
-        let patterns = self
-            .only
-            .iter()
-            .map(|it| ("only", it.clone()))
-            .chain(self.ignore.iter().map(|it| ("ignore", it.clone())))
-            .chain(self.accept.iter().map(|it| ("accept", it.clone())));
-        let times = [
-            ("stop-when-idle", self.stop_when_idle),
-            ("settle", self.settle),
-            ("timeout", self.timeout),
-        ]
-        .into_iter();
-        let times = times.filter_map(|(name, time)| Some((name, format_duration(time?))));
-        self.subjects
-            .repeat(self.up.as_deref(), CommandLine::new("crashtest"))
-            .options(self.keep_env.given())
-            .options(lines.chain(patterns).chain(times).collect())
-            .flag("allow-repeats", self.allow_repeats)
-            .flag("every-copy", self.every_copy)
-            .flag("stop-when-listening", self.stop_when_listening)
-            .option("point", point)
-            .then_command(&setup.subjects[0].launch.mask_words(&self.command))
-            .to_string()
-    }
+/// Returns the next whole second, or from two minutes on the next whole minute.
+fn rounded_up(time: Duration) -> Duration {
+    let seconds = time.as_secs();
+    let unit = if seconds < 120 { 1 } else { 60 };
+    Duration::from_secs((seconds + 1).next_multiple_of(unit))
 }
