@@ -1,16 +1,17 @@
-//! Decides whether the proxy may stand in front of a user's server. Nothing here opens a socket or asks for a name.
+//! Decides whether the proxy may stand in front of a user's server. Nothing here opens a socket or resolves a name.
 //!
-//! `url` or `keywords` takes the user's text apart, and the rules here are the same for both. The command gets that text
-//! back with only the host and the port replaced, because each client library reads the rest in its own way. No error
-//! quotes the text, since it may hold a password.
+//! A client that reaches the server without the proxy meets no fault, and would pass every test. So an [`Address`] has
+//! exactly one host and one TCP port, and no setting or variable that overrides them.
 
 use std::net::IpAddr;
 
-use super::{keywords, url};
-use crate::base::secrets::{Secrets, is_secret_name};
+use super::parts::{HINT_FORM, HINT_ONE_HOST, HINT_TCP, Parts, Piece, Refusal, refuse};
+use super::protocols::{UNKNOWN, default_port};
+use crate::base::secrets::Secrets;
+use crate::external::stores::postgres::OTHER_WAYS_OF_LIBPQ;
 
 /// With one of these settings, a client connects to another place than the host and the port.
-pub(super) const OTHER_WAYS: [&str; 16] = [
+pub(super) const ROUTING_KEYS: [&str; 16] = [
     "host",
     "hostaddr",
     "port",
@@ -28,203 +29,26 @@ pub(super) const OTHER_WAYS: [&str; 16] = [
     "instancename",
     "failoverpartner",
 ];
-const DEFAULT_PORTS: [(&str, u16); 36] = [
-    ("amqp", 5672),
-    ("amqps", 5671),
-    ("beanstalkd", 11300),
-    ("bolt", 7687),
-    ("cassandra", 9042),
-    ("clickhouse", 9000),
-    ("cockroachdb", 26257),
-    ("couchdb", 5984),
-    ("elasticsearch", 9200),
-    ("etcd", 2379),
-    ("http", 80),
-    ("https", 443),
-    ("imap", 143),
-    ("kafka", 9092),
-    ("ldap", 389),
-    ("ldaps", 636),
-    ("mariadb", 3306),
-    ("memcached", 11211),
-    ("mongodb", 27017),
-    ("mqtt", 1883),
-    ("mqtts", 8883),
-    ("mysql", 3306),
-    ("nats", 4222),
-    ("neo4j", 7687),
-    ("oracle", 1521),
-    ("postgres", 5432),
-    ("pulsar", 6650),
-    ("redis", 6379),
-    ("rediss", 6379),
-    ("smtp", 25),
-    ("smtps", 465),
-    ("sqlserver", 1433),
-    ("valkey", 6379),
-    ("valkeys", 6379),
-    ("ws", 80),
-    ("wss", 443),
+
+/// The settings with which a client of PostgreSQL may require encryption, each with the variable that is its default.
+const ENCRYPTION_MODES: [(&str, &str); 5] = [
+    ("sslmode", "PGSSLMODE"),
+    ("ssl", "PGREQUIRESSL"),
+    ("requiressl", "PGREQUIRESSL"),
+    ("gssencmode", "PGGSSENCMODE"),
+    ("channelbinding", "PGCHANNELBINDING"),
 ];
-pub(super) const FORM: &str = "write it as SCHEME://USER:PASSWORD@HOST:PORT/PATH, such as postgresql://app@localhost:5432/shop, or as host=localhost port=5432 dbname=shop";
-pub(super) const ONE_WAY: &str =
-    "give the server one host and one port, so that the command cannot avoid the proxy";
-pub(super) const NEEDS_TCP: &str =
-    "the proxy needs TCP: give the server the host localhost and a port, and let it listen there";
-/// The protocol of a server whose address does not tell it.
-pub(super) const UNKNOWN: &str = "tcp";
+/// The values of those settings that allow a connection without encryption.
+const OPTIONAL_ENCRYPTION: [&str; 5] = ["disable", "allow", "prefer", "false", "0"];
 
 /// Returns the value of an environment variable.
 pub(super) type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
 
-/// What is wrong with an address, as the end of a sentence about it, and the next step.
-#[derive(Debug, PartialEq)]
-pub(super) struct Refusal(pub(super) String, pub(super) &'static str);
-
-pub(super) fn refuse<T>(what: &str, hint: &'static str) -> Result<T, Refusal> {
-    Err(Refusal(what.to_owned(), hint))
-}
-
-/// A text taken apart, before any rule is applied.
-#[derive(Default)]
-pub(super) struct Parts {
-    pub(super) protocol: String,
-    /// Whether libpq may be the client, which also reads variables.
-    pub(super) may_be_libpq: bool,
-    /// The host, perhaps with a port after it.
-    pub(super) host: String,
-    /// A port that stands apart from the host.
-    pub(super) port: Option<String>,
-    pub(super) user: String,
-    pub(super) database: String,
-    /// The names are [`plain`], and the values are decoded.
-    pub(super) settings: Vec<(String, String)>,
-    /// Each secret in each spelling that a client may print.
-    pub(super) secrets: Vec<String>,
-    /// What the command gets.
-    pub(super) pieces: Vec<Piece>,
-}
-
-pub(super) enum Piece {
-    Text(String),
-    Host,
-    Port,
-}
-
+/// An address that the proxy can serve.
 pub(super) struct Address {
     parts: Parts,
     pub(super) host: String,
     pub(super) port: u16,
-}
-
-/// Makes one name of `SSL Mode`, `ssl_mode` and `sslmode`.
-pub(super) fn plain(name: &str) -> String {
-    name.replace([' ', '_', '-'], "").to_ascii_lowercase()
-}
-
-/// Gives each protocol one name, whatever a library calls it.
-pub(super) fn protocol(name: &str) -> &str {
-    match name {
-        "postgresql" | "postgis" | "pgsql" | "psql" | "pg" | "pgx" | "ecto" => "postgres",
-        "mysql2" | "mysqlgis" | "trilogy" => "mysql",
-        "mssql" => "sqlserver",
-        "mongo" => "mongodb",
-        "memcache" | "pymemcache" => "memcached",
-        "pyamqp" | "rabbitmq" => "amqp",
-        "" => UNKNOWN,
-        name => name,
-    }
-}
-
-pub(super) fn default_port(protocol: &str) -> Option<u16> {
-    let found = DEFAULT_PORTS.iter().find(|(name, _)| *name == protocol);
-    found.map(|(_, port)| *port)
-}
-
-/// Whether `port` is the usual one of a protocol that is `wanted`. Many web servers use 9000 too.
-pub(super) fn is_usual_port_of(port: u16, wanted: fn(&str) -> bool) -> bool {
-    let is_usual = |(name, usual): &(&str, u16)| *usual == port && wanted(name);
-    port != 9000 && DEFAULT_PORTS.iter().any(is_usual)
-}
-
-impl Parts {
-    pub(super) fn read(text: &str) -> Result<Parts, Refusal> {
-        let text = text.trim();
-        let before_scheme = text.split("://").next().unwrap_or_default();
-        if before_scheme.contains('=') {
-            keywords::read(text)
-        } else {
-            url::read(text)
-        }
-    }
-
-    pub(super) fn add_secrets(&self, secrets: &mut Secrets) {
-        let settings = self.settings.iter();
-        let named = settings.filter_map(|(name, value)| is_secret_name(name).then_some(value));
-        let public = [&*self.user, &self.protocol, &self.database];
-        for secret in named.chain(&self.secrets) {
-            secrets.add(secret, &public);
-        }
-    }
-
-    fn setting(&self, wanted: &str) -> Option<String> {
-        let mut settings = self.settings.iter();
-        Some(settings.rfind(|(name, _)| name == wanted)?.1.clone())
-    }
-
-    fn check_one_way(&self, variables: Variables) -> Result<(), Refusal> {
-        let second_host = self.setting("host");
-        if self.host.is_empty() && second_host.is_none()
-            || self.host.starts_with(['/', '@'])
-            || second_host.is_some_and(|host| host.starts_with('/'))
-        {
-            return refuse("has no host, or names a Unix socket", NEEDS_TCP);
-        }
-        if self.host.contains(',') {
-            return refuse("names several hosts", ONE_WAY);
-        }
-        // MongoDB's client then stays with the one host.
-        let is_direct = self.setting("directconnection").as_deref() == Some("true");
-        let is_way =
-            |name: &&str| self.setting(name).is_some() && !(is_direct && *name == "replicaset");
-        if let Some(name) = OTHER_WAYS.into_iter().find(is_way) {
-            let what = format!("has the parameter {name}=, which is a second way to a server");
-            return match name {
-                "replicaset" => refuse(&what, "add the parameter directConnection=true"),
-                _ => refuse(&what, ONE_WAY),
-            };
-        }
-        let is_set = |name: &&str| self.may_be_libpq && variables(name).is_some();
-        match crate::external::stores::postgres::OTHER_WAYS_OF_LIBPQ
-            .into_iter()
-            .find(is_set)
-        {
-            Some(name) => refuse(
-                &format!("may lose its host to the variable {name}"),
-                "unset that variable, or make it empty",
-            ),
-            None => Ok(()),
-        }
-    }
-
-    /// Returns the host, and the port after it.
-    pub(super) fn split_host(&self) -> Option<(&str, Option<&str>)> {
-        let bracketed = self
-            .host
-            .strip_prefix('[')
-            .and_then(|it| it.split_once(']'));
-        let (host, rest) = match bracketed {
-            Some((host, rest)) if host.parse::<IpAddr>().is_ok() => (host, rest),
-            _ if self.host.parse::<IpAddr>().is_ok() => (&*self.host, ""),
-            _ => (self.host).split_at(self.host.find(':').unwrap_or(self.host.len())),
-        };
-        let is_in_name = |c: char| c.is_ascii_alphanumeric() || "-._:".contains(c);
-        let port = match rest {
-            "" | ":" => None,
-            rest => Some(rest.strip_prefix(':')?),
-        };
-        (!host.is_empty() && host.chars().all(is_in_name)).then_some((host, port))
-    }
 }
 
 impl Address {
@@ -233,25 +57,17 @@ impl Address {
     }
 
     pub(super) fn new(parts: Parts, variables: Variables) -> Result<Address, Refusal> {
-        parts.check_one_way(variables)?;
-        let Some((host, port)) = parts.split_host() else {
-            return refuse("has no valid host", FORM);
+        check_one_tcp_host(&parts)?;
+        check_routing_settings(&parts)?;
+        if parts.may_be_libpq {
+            check_libpq_variables(variables)?;
+        }
+
+        let Some((host, port_after_host)) = parts.split_host() else {
+            return refuse("has no valid host", HINT_FORM);
         };
-        let of_libpq = || variables("PGPORT").filter(|_| parts.protocol == "postgres");
-        let given = port
-            .map(str::to_owned)
-            .or(parts.port.clone())
-            .or_else(of_libpq);
-        let port = match (given.map(|it| it.parse())).or(default_port(&parts.protocol).map(Ok)) {
-            Some(Ok(port @ 1..)) => port,
-            Some(_) => return refuse("has no valid port", "give one number from 1 to 65535"),
-            None => {
-                return refuse(
-                    "has no port, and its protocol has no usual one",
-                    "add the port",
-                );
-            }
-        };
+        let port = choose_port(&parts, port_after_host, variables)?;
+
         // A server that listens on all addresses prints these, and people copy them.
         let host = match host {
             "0.0.0.0" => "127.0.0.1".to_owned(),
@@ -273,23 +89,19 @@ impl Address {
 
     /// Whether a client of PostgreSQL would give up without encryption.
     pub(super) fn requires_encryption(&self, variables: Variables) -> bool {
-        let setting = |name, variable| self.parts.setting(name).or_else(|| variables(variable));
-        let is_optional = |value: &str| {
-            ["disable", "allow", "prefer", "false", "0"].contains(&&*value.to_ascii_lowercase())
+        let setting = |key: &str, variable: &str| match self.parts.setting(key) {
+            Some(value) => Some(value.to_owned()),
+            None => variables(variable),
         };
-        let modes = [
-            ("sslmode", "PGSSLMODE"),
-            ("ssl", "PGREQUIRESSL"),
-            ("requiressl", "PGREQUIRESSL"),
-            ("gssencmode", "PGGSSENCMODE"),
-            ("channelbinding", "PGCHANNELBINDING"),
-        ];
-        let mut values = modes
-            .into_iter()
-            .filter_map(|(name, variable)| setting(name, variable));
-        values.any(|value| !is_optional(&value))
-            || setting("sslcert", "PGSSLCERT").is_some()
-            || setting("sslrootcert", "PGSSLROOTCERT").is_some_and(|it| it == "system")
+
+        let has_strict_mode = ENCRYPTION_MODES
+            .iter()
+            .filter_map(|(key, variable)| setting(key, variable))
+            .any(|mode| !OPTIONAL_ENCRYPTION.contains(&&*mode.to_ascii_lowercase()));
+        let has_certificate = setting("sslcert", "PGSSLCERT").is_some();
+        let verifies_server = setting("sslrootcert", "PGSSLROOTCERT").as_deref() == Some("system");
+
+        has_strict_mode || has_certificate || verifies_server
     }
 
     /// Returns the host under which the command reaches the proxy.
@@ -323,15 +135,87 @@ impl Address {
             "postgres" => "postgresql",
             protocol => protocol,
         };
-        let database = &self.parts.database;
-        let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-        let path = match !database.is_empty() && database.chars().all(is_plain) {
-            true => format!("/{database}"),
-            false => String::new(),
+        let mut url = if host.contains(':') {
+            format!("{scheme}://[{host}]:{port}")
+        } else {
+            format!("{scheme}://{host}:{port}")
         };
-        match host.contains(':') {
-            true => format!("{scheme}://[{host}]:{port}{path}"),
-            false => format!("{scheme}://{host}:{port}{path}"),
+
+        let database = &self.parts.database;
+        let is_name_char = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+        if !database.is_empty() && database.chars().all(is_name_char) {
+            url += &format!("/{database}");
         }
+        url
+    }
+}
+
+fn check_one_tcp_host(parts: &Parts) -> Result<(), Refusal> {
+    let host_setting = parts.setting("host");
+    let has_no_host = parts.host.is_empty() && host_setting.is_none();
+    // `@` begins the name of an abstract socket.
+    let is_socket = parts.host.starts_with(['/', '@'])
+        || host_setting.is_some_and(|host| host.starts_with('/'));
+
+    if has_no_host || is_socket {
+        return refuse("has no host, or names a Unix socket", HINT_TCP);
+    }
+    if parts.host.contains(',') {
+        return refuse("names several hosts", HINT_ONE_HOST);
+    }
+    Ok(())
+}
+
+fn check_routing_settings(parts: &Parts) -> Result<(), Refusal> {
+    for key in ROUTING_KEYS {
+        if parts.setting(key).is_none() {
+            continue;
+        }
+
+        let hint = match key {
+            // MongoDB's client then stays with the one host.
+            "replicaset" if parts.setting("directconnection") == Some("true") => continue,
+            "replicaset" => "add the parameter directConnection=true",
+            _ => HINT_ONE_HOST,
+        };
+        let problem = format!("has the parameter {key}=, which is a second way to a server");
+        return refuse(&problem, hint);
+    }
+    Ok(())
+}
+
+fn check_libpq_variables(variables: Variables) -> Result<(), Refusal> {
+    for name in OTHER_WAYS_OF_LIBPQ {
+        if variables(name).is_some() {
+            let problem = format!("may lose its host to the variable {name}");
+            return refuse(&problem, "unset that variable, or make it empty");
+        }
+    }
+    Ok(())
+}
+
+/// Takes the first port that is given: after the host, apart from it, in `PGPORT`, or as the default of the protocol.
+fn choose_port(
+    parts: &Parts,
+    after_host: Option<&str>,
+    variables: Variables,
+) -> Result<u16, Refusal> {
+    let mut given = after_host.or(parts.port.as_deref()).map(str::to_owned);
+    if given.is_none() && parts.protocol == "postgres" {
+        given = variables("PGPORT");
+    }
+
+    let Some(given) = given else {
+        return match default_port(&parts.protocol) {
+            Some(port) => Ok(port),
+            None => refuse(
+                "has no port, and its protocol has no usual one",
+                "add the port",
+            ),
+        };
+    };
+    match given.parse() {
+        Ok(port @ 1..) => Ok(port),
+        _ => refuse("has no valid port", "give one number from 1 to 65535"),
     }
 }

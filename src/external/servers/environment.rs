@@ -1,57 +1,54 @@
-//! The variables that a user's command gets: ours, and those of `--env-file` that we lack. So the real environment wins,
-//! as in Compose.
+//! The variables that a user's command gets: those of this process, and those that `--env-file` adds. As in Compose, the
+//! real environment wins over a file. This module also finds the secrets among them, so that no output shows one.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use super::address::Parts;
+use super::parts::Parts;
 use super::ways::Way;
 use super::{url, written};
 use crate::base::secrets::{Secrets, is_password_name, is_secret_name, is_secret_variable};
 use crate::external::programs::env_file;
 use crate::hosts::cluster::StartError;
 
+/// The value of a variable whose name has one of these endings is printed anyway.
+const PUBLIC_ENDINGS: [&str; 4] = ["USER", "NAME", "DATABASE", "DB"];
+
+/// Values by the names of their variables.
+type Values = BTreeMap<String, String>;
+
 #[derive(Clone, Default)]
 pub(crate) struct Environment {
-    pub(super) own: BTreeMap<String, String>,
+    /// The variables of this process.
+    pub(super) own: Values,
     /// What the files add.
-    pub(crate) added: BTreeMap<String, String>,
+    pub(crate) added: Values,
     files: Vec<PathBuf>,
     pub(crate) secrets: Secrets,
     /// Each variable of the files that uses a `$name` without a value, with that name. The name may be a part of a password.
     pub(crate) incomplete: Vec<(String, String)>,
-    /// The guard's values for variables of the files.
-    pub(in crate::external) fixed: BTreeMap<String, String>,
+    /// The values with which `external/guard.rs` overrides variables of the files.
+    pub(in crate::external) fixed: Values,
     /// The further variables that lead to the server which we replace.
     pub(in crate::external) second_ways: Vec<Way>,
-}
-
-/// Finds passwords in other places than a URL: `localhost:6379,password=…`, and Go's `user:…@tcp(localhost)/shop`.
-fn passwords_in(value: &str) -> impl Iterator<Item = &str> {
-    let settings = value
-        .split([',', ';', '&', '?', ' '])
-        .filter_map(|it| it.split_once('='));
-    let account = value
-        .rsplit_once("@tcp(")
-        .and_then(|it| it.0.split_once(':'));
-    let found = settings
-        .filter(|(key, _)| is_password_name(key) || key.eq_ignore_ascii_case("pwd"))
-        .chain(account);
-    found.map(|(_, password)| password.trim_matches(['\'', '"']))
 }
 
 impl Environment {
     /// A later file wins over an earlier one.
     pub(crate) fn read(files: &[PathBuf]) -> Result<Environment, StartError> {
-        let (own, mut added) = (env_file::shell_variables(), BTreeMap::new());
+        let own = env_file::shell_variables();
+        let mut added = Values::new();
         let mut incomplete = Vec::new();
+
         for file in files {
-            let unset = env_file::load_private(file, &own, &mut added).map_err(|why| {
-                let hint = "--env-file takes a file with lines such as NAME=VALUE; put a value with $ in single quotes";
-                StartError::invalid(format!("{why:#}"), hint)
+            let unset = env_file::load_private(file, &own, &mut added).map_err(|error| {
+                let hint = "--env-file takes a file with lines such as NAME=VALUE; \
+                            put a value with $ in single quotes";
+                StartError::invalid(format!("{error:#}"), hint)
             })?;
             incomplete.extend(unset);
         }
+
         Ok(Environment {
             files: files.to_vec(),
             incomplete,
@@ -59,66 +56,35 @@ impl Environment {
         })
     }
 
-    /// Returns what the files add once the variables of `--env` have these values. A URL that a file builds from
-    /// `${DB_PORT}` must lead to the proxy too.
-    pub(crate) fn added_with(&self, replaced: &[(String, String)]) -> BTreeMap<String, String> {
-        let (mut outer, mut added) = (self.own.clone(), self.added.clone());
-        outer.extend(self.fixed.clone().into_iter().chain(replaced.to_vec()));
-        // A pipe gives its text only once.
-        for file in self.files.iter().filter(|file| file.is_file()) {
-            let _ = env_file::load_private(file, &outer, &mut added);
-        }
-        added.retain(|name, _| !outer.contains_key(name));
-        added.extend(self.fixed.clone());
-        added
-    }
-
-    pub(super) fn new(
-        own: BTreeMap<String, String>,
-        mut added: BTreeMap<String, String>,
-    ) -> Environment {
-        let is_public = |name: &str| {
-            ["USER", "NAME", "DATABASE", "DB"]
-                .iter()
-                .any(|end| name.ends_with(end))
-        };
-        let all = own.iter().chain(&added);
-        let public =
-            Vec::from_iter(all.filter_map(|(name, value)| is_public(name).then_some(&**value)));
-        let mut secrets = Secrets::default();
-        let passwords = own.iter().filter(|(name, _)| is_secret_variable(name));
-        for (_, value) in passwords.chain(added.iter().filter(|(name, _)| is_secret_name(name))) {
-            secrets.add(value, &public);
-        }
-        for parts in added.values().filter_map(|value| Parts::read(value).ok()) {
-            parts.add_secrets(&mut secrets);
-        }
-        // `Parts` refuses many addresses, and reads none that stands among other text.
-        for url in own
-            .values()
-            .chain(added.values())
-            .flat_map(|it| written::urls(it))
-        {
-            let (user, password) = url.account.split_once(':').unwrap_or_default();
-            let public = [&public[..], &[user, &url.protocol, &url.database]].concat();
-            url::spellings(password)
-                .iter()
-                .for_each(|it| secrets.add(it, &public));
-        }
-        for password in own
-            .values()
-            .chain(added.values())
-            .flat_map(|it| passwords_in(it))
-        {
-            secrets.add(password, &public);
-        }
+    pub(super) fn new(own: Values, mut added: Values) -> Environment {
+        // A value of a file is secret even if the real environment overrides it.
+        let secrets = find_secrets(&own, &added);
         added.retain(|name, _| !own.contains_key(name));
+
         Environment {
             own,
             added,
             secrets,
             ..Environment::default()
         }
+    }
+
+    /// Returns what the files add once the variables of `--env` have these values. A URL that a file builds from
+    /// `${DB_PORT}` must lead to the proxy too.
+    pub(crate) fn added_with(&self, replaced: &[(String, String)]) -> Values {
+        let mut overriding = self.own.clone();
+        overriding.extend(self.fixed.clone());
+        overriding.extend(replaced.iter().cloned());
+
+        // A pipe gives its text only once. Its variables keep their first values, as do those of a file that fails now.
+        let mut added = self.added.clone();
+        for file in self.files.iter().filter(|file| file.is_file()) {
+            let _ = env_file::load_private(file, &overriding, &mut added);
+        }
+
+        added.retain(|name, _| !overriding.contains_key(name));
+        added.extend(self.fixed.clone());
+        added
     }
 
     pub(super) fn names(&self) -> impl Iterator<Item = &String> {
@@ -130,4 +96,66 @@ impl Environment {
         let value = self.own.get(name).or(self.added.get(name));
         value.filter(|value| !value.is_empty()).cloned()
     }
+
+    pub(super) fn trimmed(&self, name: &str) -> Option<String> {
+        self.get(name).map(|value| value.trim().to_owned())
+    }
+}
+
+fn find_secrets(own: &Values, added: &Values) -> Secrets {
+    let all = || own.iter().chain(added);
+    let public: Vec<&str> = all()
+        .filter(|(name, _)| is_public_name(name))
+        .map(|(_, value)| value.as_str())
+        .collect();
+    let mut secrets = Secrets::default();
+
+    // A shell has many unrelated variables, so its names need the stricter test.
+    let of_shell = own.iter().filter(|(name, _)| is_secret_variable(name));
+    let of_files = added.iter().filter(|(name, _)| is_secret_name(name));
+    for (_, value) in of_shell.chain(of_files) {
+        secrets.add(value, &public);
+    }
+
+    for parts in added.values().filter_map(|value| Parts::read(value).ok()) {
+        parts.add_secrets(&mut secrets);
+    }
+
+    // `Parts` refuses many addresses, and reads none that stands among other text.
+    for address in all().flat_map(|(_, value)| written::find_urls(value)) {
+        let (user, password) = address.userinfo.split_once(':').unwrap_or_default();
+        let public = [&public[..], &[user, &address.protocol, &address.database]].concat();
+        for spelling in url::spellings(password) {
+            secrets.add(&spelling, &public);
+        }
+    }
+
+    for password in all().flat_map(|(_, value)| passwords_outside_urls(value)) {
+        secrets.add(password.trim_matches(['\'', '"']), &public);
+    }
+    secrets
+}
+
+fn is_public_name(name: &str) -> bool {
+    PUBLIC_ENDINGS.iter().any(|ending| name.ends_with(ending))
+}
+
+/// Finds the passwords in `localhost:6379,password=…`, and in Go's `user:…@tcp(localhost)/shop`.
+fn passwords_outside_urls(text: &str) -> Vec<&str> {
+    let mut passwords = Vec::new();
+
+    for setting in text.split([',', ';', '&', '?', ' ']) {
+        if let Some((key, value)) = setting.split_once('=')
+            && (is_password_name(key) || key.eq_ignore_ascii_case("pwd"))
+        {
+            passwords.push(value);
+        }
+    }
+
+    if let Some((account, _)) = text.rsplit_once("@tcp(")
+        && let Some((_, password)) = account.split_once(':')
+    {
+        passwords.push(password);
+    }
+    passwords
 }

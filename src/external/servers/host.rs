@@ -1,15 +1,21 @@
-//! The node host whose nodes are a user's servers. All that it runs is one front for each.
+//! The node host whose nodes are a user's servers. All that it runs is one *front* for each: a port of the proxy that
+//! forwards to the server.
+//!
+//! We cannot kill or pause a server that is not ours. So the only fault of a node is an outage, which closes its front.
 
+use std::io;
 use std::sync::{Arc, Weak};
 
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::Servers;
+use super::server::Server;
 use crate::base::error_code::ErrorCode;
 use crate::base::event::Event;
 use crate::base::rng::Rng;
 use crate::base::task::{self, BoxFuture, boxed, join_few};
+use crate::base::text::join;
 use crate::base::types::NodeId;
 use crate::external::processes::layout::{claim_port, loopback};
 use crate::external::proxy::{Front, Proxy, Senders};
@@ -39,23 +45,22 @@ struct ServerHost {
     store: StoreInfo,
     fronts: Vec<Front>,
     stopping: CancellationToken,
-    /// The tasks that tell of a refusal. One may become known only as the cluster stops.
+    /// The tasks of [`watch_for_refusal`]. A refusal may become known only as the cluster stops.
     notices: TaskTracker,
 }
 
 impl Servers {
     pub(crate) fn store(&self) -> StoreInfo {
-        let names = (1..).map(NodeId::nth).zip(self.names());
-        let names: Vec<String> = names
-            .map(|(id, name)| format!("{id} stands for {name}"))
-            .collect();
+        let engine = if self.len() == 1 {
+            "your server"
+        } else {
+            "your servers"
+        };
+        let nodes = (1..).map(NodeId::nth).zip(self.names());
+        let legend = nodes.map(|(id, name)| format!("{id} stands for {name}"));
+
         StoreInfo {
-            engine: if self.len() == 1 {
-                "your server"
-            } else {
-                "your servers"
-            }
-            .to_owned(),
+            engine: engine.to_owned(),
             capabilities: Capabilities {
                 client: None,
                 servers: true,
@@ -64,7 +69,7 @@ impl Servers {
                 ..Capabilities::default()
             },
             promise: Promise {
-                text: names.join("; "),
+                text: join(legend, "; "),
                 ..Promise::default()
             },
             timers: TIMERS,
@@ -78,12 +83,17 @@ impl Servers {
         options: &ClusterOptions,
         notify: fn(String),
     ) -> Result<Arc<dyn NodeHost>, StartError> {
-        let (net, stopping) = (Network::default(), CancellationToken::new());
+        let net = Network::default();
         net.hide(self.secrets.clone());
+        let proxy = Proxy::new(net.clone());
+        let stopping = CancellationToken::new();
         let notices = TaskTracker::new();
-        let (proxy, mut nodes, mut fronts) = (Proxy::new(net.clone()), Vec::new(), Vec::new());
+
+        let mut nodes = Vec::new();
+        let mut fronts = Vec::new();
         for (position, server) in self.all.iter().enumerate() {
-            let (id, backend) = (NodeId::nth(position + 1), server.backend().await?);
+            let id = NodeId::nth(position + 1);
+            let backend = server.backend().await?;
             let port = match options.port {
                 // During an outage, an outgoing connection must not take the port.
                 0 => claim_port()?.1,
@@ -91,35 +101,24 @@ impl Servers {
                     reserve_port(loopback(first.saturating_add(position as u16)), id.as_str())?
                 }
             };
-            let postgres = server.postgres();
-            if let Postgres::Declining(declining) = postgres.clone() {
-                let sentence = format!(
-                    "{} or its client refused a connection without encryption, so later ones pass unread; to begin with that, add sslmode=require to the URL",
-                    server.name()
-                );
-                let stopping = stopping.clone();
-                task::spawn(notices.track_future(async move {
-                    if declining.is_refused_before(&stopping).await {
-                        notify(sentence);
-                    }
-                }));
-            }
-            let cannot_listen = |error| {
-                StartError::failed(
-                    ErrorCode::CannotListen,
-                    format!("cannot listen for {id}: {error}"),
-                    "choose another --port",
-                )
-            };
-            let front = proxy
-                .front(Senders::Clients, &id, port, backend, postgres)
-                .map_err(cannot_listen)?;
-            front.open().await.map_err(cannot_listen)?;
+
+            let postgres = server.begin_postgres();
+            watch_for_refusal(server, &postgres, &notices, stopping.clone(), notify);
+
+            let front = proxy.front(Senders::Clients, &id, port, backend, postgres);
+            let front = front.map_err(|error| cannot_listen(&id, &error))?;
+            front
+                .open()
+                .await
+                .map_err(|error| cannot_listen(&id, &error))?;
+
             let url = server.address.public("127.0.0.1", front.address().port());
             nodes.push(NodeAddress { id, url });
             fronts.push(front);
         }
-        let (mut seeds, store) = (Rng::new(random_seed()?), self.store());
+
+        let mut seeds = Rng::new(random_seed()?);
+        let store = self.store();
         let mut info = ClusterInfo {
             storage: "your own server".to_owned(),
             election_timeout_ms: TIMERS.failover_ms,
@@ -127,6 +126,7 @@ impl Servers {
             ..boot::info(options, seeds.draw())
         };
         info.mode.promise.clone_from(&store.promise.text);
+
         let host = Arc::new_cyclic(|host: &Weak<ServerHost>| ServerHost {
             core: ClusterCore::on_network(
                 net,
@@ -141,6 +141,7 @@ impl Servers {
             stopping,
             notices,
         });
+
         for NodeAddress { id, url } in host.info.nodes.iter().cloned() {
             host.core.report(Some(id), Event::Listening { url });
         }
@@ -148,10 +149,40 @@ impl Servers {
     }
 }
 
+/// Tells the user if the server or its client refuses a connection without encryption before the cluster stops.
+fn watch_for_refusal(
+    server: &Server,
+    postgres: &Postgres,
+    notices: &TaskTracker,
+    stopping: CancellationToken,
+    notify: fn(String),
+) {
+    let Postgres::Declining(declining) = postgres.clone() else {
+        return;
+    };
+
+    let notice = format!(
+        "{} or its client refused a connection without encryption, \
+         so later ones pass unread; to begin with that, add sslmode=require to the URL",
+        server.name()
+    );
+    task::spawn(notices.track_future(async move {
+        if declining.is_refused_before(&stopping).await {
+            notify(notice);
+        }
+    }));
+}
+
+fn cannot_listen(id: &NodeId, error: &io::Error) -> StartError {
+    let message = format!("cannot listen for {id}: {error}");
+    StartError::failed(ErrorCode::CannotListen, message, "choose another --port")
+}
+
 impl ServerHost {
     fn front(&self, id: &NodeId) -> Result<&Front, EngineError> {
         let position = self.info.nodes.iter().position(|node| node.id == *id);
-        Ok(&self.fronts[position.ok_or_else(|| EngineError::UnknownNode(id.to_string()))?])
+        let position = position.ok_or_else(|| EngineError::UnknownNode(id.to_string()))?;
+        Ok(&self.fronts[position])
     }
 }
 

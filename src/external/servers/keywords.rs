@@ -1,194 +1,317 @@
-//! Takes apart a connection string of keys and values.
+//! Parses a connection string of keys and values.
 //!
 //! libpq separates them by spaces: `host=localhost password='a b'`. Npgsql and PHP separate them by semicolons:
-//! `Host=localhost;Password="a;b"`. The text is read in both ways, and the reading with a valid host counts. If the other
-//! one finds a further host or port, the text is refused, since we do not know the client.
+//! `Host=localhost;Password="a;b"`. We do not know the client, so the text is parsed in both ways, and the reading with
+//! a valid host counts. If the other one finds a further host or port, [`read`] refuses the text.
 
 use std::ops::Range;
 
-use super::address::{self, FORM, ONE_WAY, Parts, Piece, Refusal, UNKNOWN, plain, refuse};
+use super::parts::{HINT_FORM, HINT_ONE_HOST, Parts, Piece, Refusal, normalize_key, refuse};
+use super::protocols::{self, UNKNOWN};
 use crate::base::secrets::is_secret_name;
 
 pub(super) const HOST_KEYS: [&str; 4] = ["host", "server", "datasource", "address"];
 pub(super) const USER_KEYS: [&str; 4] = ["user", "username", "userid", "uid"];
 pub(super) const DATABASE_KEYS: [&str; 3] = ["dbname", "database", "initialcatalog"];
 
-struct Entry {
-    key: String,
-    value: String,
-    /// The value as written, with its quotes.
-    place: Range<usize>,
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Separator {
+    Space,
+    Semicolon,
 }
 
-impl Entry {
+impl Separator {
+    pub(super) fn as_str(self) -> &'static str {
+        match self {
+            Separator::Space => " ",
+            Separator::Semicolon => ";",
+        }
+    }
+}
+
+/// One `key=value`.
+struct Entry<'a> {
+    /// Normalized: `userid` for `User ID`.
+    key: String,
+    written_key: &'a str,
+    /// Without quotes and escapes.
+    value: String,
+    /// Where the value is written in the text, with its quotes.
+    span: Range<usize>,
+}
+
+impl Entry<'_> {
     fn is_host(&self) -> bool {
         HOST_KEYS.contains(&&*self.key)
     }
 
-    fn is_address(&self) -> bool {
+    /// With the wrong separator, the host swallows the next entry, as in `localhost port=7`.
+    fn is_valid_host(&self) -> bool {
+        self.is_host() && !self.value.contains([' ', '\t', '\n', '='])
+    }
+
+    fn selects_server(&self) -> bool {
         self.is_host() || ["port", "hostaddr", "service"].contains(&&*self.key)
     }
 }
 
-/// A key and its value.
-type Setting = (String, String);
-
-/// Removes a value from the start of a text.
-type TakeValue = fn(&mut &str) -> Option<String>;
-
-/// Returns where the keys begin, whether semicolons separate them, and the reading that counts before the other one.
-fn readings(text: &str) -> (usize, bool, [Option<Vec<Entry>>; 2]) {
-    // PHP begins with the driver: `pgsql:host=…`.
-    let first_key = text.split('=').next().unwrap_or_default();
-    let start = first_key.find(':').map_or(0, |colon| colon + 1);
-    let spaced = entries(text, start, take_spaced).filter(|all| !all.is_empty());
-    let by_semicolons = entries(text, start, take_until_semicolon);
-    let is_valid = |host: &Entry| host.is_host() && !host.value.contains([' ', '\t', '\n', '=']);
-    let has_semicolons = (text.contains(';') || start > 0 || text.starts_with(char::is_uppercase))
-        && (spaced.is_none() || by_semicolons.iter().flatten().any(is_valid));
-    match has_semicolons {
-        true => (start, true, [by_semicolons, spaced]),
-        false => (start, false, [spaced, by_semicolons]),
-    }
+pub(super) struct ConnectionString<'a> {
+    text: &'a str,
+    /// PHP begins with the driver, such as `pgsql:`. Otherwise this is empty.
+    pub(super) prefix: &'a str,
+    pub(super) separator: Separator,
+    entries: Vec<Entry<'a>>,
+    /// What a client with the other separator would read.
+    other_reading: Vec<Entry<'a>>,
 }
 
-/// Returns the text before the keys, the keys and values as they are written, and whether semicolons separate them.
-pub(super) fn as_written(text: &str) -> Option<(&str, Vec<Setting>, bool)> {
-    let (start, has_semicolons, [chosen, _]) = readings(text);
-    let mut end = start;
-    let written = chosen?.into_iter().map(|Entry { place, .. }| {
-        let key =
-            text[end..place.start].trim_matches(|c: char| c.is_whitespace() || ";=".contains(c));
-        end = place.end;
-        (key.to_owned(), text[place].to_owned())
-    });
-    Some((&text[..start], written.collect(), has_semicolons))
-}
-
+/// Parses `text`, and refuses it unless all clients find the same one server in it.
 pub(super) fn read(text: &str) -> Result<Parts, Refusal> {
-    let (start, has_semicolons, [chosen, other]) = readings(text);
-    let Some(chosen) = chosen else {
-        return refuse("is no URL and no list of keys and values", FORM);
+    let Some(string) = ConnectionString::parse(text) else {
+        return refuse("is no URL and no list of keys and values", HINT_FORM);
     };
-    let is_known = |entry: &Entry| chosen.iter().any(|it| it.place.start == entry.place.start);
-    if other
-        .iter()
-        .flatten()
-        .any(|it| it.is_address() && !is_known(it))
-    {
+
+    if string.is_ambiguous() {
         let hint =
             "separate all keys by spaces, or all by semicolons, and put the password in quotes";
         return refuse("has another host or port for some clients", hint);
     }
-    if chosen.iter().filter(|it| it.is_host()).count() > 1 {
-        return refuse("names several hosts", ONE_WAY);
+
+    let hosts = string.entries.iter().filter(|entry| entry.is_host());
+    if hosts.count() > 1 {
+        return refuse("names several hosts", HINT_ONE_HOST);
     }
-    Ok(parts(
-        text,
-        &text[..start.saturating_sub(1)],
-        &chosen,
-        has_semicolons,
-    ))
+    Ok(string.to_parts())
 }
 
-fn parts(text: &str, driver: &str, entries: &[Entry], has_semicolons: bool) -> Parts {
-    let find = |keys: &[&str]| entries.iter().find(|it| keys.contains(&&*it.key));
-    let value = |keys: &[&str]| find(keys).map(|it| it.value.clone()).unwrap_or_default();
-    let (host, port) = (find(&HOST_KEYS), find(&["port"]));
-    let is_ours = |entry: &Entry| {
-        [host, port]
-            .iter()
-            .flatten()
-            .any(|it| it.place == entry.place)
-    };
-    // `Server=` is also a key of MySQL and SQL Server.
-    let is_postgres = !has_semicolons || find(&["host", "username"]).is_some();
-    let protocol = match &*driver.to_ascii_lowercase() {
-        "" if is_postgres => "postgres".to_owned(),
-        driver => address::protocol(driver).to_owned(),
-    };
-    let (mut pieces, mut end) = (Vec::new(), 0);
-    for entry in entries.iter().filter(|it| is_ours(it)) {
-        pieces.push(Piece::Text(text[end..entry.place.start].to_owned()));
-        pieces.push(if entry.is_host() {
-            Piece::Host
+impl<'a> ConnectionString<'a> {
+    /// Returns `None` if `text` is no list of keys and values.
+    pub(super) fn parse(text: &'a str) -> Option<ConnectionString<'a>> {
+        let first_key = text.split('=').next().unwrap_or_default();
+        let start = first_key.find(':').map_or(0, |colon| colon + 1);
+        let prefix = &text[..start];
+
+        let by_spaces =
+            parse_entries(text, start, Separator::Space).filter(|entries| !entries.is_empty());
+        let by_semicolons = parse_entries(text, start, Separator::Semicolon);
+
+        // libpq knows neither a driver nor a key such as `Host`. But a semicolon may be a part of its password.
+        let suggests_semicolons =
+            text.contains(';') || !prefix.is_empty() || text.starts_with(char::is_uppercase);
+        let semicolons_fit =
+            by_spaces.is_none() || by_semicolons.iter().flatten().any(Entry::is_valid_host);
+
+        let (separator, entries, other_reading) = if suggests_semicolons && semicolons_fit {
+            (Separator::Semicolon, by_semicolons, by_spaces)
         } else {
-            Piece::Port
-        });
-        if port.is_none() {
-            let key = if has_semicolons { ";port=" } else { " port=" };
-            pieces.extend([Piece::Text(key.to_owned()), Piece::Port]);
-        }
-        end = entry.place.end;
+            (Separator::Space, by_spaces, by_semicolons)
+        };
+        Some(ConnectionString {
+            text,
+            prefix,
+            separator,
+            entries: entries?,
+            other_reading: other_reading.unwrap_or_default(),
+        })
     }
-    pieces.push(Piece::Text(text[end..].to_owned()));
-    let others = entries.iter().filter(|it| !is_ours(it));
-    let secrets = others.clone().filter(|it| is_secret_name(&it.key));
-    let written = secrets.map(|it| text[it.place.clone()].trim_matches(['\'', '"']).to_owned());
-    Parts {
-        may_be_libpq: protocol == "postgres" || protocol == UNKNOWN,
-        protocol,
-        host: value(&HOST_KEYS),
-        port: port.map(|it| it.value.clone()).filter(|it| !it.is_empty()),
-        user: value(&USER_KEYS),
-        database: value(&DATABASE_KEYS),
-        secrets: written.collect(),
-        settings: Vec::from_iter(others.map(|it| (it.key.clone(), it.value.clone()))),
-        pieces,
+
+    /// Returns the keys and values in the user's spelling, with their quotes.
+    pub(super) fn written_settings(&self) -> Vec<(String, String)> {
+        let setting = |entry: &Entry| {
+            (
+                entry.written_key.to_owned(),
+                self.written_value(entry).to_owned(),
+            )
+        };
+        self.entries.iter().map(setting).collect()
+    }
+
+    fn written_value(&self, entry: &Entry) -> &'a str {
+        &self.text[entry.span.clone()]
+    }
+
+    /// Whether the other separator reveals a further host or port, as in `host=a;password=b host=c`.
+    fn is_ambiguous(&self) -> bool {
+        let starts: Vec<usize> = self.entries.iter().map(|entry| entry.span.start).collect();
+
+        self.other_reading
+            .iter()
+            .any(|other| other.selects_server() && !starts.contains(&other.span.start))
+    }
+
+    /// Returns the first entry with one of `keys`.
+    fn find(&self, keys: &[&str]) -> Option<&Entry<'a>> {
+        self.entries
+            .iter()
+            .find(|entry| keys.contains(&&*entry.key))
+    }
+
+    fn value(&self, keys: &[&str]) -> Option<String> {
+        self.find(keys).map(|entry| entry.value.clone())
+    }
+
+    /// Whether `entry` is the host or the port that the proxy replaces.
+    fn is_replaced(&self, entry: &Entry) -> bool {
+        let replaced = [self.find(&HOST_KEYS), self.find(&["port"])];
+        replaced.iter().flatten().any(|own| own.span == entry.span)
+    }
+
+    fn protocol(&self) -> String {
+        let driver = self.prefix.trim_end_matches(':').to_ascii_lowercase();
+        // Npgsql writes `Host` and `Username`. `Server` is also a key of MySQL and SQL Server.
+        let is_postgres =
+            self.separator == Separator::Space || self.find(&["host", "username"]).is_some();
+
+        if driver.is_empty() && is_postgres {
+            return "postgres".to_owned();
+        }
+        protocols::canonical(&driver).to_owned()
+    }
+
+    /// Returns the text with placeholders for the host and the port. Adds a port after the host if there is none.
+    fn template(&self) -> Vec<Piece> {
+        let mut pieces = Vec::new();
+        let mut copied = 0;
+
+        for entry in self.entries.iter().filter(|entry| self.is_replaced(entry)) {
+            pieces.push(Piece::text(&self.text[copied..entry.span.start]));
+            pieces.push(if entry.is_host() {
+                Piece::Host
+            } else {
+                Piece::Port
+            });
+            copied = entry.span.end;
+
+            if self.find(&["port"]).is_none() {
+                let key = format!("{}port=", self.separator.as_str());
+                pieces.extend([Piece::Text(key), Piece::Port]);
+            }
+        }
+
+        pieces.push(Piece::text(&self.text[copied..]));
+        pieces
+    }
+
+    fn to_parts(&self) -> Parts {
+        let mut settings = Vec::new();
+        let mut secrets = Vec::new();
+        for entry in self.entries.iter().filter(|entry| !self.is_replaced(entry)) {
+            settings.push((entry.key.clone(), entry.value.clone()));
+
+            // A client may also print a secret with its escapes.
+            if is_secret_name(&entry.key) {
+                let escaped = self.written_value(entry).trim_matches(['\'', '"']);
+                secrets.push(escaped.to_owned());
+            }
+        }
+
+        let protocol = self.protocol();
+        Parts {
+            may_be_libpq: protocol == "postgres" || protocol == UNKNOWN,
+            protocol,
+            host: self.value(&HOST_KEYS).unwrap_or_default(),
+            port: self.value(&["port"]).filter(|port| !port.is_empty()),
+            user: self.value(&USER_KEYS).unwrap_or_default(),
+            database: self.value(&DATABASE_KEYS).unwrap_or_default(),
+            settings,
+            secrets,
+            pieces: self.template(),
+        }
     }
 }
 
-/// Returns `None` if `text` does not have this form from `start` on.
-fn entries(text: &str, start: usize, take_value: TakeValue) -> Option<Vec<Entry>> {
-    let (mut all, mut rest) = (Vec::new(), &text[start..]);
+/// Parses `text` from `start` on. Returns `None` if it does not have the syntax of `separator`.
+fn parse_entries(text: &str, start: usize, separator: Separator) -> Option<Vec<Entry<'_>>> {
+    let mut entries = Vec::new();
+    let mut rest = &text[start..];
+
     loop {
         rest = rest.trim_start_matches(|c: char| c.is_whitespace() || c == ';');
         if rest.is_empty() {
-            return Some(all);
+            return Some(entries);
         }
-        let (key, after) = rest.split_once('=')?;
-        let key = plain(key.trim());
+
+        let (written_key, after_key) = rest.split_once('=')?;
+        let written_key = written_key.trim();
+        let key = normalize_key(written_key);
         if key.is_empty() || !key.chars().all(|c| c.is_ascii_alphanumeric()) {
             return None;
         }
-        rest = after.trim_start();
-        let begin = text.len() - rest.len();
-        let value = take_value(&mut rest)?;
-        let place = begin..text.len() - rest.len();
-        all.push(Entry { key, value, place });
+
+        let from_value = after_key.trim_start();
+        let (value, after_value) = match separator {
+            Separator::Space => split_spaced_value(from_value)?,
+            Separator::Semicolon => split_semicolon_value(from_value)?,
+        };
+        entries.push(Entry {
+            key,
+            written_key,
+            value,
+            span: text.len() - from_value.len()..text.len() - after_value.len(),
+        });
+        rest = after_value;
     }
 }
 
-fn take_spaced(rest: &mut &str) -> Option<String> {
-    let is_quoted = rest.starts_with('\'');
-    let (mut value, mut chars) = (String::new(), rest[usize::from(is_quoted)..].chars());
+/// Returns the value at the start of `text` in libpq's syntax, and the rest: `word`, `'a b'` or `'it\'s'`.
+fn split_spaced_value(text: &str) -> Option<(String, &str)> {
+    let is_quoted = text.starts_with('\'');
+    let mut chars = text.strip_prefix('\'').unwrap_or(text).chars();
+    let mut value = String::new();
+
     loop {
-        *rest = chars.as_str();
+        let rest = chars.as_str();
         match chars.next() {
             Some('\\') => value.extend(chars.next()),
-            Some('\'') if is_quoted => {
-                *rest = chars.as_str();
-                return Some(value);
-            }
+            Some('\'') if is_quoted => return Some((value, chars.as_str())),
             Some(c) if is_quoted || !c.is_ascii_whitespace() => value.push(c),
-            _ => return (!is_quoted).then_some(value),
+            None if is_quoted => return None,
+            _ => return Some((value, rest)),
         }
     }
 }
 
-fn take_until_semicolon(rest: &mut &str) -> Option<String> {
-    let Some(quote) = rest.chars().next().filter(|c| "'\"".contains(*c)) else {
-        let value = rest.split(';').next()?.trim_end();
-        *rest = &rest[value.len()..];
-        return Some(value.to_owned());
+/// Returns the value at the start of `text` in Npgsql's syntax, and the rest: `a b`, `"a;b"` or `'it''s'`.
+fn split_semicolon_value(text: &str) -> Option<(String, &str)> {
+    let Some(quote @ ('\'' | '"')) = text.chars().next() else {
+        let value = text.split(';').next()?.trim_end();
+        return Some((value.to_owned(), &text[value.len()..]));
     };
-    // Two quotes in a row stand for one.
-    let mut pieces = Vec::new();
+
+    // Two quotes in a row stand for one, so `'it''s'` is read as `'it'` and `'s'`.
+    let mut segments = Vec::new();
+    let mut rest = text;
     while let Some(inside) = rest.strip_prefix(quote) {
-        let (piece, after) = inside.split_once(quote)?;
-        pieces.push(piece);
-        *rest = after;
+        let (segment, after) = inside.split_once(quote)?;
+        segments.push(segment);
+        rest = after;
     }
-    let is_last = rest.trim_start().chars().next().is_none_or(|c| c == ';');
-    is_last.then(|| pieces.join(&quote.to_string()))
+
+    match rest.trim_start().chars().next() {
+        None | Some(';') => Some((segments.join(&quote.to_string()), rest)),
+        Some(_) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::text::join;
+
+    #[test]
+    fn separator_is_the_one_that_gives_a_valid_host() {
+        for (text, expected) in [
+            (r"host=h password='it\'s a'", Some("h|it's a")),
+            ("host=h password=a;b", Some("h|a;b")),
+            ("Host=h;Password='it''s;a'", Some("h|it's;a")),
+            ("Host=h; Password=a b ;", Some("h|a b")),
+            ("pgsql:host=h;dbname=d", Some("h|d")),
+            ("host=h password='open", None),
+            ("no key", None),
+        ] {
+            let values = ConnectionString::parse(text)
+                .map(|string| join(string.entries.iter().map(|entry| &entry.value), "|"));
+            assert_eq!(values.as_deref(), expected, "{text}");
+        }
+    }
 }

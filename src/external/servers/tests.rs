@@ -1,9 +1,10 @@
 //! Reads addresses and variables. Nothing here opens a connection.
 
 use super::*;
+use crate::base::text::join;
 use crate::base::types::NodeId;
 
-fn parse(text: &str) -> Result<Address, address::Refusal> {
+fn parse(text: &str) -> Result<Address, parts::Refusal> {
     Address::parse(text, &|_| None)
 }
 
@@ -26,12 +27,10 @@ fn servers(names: &str, own: &str, file: &str) -> Result<Servers, StartError> {
 }
 
 fn joined(variables: Vec<(String, String)>) -> String {
-    Vec::from_iter(
-        variables
-            .iter()
-            .map(|(name, value)| format!("{name}={value}")),
-    )
-    .join(" ")
+    let assignments = variables
+        .iter()
+        .map(|(name, value)| format!("{name}={value}"));
+    join(assignments, " ")
 }
 
 /// Each line has the user's text, what the command gets for the port 9, and the name of the server.
@@ -88,6 +87,7 @@ fn name_that_only_looks_local_is_not_loopback() {
     }
 }
 
+/// Each line has the user's text, and a part of the refusal.
 const REFUSED: &str = r"
 postgres://u:secret@localhost:1,localhost:2/d | several hosts
 mongodb+srv://u:secret@localhost/d | several hosts
@@ -133,10 +133,10 @@ Server=localhost;Password=secret | no port";
 fn refusal_names_the_cause_and_never_the_password() {
     for line in REFUSED.trim().lines().chain([" | no URL"]) {
         let (text, cause) = line.split_once(" | ").unwrap();
-        let address::Refusal(what, _) = parse(text).err().expect(text);
+        let problem = parse(text).err().expect(text).problem;
         assert!(
-            what.contains(cause) && !what.contains("secret"),
-            "{text}: {what}"
+            problem.contains(cause) && !problem.contains("secret"),
+            "{text}: {problem}"
         );
     }
 }
@@ -167,13 +167,6 @@ fn hosts_and_ports_make_pairs_in_any_order() {
     let expected =
         "DB_HOST=127.0.0.1 DB_PORT=91 PGHOST=localhost PGPORT=92 U=redis://localhost:93 ";
     assert!(variables.starts_with(expected), "{variables}");
-    for (names, count) in [
-        ("MYSQL_HOST MYSQL_TCP_PORT", 1),
-        ("A_HOST_1 A_PORT_2 A_PORT_1 A_HOST_2", 2),
-        ("API_HOST REPORT", 2),
-    ] {
-        assert_eq!(Names::group(&words(names)).len(), count, "{names}");
-    }
 }
 
 #[test]

@@ -42,7 +42,7 @@ impl Limits {
         }
         let ways = launch
             .servers()
-            .map(|it| it.unchanged_ways(&launch.variables, &launch.environment));
+            .map(|it| it.bypassing_variables(&launch.variables, &launch.environment));
         limits.notes.extend(ways.into_iter().flatten().map(|name| {
             format!("{name} leads to the same server without the proxy; if the command uses it, add --env {name}")
         }));

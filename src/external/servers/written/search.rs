@@ -1,0 +1,258 @@
+//! Finds the addresses in the value of a variable.
+//!
+//! The value may be one address, a list, or other text with addresses in it, such as JSON. [`find`] tries the forms
+//! from the most specific to the least, because a URL also contains a bare `HOST:PORT`.
+
+use super::{Endpoint, Form, SQL_SERVER, Written};
+use crate::external::servers::keywords::{ConnectionString, DATABASE_KEYS, HOST_KEYS};
+use crate::external::servers::parts::is_ip_address;
+use crate::external::servers::protocols::{self, UNKNOWN, family, is_scheme_char};
+
+/// A lower number after a colon is a time of day or a version, as in `postgres:15`.
+const MIN_BARE_PORT: u16 = 1024;
+
+/// Returns the addresses in `text`, from left to right.
+pub(in crate::external::servers) fn find(text: &str) -> Vec<Written> {
+    if let Some(address) = parse_keywords(text) {
+        return vec![address];
+    }
+
+    let urls = find_urls(text);
+    if !urls.is_empty() {
+        return urls;
+    }
+
+    match find_go_address(text) {
+        Some(address) => vec![address],
+        None => find_bare_addresses(text),
+    }
+}
+
+/// Parses a connection string, such as `host=localhost dbname=shop`.
+fn parse_keywords(text: &str) -> Option<Written> {
+    let string = ConnectionString::parse(text)?;
+    let mut address = Written {
+        span: 0..text.len(),
+        form: Form::Keywords(string.separator),
+        scheme: string.prefix.to_owned(),
+        protocol: family(string.prefix.trim_end_matches(':')).to_owned(),
+        endpoints: vec![Endpoint::default()],
+        settings: string.written_settings(),
+        ..Written::default()
+    };
+
+    // `Data Source` alone may be a file of SQLite.
+    let names_host = address.has_setting(&["host", "hostaddr", "server"]);
+    if !names_host && !address.has_setting(&DATABASE_KEYS) {
+        return None;
+    }
+
+    if is_for_sql_server(&address) {
+        address.protocol = SQL_SERVER.to_owned();
+    }
+    apply_settings(&mut address);
+    Some(address)
+}
+
+/// Recognizes SQL Server by its own keys, by its ODBC driver, or by a host such as `tcp:localhost,1433`.
+fn is_for_sql_server(address: &Written) -> bool {
+    let driver = address.setting(&["driver"]).unwrap_or_default();
+    let host = address.setting(&HOST_KEYS).unwrap_or_default();
+    let has_port_after_comma = host
+        .split_once(',')
+        .is_some_and(|(_, port)| port.trim().parse::<u16>().is_ok());
+
+    address.has_setting(&["initialcatalog", "encrypt"])
+        || driver.contains("SQL Server")
+        || host.starts_with("tcp:")
+        || has_port_after_comma
+}
+
+pub(in crate::external::servers) fn find_urls(text: &str) -> Vec<Written> {
+    let starts: Vec<usize> = text
+        .match_indices("://")
+        .map(|(colon, _)| text[..colon].trim_end_matches(is_scheme_char).len())
+        .collect();
+
+    let mut urls = Vec::new();
+    for (index, &start) in starts.iter().enumerate() {
+        let end = starts.get(index + 1).copied().unwrap_or(text.len());
+
+        // A URL that is the whole value may have spaces and quotes in its password.
+        let is_whole_value = start == 0 && end == text.len();
+        let url = if is_whole_value {
+            text
+        } else {
+            without_following_text(&text[start..end])
+        };
+
+        if let Some(address) = parse_url(url) {
+            let span = start..start + url.len();
+            urls.push(Written { span, ..address });
+        }
+    }
+    urls
+}
+
+/// Returns the URL at the start of `text`, without the punctuation of a list or of JSON.
+fn without_following_text(text: &str) -> &str {
+    let url = text
+        .split([' ', '\n', '"', '\''])
+        .next()
+        .unwrap_or_default();
+    url.trim_end_matches([',', ';', ')'])
+}
+
+pub(in crate::external::servers) fn parse_url(url: &str) -> Option<Written> {
+    let (scheme, rest) = url.split_once("://")?;
+    let lower_scheme = scheme.to_ascii_lowercase();
+    let protocol = protocol_of_scheme(&lower_scheme);
+
+    let (userinfo, rest) = split_userinfo(rest, protocol);
+    let (hosts, tail) = split_hosts(rest);
+    let (path, query) = tail.split_once(['?', ';']).unwrap_or((tail, ""));
+    let settings = query
+        .split(['&', ';'])
+        .filter_map(|parameter| parameter.split_once('='))
+        .map(|(key, value)| (key.to_owned(), value.to_owned()));
+
+    let is_socket =
+        lower_scheme.contains("unix") || lower_scheme.contains("socket") || path.ends_with(".sock");
+    let mut address = Written {
+        span: 0..url.len(),
+        form: if is_socket { Form::Socket } else { Form::Url },
+        scheme: scheme.to_owned(),
+        protocol: protocol.to_owned(),
+        userinfo: userinfo.to_owned(),
+        endpoints: parse_endpoints(hosts).unwrap_or_default(),
+        database: path.strip_prefix('/').unwrap_or(path).to_owned(),
+        settings: settings.collect(),
+    };
+    apply_settings(&mut address);
+    Some(address)
+}
+
+/// Returns the first known protocol in a scheme such as `jdbc:postgresql` or `mysql+pymysql`, or else its last part.
+fn protocol_of_scheme(scheme: &str) -> &str {
+    let mut parts = scheme.split([':', '+']).map(family);
+    let known = parts.clone().find(|part| protocols::is_known(part));
+
+    known.or(parts.next_back()).unwrap_or(UNKNOWN)
+}
+
+/// Splits a URL without its scheme at the `@` before the hosts. The userinfo is empty if there is none.
+fn split_userinfo<'a>(text: &'a str, protocol: &str) -> (&'a str, &'a str) {
+    let split = |at: Option<usize>| match at {
+        Some(at) => (&text[..at], &text[at + 1..]),
+        None => ("", text),
+    };
+
+    // A parameter may contain an `@`, as in `localhost/shop?user=me@corp`. So may a path of HTTP.
+    let begins_tail = |c: char| c == '?' || c == ';' || (c == '/' && protocol == "http");
+    let before_tail = text.split(begins_tail).next().unwrap_or_default();
+    let (userinfo, rest) = split(before_tail.rfind('@'));
+
+    let (hosts, _) = split_hosts(rest);
+    if parse_endpoints(hosts).is_some() {
+        return (userinfo, rest);
+    }
+
+    // That port is no number, so it is the start of a password that was not encoded, as in `app:pass?word@localhost`.
+    split(text.rfind('@'))
+}
+
+/// Returns the hosts at the start of `text`, and the path and the parameters after them.
+fn split_hosts(text: &str) -> (&str, &str) {
+    text.split_at(text.find(['/', '?', ';', '#']).unwrap_or(text.len()))
+}
+
+/// Parses a list such as `a:1,b,[::1]:2`. Returns `None` if a port is no number.
+fn parse_endpoints(list: &str) -> Option<Vec<Endpoint>> {
+    list.split(',').map(parse_endpoint).collect()
+}
+
+fn parse_endpoint(text: &str) -> Option<Endpoint> {
+    // The last colon of `[::1]` or `::1` begins no port.
+    let is_only_host = text.ends_with(']') || is_ip_address(text);
+    let (host, port) = match text.rsplit_once(':') {
+        Some((host, port)) if !is_only_host => (host, Some(port.parse().ok()?)),
+        _ => (text, None),
+    };
+
+    let host = host.to_owned();
+    Some(Endpoint { host, port })
+}
+
+/// Lets settings such as `host=` override the rest of the address, as the clients of databases do.
+fn apply_settings(address: &mut Written) {
+    if address.protocol == "http" {
+        return;
+    }
+
+    let hosts = address
+        .setting(&["hostaddr"])
+        .or(address.setting(&HOST_KEYS));
+    if let Some(endpoints) = hosts.and_then(parse_endpoints) {
+        address.endpoints = endpoints;
+    }
+
+    if let Some(Ok(port)) = address.setting(&["port"]).map(str::parse::<u16>) {
+        for endpoint in &mut address.endpoints {
+            endpoint.port = Some(port);
+        }
+    }
+
+    if let Some(database) = address.setting(&DATABASE_KEYS) {
+        address.database = database.to_owned();
+    }
+}
+
+/// Finds the `tcp(localhost:3306)` in `app:secret@tcp(localhost:3306)/shop`.
+fn find_go_address(text: &str) -> Option<Written> {
+    let at = text.rfind("@tcp(").or(text.rfind("@unix("))?;
+    let start = at + 1;
+    let closing = start + text[start..].find(')')?;
+    let (_, hosts) = text[start..closing].split_once('(')?;
+
+    Some(Written {
+        span: start..closing + 1,
+        form: Form::Go,
+        protocol: "mysql".to_owned(),
+        endpoints: parse_endpoints(hosts)?,
+        ..Written::default()
+    })
+}
+
+/// Finds each `HOST:PORT` that does not overlap the one before it.
+fn find_bare_addresses(text: &str) -> Vec<Written> {
+    let mut found: Vec<Written> = text
+        .match_indices(':')
+        .filter_map(|(colon, _)| bare_address_around(text, colon))
+        .collect();
+
+    found.dedup_by(|next, previous| next.span.start < previous.span.end);
+    found
+}
+
+fn bare_address_around(text: &str, colon: usize) -> Option<Written> {
+    let before = &text[..colon];
+    let after = &text[colon + 1..];
+
+    let digits = after.split(|c: char| !c.is_alphanumeric()).next()?;
+    let port: u16 = digits.parse().ok()?;
+    let is_password = after[digits.len()..].starts_with('@');
+    if port < MIN_BARE_PORT || is_password {
+        return None;
+    }
+
+    let is_host_char = |c: char| c.is_alphanumeric() || "-._".contains(c);
+    let start = if before.ends_with(']') {
+        before.rfind('[')?
+    } else {
+        before.trim_end_matches(is_host_char).len()
+    };
+    Some(Written {
+        span: start..colon + 1 + digits.len(),
+        ..Written::bare(&before[start..], Some(port), UNKNOWN)
+    })
+}

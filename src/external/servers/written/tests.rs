@@ -1,0 +1,71 @@
+//! Each line of a table has the value of a variable, and after ` | ` the expected result.
+
+use super::{Target, find};
+use crate::base::text::join;
+
+const SERVERS: &str = r#"
+postgres://app@DB.example/shop | db.example:5432
+postgres://app:pass?word@db:7/shop | db:7
+postgres://db/shop?user=me@corp&port=7 | db:7
+mongodb://a:1,[::1]/shop | a:1 localhost:27017
+["redis://a", "redis://b:7"] | a:6379 b:7
+dbname=shop | localhost:5432
+app:4711@tcp(db)/shop | db:3306
+a:9092,b:9093 | a:9092 b:9093
+postgres:15 | none
+Data Source=shop.db | none"#;
+
+const FOR_POSTGRES: &str = "
+postgres://app:pw@db/shop?sslmode=require&sslcert=c&x=1 | postgres://u@127.0.0.1:9/d?sslmode=disable&x=1
+postgresql+asyncpg://app@db/shop | postgresql+asyncpg://u:not=used@127.0.0.1:9/d
+jdbc:postgresql://db/shop?user=app&password=pw | jdbc:postgresql://127.0.0.1:9/d?user=u
+user=app hostaddr=192.0.2.1 password=pw | user=u host=127.0.0.1 port=9 dbname=d
+Server=db;User ID=app | Server=127.0.0.1;User ID=u;Port=9;Database=d
+pgsql:host=db;dbname=shop | pgsql:host=127.0.0.1;dbname=d;port=9;user=u";
+
+const FOR_GUARD: &str = "
+rediss://:pw@cache/1 | rediss://:pw@127.0.0.1:9/1
+unix:///run/redis.sock | redis://127.0.0.1:9
+mongodb+srv://app@db/shop?replicaSet=r | mongodb://app@127.0.0.1:9/shop
+Server=tcp:db,1433;Database=shop | Server=127.0.0.1,9;Database=shop
+jdbc:sqlserver://db;encrypt=true | jdbc:sqlserver://127.0.0.1:9;encrypt=true
+http://search/?host=a | http://127.0.0.1:9?host=a
+app@unix(/run/mysql.sock)/shop | tcp(127.0.0.1:9)";
+
+fn rows(table: &str) -> impl Iterator<Item = (&str, &str)> {
+    table
+        .trim()
+        .lines()
+        .map(|line| line.split_once(" | ").unwrap())
+}
+
+#[test]
+fn servers_are_found_in_each_form() {
+    for (value, expected) in rows(SERVERS) {
+        let addresses = find(value);
+        let servers = addresses.iter().flat_map(|address| address.servers());
+        let found = join(
+            servers.map(|(host, port)| format!("{host}:{}", port.unwrap())),
+            " ",
+        );
+
+        assert_eq!(
+            if found.is_empty() { "none" } else { &found },
+            expected,
+            "{value}"
+        );
+    }
+}
+
+#[test]
+fn rewritten_address_keeps_its_form_and_loses_the_old_server() {
+    for (url, table) in [
+        ("postgresql://u@127.0.0.1:9/d", FOR_POSTGRES),
+        ("tcp://127.0.0.1:9", FOR_GUARD),
+    ] {
+        let target = Target::parse(url).unwrap();
+        for (value, expected) in rows(table) {
+            assert_eq!(find(value)[0].rewritten_for(&target), expected, "{value}");
+        }
+    }
+}
