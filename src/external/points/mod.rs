@@ -17,5 +17,7 @@ pub(crate) mod schedule;
 pub(crate) mod selection;
 mod set_up;
 mod shapes;
+#[cfg(test)]
+pub(crate) mod test_log;
 pub(crate) mod traffic;
 pub(crate) mod urls;

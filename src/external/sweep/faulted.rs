@@ -100,7 +100,7 @@ impl FaultedRun {
     /// Returns the shape of a request whose repeat may have changed the data again.
     pub(crate) fn doubled(&self) -> Option<(Doubling, u64)> {
         let repeat = self.repeat?;
-        let request = &self.run.requests[repeat.of].request;
+        let request = &self.run.requests[repeat.original].request;
         let doubling = match repeat.doubling {
             Effect::None => return None,
             _ if request.protocol == Protocol::Http1 => Doubling::SentAgain,
@@ -141,7 +141,7 @@ impl FaultedRun {
             return Signature::GaveUp;
         }
         let is_silent = error.line.is_empty() || kind == FailureKind::Hung;
-        let repeated = self.repeat.map(|repeat| &self.run.requests[repeat.of]);
+        let repeated = self.repeat.map(|repeat| &self.run.requests[repeat.original]);
         Signature::Other {
             kind,
             repeated: repeated.map(|logged| logged.request.shape()),
@@ -161,7 +161,7 @@ impl FaultedRun {
         let (number, request) = (self.point.request, self.request());
         let fate = request.fate(self.point.at, self.point.fault);
         let (reaction, again) = match self.repeat {
-            Some(repeat) => (Reaction::Repeated, &self.run.requests[repeat.of].request),
+            Some(repeat) => (Reaction::Repeated, &self.run.requests[repeat.original].request),
             None => (self.reaction, request),
         };
         let reaction = match (reaction, &*again.method, &again.key) {

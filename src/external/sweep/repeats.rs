@@ -1,152 +1,362 @@
-//! Finds a request that had taken effect or may have, and that the client sent again after a fault.
+//! Finds a write that the client sent again after a fault, although the first attempt had taken effect or may have.
 //!
-//! The next round of a loop, or the next test of a suite, looks like a repeat. So a request counts as repeated only if
-//! the run has more of its kind than the run without faults. A command that ends early can therefore hide a repeat.
+//! The next round of a loop, or the next test of a suite, looks like a repeat. So a write counts as repeated only if the
+//! run has more of its kind than the *baseline*, which is the run without faults:
+//!
+//! ```text
+//! baseline   INCR a   INCR a
+//! run        INCR a   <fault>   INCR a              no repeat: the loop went on
+//! run        INCR a   <fault>   INCR a   INCR a     a repeat
+//! ```
+//!
+//! A command that ends early can therefore hide a repeat.
+//!
+//! Two requests have one *shape* if they differ only in their values, like `INCR user:1` and `INCR user:2`. They are
+//! *equal* if their values agree too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::hosts::cluster::requests::LoggedRequest;
 use crate::model::wire::effect::{Access, Effect};
-use crate::model::wire::triggers::Likeness;
+use crate::model::wire::triggers::{ClientRequest, Likeness};
 
-#[derive(Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Repeat {
-    /// The position of the first request.
-    pub(super) of: usize,
-    /// What is known of the change that the first one made.
+    /// The position of the first attempt in the run.
+    pub(super) original: usize,
+    /// Whether the first attempt has changed the data.
     pub(super) effect: Effect,
-    /// Whether both have changed the data. `None` if the server refused the second one, it found nothing to change, or it
-    /// set the same values.
+    /// Whether both attempts have changed the data. `None` if the server refused the second one, it found nothing to
+    /// change, or it set the same values.
     pub(super) doubling: Effect,
 }
 
-/// Returns for each request whether it made a change that lasts. A commit lends that to the writes before it.
-fn lasting(log: &[LoggedRequest]) -> Vec<Effect> {
-    let effective = log.iter().filter(|it| it.request.effect() > Effect::None);
-    let committed: BTreeSet<_> = effective.filter_map(LoggedRequest::transaction).collect();
-    let mut keys = BTreeSet::new();
-    let lasts = |logged: &LoggedRequest| match (logged.transaction(), logged.request.effect()) {
-        (Some(own), _) if committed.contains(&own) => logged.effect.on_rows,
-        (Some(_), _) | (None, Effect::None) => Effect::None,
-        // A service answers a known idempotency key with its first answer.
-        (None, effect) => match logged.request.likeness.idempotency_key {
-            Some(key) if !keys.insert(key) => Effect::None,
-            _ => effect,
-        },
-    };
-    let mut effects: Vec<Effect> = log.iter().map(lasts).collect();
-    for (position, rollback) in log
+impl Repeat {
+    /// Returns the most harmful repeat, and among those the latest. The fault has hit the request at `faulted` in `run`.
+    pub(super) fn find(
+        run: &[LoggedRequest],
+        faulted: usize,
+        baseline: &[LoggedRequest],
+    ) -> Option<Repeat> {
+        let search = Search::new(run, faulted, baseline);
+
+        (0..=faulted)
+            .filter_map(|original| search.repeat_of(original))
+            .max_by_key(|repeat| (repeat.doubling, repeat.effect, repeat.original))
+    }
+}
+
+/// A run with a fault, and the counts that compare it with the baseline.
+struct Search<'a> {
+    run: &'a [LoggedRequest],
+    /// The position of the request that the fault has hit.
+    faulted: usize,
+    /// The result of [`lasting_effects`] for `run`.
+    effects: Vec<Effect>,
+    after_fault: Counts,
+    /// Counts the requests that have certainly changed the data.
+    certain: Comparison,
+    /// Counts those that certainly or possibly have.
+    possible: Comparison,
+    /// Counts all requests.
+    sent: Comparison,
+}
+
+impl<'a> Search<'a> {
+    fn new(run: &'a [LoggedRequest], faulted: usize, baseline: &[LoggedRequest]) -> Search<'a> {
+        let effects = lasting_effects(run);
+        let baseline_effects = lasting_effects(baseline);
+        let compare = |least: Effect| Comparison {
+            run: Counts::with_effect(run, &effects, least),
+            baseline: Counts::with_effect(baseline, &baseline_effects, least),
+        };
+
+        Search {
+            run,
+            faulted,
+            after_fault: Counts::of(&run[faulted + 1..]),
+            certain: compare(Effect::Certain),
+            possible: compare(Effect::Possible),
+            sent: compare(Effect::None),
+            effects,
+        }
+    }
+
+    /// Returns `None` unless the request at `original` is a write that the client has repeated.
+    fn repeat_of(&self, original: usize) -> Option<Repeat> {
+        let effect = self.effects[original];
+        if effect == Effect::None {
+            return None;
+        }
+
+        let second_effect = self.effect_of_second_attempt(original)?;
+        let doubling = if second_effect == Effect::None || self.is_idempotent_retry(original) {
+            Effect::None
+        } else {
+            effect.min(second_effect)
+        };
+        Some(Repeat {
+            original,
+            effect,
+            doubling,
+        })
+    }
+
+    /// Returns `None` if there was no second attempt.
+    fn effect_of_second_attempt(&self, original: usize) -> Option<Effect> {
+        if self.shows_repeat(&self.certain, original) {
+            return Some(Effect::Certain);
+        }
+        if self.shows_repeat(&self.possible, original) {
+            return Some(Effect::Possible);
+        }
+
+        // An attempt without effect, such as an INSERT that violates a unique key, counts only in SQL. Elsewhere a
+        // client sends a request to one node after the other, until one accepts it.
+        let is_sql = self.run[original].request.sql.is_some();
+        if is_sql && self.is_hit(original) && self.shows_repeat(&self.sent, original) {
+            return Some(Effect::None);
+        }
+        None
+    }
+
+    /// Whether the request at `original` came again after the fault, and more often in all than in the baseline.
+    fn shows_repeat(&self, comparison: &Comparison, original: usize) -> bool {
+        let request = Fingerprint::of(&self.run[original].request);
+        if self.after_fault.equal_to(request) > 0 && comparison.has_more_equal_to(request) {
+            return true;
+        }
+
+        // A second attempt may have a new id, or a new time. So where the fault has hit, the shape is enough.
+        self.is_hit(original)
+            && self.after_fault.of_shape(request.shape) > 0
+            && comparison.has_more_of_shape(request.shape)
+    }
+
+    /// Whether the fault has hit the request at `position`, or another one of its transaction.
+    fn is_hit(&self, position: usize) -> bool {
+        let transaction = self.run[position].transaction();
+
+        position == self.faulted
+            || (transaction.is_some() && transaction == self.run[self.faulted].transaction())
+    }
+
+    /// Whether the write at `original` came again only to set what was already there, as a second `SET a 1` does.
+    fn is_idempotent_retry(&self, original: usize) -> bool {
+        let request = &self.run[original].request;
+        if request.access != Access::Overwrites {
+            return false;
+        }
+
+        let write_to_same_key = |position: usize| {
+            let other = &self.run[position].request;
+            let is_same_key = other.key == request.key && other.path == request.path;
+            let is_write = self.effects[position] > Effect::None;
+            (is_same_key && is_write).then(|| Fingerprint::of(other))
+        };
+        let earlier: BTreeSet<_> = (0..=self.faulted).filter_map(write_to_same_key).collect();
+        let later = (self.faulted + 1..self.run.len()).filter_map(write_to_same_key);
+
+        // The retry would undo a new write before it, as in `SET a 1`, fault, `SET a 2`, `SET a 1`.
+        let retried = Fingerprint::of(request);
+        later
+            .take_while(|write| earlier.contains(write))
+            .any(|write| write == retried)
+    }
+}
+
+/// Returns for each request whether it made a change that lasts. One inside a transaction lasts only with its commit.
+fn lasting_effects(log: &[LoggedRequest]) -> Vec<Effect> {
+    // Of the statements of a transaction, only the commit has an effect of its own.
+    let committed: BTreeSet<_> = log
         .iter()
-        .enumerate()
-        .filter(|(_, it)| it.effect.undone > 0)
-    {
-        let earlier = (0..position).rev();
-        let own = earlier.filter(|at| log[*at].transaction() == rollback.transaction());
-        own.take(rollback.effect.undone as usize)
-            .for_each(|at| effects[at] = Effect::None);
+        .filter(|logged| logged.request.effect() > Effect::None)
+        .filter_map(LoggedRequest::transaction)
+        .collect();
+
+    let mut used_keys = BTreeSet::new();
+    let mut effects = Vec::new();
+    for logged in log {
+        effects.push(match logged.transaction() {
+            Some(transaction) if committed.contains(&transaction) => logged.effect.on_rows,
+            Some(_) => Effect::None,
+            None => deduplicated_effect(&logged.request, &mut used_keys),
+        });
+
+        // A rollback to a savepoint undoes the last statements of its transaction.
+        let earlier = (0..effects.len() - 1).rev();
+        let own = earlier.filter(|position| log[*position].transaction() == logged.transaction());
+        for position in own.take(logged.effect.undone as usize) {
+            effects[position] = Effect::None;
+        }
     }
     effects
 }
 
-/// Whether the request at `of` came again after the fault at `position` only to set what was already there.
-fn is_harmless(run: &[LoggedRequest], lasts: &[Effect], of: usize, position: usize) -> bool {
-    let place = |at: usize| (&run[at].request.key, &run[at].request.path);
-    let is_write = |at: &usize| lasts[*at] > Effect::None && place(*at) == place(of);
-    let content = |at: usize| (run[at].request.shape(), values(&run[at]));
-    if run[of].request.access != Access::Overwrites {
-        return false;
+/// A service answers a known idempotency key with its first response, so that shows no new effect.
+fn deduplicated_effect(request: &ClientRequest, used_keys: &mut BTreeSet<u64>) -> Effect {
+    let effect = request.effect();
+    if effect > Effect::None
+        && let Some(key) = request.likeness.idempotency_key
+        && !used_keys.insert(key)
+    {
+        return Effect::None;
     }
-    // A write between the two would be undone, unless that is itself a repeat.
-    let earlier: BTreeSet<_> = (0..=position).filter(is_write).map(content).collect();
-    let later = (position + 1..run.len()).filter(is_write).map(content);
-    let mut repeated = later.take_while(|it| earlier.contains(it));
-    repeated.any(|it| it == content(of))
+    effect
 }
 
-fn values(logged: &LoggedRequest) -> u64 {
-    let request = &logged.request;
-    let key = request.key.as_ref().filter(|_| request.sql.is_none());
-    Likeness::hash((key, request.likeness.values))
+/// The hashes that equal requests share.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Fingerprint {
+    shape: u64,
+    values: u64,
 }
 
-/// Counts some requests of a log: for each shape, how often each set of values occurs.
+impl Fingerprint {
+    fn of(request: &ClientRequest) -> Fingerprint {
+        // The key of a statement is its table, which belongs to its shape.
+        let key = if request.sql.is_some() {
+            None
+        } else {
+            request.key.as_ref()
+        };
+
+        Fingerprint {
+            shape: request.shape(),
+            values: Likeness::hash((key, request.likeness.values)),
+        }
+    }
+}
+
+/// How often each request occurs: by its shape, and then by its values.
 struct Counts(BTreeMap<u64, BTreeMap<u64, usize>>);
 
 impl Counts {
-    fn of(log: &[LoggedRequest], is_counted: impl Fn(usize) -> bool) -> Counts {
-        let mut shapes = BTreeMap::<_, BTreeMap<_, _>>::new();
-        for (_, logged) in log.iter().enumerate().filter(|(at, _)| is_counted(*at)) {
-            let of_shape = shapes.entry(logged.request.shape()).or_default();
-            *of_shape.entry(values(logged)).or_default() += 1;
+    fn of<'a>(requests: impl IntoIterator<Item = &'a LoggedRequest>) -> Counts {
+        let mut shapes: BTreeMap<u64, BTreeMap<u64, usize>> = BTreeMap::new();
+        for logged in requests {
+            let Fingerprint { shape, values } = Fingerprint::of(&logged.request);
+            *shapes.entry(shape).or_default().entry(values).or_default() += 1;
         }
         Counts(shapes)
     }
 
-    fn of_shape(&self, logged: &LoggedRequest) -> impl Iterator<Item = usize> {
-        let shape = self.0.get(&logged.request.shape());
-        shape.into_iter().flat_map(BTreeMap::values).copied()
+    /// Counts the requests of `log` whose entry in `effects` is at least `least`.
+    fn with_effect(log: &[LoggedRequest], effects: &[Effect], least: Effect) -> Counts {
+        let counted = log
+            .iter()
+            .zip(effects)
+            .filter(|(_, effect)| **effect >= least);
+        Counts::of(counted.map(|(logged, _)| logged))
     }
 
-    fn of_equals(&self, logged: &LoggedRequest) -> Option<usize> {
-        self.0
-            .get(&logged.request.shape())?
-            .get(&values(logged))
-            .copied()
+    fn equal_to(&self, request: Fingerprint) -> usize {
+        let by_values = self.0.get(&request.shape);
+        let count = by_values.and_then(|counts| counts.get(&request.values));
+        count.copied().unwrap_or(0)
     }
 
-    /// Values that the baseline lacks are random, and may occur as often as any values of their shape did there.
-    fn has_more_equals(&self, baseline: &Counts, logged: &LoggedRequest) -> bool {
-        let usual = baseline
-            .of_equals(logged)
-            .or(baseline.of_shape(logged).max());
-        self.of_equals(logged) > usual.or(Some(1))
+    fn of_shape(&self, shape: u64) -> usize {
+        self.0.get(&shape).map_or(0, |counts| counts.values().sum())
     }
 
-    /// A second attempt may have a new id, or a new time.
-    fn has_more_alike(&self, baseline: &Counts, logged: &LoggedRequest) -> bool {
-        self.of_shape(logged).sum::<usize>() > baseline.of_shape(logged).sum::<usize>().max(1)
+    /// Returns the count of the most frequent request with this `shape`, if there is any.
+    fn most_of_shape(&self, shape: u64) -> Option<usize> {
+        self.0.get(&shape)?.values().copied().max()
     }
 }
 
-impl Repeat {
-    /// The fault has met the request at `position` of `run`.
-    pub(super) fn find(
-        run: &[LoggedRequest],
-        position: usize,
-        baseline: &[LoggedRequest],
-    ) -> Option<Repeat> {
-        let (lasts, lasted) = (lasting(run), lasting(baseline));
-        let effects = [Effect::Certain, Effect::Possible].map(|least| {
-            let own = Counts::of(run, |at| lasts[at] >= least);
-            (least, [own, Counts::of(baseline, |at| lasted[at] >= least)])
-        });
-        let sent = [Counts::of(run, |_| true), Counts::of(baseline, |_| true)];
-        let later = Counts::of(run, |at| at > position);
-        let met = &run[position];
-        let repeat = |of: usize| {
-            let first = &run[of];
-            let is_met = of == position
-                || (first.transaction().is_some() && first.transaction() == met.transaction());
-            let has_more = |[own, usual]: &[Counts; 2]| {
-                (later.of_equals(first).is_some() && own.has_more_equals(usual, first))
-                    || (is_met
-                        && later.of_shape(first).next().is_some()
-                        && own.has_more_alike(usual, first))
-            };
-            let twice = effects.iter().find(|(_, counts)| has_more(counts));
-            // Elsewhere a client sends a request to one node after the other, until one takes it.
-            let was_sent_again = is_met && first.request.sql.is_some() && has_more(&sent);
-            (twice.is_some() || was_sent_again).then(|| Repeat {
-                of,
-                effect: lasts[of],
-                doubling: twice
-                    .filter(|_| !is_harmless(run, &lasts, of, position))
-                    .map_or(Effect::None, |(least, _)| lasts[of].min(*least)),
-            })
+/// The same counts for both runs. A request that occurs once is no repeat, even if the baseline lacks it.
+struct Comparison {
+    run: Counts,
+    baseline: Counts,
+}
+
+impl Comparison {
+    fn has_more_equal_to(&self, request: Fingerprint) -> bool {
+        let expected = match self.baseline.equal_to(request) {
+            // Values that the baseline lacks are random, and may occur as often as any values of their shape did there.
+            0 => self.baseline.most_of_shape(request.shape).unwrap_or(1),
+            count => count,
         };
-        let repeats = (0..=position)
-            .filter(|at| lasts[*at] > Effect::None)
-            .filter_map(repeat);
-        repeats.max_by_key(|repeat| (repeat.doubling, repeat.effect, repeat.of))
+        self.run.equal_to(request) > expected
+    }
+
+    fn has_more_of_shape(&self, shape: u64) -> bool {
+        self.run.of_shape(shape) > self.baseline.of_shape(shape).max(1)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::external::points::test_log::{log, position_of_fault};
+    use Effect::{Certain, Possible};
+
+    /// Takes two logs as [`log`] does. Returns the position of the original, and the doubling.
+    fn find(baseline: &str, run: &str) -> Option<(usize, Effect)> {
+        let repeat = Repeat::find(&log(run), position_of_fault(run), &log(baseline))?;
+        Some((repeat.original, repeat.doubling))
+    }
+
+    #[test]
+    fn write_is_repeated_only_if_the_run_has_more_of_it() {
+        for (baseline, run, expected) in [
+            ("INCR a, INCR a", "INCR a !, INCR a", None),
+            (
+                "INCR a, INCR a",
+                "INCR a !, INCR a, INCR a",
+                Some((0, Certain)),
+            ),
+            ("INCR a", "INCR a ! maybe, INCR a", Some((0, Possible))),
+            ("INCR a", "INCR a ! failed, INCR a", None),
+            ("INCR a", "INCR a !, INCR a failed", None),
+            (
+                "INCR a, GET a",
+                "INCR a, GET a !, INCR a",
+                Some((0, Certain)),
+            ),
+            // New values count only for the request that the fault has hit.
+            ("INCR a =1", "INCR a =2 !, INCR a =3", Some((0, Certain))),
+            ("INCR a =1, GET a", "INCR a =2, GET a !, INCR a =3", None),
+        ] {
+            assert_eq!(find(baseline, run), expected, "{run}");
+        }
+    }
+
+    #[test]
+    fn idempotent_retry_doubles_nothing() {
+        for (baseline, run, expected) in [
+            ("PUT a =1", "PUT a =1 !, PUT a =1", Some((0, Effect::None))),
+            (
+                "PUT a =1, PUT a =2",
+                "PUT a =1 !, PUT a =2, PUT a =1",
+                Some((0, Certain)),
+            ),
+            ("POST a #7", "POST a #7 !, POST a #7", None),
+        ] {
+            assert_eq!(find(baseline, run), expected, "{run}");
+        }
+    }
+
+    #[test]
+    fn statement_counts_only_if_its_transaction_commits() {
+        for (run, expected) in [
+            (
+                "INSERT t @1, COMMIT t @1 !, INSERT t @2, COMMIT t @2",
+                Some((0, Certain)),
+            ),
+            (
+                "INSERT t @1, COMMIT t @1 !, INSERT t @2 failed",
+                Some((0, Effect::None)),
+            ),
+            ("INSERT t @1 !, INSERT t @2, COMMIT t @2", None),
+            (
+                "INSERT t @1, ROLLBACK t @1, COMMIT t @1 !, INSERT t @2, COMMIT t @2",
+                None,
+            ),
+        ] {
+            assert_eq!(find("INSERT t @1, COMMIT t @1", run), expected, "{run}");
+        }
     }
 }
