@@ -7,10 +7,11 @@
 use std::time::SystemTime;
 
 use crate::external::grade::overload::{HEAVY_STALLS, accepts_stalls, measure_stalls};
+use crate::external::points::baseline::Baseline;
 use crate::external::points::data::RunData;
 use crate::external::points::point::{Matching, Point};
 use crate::external::points::run::{Ending, Run, RunError};
-use crate::external::points::runner::{Baseline, Runner};
+use crate::external::points::runner::Runner;
 use crate::external::points::traffic::has_other_turns;
 use crate::hosts::cluster::requests::LoggedRequest;
 use crate::model::wire::triggers::ClientRequest;
@@ -43,33 +44,48 @@ impl Miss {
     pub(crate) fn describe(&self, data: RunData) -> String {
         match self {
             Miss::Error(error) => error.to_string(),
-            Miss::Busy(ending) => format!("{ending}, but the machine was too busy for the nodes; try again when it is idle"),
-            Miss::OtherRequest => "the sequence of turns before the fault differed from the run without faults; give the command one connection at a time, or try --jobs 1".to_owned(),
-            Miss::NoRequest => "the command sent other requests than without faults, or removed the trigger with heal".to_owned(),
+            Miss::Busy(ending) => format!(
+                "{ending}, but the machine was too busy for the nodes; try again when it is idle"
+            ),
+            Miss::OtherRequest => "the sequence of turns before the fault differed from the run \
+                without faults; give the command one connection at a time, or try --jobs 1"
+                .to_owned(),
+            Miss::NoRequest => "the command sent other requests than without faults, \
+                or removed the trigger with heal"
+                .to_owned(),
             Miss::EarlyFailure(how) => format!("before the fault, {how}; {}", data.leftovers()),
         }
     }
 }
 
 /// Returns how the next attempt finds `request`; `None` if there have been enough.
-fn next_matching(request: &ClientRequest, misses: &[Miss]) -> Option<Matching> {
+pub(super) fn next_matching(request: &ClientRequest, misses: &[Miss]) -> Option<Matching> {
     if request.turn.is_some() {
-        // Concurrent connections keep their own counts. A client that picks one at random keeps only the total.
+        // Concurrent connections keep their own counts. A client that picks one at random keeps only the total. So the
+        // attempts alternate.
         let next = [Matching::Exact, Matching::Method][misses.len() % 2];
         return (misses.len() < ATTEMPTS_WITH_TURNS).then_some(next);
     }
-    let learned = misses.iter().rev().find_map(|miss| match miss {
-        Miss::OtherRequest => Some(Matching::Exact),
-        // A statement may name a table that is new in each run.
-        Miss::NoRequest if request.sql.is_some() => Some(Matching::Method),
-        _ => None,
-    });
-    // A statement has no values, and so none that are random.
-    let first = request
-        .sql
-        .as_ref()
-        .map_or(Matching::Method, |_| Matching::Exact);
-    (misses.len() < ATTEMPTS).then_some(learned.unwrap_or(first))
+    if misses.len() >= ATTEMPTS {
+        return None;
+    }
+
+    let is_sql = request.sql.is_some();
+    for miss in misses.iter().rev() {
+        match miss {
+            Miss::OtherRequest => return Some(Matching::Exact),
+            // A statement may name a table that is new in each run.
+            Miss::NoRequest if is_sql => return Some(Matching::Method),
+            _ => {}
+        }
+    }
+
+    // A key may be random. A statement is compared without its values.
+    Some(if is_sql {
+        Matching::Exact
+    } else {
+        Matching::Method
+    })
 }
 
 impl Runner<'_> {
@@ -80,24 +96,26 @@ impl Runner<'_> {
         point: Point,
         baseline: &Baseline,
     ) -> Option<Result<Hit, Miss>> {
-        let (requests, mut misses) = (&baseline.run.requests, Vec::new());
-        while let Some(matching) = next_matching(point.planned(requests), &misses) {
+        let request = point.planned(&baseline.run.requests);
+        let mut misses = Vec::new();
+
+        while let Some(matching) = next_matching(request, &misses) {
             if !misses.is_empty() && self.setup.budget.is_spent() {
                 return None;
             }
-            let trigger = point.trigger(baseline, matching);
-            let _turn = match misses.iter().any(|miss| matches!(miss, Miss::Busy(_))) {
-                true => (None, Some(self.machine.write().await)),
-                false => (Some(self.machine.read().await), None),
+
+            // After a miss on a busy machine, no other point runs beside this one.
+            let runs_alone = misses.iter().any(|miss| matches!(miss, Miss::Busy(_)));
+            let attempt = self.attempt(point, matching, baseline, &misses);
+            let outcome = if runs_alone {
+                let _exclusive = self.machine.write().await;
+                attempt.await?
+            } else {
+                let _shared = self.machine.read().await;
+                attempt.await?
             };
-            let (run, stalled) = measure_stalls(self.run(Some(&trigger), baseline.limit)).await;
-            let run = run.transpose()?.map_err(Miss::Error);
 
-            // On a machine that is always busy, stalls excuse only the first attempt. Otherwise no point could fail.
-            let is_excusable = misses.is_empty() || !accepts_stalls();
-            let is_busy = is_excusable && stalled >= HEAVY_STALLS;
-
-            match run.and_then(|run| self.assess(point, run, is_busy, requests)) {
+            match outcome {
                 Ok(hit) => return Some(Ok(hit)),
                 Err(miss) => misses.push(miss),
             }
@@ -105,58 +123,96 @@ impl Runner<'_> {
         misses.pop().map(Err)
     }
 
-    fn assess(
+    /// Runs the command once with the fault of `point`. Returns `None` after an interruption.
+    async fn attempt(
         &self,
         point: Point,
-        run: Run,
-        is_busy: bool,
-        baseline: &[LoggedRequest],
-    ) -> Result<Hit, Miss> {
-        let is_success = run.ending.is_success();
-        // The user's servers have no elections that a stall could spoil.
-        if !is_success && is_busy && self.data() == RunData::Fresh {
-            return Err(Miss::Busy(run.ending));
+        matching: Matching,
+        baseline: &Baseline,
+        misses: &[Miss],
+    ) -> Option<Result<Hit, Miss>> {
+        let trigger = point.trigger(baseline, matching);
+        let (run, stalled) = measure_stalls(self.run(Some(&trigger), baseline.limit)).await;
+        let run = match run.transpose()? {
+            Ok(run) => run,
+            Err(error) => return Some(Err(Miss::Error(error))),
+        };
+
+        // On a machine that is always busy, stalls excuse only the first attempt. Otherwise no point could fail. The
+        // user's servers have no elections that a stall could spoil.
+        let stalls_excuse =
+            (misses.is_empty() || !accepts_stalls()) && self.data() == RunData::Fresh;
+        if !run.ending.is_success() && stalled >= HEAVY_STALLS && stalls_excuse {
+            return Some(Err(Miss::Busy(run.ending)));
         }
-        let fired = run
-            .requests
-            .iter()
-            .enumerate()
-            .find_map(|(position, logged)| {
-                let mut fired = logged.fired.iter();
-                Some((
-                    position,
-                    fired
-                        .find(|(name, _)| Some(name) == run.trigger.as_ref())?
-                        .1,
-                ))
-            });
-        match fired {
-            None if is_success => Err(Miss::NoRequest),
-            None => Err(Miss::EarlyFailure(run.failure())),
-            // A failure after a fault is evidence wherever the fault struck. A success is not.
-            Some((position, _))
-                if is_success && is_other(point, &run.requests[..=position], baseline) =>
-            {
-                Err(Miss::OtherRequest)
-            }
-            Some((position, fired_at)) => Ok(Hit {
-                run,
-                position,
-                fired_at,
-            }),
-        }
+        Some(assess(point, run, &baseline.run.requests))
     }
 }
 
-/// Whether the last of `requests`, which met the fault, is another one than that of `point`, as far as the traffic shows.
-fn is_other(point: Point, requests: &[LoggedRequest], baseline: &[LoggedRequest]) -> bool {
-    let (met, planned) = (
-        &requests[requests.len() - 1].request,
-        point.planned(baseline),
-    );
-    if planned.turn.is_some() {
-        return !met.is_same(planned) || has_other_turns(requests, baseline, point.request - 1);
+/// Decides whether `run` shows anything about `point`.
+pub(super) fn assess(point: Point, run: Run, baseline: &[LoggedRequest]) -> Result<Hit, Miss> {
+    let is_success = run.ending.is_success();
+    let (position, fired_at) = match find_firing(&run) {
+        Some(firing) => firing,
+        None if is_success => return Err(Miss::NoRequest),
+        None => return Err(Miss::EarlyFailure(run.failure())),
+    };
+
+    // A failure after a fault is evidence wherever the fault has hit. A success is not.
+    if is_success && is_other_request(point, &run.requests[..=position], baseline) {
+        return Err(Miss::OtherRequest);
     }
+    Ok(Hit {
+        run,
+        position,
+        fired_at,
+    })
+}
+
+/// Returns the position of the request that fired our trigger, and the time.
+fn find_firing(run: &Run) -> Option<(usize, SystemTime)> {
+    let ours = run.trigger.as_ref()?;
+
+    for (position, logged) in run.requests.iter().enumerate() {
+        if let Some((_, time)) = logged.fired.iter().find(|(name, _)| name == ours) {
+            return Some((position, *time));
+        }
+    }
+    None
+}
+
+/// Whether the fault, at the last of `requests`, has hit another request than that of `point`, as far as the log shows.
+fn is_other_request(point: Point, requests: &[LoggedRequest], baseline: &[LoggedRequest]) -> bool {
+    let hit = &requests[requests.len() - 1].request;
+    let planned = point.planned(baseline);
+
+    if planned.turn.is_some() {
+        return !hit.is_same(planned) || has_other_turns(requests, baseline, point.request - 1);
+    }
+
     // A request that the baseline lacks may be the planned one, with a random key.
-    !met.is_same(planned) && baseline.iter().any(|logged| logged.request.is_same(met))
+    !hit.is_same(planned) && baseline.iter().any(|logged| logged.request.is_same(hit))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Matching::{Exact, Method};
+    use super::Miss::{NoRequest, OtherRequest};
+    use super::next_matching;
+    use crate::external::points::test_log::log;
+
+    #[test]
+    fn latest_telling_miss_decides_the_next_matching() {
+        for (request, misses, expected) in [
+            ("INCR a", vec![], Some(Method)),
+            ("INCR a", vec![OtherRequest, NoRequest], Some(Exact)),
+            ("INCR a", vec![NoRequest, NoRequest, NoRequest], None),
+            ("INSERT t @1", vec![], Some(Exact)),
+            ("INSERT t @1", vec![OtherRequest, NoRequest], Some(Method)),
+            ("INSERT t @1", vec![NoRequest, OtherRequest], Some(Exact)),
+        ] {
+            let next = next_matching(&log(request)[0].request, &misses);
+            assert_eq!(next, expected, "{request}");
+        }
+    }
 }

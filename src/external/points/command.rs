@@ -12,8 +12,10 @@ use crate::external::points::errors::{Cause, StatedError};
 use crate::external::points::run::{Ending, RunError, indented};
 use crate::os::process::{Guardian, OutputLog, Process, WaitsForTerminal, describe_exit};
 
-/// How many of the command's lines a report has: for a whole trial, and for one point.
-const OUTPUT_LINES: (usize, usize) = (12, 200);
+/// How many of the command's lines a report has for each failure.
+const EXCERPT_LINES: usize = 12;
+/// The same, in a trial of only one point.
+const ONE_POINT_LINES: usize = 200;
 /// So much of its last output is searched for its error.
 const OUTPUT_BYTES: usize = 2 << 20;
 /// What libpq's programs print for `?schema=app`, and for `postgresql+asyncpg://`.
@@ -38,16 +40,16 @@ impl Running {
         command: Command,
         name: &'static str,
     ) -> Result<Running, RunError> {
-        let cannot_start = |error| RunError::system(&format!("cannot run {name}"), &error);
-        Ok(Running::of(
-            guardian.spawn(command).map_err(cannot_start)?,
-            name,
-        ))
+        match guardian.spawn(command) {
+            Ok(process) => Ok(Running::of(process, name)),
+            Err(error) => Err(RunError::system(&format!("cannot run {name}"), &error)),
+        }
     }
 
     /// Keeps the outputs that the caller has not taken.
     pub(crate) fn of(mut process: Process, name: &'static str) -> Running {
         let output = OutputLog::with_limit(OUTPUT_BYTES);
+        // The log keeps the output of many nodes. The command is its only one.
         output.capture(&NodeId::nth(1), "", &mut process);
         Running {
             process,
@@ -73,34 +75,35 @@ impl Running {
         }
     }
 
+    /// Finds the error in the output of a command that has failed. With `is_one_point`, the excerpt is much longer.
     pub(crate) async fn error(&self, mask: Mask<'_>, is_one_point: bool) -> StatedError {
-        let lines = self
-            .output
-            .last_lines(&NodeId::nth(1), "", usize::MAX)
-            .await;
         // A report would show a tab as an escape.
-        let lines = Vec::from_iter(lines.iter().map(|line| mask(&line.replace('\t', " "))));
-        let mut error = StatedError::find(&lines, OUTPUT_LINES.0);
-        if self.output.has_dropped() {
-            // The lost lines may have had a failed assertion.
-            error.cause = error.cause.min(Cause::Unrecognized);
+        let printable = |line: &String| mask(&line.replace('\t', " "));
+        let lines: Vec<String> = self.lines().await.iter().map(printable).collect();
+
+        let mut error = StatedError::find(&lines, EXCERPT_LINES);
+        // The lost lines may have had a failed assertion.
+        if self.output.has_dropped() && error.cause == Cause::Connection {
+            error.cause = Cause::Unrecognized;
         }
-        let last = &lines[lines.len().saturating_sub(OUTPUT_LINES.1)..];
-        if is_one_point && last.iter().any(|line| line.contains(&error.line)) {
-            error.excerpt = last.to_vec();
+
+        let last_lines = &lines[lines.len().saturating_sub(ONE_POINT_LINES)..];
+        if is_one_point && last_lines.iter().any(|line| line.contains(&error.line)) {
+            error.excerpt = last_lines.to_vec();
         }
         error
     }
 
     /// A pipe or a `$(…)` hides the failure of `psql`. A check would then pass without any data.
     async fn has_refused_url(&self) -> bool {
-        let lines = self
-            .output
-            .last_lines(&NodeId::nth(1), "", usize::MAX)
-            .await;
         let is_refusal = |line: &String| URL_REFUSALS.iter().any(|text| line.contains(text));
+        self.lines().await.iter().any(is_refusal)
+    }
 
-        lines.iter().any(is_refusal)
+    async fn lines(&self) -> Vec<String> {
+        self.output
+            .last_lines(&NodeId::nth(1), "", usize::MAX)
+            .await
     }
 
     /// Runs a helper such as `--before` to its end. A failure is an error with this `code` and this `hint`.
@@ -113,6 +116,7 @@ impl Running {
     ) -> Result<(), RunError> {
         let ending = self.ending(limit).await?;
         self.process.kill().await;
+
         let what = match ending {
             Ending::Exited(status) if status.success() => {
                 if !self.has_refused_url().await {
@@ -125,11 +129,9 @@ impl Running {
                 format!("did not end within {}", humantime::format_duration(limit))
             }
         };
+
         let lines = indented(&self.error(mask, false).await.excerpt);
-        Err(RunError::new(
-            code,
-            format!("{} {what}{lines}", self.name),
-            Some(hint),
-        ))
+        let message = format!("{} {what}{lines}", self.name);
+        Err(RunError::failed(code, message, hint))
     }
 }

@@ -36,7 +36,8 @@ impl RunData {
                 "the runs share the working directory, so look for files that one leaves"
             }
             RunData::Shared => {
-                "the runs share the working directory and the server, so look for data that one leaves"
+                "the runs share the working directory and the server, \
+                 so look for data that one leaves"
             }
         }
     }
@@ -48,26 +49,27 @@ impl RunData {
             failed.ending,
             indented(&failed.error.excerpt)
         );
-        let hint = match (self, earlier) {
-            (RunData::Shared, 1..) => {
-                let message = format!(
-                    "the test cannot be repeated: it succeeded once, and the next time, {what}"
-                );
-                let hint =
-                    "all runs share the server, so reset its data before each: --before COMMAND";
-                return RunError::new(ErrorCode::NotRepeatable, message, Some(hint));
+
+        if self == RunData::Shared && earlier > 0 {
+            let message = format!(
+                "the test cannot be repeated: it succeeded once, and the next time, {what}"
+            );
+            let hint = "all runs share the server, so reset its data before each: --before COMMAND";
+            return RunError::failed(ErrorCode::NotRepeatable, message, hint);
+        }
+
+        let hint = match self {
+            RunData::Shared => {
+                "first make it pass through the proxy: cluster up --env NAME -- COMMAND; \
+                 if it needs fresh data, add --before COMMAND"
             }
-            (RunData::Shared, 0) => {
-                "first make it pass through the proxy: cluster up --env NAME -- COMMAND; if it needs fresh data, add --before COMMAND"
+            RunData::Fresh if earlier > 0 => &format!("it succeeded before; {}", self.leftovers()),
+            RunData::Fresh if has_turns(&failed.requests) => {
+                "first make it pass on a healthy cluster: cluster up … -- COMMAND; \
+                 a sweep also delays the answer to each turn by 20 to 100 ms"
             }
-            (RunData::Fresh, 1..) => &format!("it succeeded before; {}", self.leftovers()),
-            (RunData::Fresh, 0) if has_turns(&failed.requests) => {
-                "first make it pass on a healthy cluster: cluster up … -- COMMAND; a sweep also delays the answer to each turn by 20 to 100 ms"
-            }
-            (RunData::Fresh, 0) => {
-                "first make it pass on a healthy cluster: cluster up … -- COMMAND"
-            }
+            RunData::Fresh => "first make it pass on a healthy cluster: cluster up … -- COMMAND",
         };
-        RunError::new(ErrorCode::CommandFailed, what, Some(hint))
+        RunError::failed(ErrorCode::CommandFailed, what, hint)
     }
 }

@@ -1,16 +1,21 @@
 //! Runs a user's command many times, with one fault in each run. This module gives no verdict.
 //!
-//! The [`runner`] first runs the command without faults. Its requests give the [`point`]s, and [`selection`] puts them
-//! in order. The [`schedule`] tries those within the budget. For each, `attempt` repeats the run until the fault meets the
-//! right request. [`data`] says whether a run starts with fresh data, or with what the last one left.
-//! [`errors`] finds in the output of a failed run the line that states its error. [`urls`] finds the form of the
-//! server's URL that each command accepts.
+//! 1. The [`runner`] first runs the command without faults, which gives the [`baseline`]. Meanwhile [`urls`] finds the
+//!    form of the server's URL that each command accepts.
+//! 2. The requests of the baseline give the [`point`]s. [`selection`] chooses among them, in the order of [`priority`].
+//! 3. The [`schedule`] tries those within the budget. For each, [`attempt`] repeats the run until the fault hits the
+//!    right request.
+//! 4. [`errors`] finds in the output of a failed run the line that states its error.
+//!
+//! [`data`] says whether a run starts with fresh data, or with what the last one left.
 
 pub(crate) mod attempt;
+pub(crate) mod baseline;
 pub(crate) mod command;
 pub(crate) mod data;
 pub(crate) mod errors;
 pub(crate) mod point;
+mod priority;
 pub(crate) mod run;
 pub(crate) mod runner;
 pub(crate) mod schedule;

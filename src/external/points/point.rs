@@ -1,12 +1,15 @@
 //! A point is a request of the run without faults, one of its moments, and a fault.
+//!
+//! `3:applied:drop` means that the third request takes effect, and its response is dropped. To inject that fault in a
+//! later run, the point becomes a [`Trigger`].
 
 use std::fmt;
 use std::str::FromStr;
 
 use clap::ValueEnum;
 
+use crate::external::points::baseline::Baseline;
 use crate::external::points::run::StoreFacts;
-use crate::external::points::runner::Baseline;
 use crate::hosts::cluster::requests::LoggedRequest;
 use crate::model::wire::triggers::{ClientRequest, Moment, RequestFault, Trigger};
 
@@ -19,7 +22,7 @@ pub(crate) struct Point {
 }
 
 /// Which requests the trigger of a point counts.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Matching {
     /// Those with the same method, so that a further status request shifts no write. A key may be random.
     Method,
@@ -29,21 +32,27 @@ pub(super) enum Matching {
 
 /// Returns all points of `requests` on `store`, in order.
 pub(crate) fn all(requests: &[LoggedRequest], store: &StoreFacts) -> Vec<Point> {
-    let faults = RequestFault::OF_REQUESTS.iter();
-    let faults = faults.filter(|fault| {
-        (**fault != RequestFault::Isolate || store.nodes.len() > 1)
-            && store.subject.request_refusal(**fault).is_none()
-    });
+    let faults: Vec<RequestFault> = RequestFault::OF_REQUESTS
+        .into_iter()
+        .filter(|fault| is_possible(*fault, store))
+        .collect();
+
     let mut points = Vec::new();
     for (logged, request) in requests.iter().zip(1..) {
-        // A write whose condition does not hold may pass through the log, but never commits a change.
-        let is_point =
-            |at: &&Moment| **at != Moment::Logged || logged.reached.contains(&Moment::Applied);
-        for &at in logged.reached.iter().filter(is_point) {
-            points.extend(faults.clone().map(|&fault| Point { request, at, fault }));
+        for &at in &logged.reached {
+            // A write whose condition does not hold may pass through the log, but never commits a change.
+            if at == Moment::Logged && !logged.reached.contains(&Moment::Applied) {
+                continue;
+            }
+            points.extend(faults.iter().map(|&fault| Point { request, at, fault }));
         }
     }
     points
+}
+
+fn is_possible(fault: RequestFault, store: &StoreFacts) -> bool {
+    let lacks_peer = fault == RequestFault::Isolate && store.nodes.len() <= 1;
+    !lacks_peer && store.subject.request_refusal(fault).is_none()
 }
 
 impl Point {
@@ -55,40 +64,44 @@ impl Point {
     /// Clients of PostgreSQL have no timeout for an answer, and rely on TCP's keepalives. The kernel of the proxy would
     /// answer those for ever. So a drop ends with the reset that they would cause on a real network.
     pub(crate) fn ends_in_reset(self, baseline: &Baseline) -> bool {
-        let (request, store) = (self.planned(&baseline.run.requests), &baseline.run.store);
-        let is_encrypted = || {
-            store
-                .nodes
-                .iter()
-                .any(|node| node.id == request.node && node.url.starts_with("postgres"))
-        };
-        self.fault == RequestFault::Drop
-            && store.protocol.is_sql()
-            && (request.protocol.is_sql() || is_encrypted())
+        let store = &baseline.run.store;
+        if self.fault != RequestFault::Drop || !store.protocol.is_sql() {
+            return false;
+        }
+
+        // The proxy cannot read an encrypted request, so there the URL of its node tells the protocol.
+        let request = self.planned(&baseline.run.requests);
+        let mut nodes = store.nodes.iter();
+        request.protocol.is_sql()
+            || nodes.any(|node| node.id == request.node && node.url.starts_with("postgres"))
     }
 
+    /// Returns a trigger that would have fired at this point of the baseline.
     pub(super) fn trigger(self, baseline: &Baseline, matching: Matching) -> Trigger {
-        let (requests, absence) = (&baseline.run.requests, baseline.absence);
-        let request = self.planned(requests);
+        let request = self.planned(&baseline.run.requests);
+        let mut trigger = Trigger::new(self.fault, self.at);
+
+        trigger.method = Some(request.method.clone());
+        if matching == Matching::Exact {
+            trigger.same_as = Some(request.clone());
+        }
+        // The nodes of a store stand in for each other, and the user's servers do not.
+        if baseline.run.store.subject.faults_only_connections() {
+            trigger.node = vec![request.node.clone().into()];
+        }
+
         let has_end = self.fault.affects_node()
             || self.fault == RequestFault::Delay
             || self.ends_in_reset(baseline);
-        // The nodes of a store stand in for each other, and servers do not.
-        let has_own_node = baseline.run.store.subject.faults_only_connections();
-        let trigger = Trigger {
-            method: Some(request.method.clone()),
-            same_as: (matching == Matching::Exact).then(|| request.clone()),
-            node: Vec::from_iter(has_own_node.then(|| request.node.clone().into())),
-            for_ms: has_end.then_some((absence.as_millis() as u64).max(1)),
-            ..Trigger::new(self.fault, self.at)
-        };
-        let is_counted = |logged: &&LoggedRequest| {
-            trigger.matches(&logged.request) && logged.reached.contains(&self.at)
-        };
-        Trigger {
-            nth: requests[..self.request].iter().filter(is_counted).count() as u64,
-            ..trigger
+        if has_end {
+            trigger.for_ms = Some((baseline.absence.as_millis() as u64).max(1));
         }
+
+        let counted = baseline.run.requests[..self.request]
+            .iter()
+            .filter(|logged| trigger.matches(&logged.request) && logged.reached.contains(&self.at));
+        trigger.nth = counted.count() as u64;
+        trigger
     }
 }
 

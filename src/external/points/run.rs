@@ -9,6 +9,7 @@ use crate::hosts::cluster::StartError;
 use crate::hosts::cluster::requests::{LoggedRequest, Unwatched};
 use crate::model::engine::DesiredState;
 use crate::model::wire::subject::Subject;
+use crate::model::wire::triggers::Protocol;
 use crate::os::process::describe_exit;
 
 pub(crate) struct Run {
@@ -31,7 +32,7 @@ pub(crate) struct StoreFacts {
     /// At the end of the run.
     pub(crate) nodes: Vec<DesiredState>,
     pub(crate) subject: Subject,
-    pub(crate) protocol: crate::model::wire::triggers::Protocol,
+    pub(crate) protocol: Protocol,
     pub(crate) promises_no_lost_acks: bool,
     /// What no fault reaches, each as a sentence.
     pub(crate) bypasses: Vec<String>,
@@ -46,6 +47,7 @@ impl Run {
     }
 }
 
+/// How a command has ended: by itself, or at this timeout.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Ending {
     Exited(ExitStatus),

@@ -11,8 +11,10 @@ use crate::external::launch::{Launch, Nodes};
 /// Runs on the built-in store, or on one node of PostgreSQL, mostly wait for timeouts.
 pub(crate) const JOBS_PER_CORE: usize = 4;
 pub(crate) const DEFAULT_BUDGET: Duration = Duration::from_secs(8 * 60);
-/// The least time that a run may take, and the most for one whose usual time is not yet known.
+const MAX_DEFAULT_JOBS: usize = 64;
+/// The shortest default timeout of a run.
 pub(crate) const MIN_LIMIT: Duration = Duration::from_secs(30);
+/// The longest default timeout of a run whose usual time is not yet known.
 const MAX_FIRST_LIMIT: Duration = Duration::from_secs(600);
 
 /// Shows how far a trial has come.
@@ -60,7 +62,9 @@ pub(crate) fn default_jobs(launch: &Launch) -> usize {
     match &launch.nodes {
         Nodes::Servers(_) => 1,
         Nodes::Processes(spec) if spec.recipe.nodes != Some(1) => cores,
-        Nodes::BuiltIn | Nodes::Sites(_) | Nodes::Processes(_) => (JOBS_PER_CORE * cores).min(64),
+        Nodes::BuiltIn | Nodes::Sites(_) | Nodes::Processes(_) => {
+            (JOBS_PER_CORE * cores).min(MAX_DEFAULT_JOBS)
+        }
     }
 }
 
@@ -76,6 +80,7 @@ impl Schedule {
         let points = points
             .iter()
             .take_while(|_| !is_over.get() && !self.budget.is_spent());
+
         let trying = stream::iter(points).for_each_concurrent(self.jobs, async |point| {
             progress.begin(&point.to_string());
             match try_point(*point).await {

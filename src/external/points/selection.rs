@@ -1,4 +1,7 @@
 //! Decides which points a trial tries and in which order, and estimates their time.
+//!
+//! The flags of the user filter the points of the baseline. A small client then gets all of them, in order. A real test
+//! suite has too many, so there [`priority`] orders them, and marks those that a pass does not need.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,13 +11,17 @@ use crate::base::order::CollectMap;
 use crate::base::rng::Rng;
 use crate::base::text::{cut, format_count, join};
 use crate::external::launch::{Launch, Nodes};
+use crate::external::points::baseline::Baseline;
 use crate::external::points::point::{self, Point};
+use crate::external::points::priority;
 use crate::external::points::run::RunError;
-use crate::external::points::runner::Baseline;
 use crate::external::points::schedule::DEFAULT_BUDGET;
-use crate::external::points::shapes;
 use crate::hosts::cluster::requests::{LoggedRequest, MAX_LOGGED_REQUESTS};
-use crate::model::wire::triggers::{Moment, RequestFault, Trigger};
+use crate::model::wire::triggers::{ClientRequest, Moment, RequestFault, Trigger};
+
+/// A hint shows so many ways to select a request, each with so much of its key.
+const EXAMPLES: usize = 5;
+const EXAMPLE_KEY_CHARACTERS: usize = 40;
 
 /// Which points the user asks for. An empty list allows all.
 pub(crate) struct Wanted<'a> {
@@ -24,15 +31,20 @@ pub(crate) struct Wanted<'a> {
     /// These select requests as they do for a trigger.
     pub(crate) method: Option<&'a str>,
     pub(crate) key: Option<&'a str>,
-    /// The size of a random sample, and its seed.
-    pub(crate) sample: Option<(u32, u64)>,
+    pub(crate) sample: Option<RandomSample>,
     /// Whether a pass needs every point, and there is no budget by default.
     pub(crate) all: bool,
 }
 
+#[derive(Clone, Copy)]
+pub(crate) struct RandomSample {
+    pub(crate) size: u32,
+    pub(crate) seed: u64,
+}
+
 impl Wanted<'_> {
     /// Real test suites run on servers, services and PostgreSQL. On the other stores, a pass needs every point.
-    fn groups_requests(&self, launch: &Launch) -> bool {
+    fn uses_priorities(&self, launch: &Launch) -> bool {
         let takes_suites = match &launch.nodes {
             Nodes::Servers(_) => true,
             Nodes::Processes(spec) => spec.is_service() || spec.recipe.protocol().is_sql(),
@@ -42,19 +54,31 @@ impl Wanted<'_> {
     }
 
     fn allows(&self, point: Point, requests: &[LoggedRequest]) -> bool {
-        let trigger = || Trigger {
+        self.point.is_none_or(|only| only == point)
+            && (self.faults.is_empty() || self.faults.contains(&point.fault))
+            && (self.at.is_empty() || self.at.contains(&point.at))
+            && self.allows_request_of(point, requests)
+    }
+
+    fn allows_request_of(&self, point: Point, requests: &[LoggedRequest]) -> bool {
+        if !self.selects_requests() {
+            return true;
+        }
+
+        let trigger = Trigger {
             method: self.method.map(str::to_owned),
             key: self.key.map(str::to_owned),
             ..Trigger::new(point.fault, point.at)
         };
-        self.point.is_none_or(|only| only == point)
-            && (self.faults.is_empty() || self.faults.contains(&point.fault))
-            && (self.at.is_empty() || self.at.contains(&point.at))
-            && (self.method.or(self.key).is_none() || trigger().matches(point.planned(requests)))
+        trigger.matches(point.planned(requests))
+    }
+
+    fn selects_requests(&self) -> bool {
+        self.method.is_some() || self.key.is_some()
     }
 
     pub(crate) fn default_budget(&self, launch: &Launch) -> Option<Duration> {
-        (self.groups_requests(launch) && !self.all).then_some(DEFAULT_BUDGET)
+        (self.uses_priorities(launch) && !self.all).then_some(DEFAULT_BUDGET)
     }
 }
 
@@ -64,6 +88,7 @@ pub(crate) enum Need {
     Required,
     /// Other reads of its shape stand for it.
     FurtherRead,
+    /// It prepares the database, as a migration does.
     SetUp,
 }
 
@@ -81,27 +106,36 @@ impl Selection {
     ) -> Result<Selection, RunError> {
         let requests = &baseline.run.requests;
         check_requests(launch, requests)?;
+
         let mut points = point::all(requests, &baseline.run.store);
         points.retain(|point| wanted.allows(*point, requests));
         if points.is_empty() {
             return Err(no_point(wanted, requests));
         }
-        if let Some((size, seed)) = wanted.sample {
+
+        if let Some(RandomSample { size, seed }) = wanted.sample {
             Rng::new(seed).shuffle(&mut points);
             points.truncate(size as usize);
             points.sort();
         }
-        let ordered = match wanted.groups_requests(launch) {
-            true => shapes::order(points, requests),
-            false => points.into_iter().map(|it| (it, Need::Required)).collect(),
+
+        let mut ordered = if wanted.uses_priorities(launch) {
+            priority::order(points, requests)
+        } else {
+            points
+                .into_iter()
+                .map(|point| (point, Need::Required))
+                .collect()
         };
-        let need = |need| if wanted.all { Need::Required } else { need };
+        if wanted.all {
+            for (_, need) in &mut ordered {
+                *need = Need::Required;
+            }
+        }
+
         Ok(Selection {
             points: ordered.iter().map(|(point, _)| *point).collect(),
-            needs: ordered
-                .into_iter()
-                .map(|(point, it)| (point, need(it)))
-                .collect_map(),
+            needs: ordered.into_iter().collect_map(),
         })
     }
 
@@ -117,76 +151,84 @@ impl Selection {
 
 fn check_requests(launch: &Launch, requests: &[LoggedRequest]) -> Result<(), RunError> {
     if requests.is_empty() {
-        let (message, hint) = match (launch.servers(), launch.variables.as_slice()) {
-            (None, []) => (
-                "the command sent no request, so there is nothing to try",
-                "take the addresses from CLUSTER_URLS, and connect over TCP".to_owned(),
-            ),
-            (_, names) => (
-                "the command never used the proxy, so there is nothing to try",
-                format!(
-                    "let it take its address from {}, and check that no .env file or setting overrides that; an argument needs a shell that reads the variable late: -- sh -c '…'",
-                    if names.is_empty() {
-                        "CLUSTER_URLS".to_owned()
-                    } else {
-                        names.join(" and ")
-                    }
-                ),
-            ),
-        };
-        return Err(RunError::new(
-            ErrorCode::NoRequest,
-            message.to_owned(),
-            Some(&hint),
-        ));
+        return Err(no_request(launch));
     }
+
     if requests.len() >= MAX_LOGGED_REQUESTS {
         let message = format!("the command sent {MAX_LOGGED_REQUESTS} requests or more");
         let hint = "sweep a shorter test, or use: cluster chaos -- COMMAND";
-        return Err(RunError::new(
-            ErrorCode::TooManyRequests,
-            message,
-            Some(hint),
-        ));
+        return Err(RunError::failed(ErrorCode::TooManyRequests, message, hint));
     }
     Ok(())
+}
+
+fn no_request(launch: &Launch) -> RunError {
+    if launch.servers().is_none() && launch.variables.is_empty() {
+        let message = "the command sent no request, so there is nothing to try";
+        let hint = "take the addresses from CLUSTER_URLS, and connect over TCP";
+        return RunError::failed(ErrorCode::NoRequest, message.to_owned(), hint);
+    }
+
+    let names = if launch.variables.is_empty() {
+        "CLUSTER_URLS".to_owned()
+    } else {
+        launch.variables.join(" and ")
+    };
+    let message = "the command never used the proxy, so there is nothing to try";
+    let hint = format!(
+        "let it take its address from {names}, and check that no .env file or setting overrides \
+         that; an argument needs a shell that reads the variable late: -- sh -c '…'"
+    );
+    RunError::failed(ErrorCode::NoRequest, message.to_owned(), hint)
 }
 
 fn no_point(wanted: &Wanted, requests: &[LoggedRequest]) -> RunError {
     let count = format_count(requests.len(), "request", "requests");
     let message = format!("there is no such point: the command sent {count}");
+
     let has_answered = requests
         .iter()
         .any(|logged| logged.reached.contains(&Moment::Answered));
-    let hint = if wanted.method.or(wanted.key).is_some() {
+    let hint = if wanted.selects_requests() {
         &format!("none matches the selection; {}", examples(requests))
     } else if has_answered && wanted.at == [Moment::Applied] {
         "no answer shows an effect; use --at answered"
     } else {
-        "requests count from 1; only a write to the built-in store has the moment logged, turns and errors have answered in place of applied, and isolate needs two nodes"
+        "requests count from 1; only a write to the built-in store has the moment logged, \
+         turns and errors have answered in place of applied, and isolate needs two nodes"
     };
-    RunError::new(ErrorCode::NoPoint, message, Some(hint))
+    RunError::failed(ErrorCode::NoPoint, message, hint)
 }
 
-/// Shows some methods and keys that would select a request.
+/// Shows some flags that would select a request. Those for writes come first.
 fn examples(requests: &[LoggedRequest]) -> String {
-    let mut found = Vec::new();
-    for LoggedRequest { request, .. } in requests.iter().filter(|it| !it.request.is_handshake()) {
-        let names = [
-            &request.operation,
-            &request.script,
-            &request.key,
-            &request.path,
-        ];
-        let key = names.into_iter().flatten().next();
-        let key = key.map_or(String::new(), |key| format!(" --key {}", cut(key, 40)));
-        found.push((
-            request.is_read(),
-            format!("--method {}{key}", request.method),
-        ));
-    }
+    let mut found: Vec<(bool, String)> = requests
+        .iter()
+        .map(|logged| &logged.request)
+        .filter(|request| !request.is_handshake())
+        .map(|request| (request.is_read(), selecting_flags(request)))
+        .collect();
     found.sort();
     found.dedup();
-    let found = found.into_iter().take(5).map(|(_, options)| options);
-    format!("these do: {}", join(found, "; "))
+
+    let shown = found.into_iter().take(EXAMPLES).map(|(_, flags)| flags);
+    format!("these do: {}", join(shown, "; "))
+}
+
+fn selecting_flags(request: &ClientRequest) -> String {
+    let method = &request.method;
+    let keys = [
+        &request.operation,
+        &request.script,
+        &request.key,
+        &request.path,
+    ];
+
+    match keys.into_iter().flatten().next() {
+        Some(key) => format!(
+            "--method {method} --key {}",
+            cut(key, EXAMPLE_KEY_CHARACTERS)
+        ),
+        None => format!("--method {method}"),
+    }
 }

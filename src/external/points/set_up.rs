@@ -6,8 +6,10 @@
 use std::collections::BTreeSet;
 
 use crate::hosts::cluster::requests::LoggedRequest;
+use crate::model::wire::triggers::ClientRequest;
 
-/// Django also fills its content types and its permissions in each migration.
+/// The tables of migration tools, separated by spaces. Django also fills its content types and its permissions in each
+/// migration.
 const TABLES_OF_TOOLS: &str = "__diesel_schema_migrations __drizzle_migrations __efmigrationshistory _prisma_migrations \
     _sqlx_migrations _yoyo_log _yoyo_migration _yoyo_version aerich alembic_version ar_internal_metadata \
     atlas_schema_revisions auth_permission databasechangelog databasechangeloglock django_content_type \
@@ -18,24 +20,30 @@ const TABLES_OF_TOOLS: &str = "__diesel_schema_migrations __drizzle_migrations _
 
 /// Returns for each request whether it is set-up.
 pub(super) fn find(requests: &[LoggedRequest]) -> Vec<bool> {
-    let changes_schema = |logged: &LoggedRequest| {
-        logged
-            .request
-            .sql
-            .as_ref()
-            .is_some_and(|it| it.changes_schema)
-    };
-    let changing = requests.iter().filter(|logged| changes_schema(logged));
-    let transactions: BTreeSet<_> = changing.filter_map(LoggedRequest::transaction).collect();
+    let migrations: BTreeSet<_> = requests
+        .iter()
+        .filter(|logged| changes_schema(&logged.request))
+        .filter_map(LoggedRequest::transaction)
+        .collect();
+
     let is_set_up = |logged: &LoggedRequest| {
-        let table = logged.request.key.as_deref().unwrap_or_default();
-        let table = table.rsplit('.').next().unwrap_or_default();
-        let mut tables = TABLES_OF_TOOLS.split(' ');
-        changes_schema(logged)
-            || logged
-                .transaction()
-                .is_some_and(|it| transactions.contains(&it))
-            || (logged.request.sql.is_some() && tables.any(|it| it.eq_ignore_ascii_case(table)))
+        let is_in_migration = logged
+            .transaction()
+            .is_some_and(|transaction| migrations.contains(&transaction));
+        is_in_migration || changes_schema(&logged.request) || uses_table_of_tool(&logged.request)
     };
     requests.iter().map(is_set_up).collect()
+}
+
+fn changes_schema(request: &ClientRequest) -> bool {
+    request.sql.as_ref().is_some_and(|sql| sql.changes_schema)
+}
+
+fn uses_table_of_tool(request: &ClientRequest) -> bool {
+    // The key of a statement is its table, perhaps after a schema: `public.migrations`.
+    let key = request.key.as_deref().unwrap_or_default();
+    let table = key.rsplit('.').next().unwrap_or_default();
+
+    let mut known = TABLES_OF_TOOLS.split(' ');
+    request.sql.is_some() && known.any(|name| name.eq_ignore_ascii_case(table))
 }

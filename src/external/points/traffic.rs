@@ -1,4 +1,8 @@
 //! What a sweep saw of the command without faults, and whether a later run sent the same.
+//!
+//! In a protocol that the proxy cannot read, such as TLS, it sees only *turns*: the client sends bytes, and the node
+//! responds. A turn has no name but its connection and its number. One further ping shifts all later numbers, and a fault
+//! then hits another turn than planned. The order and the sizes of the turns reveal such a shift.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -6,13 +10,13 @@ use std::fmt;
 use serde::Serialize;
 
 use crate::base::order::CollectMap;
-use crate::base::text::format_count;
+use crate::base::text::{format_count, join};
 use crate::hosts::cluster::requests::LoggedRequest;
-use crate::model::wire::triggers::{Protocol, Turn};
+use crate::model::wire::triggers::{Moment, Protocol, Turn};
 
-/// Counts the connections that carried a request.
 #[derive(Serialize)]
 pub(crate) struct Traffic {
+    /// The number of connections that carried a request.
     connections: usize,
     /// The number of requests in each protocol.
     protocols: BTreeMap<Protocol, usize>,
@@ -20,7 +24,8 @@ pub(crate) struct Traffic {
 
 impl Traffic {
     pub(crate) fn of(requests: &[LoggedRequest]) -> Traffic {
-        let (mut connections, mut protocols) = (BTreeSet::new(), BTreeMap::new());
+        let mut connections = BTreeSet::new();
+        let mut protocols = BTreeMap::new();
         for logged in requests {
             connections.insert((&logged.request.node, logged.connection));
             *protocols.entry(logged.request.protocol).or_default() += 1;
@@ -34,31 +39,21 @@ impl Traffic {
 
 impl fmt::Display for Traffic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let counts = self
-            .protocols
-            .iter()
-            .map(|(protocol, count)| match protocol {
-                Protocol::Http1 | Protocol::Redis | Protocol::Postgres => format!(
-                    "{} in {protocol}",
-                    format_count(*count, "request", "requests")
-                ),
-                _ => format!("{} in {protocol}", format_count(*count, "turn", "turns")),
-            });
-        let connections = format_count(self.connections, "connection", "connections");
-        write!(
-            f,
-            "{connections}, with {}",
-            counts.collect::<Vec<_>>().join(", ")
-        )
-    }
-}
+        let counts = self.protocols.iter().map(|(protocol, &count)| {
+            let count = match protocol {
+                Protocol::Http1 | Protocol::Redis | Protocol::Postgres => {
+                    format_count(count, "request", "requests")
+                }
+                Protocol::Http2 | Protocol::Tls | Protocol::Tcp => {
+                    format_count(count, "turn", "turns")
+                }
+            };
+            format!("{count} in {protocol}")
+        });
 
-fn turns(requests: &[LoggedRequest]) -> BTreeMap<Turn, &LoggedRequest> {
-    let turns = requests
-        .iter()
-        .filter(|logged| logged.request.is_turn())
-        .filter_map(|logged| Some((logged.request.turn?, logged)));
-    turns.collect_map()
+        let connections = format_count(self.connections, "connection", "connections");
+        write!(f, "{connections}, with {}", join(counts, ", "))
+    }
 }
 
 pub(crate) fn has_turns(requests: &[LoggedRequest]) -> bool {
@@ -68,48 +63,83 @@ pub(crate) fn has_turns(requests: &[LoggedRequest]) -> bool {
 /// Returns whether two runs without faults took the same turns. If so, `second` keeps only the sizes on which they agree:
 /// the others depend on random values, and tell nothing about a shift.
 pub(crate) fn confirm_turns(first: &[LoggedRequest], second: &mut [LoggedRequest]) -> bool {
-    let shape = |requests: &[LoggedRequest]| {
-        let shape = requests
-            .iter()
-            .filter_map(|logged| Some((logged.request.turn?, logged.reached.clone())));
-        let mut shape: Vec<_> = shape.collect();
-        shape.sort();
-        shape
-    };
-    if shape(first) != shape(second) {
+    if sorted_moments(first) != sorted_moments(second) {
         return false;
     }
-    let first = turns(first);
+
+    let first = by_turn(first);
     for logged in second {
-        let other = logged.request.turn.and_then(|turn| first[&turn].size);
-        logged.size = logged.size.filter(|size| Some(*size) == other);
+        let first_size = logged.request.turn.and_then(|turn| first[&turn].size);
+        if logged.size != first_size {
+            logged.size = None;
+        }
     }
     true
 }
 
-/// Returns whether other turns lead up to the last of `requests` than to the one at `position` of `baseline`. Only
+/// Returns whether other turns lead up to the last request of `run` than to the one at `position` of `baseline`. Only
 /// turns that overlap with that request may be on either side of it.
 pub(crate) fn has_other_turns(
-    requests: &[LoggedRequest],
+    run: &[LoggedRequest],
     baseline: &[LoggedRequest],
     position: usize,
 ) -> bool {
-    let (seen, expected) = (turns(requests), turns(baseline));
-    let later = turns(&baseline[baseline[position].answered_at.unwrap_or(baseline.len())..]);
-    let precedes =
-        |logged: &LoggedRequest, position| logged.answered_at.is_some_and(|at| at <= position);
-    let is_missing = |(turn, logged): (&Turn, &&LoggedRequest)| {
-        precedes(logged, position) && !seen.contains_key(turn)
+    let seen = by_turn(run);
+    let expected = by_turn(baseline);
+
+    // A turn that was complete before the planned one has not come.
+    let is_any_missing = expected
+        .iter()
+        .any(|(turn, logged)| is_answered_before(logged, position) && !seen.contains_key(turn));
+
+    // A turn that began only after the planned one is already complete.
+    let answered_at = baseline[position].answered_at.unwrap_or(baseline.len());
+    let expected_later = by_turn(&baseline[answered_at..]);
+    let is_any_early = seen.iter().any(|(turn, logged)| {
+        is_answered_before(logged, run.len() - 1) && expected_later.contains_key(turn)
+    });
+
+    // A turn is new, or carries something else.
+    let is_any_different = seen.iter().any(|(turn, logged)| match expected.get(turn) {
+        Some(expected) => has_other_size(logged, expected),
+        None => true,
+    });
+
+    is_any_missing || is_any_early || is_any_different
+}
+
+/// Whether the response to `logged` came before the request at `position` of its log began.
+fn is_answered_before(logged: &LoggedRequest, position: usize) -> bool {
+    logged.answered_at.is_some_and(|at| at <= position)
+}
+
+fn has_other_size(seen: &LoggedRequest, expected: &LoggedRequest) -> bool {
+    let (Some(seen), Some(expected)) = (seen.size, expected.size) else {
+        return false;
     };
-    let is_other = |(turn, logged): (&Turn, &&LoggedRequest)| {
-        // Numbers and signatures vary by a few bytes.
-        let differs = |(size, expected): (usize, usize)| size.abs_diff(expected) > 2 + expected / 8;
-        (precedes(logged, requests.len() - 1) && later.contains_key(turn))
-            || expected
-                .get(turn)
-                .is_none_or(|expected| logged.size.zip(expected.size).is_some_and(differs))
-    };
-    expected.iter().any(is_missing) || seen.iter().any(is_other)
+
+    // Numbers and signatures vary in length, so two bytes and an eighth of the size make no difference.
+    let tolerance = 2 + expected / 8;
+    seen.abs_diff(expected) > tolerance
+}
+
+/// Leaves out the messages that a node sends unasked, which carry the turn before them.
+fn by_turn(requests: &[LoggedRequest]) -> BTreeMap<Turn, &LoggedRequest> {
+    requests
+        .iter()
+        .filter(|logged| logged.request.is_turn())
+        .filter_map(|logged| Some((logged.request.turn?, logged)))
+        .collect_map()
+}
+
+/// Returns each turn with the moments that it reached, whatever the order of the connections was.
+fn sorted_moments(requests: &[LoggedRequest]) -> Vec<(Turn, &[Moment])> {
+    let mut turns: Vec<_> = requests
+        .iter()
+        .filter_map(|logged| Some((logged.request.turn?, logged.reached.as_slice())))
+        .collect();
+    turns.sort();
+    turns
 }
 
 #[cfg(test)]
@@ -144,10 +174,9 @@ mod tests {
 
     #[test]
     fn client_that_picks_a_connection_at_random_takes_other_turns() {
-        let (changes, stays) = (
-            log(&[(1, 1), (2, 2), (1, 3)]),
-            log(&[(1, 1), (1, 2), (2, 3)]),
-        );
+        let changes = log(&[(1, 1), (2, 2), (1, 3)]);
+        let stays = log(&[(1, 1), (1, 2), (2, 3)]);
+
         assert!(!has_other_turns(&changes[..2], &changes, 1));
         assert!(has_other_turns(&stays, &changes, 1));
         assert!(has_other_turns(&changes[..2], &stays, 2));

@@ -1,8 +1,13 @@
 //! Finds the form in which each command of the user accepts the URL of a new PostgreSQL server.
 //!
-//! `psql` refuses `postgresql+asyncpg://…` and `?schema=app`, and the program beside it may need just that. So each command
-//! gets either the user's form or the plain URL. If the runs without faults fail, they begin again on new servers: with
-//! the other form for the command that failed, then with the user's form for all, and then with the plain URL for all.
+//! `psql` refuses `postgresql+asyncpg://…` and `?schema=app`, and the program beside it may need just that. So each
+//! command gets either the user's form or the plain URL. If the runs without faults fail, they begin again on new
+//! servers, with the first of these choices that has not failed yet:
+//!
+//! 1. the other form for the command that failed;
+//! 2. the user's form for all commands;
+//! 3. the plain URL for all commands.
+//!
 //! The forms never change after those runs.
 //!
 //! Go's lib/pq requires TLS unless it is told otherwise, and our server has none. Only a command that reports this gets
@@ -25,7 +30,7 @@ const NEEDS_TLS: &str = "SSL is not enabled";
 const NO_TLS: &str = "sslmode=disable";
 
 /// One of the user's commands. They first succeed in this order.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Role {
     Before,
     Command,
@@ -68,22 +73,27 @@ struct Attempt {
 impl Attempt {
     /// Whether this failure would come again if the commands in `plain` had the plain URL.
     fn rules_out(&self, plain: &BTreeSet<Role>) -> bool {
+        // `--before` runs first, so the forms of the other commands cannot change its failure.
         let is_same_before = self.plain.contains(&Role::Before) == plain.contains(&Role::Before);
 
         self.plain == *plain || (self.failed == Role::Before && is_same_before)
     }
 
+    /// Whether the command that failed had the plain URL.
     fn was_plain(&self) -> bool {
         self.plain.contains(&self.failed)
     }
 }
 
+/// Which form of the URL each command gets.
 #[derive(Default)]
 pub(crate) struct UrlForms {
     has_postgres: bool,
     /// The commands that have two forms to choose from.
     choosing: BTreeSet<Role>,
+    /// The commands that get the plain URL. The others get the user's form.
     plain: RefCell<BTreeSet<Role>>,
+    /// The commands that get [`NO_TLS`].
     without_tls: RefCell<BTreeSet<Role>>,
     attempts: RefCell<Vec<Attempt>>,
 }
@@ -197,14 +207,16 @@ impl UrlForms {
         let RunError::Failed { code, message, .. } = &error else {
             return Err(error);
         };
-        let Some(failed) = Role::of_error(*code).filter(|_| self.has_postgres) else {
-            return Err(error);
+        let failed = match Role::of_error(*code) {
+            Some(role) if self.has_postgres => role,
+            _ => return Err(error),
         };
 
         let has_time = !budget.is_spent();
         if has_time && message.contains(NEEDS_TLS) && self.without_tls.borrow_mut().insert(failed) {
             progress.tell(&format!(
-                "a command asks for TLS, which the new server does not have; we begin again with {NO_TLS}"
+                "a command asks for TLS, which the new server does not have; \
+                 we begin again with {NO_TLS}"
             ));
             return Ok(());
         }
@@ -215,50 +227,94 @@ impl UrlForms {
             failed,
             error,
         });
-        let Some(next) = self.untried(failed).filter(|_| has_time) else {
-            return Err(self.final_error());
+        let next = next_choice(&self.attempts.borrow(), &self.choosing);
+        let next = match next {
+            Some(next) if has_time => next,
+            _ => return Err(final_error(self.attempts.take())),
         };
 
         self.plain.replace(next);
         progress.tell(&format!(
-            "{} failed without faults; we begin again on a new server, with another form of its URL",
+            "{} failed without faults; \
+             we begin again on a new server, with another form of its URL",
             failed.name()
         ));
         Ok(())
     }
+}
 
-    /// Returns the commands that get the plain URL in the next attempt.
-    fn untried(&self, failed: Role) -> Option<BTreeSet<Role>> {
-        let mut switched = self.plain.borrow().clone();
-        if !switched.remove(&failed) && self.choosing.contains(&failed) {
-            switched.insert(failed);
-        }
-
-        let attempts = self.attempts.borrow();
-        [switched, BTreeSet::new(), self.choosing.clone()]
-            .into_iter()
-            .find(|plain| !attempts.iter().any(|attempt| attempt.rules_out(plain)))
+/// Returns the commands that get the plain URL after the last of `attempts`; `None` if every choice would fail again.
+fn next_choice(attempts: &[Attempt], choosing: &BTreeSet<Role>) -> Option<BTreeSet<Role>> {
+    let last = attempts.last()?;
+    let mut switched = last.plain.clone();
+    if last.was_plain() {
+        switched.remove(&last.failed);
+    } else if choosing.contains(&last.failed) {
+        switched.insert(last.failed);
     }
 
-    /// Reports the attempt that came furthest. We cannot tell which form its command wants, so the error shows both.
-    fn final_error(&self) -> RunError {
-        let mut attempts = self.attempts.take();
-        let furthest = attempts.iter().map(|attempt| attempt.failed).max();
-        attempts.retain(|attempt| Some(attempt.failed) == furthest);
+    let none_plain = BTreeSet::new();
+    let all_plain = choosing.clone();
+    [switched, none_plain, all_plain]
+        .into_iter()
+        .find(|plain| !attempts.iter().any(|attempt| attempt.rules_out(plain)))
+}
 
-        let mut first = attempts.remove(0);
-        let other = attempts.iter().find(|attempt| {
-            attempt.was_plain() != first.was_plain()
-                && attempt.error.to_string() != first.error.to_string()
-        });
-        if let (Some(other), RunError::Failed { message, .. }) = (other, &mut first.error) {
-            let form = if other.was_plain() {
-                "the plain URL"
-            } else {
-                "your form of the URL"
-            };
-            *message = format!("{message}\n  with {form} instead: {}", other.error);
+/// Reports the attempt that came furthest. We cannot tell which form its command wants, so the error shows both.
+fn final_error(mut attempts: Vec<Attempt>) -> RunError {
+    let furthest = attempts.iter().map(|attempt| attempt.failed).max();
+    attempts.retain(|attempt| Some(attempt.failed) == furthest);
+
+    let mut first = attempts.remove(0);
+    let other = attempts.iter().find(|attempt| {
+        attempt.was_plain() != first.was_plain()
+            && attempt.error.to_string() != first.error.to_string()
+    });
+    if let (Some(other), RunError::Failed { message, .. }) = (other, &mut first.error) {
+        let form = if other.was_plain() {
+            "the plain URL"
+        } else {
+            "your form of the URL"
+        };
+        *message = format!("{message}\n  with {form} instead: {}", other.error);
+    }
+    first.error
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Role::{Before, Command};
+    use super::*;
+
+    /// Returns all choices, from `first` on, if the command `failed` fails with each.
+    fn choices(first: &[Role], failed: Role) -> Vec<Vec<Role>> {
+        let choosing = BTreeSet::from([Before, Command]);
+        let mut attempts = Vec::new();
+        let mut next: Option<BTreeSet<Role>> = Some(first.iter().copied().collect());
+
+        while let Some(plain) = next {
+            let error = RunError::new(ErrorCode::CommandFailed, String::new(), None);
+            attempts.push(Attempt {
+                plain,
+                failed,
+                error,
+            });
+            next = next_choice(&attempts, &choosing);
         }
-        first.error
+        attempts
+            .into_iter()
+            .map(|attempt| Vec::from_iter(attempt.plain))
+            .collect()
+    }
+
+    #[test]
+    fn command_that_failed_changes_its_form_first() {
+        let expected = [vec![Before], vec![Before, Command], vec![], vec![Command]];
+        assert_eq!(choices(&[Before], Command), expected);
+    }
+
+    #[test]
+    fn failure_of_before_does_not_change_the_other_commands() {
+        assert_eq!(choices(&[Before], Before), [vec![Before], vec![]]);
     }
 }

@@ -7,7 +7,7 @@ use crate::external::points::attempt::Hit;
 use crate::external::points::errors::Cause;
 use crate::external::points::point::Point;
 use crate::external::points::run::{Ending, Run};
-use crate::external::points::runner::Baseline;
+use crate::external::points::baseline::Baseline;
 use crate::external::sweep::reaction::Reaction;
 use crate::external::sweep::repeats::Repeat;
 use crate::hosts::cluster::requests::LoggedRequest;

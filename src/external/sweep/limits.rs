@@ -8,7 +8,7 @@ use crate::external::points::selection::Selection;
 use crate::trials::chaos::reach::describe_bypasses;
 
 use crate::external::launch::Launch;
-use crate::external::points::runner::Baseline;
+use crate::external::points::baseline::Baseline;
 use crate::external::servers::Servers;
 use crate::hosts::cluster::requests::LoggedRequest;
 use crate::model::wire::triggers::Moment;

@@ -10,7 +10,8 @@ use crate::base::text::name_of;
 use crate::base::types::NodeId;
 use crate::external::points::point::Point;
 use crate::external::points::run::Ending;
-use crate::external::points::runner::{Baseline, Runner};
+use crate::external::points::baseline::Baseline;
+use crate::external::points::runner::Runner;
 use crate::model::wire::triggers::RequestFault;
 
 /// A client without a timeout hangs at every lost answer, and each time costs the whole limit.

@@ -15,7 +15,7 @@ use crate::base::text::format_count;
 use crate::cli::judge::sweep::report::Report;
 use crate::external::points::data::RunData;
 use crate::external::points::schedule::{Budget, Progress, Schedule, default_jobs};
-use crate::external::points::selection::{Selection, Wanted};
+use crate::external::points::selection::{RandomSample, Selection, Wanted};
 use crate::external::sweep;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 
@@ -33,7 +33,8 @@ use crate::cli::shared::subject_args::{KeepEnvArgs, SubjectArgs};
 use crate::cli::shared::{CliError, GlobalArgs, out, up_option};
 use crate::external::launch::Launch;
 use crate::external::points::point::Point;
-use crate::external::points::runner::{Baseline, RunSetup, Runner};
+use crate::external::points::baseline::Baseline;
+use crate::external::points::runner::{RunSetup, Runner};
 use crate::external::points::urls::{Role, UrlForms};
 use crate::model::wire::triggers::{Moment, Protocol, RequestFault};
 
@@ -171,7 +172,7 @@ async fn sweep(args: &Sweep, global: &GlobalArgs, ending: &Ending<'_>) -> Result
         at: &args.at,
         method: args.method.as_deref(),
         key: key.as_deref(),
-        sample: args.sample.map(|size| (size, args.seed)),
+        sample: args.sample.map(|size| RandomSample { size, seed: args.seed }),
         all: args.all,
     };
     let budget = Budget::begin(args.budget.or(wanted.default_budget(launch)));

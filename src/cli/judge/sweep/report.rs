@@ -10,7 +10,7 @@ use crate::cli::shared::out;
 use crate::cli::shared::report::{MAX_LISTED, repeat_line};
 use crate::external::launch::Launch;
 use crate::external::points::point::Point;
-use crate::external::points::runner::Baseline;
+use crate::external::points::baseline::Baseline;
 use crate::external::points::traffic::Traffic;
 use crate::external::sweep::faulted::{FailureKind, FaultedRun};
 use crate::external::sweep::limits::Limits;

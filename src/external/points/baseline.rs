@@ -1,0 +1,137 @@
+//! Runs the command without faults. The requests of that run become the points, and its duration sets the timeouts.
+//!
+//! One run is not always enough. On a shared server, the first run may leave data that changes the second. And in a
+//! protocol that the proxy cannot read, a point only counts [turns](super::traffic), so two runs must agree on those.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::external::points::attempt::ATTEMPTS_WITH_TURNS;
+use crate::external::points::run::{Run, RunError};
+use crate::external::points::runner::Runner;
+use crate::external::points::schedule::{MIN_LIMIT, Progress};
+use crate::external::points::traffic::{confirm_turns, has_turns};
+use crate::external::points::urls::UrlForms;
+use crate::external::servers::Servers;
+
+const MIN_ABSENCE: Duration = Duration::from_secs(2);
+/// A run with a fault may take so many times as long as the baseline, besides [`MIN_LIMIT`] and the fault itself.
+const SLOWDOWN: u32 = 10;
+/// The first run after a failure may clean up what that has left, so a second one decides.
+const ATTEMPTS_AFTER_FAILURE: usize = 2;
+
+/// The run without faults, and the times that follow from it.
+pub(crate) struct Baseline {
+    pub(crate) run: Run,
+    /// Whether two runs took the same turns. True without turns.
+    pub(crate) is_repeatable: bool,
+    /// How long a fault lasts.
+    pub(crate) absence: Duration,
+    /// The timeout of a run with a fault.
+    pub(crate) limit: Duration,
+    /// How long that run took with the start and the end of its cluster.
+    pub(crate) whole_run: Duration,
+}
+
+impl Runner<'_> {
+    /// Runs the command without faults, and changes `urls` until that succeeds. Returns `None` after an interruption.
+    pub(crate) async fn baseline_with(
+        &self,
+        urls: &UrlForms,
+        progress: &dyn Progress,
+    ) -> Result<Option<Baseline>, RunError> {
+        loop {
+            match self.baseline().await {
+                Ok(baseline) => return Ok(baseline),
+                Err(error) => urls.change_after(error, self.setup.budget, progress)?,
+            }
+        }
+    }
+
+    /// Returns `None` after an interruption.
+    async fn baseline(&self) -> Result<Option<Baseline>, RunError> {
+        let min_runs = self.data().runs_without_faults();
+        let mut earlier: Vec<Run> = Vec::new();
+
+        loop {
+            let began = Instant::now();
+            let Some(mut run) = self.run_without_faults(earlier.len()).await? else {
+                return Ok(None);
+            };
+            let whole_run = began.elapsed();
+
+            let count = earlier.len() + 1;
+            let needs_no_match = count <= min_runs && !has_turns(&run.requests);
+            let matches = |other: &Run| confirm_turns(&other.requests, &mut run.requests);
+            let is_confirmed = needs_no_match || earlier.iter().any(matches);
+
+            // Without time, no point follows, so the turns raise no doubt of their own.
+            let is_out_of_time = self.setup.budget.is_spent();
+            if is_out_of_time || (is_confirmed && count >= min_runs) || count >= ATTEMPTS_WITH_TURNS
+            {
+                let absence = self.absence();
+                return Ok(Some(Baseline {
+                    is_repeatable: is_confirmed || is_out_of_time,
+                    limit: self.limit(absence, run.took),
+                    absence,
+                    whole_run,
+                    run,
+                }));
+            }
+            earlier.push(run);
+        }
+    }
+
+    /// By default, a node stays away long enough for the others to elect a leader.
+    fn absence(&self) -> Duration {
+        let two_failovers = 2 * self.setup.launch.failover();
+        self.setup.absence.unwrap_or(MIN_ABSENCE.max(two_failovers))
+    }
+
+    fn limit(&self, absence: Duration, usual_time: Duration) -> Duration {
+        let default = MIN_LIMIT + absence + SLOWDOWN * usual_time;
+        self.setup
+            .timeout
+            .unwrap_or(Duration::from_secs(default.as_secs()))
+    }
+
+    /// Fails unless the command succeeds. `earlier` such runs have succeeded. Returns `None` after an interruption.
+    async fn run_without_faults(&self, earlier: usize) -> Result<Option<Run>, RunError> {
+        let limit = self
+            .setup
+            .timeout
+            .unwrap_or(self.setup.budget.first_limit());
+        let servers = self.setup.launch.servers();
+
+        loop {
+            let outcome = match self.run(None, limit).await {
+                Ok(Some(run)) if run.ending.is_success() => return Ok(Some(run)),
+                Ok(Some(run)) => Err(self.data().failure_without_faults(&run, earlier)),
+                other => other,
+            };
+
+            // If the proxy has declined encryption that a server requires, the next run gets it.
+            if !servers.is_some_and(Servers::accept_refusals) {
+                return outcome;
+            }
+        }
+    }
+
+    /// Runs the command without faults again. Returns `None` if it succeeds, or if the sweep ends first.
+    pub(crate) async fn why_no_longer_passing(&self, baseline: &Baseline) -> Option<String> {
+        let mut why = None;
+
+        for _ in 0..ATTEMPTS_AFTER_FAILURE {
+            if self.setup.budget.is_spent() {
+                return None;
+            }
+            why = match self.run(None, baseline.limit).await {
+                Ok(Some(run)) if !run.ending.is_success() => Some(run.failure()),
+                Ok(_) => return None,
+                Err(error) => Some(error.to_string()),
+            };
+        }
+        why
+    }
+}
