@@ -1,17 +1,18 @@
 //! Finds what the points of a sweep leave untried, so that its result can say so.
+//!
+//! A gap that could hide a bug of the client is a *doubt*, and turns a pass into "unknown". Any other gap is a *note*.
 
 use serde::Serialize;
 
 use crate::base::event::event_text::Lang;
 use crate::base::text::{format_count, format_duration};
-use crate::external::points::selection::Selection;
-use crate::trials::chaos::reach::describe_bypasses;
-
 use crate::external::launch::Launch;
 use crate::external::points::baseline::Baseline;
-use crate::external::servers::Servers;
-use crate::hosts::cluster::requests::LoggedRequest;
-use crate::model::wire::triggers::Moment;
+use crate::external::points::run::Run;
+use crate::external::points::selection::Selection;
+use crate::hosts::cluster::requests::{LoggedRequest, Unwatched};
+use crate::model::wire::triggers::{ClientRequest, Moment};
+use crate::trials::chaos::reach::describe_bypasses;
 
 #[derive(Default, Serialize)]
 pub(crate) struct Limits {
@@ -21,70 +22,126 @@ pub(crate) struct Limits {
 }
 
 impl Limits {
+    /// `moments` are those of `--at`.
     pub(super) fn of(
-        at: &[Moment],
+        moments: &[Moment],
         launch: &Launch,
         baseline: &Baseline,
         selection: &Selection,
     ) -> Limits {
-        let (mut limits, unwatched) = (Limits::default(), baseline.run.unwatched);
-        let connections = |count: usize| format_count(count, "connection", "connections");
-        let bypasses = baseline.run.store.bypasses.chunks(1);
+        let mut limits = Limits::default();
+
+        limits.check_bypasses(&baseline.run.store.bypasses);
+        limits.check_servers(launch, &baseline.run);
+        limits.check_turns(baseline);
+        limits.check_connections(baseline.run.unwatched);
+        limits.check_moments(moments, &baseline.run.requests);
+        limits.check_drops(selection, baseline);
         limits
-            .doubts
-            .extend(bypasses.filter_map(|one| describe_bypasses(one, Lang::En)));
-        let requests = &baseline.run.requests;
-        let names = launch.servers().map(Servers::names).unwrap_or_default();
-        for (node, name) in baseline.run.store.nodes.iter().zip(names) {
-            if requests.iter().all(|logged| logged.request.node != node.id) {
-                limits.doubts.push(format!("the command sent no request to {name} through the proxy; check where it takes that address from, or leave the server out"));
+    }
+
+    /// Each path that no fault reaches is a doubt of its own.
+    fn check_bypasses(&mut self, bypasses: &[String]) {
+        for bypass in bypasses.chunks(1) {
+            self.doubts.extend(describe_bypasses(bypass, Lang::En));
+        }
+    }
+
+    /// The command may reach a server of the user without the proxy.
+    fn check_servers(&mut self, launch: &Launch, run: &Run) {
+        let Some(servers) = launch.servers() else {
+            return;
+        };
+
+        for (node, name) in run.store.nodes.iter().zip(servers.names()) {
+            let is_used = run
+                .requests
+                .iter()
+                .any(|logged| logged.request.node == node.id);
+            if !is_used {
+                self.doubts.push(format!(
+                    "the command sent no request to {name} through the proxy; \
+                     check where it takes that address from, or leave the server out"
+                ));
             }
         }
-        let ways = launch
-            .servers()
-            .map(|it| it.bypassing_variables(&launch.variables, &launch.environment));
-        limits.notes.extend(ways.into_iter().flatten().map(|name| {
-            format!("{name} leads to the same server without the proxy; if the command uses it, add --env {name}")
-        }));
-        if !baseline.is_repeatable {
-            limits.doubts.push("the client sent other turns in each run without faults, so some turns may never have got a fault; stop the client's pings and polls, or give it one connection at a time".to_owned());
+
+        for name in servers.bypassing_variables(&launch.variables, &launch.environment) {
+            self.notes.push(format!(
+                "{name} leads to the same server without the proxy; \
+                 if the command uses it, add --env {name}"
+            ));
         }
+    }
+
+    /// In a protocol that the proxy cannot read, a point finds its turn only by counting.
+    fn check_turns(&mut self, baseline: &Baseline) {
+        if !baseline.is_repeatable {
+            let doubt = "the client sent other turns in each run without faults, \
+                         so some turns may never have got a fault; \
+                         stop the client's pings and polls, or give it one connection at a time";
+            self.doubts.push(doubt.to_owned());
+        }
+    }
+
+    fn check_connections(&mut self, unwatched: Unwatched) {
+        let connections = |count: usize| format_count(count, "connection", "connections");
+
         if unwatched.of_unknown_senders > 0 {
-            limits.doubts.push(format!(
-                "{} met no fault, because the sender closed before the proxy could tell a client from a node; let the client wait for an answer, or use --nodes 1",
+            self.doubts.push(format!(
+                "{} met no fault, because the sender closed before the proxy could tell a client \
+                 from a node; let the client wait for an answer, or use --nodes 1",
                 connections(unwatched.of_unknown_senders)
             ));
         }
+
         if unwatched.with_unasked_bytes > 0 {
-            limits.notes.push(format!(
-                "on {}, the node also sent a stream or bytes that the client had not requested; no point tests the loss of only those bytes",
+            self.notes.push(format!(
+                "on {}, the node also sent a stream or bytes that the client had not requested; \
+                 no point tests the loss of only those bytes",
                 connections(unwatched.with_unasked_bytes)
             ));
         }
-        if at.contains(&Moment::Applied) && !at.contains(&Moment::Answered) {
-            let is_left_out = |logged: &&LoggedRequest| logged.reached.contains(&Moment::Answered);
-            let left_out: Vec<_> = baseline.run.requests.iter().filter(is_left_out).collect();
-            // Turns and redirects are never `applied`, so this selection would pass their writes untried.
-            let hiding = left_out
-                .iter()
-                .find(|logged| logged.request.may_hide_effect());
-            let list = if hiding.is_some() {
-                &mut limits.doubts
-            } else {
-                &mut limits.notes
-            };
-            list.extend(hiding.or(left_out.first()).map(|example| format!(
-                "--at leaves out {} that may follow an effect, such as that to {}; add the moment answered",
-                format_count(left_out.len(), "answer", "answers"),
-                example.request
-            )));
+    }
+
+    /// Turns and redirects never reach `applied`. So `--at applied` without `answered` would pass their writes untried.
+    fn check_moments(&mut self, moments: &[Moment], requests: &[LoggedRequest]) {
+        if !moments.contains(&Moment::Applied) || moments.contains(&Moment::Answered) {
+            return;
         }
-        if selection.points.iter().any(|it| it.ends_in_reset(baseline)) {
-            limits.notes.push(format!(
-"a drop at PostgreSQL ended with a reset after {}, as by a keepalive; to see whether the client has a timeout of its own, let --for exceed --timeout",
-format_duration(baseline.absence)
-));
+
+        let left_out: Vec<&ClientRequest> = requests
+            .iter()
+            .filter(|logged| logged.reached.contains(&Moment::Answered))
+            .map(|logged| &logged.request)
+            .collect();
+        let describe = |example: &ClientRequest| {
+            format!(
+                "--at leaves out {} that may follow an effect, such as that to {example}; \
+                 add the moment answered",
+                format_count(left_out.len(), "answer", "answers")
+            )
+        };
+
+        if let Some(example) = left_out.iter().find(|request| request.may_hide_effect()) {
+            self.doubts.push(describe(example));
+        } else if let Some(example) = left_out.first() {
+            self.notes.push(describe(example));
         }
-        limits
+    }
+
+    /// A drop that ends in a reset does not show whether the client would wait for ever.
+    fn check_drops(&mut self, selection: &Selection, baseline: &Baseline) {
+        if selection
+            .points
+            .iter()
+            .any(|point| point.ends_in_reset(baseline))
+        {
+            self.notes.push(format!(
+                "a drop at PostgreSQL ended with a reset after {}, as by a keepalive; \
+                 to see whether the client has a timeout of its own, let --for exceed --timeout",
+                format_duration(baseline.absence)
+            ));
+        }
     }
 }

@@ -3,116 +3,192 @@
 //! [`points`](crate::external::points) runs the command once for each point. [`faulted`] reads from such a run what the
 //! client did after its fault, and [`result`] groups the failures and gives the verdict.
 
+mod blame;
 pub(crate) mod faulted;
 pub(crate) mod limits;
 mod reaction;
 mod repeats;
 pub(crate) mod result;
+mod sentence;
 mod shared;
 
 use std::cell::RefCell;
-use std::ops::ControlFlow::{Break, Continue};
+use std::ops::ControlFlow::{self, Break, Continue};
 
 use crate::base::text::{cut, format_duration};
-use crate::external::points::attempt::Miss;
-use crate::external::points::data::RunData;
+use crate::external::points::attempt::{Hit, Miss};
 use crate::external::points::baseline::Baseline;
+use crate::external::points::data::RunData;
+use crate::external::points::point::Point;
+use crate::external::points::run::Ending;
 use crate::external::points::runner::Runner;
 use crate::external::points::schedule::{Progress, Schedule};
-use crate::external::points::selection::{Need, Selection, Wanted};
+use crate::external::points::selection::{Need, Selection};
 use crate::external::sweep::faulted::{FailureKind, FaultedRun};
 use crate::external::sweep::limits::Limits;
 use crate::external::sweep::result::{SweepResult, Verdict};
 use crate::external::sweep::shared::SharedRuns;
+use crate::model::wire::triggers::Moment;
 
-/// Tries the points of `selection`, which comes from `wanted`.
+/// The progress shows so much of the error of a new failure.
+const ERROR_CHARACTERS: usize = 200;
+
+/// What a sweep tries, and how it judges.
+pub(crate) struct Plan<'a> {
+    pub(crate) selection: Selection,
+    pub(crate) schedule: Schedule,
+    /// The moments of `--at`. Empty for all.
+    pub(crate) moments: &'a [Moment],
+    /// Whether a command passes a point at which it fails only with a connection error.
+    pub(crate) allows_giving_up: bool,
+}
+
+/// Tries the points of `plan`, until all are done, the budget ends, or the user interrupts.
 pub(crate) async fn play(
     runner: &Runner<'_>,
     baseline: &Baseline,
-    (wanted, selection): (&Wanted<'_>, &Selection),
-    schedule: &Schedule,
+    plan: &Plan<'_>,
     progress: &dyn Progress,
-    allows_giving_up: bool,
 ) -> SweepResult {
-    let limits = Limits::of(wanted.at, runner.setup.launch, baseline, selection);
-    let result = RefCell::new(SweepResult::new(selection, limits, allows_giving_up));
-    let shared = (runner.data() == RunData::Shared).then(SharedRuns::default);
-    let try_point = async |point| {
-        if let Some(why) = shared
-            .as_ref()
-            .and_then(|it| it.why_left_out(point, baseline))
-        {
-            result.borrow_mut().leave_out(point, why);
-            return Continue(result.borrow().summary_line());
-        }
-        let Some(outcome) = runner.try_point(point, baseline).await else {
-            return Break(());
-        };
-        let ending = outcome.as_ref().ok().map(|hit| hit.run.ending);
-        match outcome {
-            Ok(hit) => {
-                if let Some(new) = result
-                    .borrow_mut()
-                    .add(FaultedRun::new(point, hit, baseline))
-                    && selection.points.len() > 1
-                {
-                    progress.tell(&news(new));
-                }
-            }
-            // A loop that polls has another length in each run.
-            Err(Miss::NoRequest | Miss::OtherRequest)
-                if selection.needs[&point] != Need::Required =>
-            {
-                let why = "the client did not send some of the further reads, or of the requests of its set-up, again in later runs";
-                result.borrow_mut().leave_out(point, why.to_owned());
-            }
-            Err(miss) => result
-                .borrow_mut()
-                .add_unreached(point, miss.describe(runner.data())),
-        }
-        progress.summarize(result.borrow().summary_line());
-        if let Some(shared) = shared
-            .as_ref()
-            .filter(|_| selection.points.last() != Some(&point))
-            && let Some(why) = shared.why_spoiled(point, ending, runner, baseline).await
-        {
-            result.borrow_mut().stop(why);
-            return Break(());
-        }
-        Continue(result.borrow().summary_line())
+    let Plan {
+        selection,
+        schedule,
+        ..
+    } = plan;
+    let limits = Limits::of(plan.moments, runner.setup.launch, baseline, selection);
+    let sweep = Sweep {
+        runner,
+        baseline,
+        selection,
+        progress,
+        shared: (runner.data() == RunData::Shared).then(SharedRuns::default),
+        result: RefCell::new(SweepResult::new(selection, limits, plan.allows_giving_up)),
     };
-    progress.summarize(result.borrow().summary_line());
+
+    progress.summarize(sweep.summary_line());
+    let try_point = async |point| sweep.try_point(point).await;
     schedule.play(&selection.points, progress, try_point).await;
-    let mut result = result.into_inner();
-    if let Some(budget) = schedule
-        .budget
-        .limit
-        .filter(|_| !runner.interrupted.is_cancelled())
+
+    // Points that remain without an interruption are those for which the budget did not suffice.
+    let mut result = sweep.result.into_inner();
+    if let Some(budget) = schedule.budget.limit
+        && !runner.interrupted.is_cancelled()
     {
-        let budget = format_duration(budget);
         result.stop(format!(
-            "the time of {budget} ran out; raise --budget, select points with --method or --key, or sweep a shorter test"
+            "the time of {} ran out; raise --budget, \
+             select points with --method or --key, or sweep a shorter test",
+            format_duration(budget)
         ));
     }
+
     if result.succeeded() == 0 && result.count(Verdict::Passed) > 0 {
-        let doubt = "the command gave up at every point that was tried, so its own checks never ran after a fault; let the client or the test retry";
+        let doubt = "the command gave up at every point that was tried, \
+                     so its own checks never ran after a fault; let the client or the test retry";
         result.limits.doubts.push(doubt.to_owned());
     }
     result
 }
 
-fn news(faulted: &FaultedRun) -> String {
-    let (point, line) = (faulted.point, &faulted.run.error.line);
-    match faulted.kind() {
-        FailureKind::GaveUp => {
-            format!(
-                "at {point}, the command gave up with a connection error; such points share one entry"
-            )
+/// A sweep in progress. Its points run concurrently on one thread, so no borrow of `result` may span an `await`.
+struct Sweep<'a> {
+    runner: &'a Runner<'a>,
+    baseline: &'a Baseline,
+    selection: &'a Selection,
+    progress: &'a dyn Progress,
+    /// Present if all runs use the same servers.
+    shared: Option<SharedRuns>,
+    result: RefCell<SweepResult>,
+}
+
+impl Sweep<'_> {
+    /// Returns the summary of all points so far, or `Break` if no further point may start.
+    async fn try_point(&self, point: Point) -> ControlFlow<(), String> {
+        if let Some(shared) = &self.shared
+            && let Some(why) = shared.why_left_out(point, self.baseline)
+        {
+            self.result.borrow_mut().leave_out(point, why);
+            return Continue(self.summary_line());
         }
-        _ => format!(
-            "found at {point}: {}\n    {}",
-            faulted.sentence(),
-            cut(line, 200)
-        ),
+
+        let Some(outcome) = self.runner.try_point(point, self.baseline).await else {
+            return Break(());
+        };
+        let ending = outcome.as_ref().ok().map(|hit| hit.run.ending);
+        match outcome {
+            Ok(hit) => self.record_hit(point, hit),
+            Err(miss) => self.record_miss(point, &miss),
+        }
+        self.progress.summarize(self.summary_line());
+
+        if let Some(why) = self.why_servers_are_spoiled(point, ending).await {
+            self.result.borrow_mut().stop(why);
+            return Break(());
+        }
+        Continue(self.summary_line())
     }
+
+    fn record_hit(&self, point: Point, hit: Hit) {
+        let mut result = self.result.borrow_mut();
+        let new_failure = result.add(FaultedRun::new(point, hit, self.baseline));
+
+        // With only one point, the report follows at once.
+        if let Some(failure) = new_failure
+            && self.selection.points.len() > 1
+        {
+            self.progress.tell(&announcement(failure));
+        }
+    }
+
+    fn record_miss(&self, point: Point, miss: &Miss) {
+        let mut result = self.result.borrow_mut();
+        let was_not_sent = matches!(miss, Miss::NoRequest | Miss::OtherRequest);
+        let is_optional = self.selection.needs[&point] != Need::Required;
+
+        // A loop that polls has another length in each run.
+        if was_not_sent && is_optional {
+            let why = "the client did not send some of the further reads, \
+                       or of the requests of its set-up, again in later runs";
+            result.leave_out(point, why.to_owned());
+        } else {
+            result.add_unreached(point, miss.describe(self.runner.data()));
+        }
+    }
+
+    /// Checks the shared servers after `point`, if another point follows.
+    async fn why_servers_are_spoiled(
+        &self,
+        point: Point,
+        ending: Option<Ending>,
+    ) -> Option<String> {
+        let shared = self.shared.as_ref()?;
+        if self.selection.points.last() == Some(&point) {
+            return None;
+        }
+
+        if let Some(Ending::TimedOut(_)) = ending {
+            shared.count_hang(point, self.baseline);
+        }
+        if ending.is_some_and(Ending::is_success) {
+            return None;
+        }
+        shared.why_spoiled(point, self.runner, self.baseline).await
+    }
+
+    fn summary_line(&self) -> String {
+        self.result.borrow().summary_line()
+    }
+}
+
+/// Describes the first failure of its group.
+fn announcement(failure: &FaultedRun) -> String {
+    let point = failure.point;
+    if failure.kind() == FailureKind::GaveUp {
+        return format!(
+            "at {point}, the command gave up with a connection error; \
+             such points share one entry"
+        );
+    }
+
+    let error = cut(&failure.run.error.line, ERROR_CHARACTERS);
+    format!("found at {point}: {}\n    {error}", failure.sentence())
 }

@@ -1,4 +1,7 @@
 //! Collects the outcomes of a sweep, groups equal failures, and gives the verdict.
+//!
+//! Each point begins as *pending*. It then gets a result, or is *left out* of the plan. A sweep passes only if the
+//! command passed each point of the plan, and no doubt remains. To leave out a required point is such a doubt.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,11 +9,11 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::base::order::Sort;
-use crate::base::text::format_count;
+use crate::base::text::{format_count, join};
 use crate::external::points::errors::StatedError;
 use crate::external::points::point::Point;
 use crate::external::points::selection::{Need, Selection};
-use crate::external::sweep::faulted::{Doubling, FailureKind, FaultedRun, Signature};
+use crate::external::sweep::faulted::{DoubledWrite, FailureKind, FaultedRun, Signature};
 use crate::external::sweep::limits::Limits;
 
 #[derive(Default)]
@@ -25,17 +28,32 @@ pub(crate) struct SweepResult {
     pub(crate) points: BTreeMap<Point, PointResult>,
     /// The gravest kind of failure comes first.
     pub(crate) failures: Vec<Group>,
-    /// The points at which the command succeeded although it may have doubled a write, by the shape of that write.
-    pub(crate) warnings: BTreeMap<(Doubling, u64), Vec<Point>>,
+    /// The points at which the command succeeded although it may have doubled a write.
+    pub(crate) warnings: BTreeMap<DoubledWrite, Vec<Point>>,
 }
 
-/// Equal failures. Only the run at the first point is kept.
+/// Failures with one signature.
 pub(crate) struct Group {
     signature: Signature,
-    /// The application matters more than its set-up.
+    /// Whether `first` has its fault in the set-up of the database.
     is_set_up: bool,
+    /// The run that stands for the group: that of the earliest point, if possible outside the set-up.
     pub(crate) first: FaultedRun,
+    /// The point of `first`, and then the others in order.
     pub(crate) points: Vec<Point>,
+}
+
+impl Group {
+    fn merge(&mut self, other: Group) {
+        self.points.extend(other.points);
+        if (other.is_set_up, other.first.point) < (self.is_set_up, self.first.point) {
+            self.is_set_up = other.is_set_up;
+            self.first = other.first;
+        }
+
+        let first = self.first.point;
+        self.points.order_by_key(|point| (*point != first, *point));
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize)]
@@ -60,15 +78,20 @@ impl Verdict {
 pub(crate) struct PointResult {
     pub(crate) verdict: Verdict,
     /// How the command has failed, also if that is allowed.
-    pub(crate) failure: Option<(FailureKind, StatedError)>,
+    pub(crate) failure: Option<PointFailure>,
     /// What happened, or why the point was not reached.
     pub(crate) what: String,
     pub(crate) took: Duration,
 }
 
+pub(crate) struct PointFailure {
+    pub(crate) kind: FailureKind,
+    pub(crate) error: StatedError,
+}
+
 impl PointResult {
     pub(crate) fn kind(&self) -> Option<FailureKind> {
-        Some(self.failure.as_ref()?.0)
+        Some(self.failure.as_ref()?.kind)
     }
 }
 
@@ -97,56 +120,72 @@ impl SweepResult {
         self.points.insert(point, entry);
     }
 
-    /// Returns the run if it shows a new kind of failure.
+    /// Returns the run if it is the first failure of its group.
     pub(super) fn add(&mut self, faulted: FaultedRun) -> Option<&FaultedRun> {
-        let (point, run) = (faulted.point, &faulted.run);
+        let point = faulted.point;
         let need = self.pending.remove(&point);
-        let kind = (!run.ending.is_success()).then(|| faulted.kind());
-        let entry = PointResult {
-            verdict: match kind {
-                None => Verdict::Passed,
-                Some(FailureKind::GaveUp) if self.allows_giving_up => Verdict::Passed,
-                Some(_) => Verdict::Failed,
-            },
-            failure: kind.map(|kind| (kind, run.error.clone())),
-            what: faulted.sentence(),
-            took: run.took,
-        };
-        self.points.insert(point, entry);
-        if kind.is_some() {
-            return self.group(faulted, need == Some(Need::SetUp));
+        self.points.insert(point, self.judge(&faulted));
+
+        if faulted.run.ending.is_success() {
+            self.warn_of_doubled_write(&faulted);
+            return None;
         }
-        let points = self.warnings.entry(faulted.doubled()?).or_default();
-        points.insert(points.partition_point(|it| *it < point), point);
-        None
+
+        self.add_failure(Group {
+            signature: faulted.signature(),
+            is_set_up: need == Some(Need::SetUp),
+            first: faulted,
+            points: vec![point],
+        })
     }
 
-    fn group(&mut self, faulted: FaultedRun, is_set_up: bool) -> Option<&FaultedRun> {
-        let (signature, point) = (faulted.signature(), faulted.point);
+    fn judge(&self, faulted: &FaultedRun) -> PointResult {
+        let run = &faulted.run;
+        let kind = (!run.ending.is_success()).then(|| faulted.kind());
+        let verdict = match kind {
+            None => Verdict::Passed,
+            Some(FailureKind::GaveUp) if self.allows_giving_up => Verdict::Passed,
+            Some(_) => Verdict::Failed,
+        };
+
+        PointResult {
+            verdict,
+            failure: kind.map(|kind| PointFailure {
+                kind,
+                error: run.error.clone(),
+            }),
+            what: faulted.sentence(),
+            took: run.took,
+        }
+    }
+
+    fn warn_of_doubled_write(&mut self, faulted: &FaultedRun) {
+        if let Some(write) = faulted.doubled_write() {
+            let points = self.warnings.entry(write).or_default();
+            let position = points.partition_point(|point| *point < faulted.point);
+            points.insert(position, faulted.point);
+        }
+    }
+
+    /// Takes a group of one failure. Returns its run unless it joins an earlier group.
+    fn add_failure(&mut self, new: Group) -> Option<&FaultedRun> {
+        let point = new.first.point;
         let known = self
             .failures
             .iter()
-            .position(|it| it.signature == signature);
-        match known.map(|position| &mut self.failures[position]) {
-            Some(group) => {
-                group.points.push(point);
-                if (is_set_up, point) < (group.is_set_up, group.first.point) {
-                    (group.is_set_up, group.first) = (is_set_up, faulted);
-                }
-                let first = group.first.point;
-                group.points.order_by_key(|it| (*it != first, *it));
-            }
-            None => self.failures.push(Group {
-                signature,
-                is_set_up,
-                first: faulted,
-                points: vec![point],
-            }),
+            .position(|group| group.signature == new.signature);
+        match known {
+            Some(position) => self.failures[position].merge(new),
+            None => self.failures.push(new),
         }
         self.failures
-            .order_by_key(|it| (it.first.kind(), it.is_set_up, it.first.point));
+            .order_by_key(|group| (group.first.kind(), group.is_set_up, group.first.point));
+
+        if known.is_some() {
+            return None;
+        }
         let mut runs = self.failures.iter().map(|group| &group.first);
-        runs.find(|run| known.is_none() && run.point == point)
+        runs.find(|run| run.point == point)
     }
 
     /// Takes `point` out of the plan, for the reason in `why`. That is a doubt if a pass needs the point.
@@ -163,56 +202,48 @@ impl SweepResult {
 
     /// Takes the remaining points out of the plan, if there are any.
     pub(super) fn stop(&mut self, why: String) {
-        let pending = std::mem::take(&mut self.pending);
-        self.left_out += pending.len();
-        let kinds = [
-            (Need::Required, "that a pass needs"),
-            (
-                Need::FurtherRead,
-                "at further reads of a kind that was tried",
-            ),
-            (Need::SetUp, "in the set-up of the database"),
-        ];
-        let counted = kinds.into_iter().filter_map(|(kind, words)| {
-            let count = pending.values().filter(|need| **need == kind).count();
-            (count > 0).then(|| format_count(count, words, words))
-        });
-        let counted = counted.collect::<Vec<_>>().join(", ");
-        let all = format_count(pending.len(), "point was", "points were");
-        let (least, most) = (pending.values().min(), pending.values().max());
-        let sentence = match most {
-            Some(Need::Required) => format!("{all} not tried: {why}"),
-            _ => format!("{all} not tried ({counted}): {why}"),
-        };
-        match least {
-            Some(Need::Required) => self.limits.doubts.push(sentence),
-            Some(_) => self.limits.notes.push(sentence),
-            None => {}
+        let needs: Vec<Need> = std::mem::take(&mut self.pending).into_values().collect();
+        if needs.is_empty() {
+            return;
+        }
+        self.left_out += needs.len();
+
+        let sentence = format!("{}: {why}", describe_untried(&needs));
+        if needs.contains(&Need::Required) {
+            self.limits.doubts.push(sentence);
+        } else {
+            self.limits.notes.push(sentence);
         }
     }
 
     pub(crate) fn count(&self, verdict: Verdict) -> usize {
-        let points = self.points.values();
-        points.filter(|it| it.verdict == verdict).count()
+        self.count_where(|result| result.verdict == verdict)
     }
 
     pub(crate) fn count_kind(&self, kind: FailureKind) -> usize {
-        let points = self.points.values();
-        points.filter(|it| it.kind() == Some(kind)).count()
+        self.count_where(|result| result.kind() == Some(kind))
     }
 
     /// Counts the points at which the command has exited with 0.
     pub(crate) fn succeeded(&self) -> usize {
-        let points = self.points.values().filter(|it| it.failure.is_none());
-        points.filter(|it| it.verdict == Verdict::Passed).count()
+        self.count_where(|result| result.verdict == Verdict::Passed && result.failure.is_none())
     }
 
+    fn count_where(&self, is_counted: impl Fn(&PointResult) -> bool) -> usize {
+        self.points
+            .values()
+            .filter(|result| is_counted(result))
+            .count()
+    }
+
+    /// Counts the points that are not left out.
     pub(crate) fn planned(&self) -> usize {
         self.points.len() + self.pending.len()
     }
 
     pub(super) fn summary_line(&self) -> String {
-        let (done, planned) = (self.points.len(), self.planned());
+        let done = self.points.len();
+        let planned = self.planned();
         let failed = self.count(Verdict::Failed);
         let gave_up = match self.count_kind(FailureKind::GaveUp) {
             0 => String::new(),
@@ -228,16 +259,41 @@ impl SweepResult {
 
     pub(crate) fn verdict(&self) -> Verdict {
         if self.count(Verdict::Failed) > 0 {
-            Verdict::Failed
-        } else if self.count(Verdict::Passed) < self.planned()
-            || self.succeeded() == 0
-            || !self.limits.doubts.is_empty()
-        {
-            Verdict::Unknown
-        } else {
+            return Verdict::Failed;
+        }
+
+        // A command that only ever gives up has never run its own checks after a fault.
+        let has_passed_all = self.count(Verdict::Passed) == self.planned();
+        if has_passed_all && self.succeeded() > 0 && self.limits.doubts.is_empty() {
             Verdict::Passed
+        } else {
+            Verdict::Unknown
         }
     }
+}
+
+/// Counts the untried points, and tells their kinds apart unless all are required.
+fn describe_untried(needs: &[Need]) -> String {
+    let total = format_count(needs.len(), "point was", "points were");
+    if needs.iter().all(|need| *need == Need::Required) {
+        return format!("{total} not tried");
+    }
+
+    let mut counts = Vec::new();
+    for (kind, words) in [
+        (Need::Required, "that a pass needs"),
+        (
+            Need::FurtherRead,
+            "at further reads of a kind that was tried",
+        ),
+        (Need::SetUp, "in the set-up of the database"),
+    ] {
+        let count = needs.iter().filter(|need| **need == kind).count();
+        if count > 0 {
+            counts.push(format_count(count, words, words));
+        }
+    }
+    format!("{total} not tried ({})", join(counts, ", "))
 }
 
 #[cfg(test)]

@@ -8,13 +8,13 @@ use std::collections::BTreeMap;
 
 use crate::base::text::name_of;
 use crate::base::types::NodeId;
-use crate::external::points::point::Point;
-use crate::external::points::run::Ending;
 use crate::external::points::baseline::Baseline;
+use crate::external::points::point::Point;
 use crate::external::points::runner::Runner;
 use crate::model::wire::triggers::RequestFault;
 
-/// A client without a timeout hangs at every lost answer, and each time costs the whole limit.
+/// A client without a timeout hangs at every lost response, and each such run lasts until our own timeout. So after this
+/// many hangs, the sweep leaves out that fault at that node.
 const MAX_HANGS: usize = 2;
 
 #[derive(Default)]
@@ -24,43 +24,54 @@ pub(super) struct SharedRuns {
     hangs: RefCell<BTreeMap<(NodeId, RequestFault), usize>>,
 }
 
-fn node_and_fault(point: Point, baseline: &Baseline) -> (NodeId, RequestFault) {
-    let request = point.planned(&baseline.run.requests);
-    (request.node.clone(), point.fault)
-}
-
 impl SharedRuns {
-    pub(super) fn why_left_out(&self, point: Point, baseline: &Baseline) -> Option<String> {
-        let kind @ (node, fault) = &node_and_fault(point, baseline);
-        (self.hangs.borrow().get(kind) == Some(&MAX_HANGS)).then(|| {
-            let fault = name_of(*fault);
-            format!("after {MAX_HANGS} runs had hung, the other points with {fault} at {node} were left out")
-        })
+    pub(super) fn count_hang(&self, point: Point, baseline: &Baseline) {
+        let mut hangs = self.hangs.borrow_mut();
+        *hangs.entry(node_and_fault(point, baseline)).or_default() += 1;
     }
 
-    /// Returns why the sweep cannot go on after `point`. It has no `ending` if it was not reached.
+    pub(super) fn why_left_out(&self, point: Point, baseline: &Baseline) -> Option<String> {
+        let key = node_and_fault(point, baseline);
+        if self.hangs.borrow().get(&key) != Some(&MAX_HANGS) {
+            return None;
+        }
+
+        let (node, fault) = key;
+        Some(format!(
+            "after {MAX_HANGS} runs had hung, the other points with {} at {node} were left out",
+            name_of(fault)
+        ))
+    }
+
+    /// Runs the command without faults, after `point` has failed or was not reached. Returns why the sweep cannot go on.
     pub(super) async fn why_spoiled(
         &self,
         point: Point,
-        ending: Option<Ending>,
         runner: &Runner<'_>,
         baseline: &Baseline,
     ) -> Option<String> {
-        if let Some(Ending::TimedOut(_)) = ending {
-            let mut hangs = self.hangs.borrow_mut();
-            *hangs.entry(node_and_fault(point, baseline)).or_default() += 1;
-        }
-        if ending.is_some_and(Ending::is_success) || self.is_reset_confirmed.get() {
+        if self.is_reset_confirmed.get() {
             return None;
         }
-        let why = runner.why_no_longer_passing(baseline).await;
-        self.is_reset_confirmed.set(runner.setup.before.is_some());
-        let advice = match runner.setup.before {
-            Some(_) => "--before does not reset all",
-            None => "reset the server with --before COMMAND",
+
+        let has_reset = runner.setup.before.is_some();
+        let failure = runner.why_no_longer_passing(baseline).await;
+        self.is_reset_confirmed.set(has_reset);
+
+        let why = failure?;
+        let advice = if has_reset {
+            "--before does not reset all"
+        } else {
+            "reset the server with --before COMMAND"
         };
-        why.map(|why| format!(
-            "the sweep ended after point {point}, because the command then failed without any fault ({why}); data of an earlier run may also be why that point failed; {advice}"
+        Some(format!(
+            "the sweep ended after point {point}, because the command then failed without any \
+             fault ({why}); data of an earlier run may also be why that point failed; {advice}"
         ))
     }
+}
+
+fn node_and_fault(point: Point, baseline: &Baseline) -> (NodeId, RequestFault) {
+    let request = point.planned(&baseline.run.requests);
+    (request.node.clone(), point.fault)
 }

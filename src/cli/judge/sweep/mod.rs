@@ -1,4 +1,7 @@
 //! `sweep`: runs a command once for each fault at each moment of each of its requests.
+//!
+//! This file reads the flags, runs the baseline, and lets `external/sweep/mod.rs` play the points. [`report`] and [`text`]
+//! write the result.
 
 mod report;
 mod text;
@@ -13,12 +16,6 @@ use futures_util::FutureExt;
 use crate::base::event::event_text::Lang;
 use crate::base::text::format_count;
 use crate::cli::judge::sweep::report::Report;
-use crate::external::points::data::RunData;
-use crate::external::points::schedule::{Budget, Progress, Schedule, default_jobs};
-use crate::external::points::selection::{RandomSample, Selection, Wanted};
-use crate::external::sweep;
-use crate::trials::harness::temporary_cluster::TemporaryCluster;
-
 use crate::cli::shared::args::{duration, one_of};
 use crate::cli::shared::client_command::ClientCommand;
 use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
@@ -32,11 +29,16 @@ use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::subject_args::{KeepEnvArgs, SubjectArgs};
 use crate::cli::shared::{CliError, GlobalArgs, out, up_option};
 use crate::external::launch::Launch;
-use crate::external::points::point::Point;
 use crate::external::points::baseline::Baseline;
+use crate::external::points::data::RunData;
+use crate::external::points::point::Point;
 use crate::external::points::runner::{RunSetup, Runner};
+use crate::external::points::schedule::{Budget, Progress, Schedule, default_jobs};
+use crate::external::points::selection::{RandomSample, Selection, Wanted};
 use crate::external::points::urls::{Role, UrlForms};
+use crate::external::sweep::{self, Plan};
 use crate::model::wire::triggers::{Moment, Protocol, RequestFault};
+use crate::trials::harness::temporary_cluster::TemporaryCluster;
 
 const DEFAULT_UP: &str = "--raft";
 
@@ -152,9 +154,9 @@ fn files(args: &Sweep) -> Files {
 
 async fn sweep(args: &Sweep, global: &GlobalArgs, ending: &Ending<'_>) -> Result<(), CliError> {
     let command = ClientCommand::new(&args.command)?.expect("clap requires a command");
-    let before = args.before.iter().flat_map(|line| ["/bin/sh", "-c", line]);
-    let before: Vec<OsString> = before.map(OsString::from).collect();
-    let before = ClientCommand::new(&before)?;
+    let before_words = args.before_words();
+    let before = ClientCommand::new(&before_words)?;
+
     let mut launch = args.launch(global)?;
     let guard = Launch::guard(vec![&mut launch], args.keep_env.names()?, notify)?;
     let launch = &launch;
@@ -164,18 +166,12 @@ async fn sweep(args: &Sweep, global: &GlobalArgs, ending: &Ending<'_>) -> Result
         launch,
         "the sweep repeats the writes of the command there many times",
     );
-    // The paths of the requests are masked too.
+
+    // The log has the paths of the requests without their secrets, so `--key` must lose them too.
     let key = args.key.as_ref().map(|key| launch.mask(key));
-    let wanted = Wanted {
-        point: args.point,
-        faults: &args.faults,
-        at: &args.at,
-        method: args.method.as_deref(),
-        key: key.as_deref(),
-        sample: args.sample.map(|size| RandomSample { size, seed: args.seed }),
-        all: args.all,
-    };
+    let wanted = args.wanted(key.as_deref());
     let budget = Budget::begin(args.budget.or(wanted.default_budget(launch)));
+
     let postgres = (launch.protocol() == Protocol::Postgres).then_some(launch);
     let urls = UrlForms::new(postgres, before.map(|_| Role::Before));
     let setup = RunSetup {
@@ -189,10 +185,7 @@ async fn sweep(args: &Sweep, global: &GlobalArgs, ending: &Ending<'_>) -> Result
         is_one_point: args.point.is_some(),
     };
     let runner = Runner::new(setup, guard.watch(ShutdownSignal::new()?.into_token()))?;
-    let schedule = Schedule {
-        jobs: args.jobs.map_or(default_jobs(launch), usize::from),
-        budget,
-    };
+
     let progress = ProgressLine::new(global);
     progress.summarize("running the command without faults".to_owned());
     let baseline = progress
@@ -202,20 +195,24 @@ async fn sweep(args: &Sweep, global: &GlobalArgs, ending: &Ending<'_>) -> Result
     // The first boot may have changed the network.
     ending.name_network(launch.store().as_ref(), Lang::En);
     let baseline = &baseline?.ok_or(CliError::silent(INTERRUPTED))?;
-    let selection = Selection::new(&wanted, launch, baseline)?;
-    announce(baseline, &selection, &schedule, global);
+
+    let plan = Plan {
+        selection: Selection::new(&wanted, launch, baseline)?,
+        schedule: Schedule {
+            jobs: args.jobs.map_or(default_jobs(launch), usize::from),
+            budget,
+        },
+        moments: &args.at,
+        allows_giving_up: args.allow_giving_up,
+    };
+    out::note(global, &describe_plan(&plan, baseline));
+
     let began = Instant::now();
-    let playing = sweep::play(
-        &runner,
-        baseline,
-        (&wanted, &selection),
-        &schedule,
-        &progress,
-        args.allow_giving_up,
-    );
+    let playing = sweep::play(&runner, baseline, &plan, &progress);
     let result = progress.show_during(playing).await;
     runner.stop().await;
     guard.check()?;
+
     let report = Report {
         args,
         launch,
@@ -227,43 +224,69 @@ async fn sweep(args: &Sweep, global: &GlobalArgs, ending: &Ending<'_>) -> Result
     Ok(())
 }
 
-fn announce(baseline: &Baseline, selection: &Selection, schedule: &Schedule, global: &GlobalArgs) {
-    let (run, jobs) = (&baseline.run, schedule.jobs);
-    let end = match run.store.subject.faults_only_connections() {
-        true => "a fault ends",
-        false => "a node returns",
+/// Tells what the sweep is about to try, and how long that should take.
+fn describe_plan(plan: &Plan, baseline: &Baseline) -> String {
+    let run = &baseline.run;
+    let jobs = plan.schedule.jobs;
+    let end = if run.store.subject.faults_only_connections() {
+        "a fault ends"
+    } else {
+        "a node returns"
     };
-    let plan = format!(
-        "the command sent {} in {:.2} s; trying {}, {jobs} at a time; {end} after {}, and a run may take {}",
+    let mut text = format!(
+        "the command sent {} in {:.2} s; trying {}, {jobs} at a time; \
+         {end} after {}, and a run may take {}",
         format_count(run.requests.len(), "request", "requests"),
         run.took.as_secs_f64(),
-        format_count(selection.points.len(), "point", "points"),
+        format_count(plan.selection.points.len(), "point", "points"),
         format_duration(baseline.absence),
         format_duration(baseline.limit),
     );
-    let expected = selection.expected_time(baseline, jobs);
-    let budget = schedule
-        .budget
-        .limit
-        .filter(|budget| *budget < 2 * expected);
-    let limit = budget.map_or(String::new(), |budget| {
-        format!(
+
+    let expected = plan.selection.expected_time(baseline, jobs);
+    let rounded_up = Duration::from_secs(expected.as_secs() + 1);
+    text += &format!("\nexpected time: about {}", format_duration(rounded_up));
+
+    // The estimate is rough, so a budget matters unless it is twice as long.
+    if let Some(budget) = plan.schedule.budget.limit
+        && budget < 2 * expected
+    {
+        text += &format!(
             "; no point starts after {} (--budget)",
             format_duration(budget)
-        )
-    });
-    let expected = format_duration(Duration::from_secs(expected.as_secs() + 1));
-    out::note(
-        global,
-        &format!("{plan}\nexpected time: about {expected}{limit}"),
-    );
+        );
+    }
+    text
 }
 
 impl Sweep {
     fn up(&self) -> Option<&str> {
-        self.up
-            .as_deref()
-            .or(self.subject.is_empty().then_some(DEFAULT_UP))
+        match &self.up {
+            None if self.subject.is_empty() => Some(DEFAULT_UP),
+            given => given.as_deref(),
+        }
+    }
+
+    /// Returns no words without `--before`.
+    fn before_words(&self) -> Vec<OsString> {
+        match &self.before {
+            Some(line) => vec!["/bin/sh".into(), "-c".into(), line.into()],
+            None => Vec::new(),
+        }
+    }
+
+    /// `key` takes the place of `--key`.
+    fn wanted<'a>(&'a self, key: Option<&'a str>) -> Wanted<'a> {
+        let seed = self.seed;
+        Wanted {
+            point: self.point,
+            faults: &self.faults,
+            at: &self.at,
+            method: self.method.as_deref(),
+            key,
+            sample: self.sample.map(|size| RandomSample { size, seed }),
+            all: self.all,
+        }
     }
 
     fn launch(&self, global: &GlobalArgs) -> Result<Launch, CliError> {
@@ -281,15 +304,17 @@ impl Sweep {
                 return Err(CliError::usage(message).hint(why));
             }
         }
-        if let (Some(2..), RunData::Shared) = (self.jobs, RunData::of(&launch)) {
-            return Err(CliError::usage(
-                "the runs share your server, so they must run one at a time",
-            )
-            .hint("leave out --jobs; or give each run a server of its own: --engine postgres"));
+
+        let is_parallel = self.jobs.is_some_and(|jobs| jobs > 1);
+        if is_parallel && RunData::of(&launch) == RunData::Shared {
+            let message = "the runs share your server, so they must run one at a time";
+            let hint = "leave out --jobs; or give each run a server of its own: --engine postgres";
+            return Err(CliError::usage(message).hint(hint));
         }
         Ok(launch)
     }
 
+    /// Returns the command line that tries only `point` again.
     fn repeat_command(&self, launch: &Launch, point: Point) -> String {
         let mut command = self.subject.repeat(self.up(), CommandLine::new("sweep"));
         command = command.options(self.keep_env.given());

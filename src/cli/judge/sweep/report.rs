@@ -6,11 +6,11 @@ use serde::Serialize;
 
 use crate::cli::judge::sweep::Sweep;
 use crate::cli::shared::ending::{self, outcome_of};
-use crate::cli::shared::out;
 use crate::cli::shared::report::{MAX_LISTED, repeat_line};
+use crate::cli::shared::{CliError, out};
 use crate::external::launch::Launch;
-use crate::external::points::point::Point;
 use crate::external::points::baseline::Baseline;
+use crate::external::points::point::Point;
 use crate::external::points::traffic::Traffic;
 use crate::external::sweep::faulted::{FailureKind, FaultedRun};
 use crate::external::sweep::limits::Limits;
@@ -29,6 +29,7 @@ pub(super) struct Report<'a> {
     pub(super) took: Duration,
 }
 
+/// The points at which the command succeeded, although it may have doubled one write.
 #[derive(Serialize)]
 pub(super) struct Warning {
     pub(super) what: String,
@@ -36,16 +37,19 @@ pub(super) struct Warning {
     pub(super) repeat: String,
 }
 
+/// A group of equal failures.
 #[derive(Serialize)]
 pub(super) struct Failure {
     #[serde(skip)]
     pub(super) rank: FailureKind,
     kind: &'static str,
+    /// Whether the command only gave up. All such points are folded into this one entry.
     folded: bool,
     pub(super) what: String,
     pub(super) error: String,
     pub(super) points: Vec<String>,
     pub(super) output: Vec<String>,
+    /// The path of its HTML page.
     pub(super) page: Option<String>,
     pub(super) repeat: String,
 }
@@ -80,7 +84,7 @@ impl<'a> PointSummary<'a> {
     }
 }
 
-/// The JSON has three kinds, and `folded` tells the errors apart.
+/// The released JSON has only three kinds. Its field `folded` tells a connection error from the other errors.
 fn released_kind(kind: FailureKind) -> &'static str {
     match kind {
         FailureKind::Repeated | FailureKind::MayHaveRepeated => "repeated",
@@ -89,6 +93,7 @@ fn released_kind(kind: FailureKind) -> &'static str {
     }
 }
 
+/// What `--json` prints.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Summary<'a> {
@@ -119,55 +124,88 @@ impl Report<'_> {
         }
     }
 
+    /// Writes the pages of the failures, and returns all other forms of the report.
     pub(super) fn summary(&self) -> ending::Summary {
-        let requests = &self.baseline.run.requests;
-        let mut errors = Vec::new();
         let mut failures = Vec::new();
-        for Group { first, points, .. } in &self.result.failures {
-            let name = format!("sweep-{}", first.point).replace(':', "-");
-            let is_allowed = self.result.points[&first.point].verdict == Verdict::Passed;
-            let page = (failures.len() < MAX_LISTED && !is_allowed)
-                .then(|| self.page(first))
-                .flatten();
-            let page =
-                page.map(|page| out::write_new_page(self.args.pages.as_deref(), &name, &page));
-            failures.push(Failure {
-                rank: first.kind(),
-                kind: released_kind(first.kind()),
-                folded: first.kind() == FailureKind::GaveUp,
-                what: first.sentence(),
-                error: first.run.error.line.clone(),
-                points: points.iter().map(Point::to_string).collect(),
-                output: first.run.error.excerpt.clone(),
-                page: page.and_then(|page| page.map_err(|error| errors.push(error)).ok()),
-                repeat: self.args.repeat_command(self.launch, first.point),
-            });
+        let mut errors = Vec::new();
+        for (position, group) in self.result.failures.iter().enumerate() {
+            let mut failure = self.failure(group);
+            if position < MAX_LISTED {
+                match self.write_page(&group.first) {
+                    Ok(path) => failure.page = path,
+                    Err(error) => errors.push(error),
+                }
+            }
+            failures.push(failure);
         }
-        let verdict = self.result.verdict();
+
+        let json = self.json(&failures);
+        let text = self.text(&failures);
+        ending::Summary {
+            cases: self.cases(),
+            errors,
+            ..ending::Summary::new(json.verdict, json.interrupted, text, &json)
+        }
+    }
+
+    fn failure(&self, Group { first, points, .. }: &Group) -> Failure {
+        let kind = first.kind();
+
+        Failure {
+            rank: kind,
+            kind: released_kind(kind),
+            folded: kind == FailureKind::GaveUp,
+            what: first.sentence(),
+            error: first.run.error.line.clone(),
+            points: points.iter().map(Point::to_string).collect(),
+            output: first.run.error.excerpt.clone(),
+            page: None,
+            repeat: self.args.repeat_command(self.launch, first.point),
+        }
+    }
+
+    fn json<'a>(&'a self, failures: &'a [Failure]) -> Summary<'a> {
+        let result = &self.result;
+        let requests = &self.baseline.run.requests;
+
         // Points that may give up are no failures. Their entry is the last one.
-        let gave_up = self.result.count_kind(FailureKind::GaveUp);
-        let failed = failures.len() - usize::from(self.result.allows_giving_up && gave_up > 0);
-        let summary = Summary {
-            verdict,
-            interrupted: self.result.is_interrupted(),
-            seed: self.args.sample.map(|_| self.args.seed),
+        let failures = match failures.split_last() {
+            Some((last, others)) if last.folded && result.allows_giving_up => others,
+            _ => failures,
+        };
+        Summary {
+            verdict: result.verdict(),
+            interrupted: result.is_interrupted(),
+            seed: self.args.sample.is_some().then_some(self.args.seed),
             for_ms: self.baseline.absence.as_millis() as u64,
             timeout_ms: self.baseline.limit.as_millis() as u64,
             duration_ms: self.took.as_millis() as u64,
             requests: requests.iter().map(|logged| &logged.request).collect(),
             traffic: Traffic::of(requests),
-            limits: &self.result.limits,
-            points: self.result.points.iter().map(PointSummary::new).collect(),
-            left_out: self.result.left_out,
-            gave_up,
-            failures: &failures[..failed],
-            warnings: Vec::from_iter(self.result.warnings.values().map(|it| self.warning(it))),
-        };
-        ending::Summary {
-            cases: self.cases(),
-            errors,
-            ..ending::Summary::new(verdict, summary.interrupted, self.text(&failures), &summary)
+            limits: &result.limits,
+            points: result.points.iter().map(PointSummary::new).collect(),
+            left_out: result.left_out,
+            gave_up: result.count_kind(FailureKind::GaveUp),
+            failures,
+            warnings: result
+                .warnings
+                .values()
+                .map(|points| self.warning(points))
+                .collect(),
         }
+    }
+
+    /// Returns the path of the page. A run that was allowed to give up gets none, nor does one without a recording.
+    fn write_page(&self, faulted: &FaultedRun) -> Result<Option<String>, CliError> {
+        if self.result.points[&faulted.point].verdict == Verdict::Passed {
+            return Ok(None);
+        }
+        let Some(page) = self.page(faulted) else {
+            return Ok(None);
+        };
+
+        let name = format!("sweep-{}", faulted.point).replace(':', "-");
+        out::write_new_page(self.args.pages.as_deref(), &name, &page).map(Some)
     }
 
     /// Returns a page that opens at the fault.
@@ -195,36 +233,52 @@ impl Report<'_> {
         Some(page.saved_at(faulted.run.recording.clone()?, Some(0)))
     }
 
+    /// Returns the test cases of the JUnit report.
     fn cases(&self) -> Vec<TestCase> {
-        let case = |(point, report): (&Point, &PointResult)| {
-            let is_warned = self.result.warnings.values().any(|it| it.contains(point));
-            let again = || repeat_line(&self.args.repeat_command(self.launch, *point));
-            TestCase {
-                name: format!("{point} {}", point.planned(&self.baseline.run.requests)),
-                took: report.took,
-                outcome: match report.verdict {
-                    Verdict::Passed if report.failure.is_some() => junit::Outcome::Skipped,
-                    verdict => outcome_of(verdict),
-                },
-                message: report.what.clone(),
-                details: match &report.failure {
-                    Some((_, error)) => format!("{}\n{}", error.excerpt.join("\n"), again()),
-                    None if is_warned => format!("warning: {}\n{}", report.what, again()),
-                    None if report.verdict == Verdict::Passed => String::new(),
-                    None => again(),
-                },
-            }
-        };
-        let mut cases: Vec<TestCase> = self.result.points.iter().map(case).collect();
+        let points = self.result.points.iter();
+        let mut cases: Vec<TestCase> = points
+            .map(|(point, result)| self.case(*point, result))
+            .collect();
+
         // A CI service would otherwise show a sweep that was cut short as a success.
-        let interrupted = self
-            .result
-            .is_interrupted()
-            .then(|| "the sweep was interrupted".to_owned());
-        let doubts = interrupted
-            .into_iter()
-            .chain(self.result.limits.doubts.iter().cloned());
-        cases.extend(doubts.map(|it| TestCase::error("all points", it)));
+        if self.result.is_interrupted() {
+            cases.push(TestCase::error(
+                "all points",
+                "the sweep was interrupted".to_owned(),
+            ));
+        }
+        for doubt in &self.result.limits.doubts {
+            cases.push(TestCase::error("all points", doubt.clone()));
+        }
         cases
+    }
+
+    fn case(&self, point: Point, result: &PointResult) -> TestCase {
+        let outcome = match result.verdict {
+            // The command gave up, which was allowed.
+            Verdict::Passed if result.failure.is_some() => junit::Outcome::Skipped,
+            verdict => outcome_of(verdict),
+        };
+
+        let is_warned = self
+            .result
+            .warnings
+            .values()
+            .any(|points| points.contains(&point));
+        let again = || repeat_line(&self.args.repeat_command(self.launch, point));
+        let details = match &result.failure {
+            Some(failure) => format!("{}\n{}", failure.error.excerpt.join("\n"), again()),
+            None if is_warned => format!("warning: {}\n{}", result.what, again()),
+            None if result.verdict == Verdict::Passed => String::new(),
+            None => again(),
+        };
+
+        TestCase {
+            name: format!("{point} {}", point.planned(&self.baseline.run.requests)),
+            took: result.took,
+            outcome,
+            message: result.what.clone(),
+            details,
+        }
     }
 }

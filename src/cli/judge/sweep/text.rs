@@ -1,18 +1,27 @@
 //! Writes the result of a sweep for people: the verdict, then the findings, and last what any test without retries does.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use crate::base::order::Sort;
 use crate::base::text::{clean, cut, format_count, join};
 use crate::cli::judge::sweep::report::{Failure, Report};
 use crate::cli::shared::report::{MAX_LISTED, also, repeat_line, shortened};
+use crate::external::points::point::Point;
 use crate::external::points::traffic::Traffic;
 use crate::external::sweep::faulted::{Doubling, FailureKind};
 use crate::external::sweep::limits::Limits;
-use crate::external::sweep::result::Verdict;
+use crate::external::sweep::result::{PointFailure, Verdict};
 
-/// The folded entry shows so many of its errors, each with at most so many characters.
-const FOLDED_ERRORS: (usize, usize) = (3, 160);
+/// The points at which the command gave up are folded into one entry. It shows so many of their errors.
+const FOLDED_ERRORS: usize = 3;
+const FOLDED_ERROR_CHARACTERS: usize = 160;
+
+/// An error, and at how many points the command has stated it.
+struct CountedError<'a> {
+    line: &'a str,
+    count: usize,
+}
 
 fn points(count: usize) -> String {
     format_count(count, "point", "points")
@@ -25,73 +34,77 @@ impl Report<'_> {
         let Limits { notes, doubts } = &self.result.limits;
         lines.extend(notes.iter().map(|note| format!("  note:  {note}")));
         lines.extend(doubts.iter().map(|doubt| format!("  gap:   {doubt}")));
-        let (found, folded) =
-            failures.split_at(failures.partition_point(|it| it.rank != FailureKind::GaveUp));
-        let (listed, more) = found.split_at(found.len().min(MAX_LISTED));
+
+        // The failures are sorted by their kind, and `GaveUp` is the last.
+        let first_folded = failures.partition_point(|failure| failure.rank != FailureKind::GaveUp);
+        let (found, folded) = failures.split_at(first_folded);
+        let (listed, unlisted) = found.split_at(found.len().min(MAX_LISTED));
+
         lines.extend(self.failure_lines(listed));
-        if !more.is_empty() {
-            let count = format_count(more.len(), "more kind", "more kinds");
-            lines.extend([
-                String::new(),
-                format!("… and {count} of failure, which --json lists"),
-            ]);
+        if !unlisted.is_empty() {
+            let count = format_count(unlisted.len(), "more kind", "more kinds");
+            lines.push(String::new());
+            lines.push(format!("… and {count} of failure, which --json lists"));
         }
         lines.extend(self.warning_lines());
         lines.extend(self.unreached_lines());
-        lines.extend(folded.iter().flat_map(|it| self.folded_lines(it)));
+        lines.extend(folded.iter().flat_map(|entry| self.folded_lines(entry)));
+
         join(lines.iter().map(|line| clean(line)), "\n")
     }
 
+    /// Returns a line such as `FAILED: the command failed at 2 of 9 points (3 requests); 1 warning`.
     fn headline(&self) -> String {
         let result = &self.result;
-        let (succeeded, all) = (result.succeeded(), result.planned() + result.left_out);
-        let tried = result.points.len();
-        let what = match result.verdict() {
-            Verdict::Passed if result.left_out > 0 => format!(
-                "PASSED: in a sample of {} of {}, the command succeeded at {succeeded}",
-                result.planned(),
-                points(all)
-            ),
-            Verdict::Passed => format!(
-                "PASSED: the command succeeded at {succeeded} of {}",
-                points(all)
-            ),
-            Verdict::Unknown => format!(
-                "UNKNOWN: the command succeeded at {succeeded} of {}",
-                points(tried)
-            ),
-            Verdict::Failed => format!(
-                "FAILED: the command failed at {} of {}",
-                result.count(Verdict::Failed),
-                points(tried)
-            ),
-        };
-        let gave_up = match result.allows_giving_up {
-            true => format!(
+        let mut line = self.verdict_clause();
+        if result.allows_giving_up {
+            line += &format!(
                 ", and gave up at {}",
                 result.count_kind(FailureKind::GaveUp)
-            ),
-            false => String::new(),
-        };
+            );
+        }
+
         let requests = format_count(self.baseline.run.requests.len(), "request", "requests");
-        let seed = (self.args.sample).map_or(String::new(), |_| {
-            format!(", sampled with seed {}", self.args.seed)
-        });
-        let interrupted = match result.is_interrupted() {
-            true => "; the sweep was interrupted",
-            false => "",
+        line += &match self.args.sample {
+            Some(_) => format!(" ({requests}, sampled with seed {})", self.args.seed),
+            None => format!(" ({requests})"),
         };
-        let untried = match all - tried {
-            count @ 1.. if result.verdict() != Verdict::Passed => {
-                format!("; {} not tried", points(count))
+
+        // A pass has already called itself a sample.
+        let untried = result.planned() + result.left_out - result.points.len();
+        if untried > 0 && result.verdict() != Verdict::Passed {
+            line += &format!("; {} not tried", points(untried));
+        }
+        if !result.warnings.is_empty() {
+            line += &format!(
+                "; {}",
+                format_count(result.warnings.len(), "warning", "warnings")
+            );
+        }
+        if result.is_interrupted() {
+            line += "; the sweep was interrupted";
+        }
+        line
+    }
+
+    fn verdict_clause(&self) -> String {
+        let result = &self.result;
+        let succeeded = result.succeeded();
+        let failed = result.count(Verdict::Failed);
+        let planned = result.planned();
+        let all = points(planned + result.left_out);
+        let tried = points(result.points.len());
+
+        match result.verdict() {
+            Verdict::Passed if result.left_out > 0 => {
+                format!(
+                    "PASSED: in a sample of {planned} of {all}, the command succeeded at {succeeded}"
+                )
             }
-            _ => String::new(),
-        };
-        let warnings = match result.warnings.len() {
-            0 => String::new(),
-            count => format!("; {}", format_count(count, "warning", "warnings")),
-        };
-        format!("{what}{gave_up} ({requests}{seed}){untried}{warnings}{interrupted}")
+            Verdict::Passed => format!("PASSED: the command succeeded at {succeeded} of {all}"),
+            Verdict::Unknown => format!("UNKNOWN: the command succeeded at {succeeded} of {tried}"),
+            Verdict::Failed => format!("FAILED: the command failed at {failed} of {tried}"),
+        }
     }
 
     fn heading(&self, kind: FailureKind) -> [String; 2] {
@@ -129,45 +142,68 @@ impl Report<'_> {
         if self.args.point.is_some() {
             return self.failure_lines(std::slice::from_ref(folded));
         }
-        let mut errors = BTreeMap::new();
-        for (kind, error) in self.result.points.values().flat_map(|it| &it.failure) {
-            if *kind == FailureKind::GaveUp {
-                errors.entry(&error.key).or_insert((0, &error.line)).0 += 1;
-            }
-        }
-        let mut errors = Vec::from_iter(errors.into_values());
-        errors.order_by_key(|(count, _)| std::cmp::Reverse(*count));
+
         let mut lines = Vec::from(self.heading(folded.rank));
-        let shown = errors.iter().take(FOLDED_ERRORS.0);
-        lines.extend(
-            shown.map(|(count, line)| format!("    {count} × {}", cut(line, FOLDED_ERRORS.1))),
-        );
+        for CountedError { line, count } in self.connection_errors().iter().take(FOLDED_ERRORS) {
+            lines.push(format!(
+                "    {count} × {}",
+                cut(line, FOLDED_ERROR_CHARACTERS)
+            ));
+        }
         lines.push(format!("  at:    {}", shortened(&folded.points)));
         lines.push(repeat_line(&folded.repeat));
+
         if !self.result.allows_giving_up {
-            lines.push(
-                "  hint:  if your client does not have to retry, let these points pass: --allow-giving-up"
-                    .to_owned(),
-            );
+            let hint =
+                "if your client does not have to retry, let these points pass: --allow-giving-up";
+            lines.push(format!("  hint:  {hint}"));
         }
         lines
     }
 
+    /// Returns the errors with which the command gave up, the most frequent first.
+    fn connection_errors(&self) -> Vec<CountedError<'_>> {
+        let mut by_key = BTreeMap::new();
+        for result in self.result.points.values() {
+            if let Some(PointFailure {
+                kind: FailureKind::GaveUp,
+                error,
+            }) = &result.failure
+            {
+                let first = CountedError {
+                    line: &error.line,
+                    count: 0,
+                };
+                by_key.entry(&error.key).or_insert(first).count += 1;
+            }
+        }
+
+        let mut errors: Vec<CountedError> = by_key.into_values().collect();
+        errors.order_by_key(|error| Reverse(error.count));
+        errors
+    }
+
     fn warning_lines(&self) -> Vec<String> {
+        let mut by_doubling: BTreeMap<Doubling, Vec<&[Point]>> = BTreeMap::new();
+        for (write, points) in &self.result.warnings {
+            by_doubling.entry(write.doubling).or_default().push(points);
+        }
+
         let mut lines = Vec::new();
-        let warnings = Vec::from_iter(&self.result.warnings);
-        for of_kind in warnings.chunk_by(|(one, _), (other, _)| one.0 == other.0) {
-            let count = points(of_kind.iter().map(|(_, points)| points.len()).sum());
-            let what = match of_kind[0].0.0 {
+        for (doubling, groups) in by_doubling {
+            let count = points(groups.iter().map(|group| group.len()).sum());
+            let what = match doubling {
                 Doubling::Certain => "a repeated request took effect twice",
                 Doubling::Possible => "a repeated request may have taken effect twice",
                 Doubling::SentAgain => "a request that can write was sent again",
             };
-            lines.extend([
-                String::new(),
-                format!("Warning: at {count}, the command succeeded, but {what}:"),
-            ]);
-            for warning in of_kind.iter().take(MAX_LISTED).map(|it| self.warning(it.1)) {
+            lines.push(String::new());
+            lines.push(format!(
+                "Warning: at {count}, the command succeeded, but {what}:"
+            ));
+
+            for group in groups.iter().take(MAX_LISTED) {
+                let warning = self.warning(group);
                 lines.extend([String::new(), format!("! {}", warning.what)]);
                 lines.extend(also(&warning.points));
                 lines.push(repeat_line(&warning.repeat));
@@ -177,26 +213,22 @@ impl Report<'_> {
     }
 
     fn unreached_lines(&self) -> Vec<String> {
-        let mut causes: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        let mut by_reason: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         for (point, result) in &self.result.points {
             if result.verdict == Verdict::Unknown {
-                causes
+                by_reason
                     .entry(&result.what)
                     .or_default()
                     .push(point.to_string());
             }
         }
-        let lines = |(why, points): (&str, Vec<String>)| {
-            [
-                String::new(),
-                format!("? not reached: {}", shortened(&points)),
-                format!("  {why}"),
-            ]
-        };
-        causes
-            .into_iter()
-            .take(MAX_LISTED)
-            .flat_map(lines)
-            .collect()
+
+        let mut lines = Vec::new();
+        for (reason, points) in by_reason.into_iter().take(MAX_LISTED) {
+            lines.push(String::new());
+            lines.push(format!("? not reached: {}", shortened(&points)));
+            lines.push(format!("  {reason}"));
+        }
+        lines
     }
 }
