@@ -1,23 +1,30 @@
 //! Records a simulated run in the format of running clusters, in virtual time.
+//!
+//! A [`RunRecorder`] receives each event of the run's trace, and adds what it means to a [`Recording`]: the view of a
+//! node after each of its turns, a message when it arrives or is lost, and the state of the cluster when a node or a
+//! fault changes. Of the facts that a node notes, only its refused votes are recorded, so that the page can tell why.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::base::event::Event;
+use crate::base::event::fact::Fact;
 use crate::base::order::CollectMap;
 use crate::base::sync::Mutex;
 use crate::base::types::{NodeId, Time};
 use crate::base::value::Key;
 use crate::model::faults::{self, Fault, fault_text};
 use crate::model::plan::{NodeIndex, Plan, node_id};
+use crate::model::recording::fields::TimedFact;
 use crate::model::recording::{
     ClusterView, NodeEntry, NodeSample, NodeView, RecordedMessage, Recording, SentMessage,
 };
 use crate::model::wire::control::{ClusterInfo, EventRecord, ModeInfo, NodeAddress, NodeState};
 use crate::model::wire::faults::ActiveFault;
 use crate::model::wire::messages::DeliveryStatus;
-use crate::replica::protocol::Message;
+use crate::replica::protocol::notes::Note;
+use crate::replica::protocol::{Message, Node};
 use crate::sim::runner::run_world;
 use crate::sim::trace::{Arrival, FOR_EVER, TraceEvent, TraceEventKind};
 use crate::sim::verdict::STEPS;
@@ -27,7 +34,38 @@ use crate::sim::world::World;
 const LIMIT: usize = 128 << 20;
 
 /// Holds the data of the node whose view is the next event. The event itself is public, so it cannot gain a field.
-pub(crate) type DataSlot = Arc<Mutex<Option<NodeSample>>>;
+pub(crate) type DataSlot = Arc<Mutex<Option<ViewData>>>;
+
+/// What the recording needs of a node besides its view.
+#[derive(Debug)]
+pub(crate) struct ViewData {
+    sample: NodeSample,
+    /// The votes that the node has refused in this turn, with their reasons.
+    refused_votes: Vec<Fact>,
+}
+
+impl ViewData {
+    /// Samples `node`, and takes the notes of its turn.
+    pub(super) fn take_from(node: &mut Node) -> ViewData {
+        let notes = node.take_notes().into_iter();
+
+        ViewData {
+            sample: NodeSample::of(node),
+            refused_votes: notes.filter_map(refused_vote).collect(),
+        }
+    }
+}
+
+fn refused_vote(note: Note) -> Option<Fact> {
+    match note {
+        Note::Fact(
+            fact @ Fact::Vote {
+                refusal: Some(_), ..
+            },
+        ) => Some(fact),
+        _ => None,
+    }
+}
 
 /// Plays a plan, and returns the text of its recording, with the messages between nodes if it `has_messages`. `words`
 /// puts events into words.
@@ -38,25 +76,20 @@ pub fn record(plan: &Arc<Plan>, words: fn(&Event) -> String, has_messages: bool)
     };
     let data_slot = recorder.data_slot();
     let recorder = Arc::new(Mutex::new(recorder));
-    let sink = recorder.clone();
-    let sink = move |event| {
-        let mut recorder = sink.lock();
-        recorder.take(event);
-    };
+
+    let shared = recorder.clone();
+    let sink = move |event| shared.lock().take(event);
     let mut world = World::new(plan.clone(), Some(Box::new(sink)));
-    world.traces_views = true;
     world.data_slot = Some(data_slot);
     run_world(world, STEPS);
-    let recorder = recorder.lock();
-    recorder.text()
+
+    recorder.lock().text()
 }
 
 /// Returns the recording of a cluster that recorded nothing.
 pub fn without_views(plan: &Arc<Plan>) -> String {
     let mut recorder = RunRecorder::new(plan, |_| String::new());
-    recorder
-        .recording
-        .set_cluster(Time::ZERO, recorder.cluster());
+    recorder.record_cluster(Time::ZERO);
     recorder.text()
 }
 
@@ -82,7 +115,14 @@ fn info(plan: &Plan) -> ClusterInfo {
     }
 }
 
-/// A message under way.
+/// Identifies a message: the `nth` that `from` has sent to `to`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct MessageId {
+    from: NodeIndex,
+    to: NodeIndex,
+    nth: u32,
+}
+
 #[derive(Debug)]
 struct InFlight {
     sent: Arc<SentMessage>,
@@ -99,13 +139,14 @@ pub(crate) struct RunRecorder {
     data_slot: DataSlot,
     words: fn(&Event) -> String,
     states: BTreeMap<NodeIndex, NodeState>,
+    /// The active faults with their numbers, oldest first.
     faults: Vec<(u32, ActiveFault)>,
     /// How many faults of each kind there were, for their names.
     counts: BTreeMap<&'static str, u32>,
+    /// How many applied writes the nodes have discarded.
     lost: u64,
     has_messages: bool,
-    /// The messages under way, by sender, receiver and number. A duplicated message arrives twice.
-    in_flight: BTreeMap<(NodeIndex, NodeIndex, u32), InFlight>,
+    in_flight: BTreeMap<MessageId, InFlight>,
     /// The number of the last event.
     seq: u64,
     end: Time,
@@ -139,82 +180,101 @@ impl RunRecorder {
         self.recording.text(&info(&self.plan), 0, self.end)
     }
 
+    /// Records the next event of the run.
     pub(crate) fn take(&mut self, event: TraceEvent) {
         let TraceEvent { at, node, what } = event;
-        let time = Time::after_nanos(at);
-        self.end = time;
+        let at = Time::after_nanos(at);
+        self.end = at;
+
         match what {
-            TraceEventKind::Viewed(view) => return self.add_view(time, &node_id(node), *view),
-            TraceEventKind::Invoked { key, .. } => return self.use_key(time, &key),
-            TraceEventKind::DiskLost => return self.recording.clear_data(time, &node_id(node)),
+            TraceEventKind::Viewed(view) => self.add_view(at, &node_id(node), *view),
+            TraceEventKind::Invoked { key, .. } => self.use_key(at, &key),
+            TraceEventKind::DiskLost => self.recording.clear_data(at, &node_id(node)),
+
             TraceEventKind::Sent {
                 to,
                 nth,
                 message,
                 arrival,
-            } => return self.send(time, (node, to, nth), &message, arrival),
-            TraceEventKind::Arrived { from, nth } => return self.receive(time, (from, node, nth)),
-            TraceEventKind::Started => self.set_state(node, NodeState::Up),
-            TraceEventKind::Died { .. } => {
-                self.set_state(node, NodeState::Killed);
-                self.report(time, node, Event::Killed);
+            } => {
+                let id = MessageId {
+                    from: node,
+                    to,
+                    nth,
+                };
+                self.send(at, id, &message, arrival);
             }
-            TraceEventKind::DiskFailed => self.set_state(node, NodeState::Down),
-            TraceEventKind::Paused => self.set_state(node, NodeState::Paused),
-            TraceEventKind::Resumed => self.set_state(node, NodeState::Up),
-            TraceEventKind::FaultInjected { number, fault } => self.inject(number, node, fault),
+            TraceEventKind::Arrived { from, nth } => {
+                let id = MessageId {
+                    from,
+                    to: node,
+                    nth,
+                };
+                self.receive(at, id);
+            }
+
+            TraceEventKind::Started | TraceEventKind::Resumed => {
+                self.set_state(at, node, NodeState::Up)
+            }
+            TraceEventKind::Paused => self.set_state(at, node, NodeState::Paused),
+            TraceEventKind::DiskFailed => self.set_state(at, node, NodeState::Down),
+            TraceEventKind::Died { .. } => {
+                self.add_event(at, node, Event::Killed);
+                self.set_state(at, node, NodeState::Killed);
+            }
+
+            TraceEventKind::FaultInjected { number, fault } => {
+                self.inject(number, node, &fault);
+                self.record_cluster(at);
+            }
             TraceEventKind::FaultHealed { number } => {
                 self.faults.retain(|(other, _)| *other != number);
+                self.record_cluster(at);
             }
             TraceEventKind::Healed { quorum } => {
+                // While only a quorum is healed, the permanent faults stay.
                 self.faults
                     .retain(|(number, _)| !quorum.is_empty() && *number >= FOR_EVER);
+                self.record_cluster(at);
             }
+
             // Views show replicated entries, and there are many such events.
-            TraceEventKind::Reported(Event::Replicated { .. }) => return,
-            TraceEventKind::Reported(event) => {
-                if let Event::Lost(loss) = &event {
-                    self.lost += loss.count;
-                    self.recording.set_cluster(time, self.cluster());
-                }
-                self.report(time, node, event);
-            }
-            _ => return,
+            TraceEventKind::Reported(Event::Replicated { .. }) => {}
+            TraceEventKind::Reported(event) => self.report(at, node, event),
+            _ => {}
         }
-        self.recording.set_cluster(time, self.cluster());
     }
 
     fn add_view(&mut self, at: Time, node: &NodeId, view: NodeView) {
-        let Some(sample) = self.data_slot.lock().take() else {
+        let Some(data) = self.data_slot.lock().take() else {
             return self.recording.add_view(at, node, view);
         };
 
-        self.recording.add_sampled_view(at, node, view, sample, &[]);
+        let votes = data.refused_votes.into_iter();
+        let facts = Vec::from_iter(votes.map(|vote| TimedFact::simulated(at, vote)));
+        self.recording
+            .add_sampled_view(at, node, view, data.sample, &facts);
     }
 
     pub(crate) fn use_key(&mut self, at: Time, key: &Key) {
         self.recording.use_key(at, key);
     }
 
-    fn send(
-        &mut self,
-        at: Time,
-        number: (NodeIndex, NodeIndex, u32),
-        message: &Message,
-        arrival: Arrival,
-    ) {
+    /// Records a lost message at once, and keeps any other until it arrives.
+    fn send(&mut self, at: Time, id: MessageId, message: &Message, arrival: Arrival) {
         if !self.has_messages {
             return;
         }
-        let (from, to) = (node_id(number.0), node_id(number.1));
-        let sent = Arc::new(SentMessage::new([&from, &to], message, at));
+
+        let ends = [&node_id(id.from), &node_id(id.to)];
+        let sent = Arc::new(SentMessage::new(ends, message, at));
         if arrival.arrives.is_some() {
             let message = InFlight {
                 sent,
                 arrives_again: arrival.again.is_some(),
                 is_copy: false,
             };
-            self.in_flight.insert(number, message);
+            self.in_flight.insert(id, message);
         } else {
             self.recording.add_message(RecordedMessage {
                 sent,
@@ -225,35 +285,49 @@ impl RunRecorder {
         }
     }
 
-    fn receive(&mut self, at: Time, number: (NodeIndex, NodeIndex, u32)) {
-        let Some(message) = self.in_flight.remove(&number) else {
+    fn receive(&mut self, at: Time, id: MessageId) {
+        let Some(message) = self.in_flight.remove(&id) else {
             return;
         };
-        let is_dead = self.states.get(&number.1) == Some(&NodeState::Killed);
+
+        let status = match self.states.get(&id.to) {
+            Some(NodeState::Killed) => DeliveryStatus::Unreachable,
+            _ => DeliveryStatus::Delivered,
+        };
         self.recording.add_message(RecordedMessage {
             sent: message.sent.clone(),
             is_copy: message.is_copy,
             arrives: at,
-            status: match is_dead {
-                true => DeliveryStatus::Unreachable,
-                false => DeliveryStatus::Delivered,
-            },
+            status,
         });
+
         if message.arrives_again {
             let copy = InFlight {
                 arrives_again: false,
                 is_copy: true,
                 ..message
             };
-            self.in_flight.insert(number, copy);
+            self.in_flight.insert(id, copy);
         }
     }
 
-    fn set_state(&mut self, node: NodeIndex, state: NodeState) {
+    fn set_state(&mut self, at: Time, node: NodeIndex, state: NodeState) {
         self.states.insert(node, state);
+        self.record_cluster(at);
     }
 
+    /// Records an event that a node reports.
     fn report(&mut self, at: Time, node: NodeIndex, event: Event) {
+        if let Event::Lost(loss) = &event {
+            self.lost += loss.count;
+            self.record_cluster(at);
+        }
+
+        self.add_event(at, node, event);
+        self.record_cluster(at);
+    }
+
+    fn add_event(&mut self, at: Time, node: NodeIndex, event: Event) {
         self.seq += 1;
         let text = (self.words)(&event);
         let record = EventRecord {
@@ -265,31 +339,40 @@ impl RunRecorder {
         self.recording.add_event(at, &record, text);
     }
 
-    fn inject(&mut self, number: u32, node: NodeIndex, fault: Fault) {
+    /// Lists a fault that lasts as active, under a name such as `partition-2`.
+    fn inject(&mut self, number: u32, node: NodeIndex, fault: &Fault) {
         if !fault.lasts() {
             return;
         }
+
         let nodes: Vec<NodeId> = self.states.keys().map(|node| node_id(*node)).collect();
-        let links = match fault.affects_links() {
-            true => fault.blocks(&nodes).map_or_else(
-                |_| Vec::new(),
-                |(blocks, ..)| faults::list_links(&blocks).into_iter().collect(),
-            ),
-            false => Vec::new(),
+        let mut links = Vec::new();
+        if fault.affects_links()
+            && let Ok((blocks, ..)) = fault.blocks(&nodes)
+        {
+            links.extend(faults::list_links(&blocks));
+        }
+        let affected = if links.is_empty() {
+            vec![node_id(node)]
+        } else {
+            faults::endpoints(&links)
         };
-        let affected = match links.is_empty() {
-            true => vec![node_id(node)],
-            false => faults::endpoints(&links),
-        };
-        let prefix = fault_text::name_prefix(&fault);
+
+        let prefix = fault_text::name_prefix(fault);
         let count = self.counts.entry(prefix).or_default();
         *count += 1;
         let name = format!("{prefix}-{count}");
+
         let active = ActiveFault {
             expect: String::new(),
-            ..ActiveFault::new(name, &fault, affected, links, &nodes)
+            ..ActiveFault::new(name, fault, affected, links, &nodes)
         };
         self.faults.push((number, active));
+    }
+
+    /// Records the state of the cluster, if it has changed.
+    fn record_cluster(&mut self, at: Time) {
+        self.recording.set_cluster(at, self.cluster());
     }
 
     fn cluster(&self) -> ClusterView {
@@ -354,49 +437,79 @@ mod tests {
     }
 
     #[test]
+    fn recording_has_no_facts_but_refused_votes() {
+        let plan = plan("raft + quorum", 1);
+        let text = record(&plan, |event| format!("{event:?}"), false);
+
+        let mut facts = Vec::new();
+        for line in text.lines() {
+            let record: serde_json::Value = serde_json::from_str(line).expect("JSON");
+            let recorded = record["view"]["facts"].as_array();
+            facts.extend(recorded.into_iter().flatten().cloned());
+        }
+
+        assert!(!facts.is_empty());
+        for fact in facts {
+            assert_eq!(fact["fact"], "vote");
+            assert!(
+                fact["refusal"].is_string() && fact["nowUs"].is_u64(),
+                "{fact}"
+            );
+        }
+    }
+
+    #[test]
     fn recording_shows_what_the_simulated_nodes_show() {
         let mut rng = Rng::new(7);
-        let (mut moments, mut terms) = (0, BTreeSet::new());
+        let mut terms = BTreeSet::new();
+
         for mode in ["raft + quorum", "lowest-id + async", "bully + sync"] {
             let plan = plan(mode, rng.below(1000));
             let text = record(&plan, |event| format!("{event:?}"), false);
-            let lines = text.lines().skip(1);
-            let records: Vec<Record> = lines
-                .map(|line| serde_json::from_str(line).expect("JSON"))
-                .collect();
-            let time = |at: usize| records[at].t;
-            // Records at one moment have slightly different times, so the next one must be later.
-            let is_end = |at: &usize| time(*at) > time(at - 1) + 1 && time(*at) < plan.until;
-            let ends: Vec<usize> = (1..records.len()).filter(is_end).collect();
-            let mut chosen: Vec<usize> = (0..20)
-                .map(|_| ends[rng.below(ends.len() as u64) as usize])
-                .collect();
-            chosen.sort_unstable();
-            let (mut state, mut applied) = (State::default(), 0);
+            let parse = |line| serde_json::from_str(line).expect("JSON");
+            let records: Vec<Record> = text.lines().skip(1).map(parse).collect();
+
+            // A second run of the same plan stops at some moments, and is compared with the records before each.
             let mut world = World::new(plan.clone(), None);
             for node in world.node_indices() {
                 world.start(node, true);
             }
-            for end in chosen {
+
+            let mut state = State::default();
+            let mut applied = 0;
+            for end in random_moments(&records, plan.until, &mut rng) {
                 for record in &records[applied..end] {
                     state.apply(&record.content);
                 }
                 applied = end;
-                world.play_until(time(end) * 1000 - 1);
+                world.play_until(records[end].t * 1000 - 1);
+
                 for node in world.node_indices() {
                     let Some(view) = world.view(node) else {
                         continue;
                     };
                     let id = node_id(node);
-                    assert_eq!(state.views[&id], read(&view), "{mode}, {}", time(end));
-                    let mut nodes = state.cluster.nodes.iter();
-                    let entry = nodes.find(|entry| entry.id == id);
+                    assert_eq!(state.views[&id], read(&view), "{mode}, {}", records[end].t);
+
+                    let entry = state.cluster.nodes.iter().find(|entry| entry.id == id);
                     assert!(entry.is_some_and(|entry| entry.state != NodeState::Killed));
                     terms.insert((mode, view.term));
                 }
-                moments += 1;
             }
         }
-        assert!(moments >= 50 && terms.len() > 5, "{moments}, {terms:?}");
+
+        assert!(terms.len() > 5, "{terms:?}");
+    }
+
+    /// Returns the positions of 20 records that each begin a new moment before `until`, in order.
+    fn random_moments(records: &[Record], until: u64, rng: &mut Rng) -> Vec<usize> {
+        // The records of one moment have consecutive times.
+        let begins_moment =
+            |at: &usize| records[*at].t > records[at - 1].t + 1 && records[*at].t < until;
+        let all: Vec<usize> = (1..records.len()).filter(begins_moment).collect();
+
+        let mut chosen = Vec::from_iter((0..20).map(|_| all[rng.below(all.len() as u64) as usize]));
+        chosen.sort_unstable();
+        chosen
     }
 }

@@ -210,6 +210,11 @@ impl World {
         if keeps_view {
             replica.remember_view();
         }
+        if self.data_slot.is_some()
+            && let Some(node) = &mut replica.node
+        {
+            node.begin_notes();
+        }
         replica.leader_before = replica.node.as_ref().and_then(Node::leader).cloned();
         let time = replica.clock.time(now);
         let mut output = self.outputs.pop().unwrap_or_default();

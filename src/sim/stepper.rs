@@ -77,7 +77,6 @@ impl Stepper {
     /// The same, and `data_slot` receives the data that belongs to each view.
     pub(crate) fn with_data(plan: &Arc<Plan>, sink: Sink, data_slot: DataSlot) -> Stepper {
         let mut world = World::new(plan.clone(), Some(sink));
-        world.traces_views = true;
         world.data_slot = Some(data_slot);
         Stepper::of(world)
     }

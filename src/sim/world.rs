@@ -10,14 +10,14 @@ use crate::base::rng::mix;
 use crate::base::types::{Config, DiskId, NodeId, Time};
 use crate::model::faults::{Delivery, DeliveryRules};
 use crate::model::plan::{MAX_NODES, MessageDelivery, Micros, NodeIndex, Plan};
-use crate::model::recording::{NodeSample, NodeView};
+use crate::model::recording::NodeView;
 use crate::replica::protocol::{Message, MessageKind, Output, Reply};
 use crate::sim::clients::{ClientResponse, Clients, Request, Requester};
 use crate::sim::disk::SimDisk;
 use crate::sim::invariants::{InvariantChecker, Violation};
 use crate::sim::nemesis::InjectedFault;
 use crate::sim::queue::{Nanos, Queue};
-use crate::sim::recording::DataSlot;
+use crate::sim::recording::{DataSlot, ViewData};
 use crate::sim::replica::{NodeInput, Replica};
 use crate::sim::safety::{BrokenInvariant, Check};
 use crate::sim::stats::{MessageStats, Stats};
@@ -105,9 +105,7 @@ pub(super) struct World {
     pub(super) faulty_until: Nanos,
     next_step: usize,
     sink: Option<Sink>,
-    /// Whether the sink receives the views of nodes.
-    pub(super) traces_views: bool,
-    /// Receives the data of a node before each of its views.
+    /// If it is present, the sink also receives the views of nodes, and this slot the data that belongs to each.
     pub(super) data_slot: Option<DataSlot>,
     /// Empty outputs, kept to use their allocations again.
     pub(super) outputs: Vec<Output>,
@@ -146,7 +144,6 @@ impl World {
             faulty_until: 0,
             next_step: 0,
             sink,
-            traces_views: false,
             data_slot: None,
             outputs: Vec::new(),
             ids,
@@ -297,15 +294,14 @@ impl World {
         Some(view)
     }
 
+    /// Sends the view of a running node to the sink, if the run is recorded.
     #[inline]
     pub(super) fn trace_view(&mut self, node_index: NodeIndex) {
-        if self.traces_views
+        if let Some(slot) = &self.data_slot
             && let Some(view) = self.view(node_index)
         {
-            if let Some(slot) = &self.data_slot {
-                let node = self.replica(node_index).node.as_ref();
-                *slot.lock() = node.map(NodeSample::of);
-            }
+            let node = self.replicas[node_index as usize].node.as_mut();
+            *slot.lock() = node.map(ViewData::take_from);
             self.trace(node_index, || TraceEventKind::Viewed(Box::new(view)));
         }
     }

@@ -7,10 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::event::fact::{ConditionKind, Fact};
 use crate::base::memory::{block, list_block};
-use crate::base::types::{EntryId, Index, NodeId, Term, index_of};
+use crate::base::types::{EntryId, Index, NodeId, Term, Time, index_of};
 use crate::base::value::Value;
-use crate::model::recording::Timestamp;
-use crate::model::recording::node_view::RecordedEntry;
+use crate::model::recording::node_view::{RecordedEntry, micros};
 use crate::model::recording::traffic::MAX_ENTRIES;
 use crate::model::wire::data::Consistency;
 use crate::replica::protocol::message::AppendOutcome;
@@ -25,14 +24,31 @@ pub(crate) struct Typed<V, F> {
 }
 
 #[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 pub(crate) struct TimedFact {
-    #[serde(flatten)]
-    pub(super) timestamp: Timestamp,
+    /// The place of the fact in the causal order. A sequence diagram draws only the facts that have one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) at: Option<u64>,
+    /// The virtual time, unless time runs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) now_us: Option<u64>,
     #[serde(flatten)]
     pub(super) fact: Fact,
-    /// Present while time does not run, because the page then lists the fact.
+    /// Present while the time of a live cluster does not run, because the page then lists the fact.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) text: Option<String>,
+}
+
+impl TimedFact {
+    /// Returns a fact of a simulated node. The simulator takes no timestamps, so it has only its virtual time.
+    pub(crate) fn simulated(now: Time, fact: Fact) -> TimedFact {
+        TimedFact {
+            at: None,
+            now_us: Some(micros(now)),
+            fact,
+            text: None,
+        }
+    }
 }
 
 /// What the diagrams show of a message.

@@ -107,7 +107,8 @@ impl NodeRecorder {
                 .map(|_| clean(&fact.sentence(self.recorder.lang())));
 
             self.facts.push(TimedFact {
-                timestamp,
+                at: Some(timestamp.at),
+                now_us: timestamp.now_us,
                 fact,
                 text,
             });

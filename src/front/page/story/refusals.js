@@ -1,12 +1,13 @@
 // @ts-check
-// Why a node refuses its vote. A live node records the reason as a fact. A simulated node, or one of an earlier release,
-// does not, so the story then names an obstacle that its answer and its view show.
+// Why a node refuses its vote. Live and simulated nodes record the reason as a fact. Only a recording of an earlier
+// release lacks it. The story then guesses: it names an obstacle that the node's answer and its view show.
 
 import { say } from "../base/words.js";
 import { entryAt, lastIndex } from "../recording/recording.js";
 import { VIEW_DELAY } from "../recording/times.js";
 
 /** @import { Message } from "../recording/traffic.js" */
+/** @import { VoteFact } from "./history.js" */
 /** @import { Round } from "./rounds.js" */
 /** @import { Story } from "./story.js" */
 
@@ -17,7 +18,7 @@ export function refusalReason(story, round, answer) {
   const vote = voteOf(story, from, round.term, sent);
   const last = entryAt(view, lastIndex(view));
 
-  switch (recordedRefusal(story, round, answer) ?? shownRefusal(story, round, answer, vote)) {
+  switch (recordedRefusal(story, round, answer) ?? guessedRefusal(story, round, answer, vote)) {
     case "leads":
       return say("it leads term {term} itself", { term });
     case "lost-disk":
@@ -46,13 +47,25 @@ export function refusalReason(story, round, answer) {
 
 /** A node notes its decision before its answer leaves. @param {Story} story @param {Round} round @param {Message} answer */
 function recordedRefusal({ history }, { candidate, kind, term }, { from, sent }) {
-  const own = history.votes.filter((fact) => fact.node === from && fact.candidate === candidate && fact.at <= sent);
+  const own = history.votes.filter((fact) => fact.node === from && fact.candidate === candidate);
+  const earlier = own.filter((fact) => timeOf(fact) <= sent);
 
-  return own.findLast((fact) => fact.term === term && fact.pre === (kind === "pre-vote"))?.refusal;
+  return earlier.findLast((fact) => fact.term === term && fact.pre === (kind === "pre-vote"))?.refusal;
 }
 
-/** @param {Story} story @param {Round} round @param {Message} answer @param {string | null | undefined} vote */
-function shownRefusal({ recording, store }, round, { from, sent, leader, term = 0 }, vote) {
+/** The fact of a simulated node has only its virtual time. @param {VoteFact & {nowUs?: number}} fact */
+function timeOf({ at, nowUs }) {
+  return at ?? nowUs;
+}
+
+/**
+ * Guesses the reason in a recording of an earlier release.
+ * @param {Story} story
+ * @param {Round} round
+ * @param {Message} answer
+ * @param {string | null | undefined} vote
+ */
+function guessedRefusal({ recording, store }, round, { from, sent, leader, term = 0 }, vote) {
   const view = recording.at(sent).views.get(from);
 
   if (leader === from) return "leads";
