@@ -3,8 +3,8 @@
 //!
 //! # Simulated parts
 //!
-//! - **Nodes** (`replica`) are the [`Node`](crate::replica::protocol::Node)s of a live cluster, with a simulated driver. Inputs
-//!   that arrive during a disk write or a pause wait.
+//! - **Nodes** (`replica`, `lifecycle`) are the [`Node`](crate::replica::protocol::Node)s of a live cluster, with a
+//!   simulated driver. Inputs that arrive during a disk write or a pause wait.
 //! - **Disks** (`disk`) implement the [`Disk`](crate::replica::disk::Disk) of real nodes. They lose unsynced writes, tear
 //!   writes at any byte, fail to sync, and flip bits. After a restart, the code for real logs reads the bytes that were
 //!   written.
@@ -46,6 +46,7 @@
 
 mod clients;
 mod compound_faults;
+mod coverage;
 mod disk;
 mod generate;
 mod hasher;
