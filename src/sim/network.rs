@@ -1,5 +1,14 @@
 //! Messages between nodes. Their delivery is decided when they are sent: by the active faults, or as recorded in an
 //! earlier run.
+//!
+//! A message that is not dropped arrives after the sum of these times:
+//!
+//! | time | comes from |
+//! |---|---|
+//! | bandwidth delay | a fault that limits the bandwidth; the wait ends early if the fault is healed |
+//! | latency and jitter | the plan |
+//! | transmission | the plan, if it limits the rate of links |
+//! | delay | a fault, or chance if the message is a *straggler* |
 
 use std::time::Duration;
 
@@ -18,7 +27,35 @@ use crate::sim::world::{Envelope, SimEvent, World, node_index_of};
 /// How often a message that waits for bandwidth checks whether the limit still exists.
 const POLL_INTERVAL: Nanos = 50_000_000;
 
+/// The longest wait for bandwidth: an hour.
 const LONGEST_WAIT: Nanos = 3_600 * 1_000_000_000;
+
+/// A straggler is late by up to this many election timeouts.
+const STRAGGLER_TIMEOUTS: u64 = 10;
+
+// The salts of `World::draw`. Their values are arbitrary, but other ones would change the run of every seed.
+const STRAGGLER_SALT: u64 = 0x57a6_0000_0000_0000;
+const JITTER_SALT: u64 = 0x1a7e_0000_0000_0000;
+
+/// Identifies a message: the `nth` that `from` has sent to `to`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct MessageId {
+    pub(super) from: NodeIndex,
+    pub(super) to: NodeIndex,
+    pub(super) nth: u32,
+}
+
+impl MessageId {
+    fn envelope(self, message: Message) -> Box<Envelope> {
+        let MessageId { from, to, nth } = self;
+        Box::new(Envelope {
+            from,
+            to,
+            nth,
+            message,
+        })
+    }
+}
 
 impl World {
     /// Sends a message. Decides now whether and when it arrives.
@@ -26,57 +63,45 @@ impl World {
         let Some(to) = node_index_of(to).filter(|to| usize::from(*to) < self.replicas.len()) else {
             return;
         };
+
         self.check_promise(from, to, &message);
         self.check_identity(from, message.header.cluster);
         self.check_restoring(from, to, &message);
         self.check_size(from, &message);
         self.record_acknowledgement(from, to, &message);
-        let nth = self.sent[from as usize][to as usize];
-        self.sent[from as usize][to as usize] += 1;
-        let delivery = self.delivery(from, to, nth, message.kind());
-        let wait = match delivery {
-            Delivery::Drop => 0,
-            Delivery::Deliver { .. } => self.bandwidth_delay(from, to, &message),
+
+        let id = self.next_message_id(from, to);
+        let delivery = self.delivery(id, message.kind());
+
+        // A dropped message uses no bandwidth of a fault, but it does occupy a link of limited rate.
+        let leaves = match delivery {
+            Delivery::Drop => self.now,
+            Delivery::Deliver { .. } => self.now + self.bandwidth_delay(from, to, &message),
         };
-        let latency = self.latency(from, to, nth) + self.transmission(from, to, &message);
-        let arrive = |delay: Duration| self.now + wait + latency + delay.as_nanos() as Nanos;
-        let (first, second) = match delivery {
-            Delivery::Drop => (None, None),
-            Delivery::Deliver {
-                delay,
-                duplicate_after,
-            } => {
-                let duplicate_after = duplicate_after.map(|later| arrive(delay + later));
-                (Some(arrive(delay)), duplicate_after)
-            }
-        };
-        if self.is_traced() {
-            let message = message.clone();
-            self.trace(from, || TraceEventKind::Sent {
-                to,
-                nth,
-                message: Box::new(message),
-                arrival: Arrival {
-                    arrives: first,
-                    again: second,
-                },
-            });
+        let latency = self.latency(id) + self.transmission(from, to, &message);
+        let arrival = arrival_of(delivery, leaves + latency);
+
+        self.trace(from, || TraceEventKind::Sent {
+            to,
+            nth: id.nth,
+            message: Box::new(message.clone()),
+            arrival,
+        });
+
+        if let Some(at) = arrival.again {
+            self.wait_for_bandwidth(leaves, at - leaves, id.envelope(message.clone()));
         }
-        let until = self.now + wait;
-        let envelope = |message| {
-            Box::new(Envelope {
-                from,
-                to,
-                nth,
-                message,
-            })
-        };
-        if let Some(at) = second {
-            self.wait_for_bandwidth(until, at - until, envelope(message.clone()));
+        if let Some(at) = arrival.arrives {
+            self.wait_for_bandwidth(leaves, at - leaves, id.envelope(message));
         }
-        if let Some(at) = first {
-            self.wait_for_bandwidth(until, at - until, envelope(message));
-        }
+    }
+
+    fn next_message_id(&mut self, from: NodeIndex, to: NodeIndex) -> MessageId {
+        let sent = &mut self.sent[from as usize][to as usize];
+        let nth = *sent;
+        *sent += 1;
+
+        MessageId { from, to, nth }
     }
 
     /// Returns how long a message takes on a link of limited rate. It waits for earlier ones, but small messages do not
@@ -86,6 +111,7 @@ impl World {
         if rate == 0 {
             return 0;
         }
+
         let is_bulk = matches!(
             MessageClass::of(message.kind()),
             MessageClass::Replicate | MessageClass::Snapshots
@@ -100,11 +126,14 @@ impl World {
         if self.planned_deliveries.is_some() || !self.faults.has_bandwidth_limit(&from, &to) {
             return 0;
         }
+
         let sender = &self.ids[from as usize];
-        let written = match message.is_answer() {
-            true => peer::encode_response(sender, Some(message.clone())),
-            false => peer::encode(sender, self.plan.mode, message, self.now / 1_000_000),
+        let written = if message.is_answer() {
+            peer::encode_response(sender, Some(message.clone()))
+        } else {
+            peer::encode(sender, self.plan.mode, message, self.now / 1_000_000)
         };
+
         let meta = MessageMeta {
             traffic: MessageClass::of(message.kind()),
             bytes: written.len(),
@@ -122,154 +151,177 @@ impl World {
         latency: Nanos,
         envelope: Box<Envelope>,
     ) {
-        let is_waiting = until > self.now
-            && self
-                .faults
-                .has_bandwidth_limit(&envelope.from, &envelope.to);
-        if !is_waiting {
-            return self
-                .queue
+        let Envelope { from, to, .. } = *envelope;
+
+        if until > self.now && self.faults.has_bandwidth_limit(&from, &to) {
+            let poll_at = until.min(self.now + POLL_INTERVAL);
+            let waiting = SimEvent::BandwidthWait {
+                until,
+                latency,
+                envelope,
+            };
+            self.queue.push(poll_at, waiting);
+        } else {
+            self.queue
                 .push(self.now + latency, SimEvent::Message(envelope));
         }
-        let poll_at = until.min(self.now + POLL_INTERVAL);
-        let waiting = SimEvent::BandwidthWait {
-            until,
-            latency,
-            envelope,
-        };
-        self.queue.push(poll_at, waiting);
     }
 
-    fn delivery(
-        &mut self,
-        from: NodeIndex,
-        to: NodeIndex,
-        nth: u32,
-        kind: MessageKind,
-    ) -> Delivery {
+    /// Decides whether a message is dropped, delayed or duplicated, and records that for shrinking.
+    fn delivery(&mut self, id: MessageId, kind: MessageKind) -> Delivery {
+        let MessageId { from, to, nth } = id;
         let delivery = match &self.planned_deliveries {
-            Some(_) if self.faults.is_cut(&from, &to) => return self.dropped(Coverage::Cut),
-            Some(deliveries) => deliveries
+            Some(_) if self.faults.is_cut(&from, &to) => Delivery::Drop,
+            Some(planned) => *planned
                 .get(&(from, to, nth))
-                .copied()
-                .unwrap_or(Delivery::IMMEDIATE),
-            None => {
-                // The size does not matter here: `bandwidth_delay` takes care of it.
-                let meta = MessageMeta {
-                    traffic: MessageClass::of(kind),
-                    bytes: 0,
-                    now: Time::after_nanos(self.now),
-                };
-                let delivery = self.faults.delivery_of(&from, &to, Some(meta));
-                self.delay_straggler(from, to, nth, delivery)
-            }
+                .unwrap_or(&Delivery::IMMEDIATE),
+            None => self.draw_delivery(id, kind),
         };
         if delivery == Delivery::IMMEDIATE {
             return delivery;
         }
-        if self.planned_deliveries.is_none() && self.faults.is_cut(&from, &to) {
-            return self.dropped(Coverage::Cut);
+
+        // A cut is a step of the plan, so the messages that it drops need no record.
+        if self.faults.is_cut(&from, &to) {
+            self.stats.cover(Coverage::Cut);
+            return Delivery::Drop;
         }
+
         self.random_deliveries.push(MessageDelivery {
             from,
             to,
             nth,
             delivery,
         });
-        match delivery {
-            Delivery::Drop => return self.dropped(Coverage::Dropped),
-            Delivery::Deliver {
-                delay,
-                duplicate_after,
-            } => {
-                if !delay.is_zero() {
-                    self.stats.cover(Coverage::Delayed);
-                }
-                if duplicate_after.is_some() {
-                    self.stats.cover(Coverage::Duplicated);
-                }
-            }
+        self.cover_delivery(delivery);
+        delivery
+    }
+
+    fn draw_delivery(&mut self, id: MessageId, kind: MessageKind) -> Delivery {
+        // The size does not matter here: `bandwidth_delay` takes care of it.
+        let meta = MessageMeta {
+            traffic: MessageClass::of(kind),
+            bytes: 0,
+            now: Time::after_nanos(self.now),
+        };
+        let mut delivery = self.faults.delivery_of(&id.from, &id.to, Some(meta));
+
+        if let Delivery::Deliver { delay, .. } = &mut delivery
+            && let Some(late) = self.straggler_delay(id)
+        {
+            *delay += late;
         }
         delivery
     }
 
-    /// Delays a few messages by a long time, like those in a connection that breaks and is opened again.
-    fn delay_straggler(
-        &self,
-        from: NodeIndex,
-        to: NodeIndex,
-        nth: u32,
-        delivery: Delivery,
-    ) -> Delivery {
+    /// Returns how late a message is, if it is one of the few stragglers. They are like the messages in a connection
+    /// that breaks and is opened again. They end with the faults of the plan.
+    fn straggler_delay(&self, id: MessageId) -> Option<Duration> {
         let scale = &self.plan.scale;
+        let per_thousand = u64::from(scale.stragglers);
+        if per_thousand == 0 || self.now >= self.plan.until * 1000 {
+            return None;
+        }
+
+        let drawn = self.draw_for_message(id, STRAGGLER_SALT);
+        if drawn % 1000 >= per_thousand {
+            return None;
+        }
+
+        let late = (drawn >> 16) % (STRAGGLER_TIMEOUTS * scale.election_timeout);
+        Some(Duration::from_micros(late))
+    }
+
+    fn cover_delivery(&mut self, delivery: Delivery) {
         let Delivery::Deliver {
             delay,
             duplicate_after,
         } = delivery
         else {
-            return delivery;
+            return self.stats.cover(Coverage::Dropped);
         };
-        if scale.stragglers == 0 || self.now >= self.plan.until * 1000 {
-            return delivery;
-        }
-        let drawn = self.draw(
-            from,
-            0x57a6_0000_0000_0000 ^ (u64::from(to) << 40) ^ u64::from(nth),
-        );
-        if drawn % 1000 >= u64::from(scale.stragglers) {
-            return delivery;
-        }
-        let late = (drawn >> 16) % (10 * scale.election_timeout);
-        Delivery::Deliver {
-            delay: delay + Duration::from_micros(late),
-            duplicate_after,
-        }
-    }
 
-    fn dropped(&mut self, met: Coverage) -> Delivery {
-        self.stats.cover(met);
-        Delivery::Drop
+        if !delay.is_zero() {
+            self.stats.cover(Coverage::Delayed);
+        }
+        if duplicate_after.is_some() {
+            self.stats.cover(Coverage::Duplicated);
+        }
     }
 
     /// Returns how long a message takes without any fault.
-    fn latency(&self, from: NodeIndex, to: NodeIndex, nth: u32) -> Nanos {
+    fn latency(&self, id: MessageId) -> Nanos {
         let Scale {
             latency, jitter, ..
         } = self.plan.scale;
         if jitter == 0 {
             return latency * 1000;
         }
-        let salt = (u64::from(to) << 40) ^ u64::from(nth);
-        latency * 1000 + self.draw(from, salt ^ 0x1a7e_0000_0000_0000) % (jitter * 1000)
+
+        latency * 1000 + self.draw_for_message(id, JITTER_SALT) % (jitter * 1000)
     }
 
+    /// Returns a number that depends only on the seed, the message and `salt`.
+    fn draw_for_message(&self, id: MessageId, salt: u64) -> u64 {
+        self.draw(id.from, salt ^ (u64::from(id.to) << 40) ^ u64::from(id.nth))
+    }
+
+    /// Passes a message that has arrived to its receiver.
     pub(super) fn deliver(&mut self, envelope: Box<Envelope>) {
-        let (from, to, nth) = (envelope.from, envelope.to, envelope.nth);
+        let Envelope { from, to, nth, .. } = *envelope;
         self.trace(to, || TraceEventKind::Arrived { from, nth });
-        if let Some(node) = &self.replica(to).node {
-            if node.believes(&envelope.message) {
-                self.stats.on_message(&envelope.message);
-            }
-            self.deliver_input(to, NodeInput::Message(envelope));
+
+        let Some(node) = &self.replica(to).node else {
+            return self.refuse_connection(&envelope);
+        };
+        if node.believes(&envelope.message) {
+            self.stats.on_message(&envelope.message);
+        }
+        self.deliver_input(to, NodeInput::Message(envelope));
+    }
+
+    /// Tells the sender of a message that the port of its dead receiver is closed.
+    fn refuse_connection(&mut self, envelope: &Envelope) {
+        let Envelope { from, to, .. } = *envelope;
+
+        // A response opens no connection, a cut link carries no refusal back, and a removed node has no machine.
+        let is_response = envelope.message.is_answer();
+        if is_response || self.faults.is_cut(&to, &from) || self.replica(to).is_removed {
             return;
         }
-        let message = &envelope.message;
-        let hears = !self.faults.is_cut(&to, &from);
-        if !message.is_answer() && hears && !self.replica(to).is_removed {
-            self.stats.cover(Coverage::PortRefused);
-            let latency = self.plan.scale.latency * 1000;
-            let refused = SimEvent::Refused {
-                to: from,
-                peer: to,
-                message: message.kind(),
-            };
-            self.queue.push(self.now + latency, refused);
-        }
+
+        let refused = SimEvent::Refused {
+            to: from,
+            peer: to,
+            message: envelope.message.kind(),
+        };
+        self.stats.cover(Coverage::PortRefused);
+        self.queue
+            .push(self.now + self.plan.scale.latency * 1000, refused);
+    }
+}
+
+/// Returns when a message arrives, and when its duplicate does. Without any delay, it would arrive at `earliest`.
+fn arrival_of(delivery: Delivery, earliest: Nanos) -> Arrival {
+    let after = |delay: Duration| earliest + delay.as_nanos() as Nanos;
+
+    match delivery {
+        Delivery::Drop => Arrival {
+            arrives: None,
+            again: None,
+        },
+        Delivery::Deliver {
+            delay,
+            duplicate_after,
+        } => Arrival {
+            arrives: Some(after(delay)),
+            again: duplicate_after.map(|later| after(delay + later)),
+        },
     }
 }
 
 /// Returns roughly how many bytes a message takes on a link.
-pub(super) fn bytes_of(message: &Message) -> u64 {
+fn bytes_of(message: &Message) -> u64 {
     const HEAD: u64 = 150;
     let content: usize = match &message.body {
         Body::Append { entries, .. } => entries.iter().map(|entry| entry.command.size()).sum(),

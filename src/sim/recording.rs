@@ -25,6 +25,7 @@ use crate::model::wire::faults::ActiveFault;
 use crate::model::wire::messages::DeliveryStatus;
 use crate::replica::protocol::notes::Note;
 use crate::replica::protocol::{Message, Node};
+use crate::sim::network::MessageId;
 use crate::sim::runner::run_world;
 use crate::sim::trace::{Arrival, FOR_EVER, TraceEvent, TraceEventKind};
 use crate::sim::verdict::STEPS;
@@ -113,14 +114,6 @@ fn info(plan: &Plan) -> ClusterInfo {
         lang: "en".to_owned(),
         nodes: nodes.collect(),
     }
-}
-
-/// Identifies a message: the `nth` that `from` has sent to `to`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct MessageId {
-    from: NodeIndex,
-    to: NodeIndex,
-    nth: u32,
 }
 
 #[derive(Debug)]
