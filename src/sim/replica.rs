@@ -1,13 +1,19 @@
 //! A simulated node with its disk, clock and inbox. It does what the task of a live node does
-//! (`hosts/tasks/node_task.rs`): it steps the node with all waiting inputs, persists the results in one write, and
-//! sends messages and replies only when that write is complete, except as [`driver`] says. Inputs
-//! that arrive during a write or a pause wait.
+//! (`hosts/tasks/node_task.rs`), in *turns*:
+//!
+//! ```text
+//! waiting inputs ─▶ expired timers ─▶ one disk write ─▶ messages, replies and events
+//! ```
+//!
+//! Stepping the node takes no virtual time, but the disk write may. The effects of the turn then wait for
+//! [`SimEvent::Written`], except as [`driver`] says. Inputs that arrive during a write or a pause wait in the inbox.
+//! `lifecycle.rs` starts, kills and resumes the node.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use crate::base::event::Event;
-use crate::base::types::{Config, DiskId, Index, NodeId, Time};
+use crate::base::types::{Config, Index, NodeId, Time};
 use crate::base::value::Key;
 use crate::model::faults::clock::Clock;
 use crate::model::plan::NodeIndex;
@@ -15,11 +21,10 @@ use crate::replica::disk::Disk;
 use crate::replica::driver::{self, Effects, Host};
 use crate::replica::kv::{Preconditions, ReadView, VersionedValue};
 use crate::replica::protocol::{
-    Body, DurableState, Input, MemberChange, Message, MessageKind, Node, Output, Reply, RequestId,
-    WalOp, WriteOp,
+    Body, Input, MemberChange, Message, MessageKind, Node, Output, Reply, RequestId, WalOp, WriteOp,
 };
 use crate::sim::clients::Requester;
-use crate::sim::disk::{SimDisk, Tear, bytes_of, count_frames};
+use crate::sim::disk::{SimDisk, bytes_of};
 use crate::sim::node_invariants::{VoteCheck, judge_sends};
 use crate::sim::queue::Nanos;
 use crate::sim::rejoin_invariants::{Cause, RejoinCheck};
@@ -33,6 +38,9 @@ const BATCH: usize = 256;
 /// The most inputs that may wait during a write or a pause. Further ones are lost.
 const INBOX: usize = 512;
 
+/// The salt of [`World::draw`] for the jitter of a disk write.
+const DISK_JITTER_SALT: u64 = 0x0d15_c000;
+
 #[derive(Debug)]
 pub(super) struct Replica {
     pub(super) id: NodeId,
@@ -40,6 +48,7 @@ pub(super) struct Replica {
     pub(super) disk: SimDisk,
     /// `None`: the node is dead.
     pub(super) node: Option<Node>,
+    /// How often the node has started. An event that was scheduled before the last start is outdated.
     pub(super) start_count: u32,
     pub(super) started_at: Nanos,
     pub(super) clock: Clock,
@@ -55,7 +64,7 @@ pub(super) struct Replica {
     /// How much longer its disk writes take, because of a fault.
     pub(super) extra_disk_delay: Nanos,
     pub(super) writing: Option<PendingDiskWrite>,
-    /// Entries of its last disk write left before that began.
+    /// It sent entries of its last disk write to followers before they were on its own disk.
     pub(super) has_sent_early: bool,
     /// Its disk write is complete, but it is paused and has not noticed.
     pub(super) is_written: bool,
@@ -68,6 +77,7 @@ pub(super) struct Replica {
     pub(super) wake_at: Nanos,
     pub(super) pending: BTreeMap<RequestId, PendingRequest>,
     next_request: u64,
+    /// How many of its disk writes have taken time.
     pub(super) writes: u64,
     pub(super) rejoin_check: RejoinCheck,
 }
@@ -128,6 +138,11 @@ impl Replica {
         self.node.is_some() && !self.is_paused && !self.has_failed
     }
 
+    /// Whether it can take a turn now.
+    fn is_ready(&self) -> bool {
+        self.is_healthy() && self.writing.is_none()
+    }
+
     /// Returns what a reader sees.
     pub(super) fn find(&self, key: &Key) -> Option<&VersionedValue> {
         match &self.visible_view {
@@ -142,11 +157,8 @@ impl Replica {
             return;
         };
         let version = (node.store_epoch(), node.applied_index());
-        if self
-            .previous_view
-            .as_ref()
-            .is_none_or(|(then, _)| *then != version)
-        {
+        let is_saved = matches!(&self.previous_view, Some((saved, _)) if *saved == version);
+        if !is_saved {
             self.previous_view = Some((version, node.store().read_view()));
         }
     }
@@ -157,6 +169,43 @@ impl Replica {
         let request = RequestId(self.next_request);
         self.pending.insert(request, pending);
         request
+    }
+}
+
+/// What the steps of one turn have produced so far.
+struct Turn {
+    /// The time on the node's clock.
+    time: Time,
+    output: Output,
+    /// A bit for each node from which a response has arrived.
+    responders: u16,
+    /// The first invariant that a step has violated, and how.
+    violation: Option<(&'static str, &'static str)>,
+}
+
+impl Turn {
+    /// Steps the node of `replica`, and checks what it sends.
+    #[inline]
+    fn step(&mut self, replica: &mut Replica, input: Input) {
+        let Some(node) = &mut replica.node else {
+            return;
+        };
+
+        // These checks compare the node before and after the step.
+        let vote_check = VoteCheck::of(node, self.time, &input);
+        let cause = Cause::of(node, &input);
+
+        let earlier = self.output.messages.len();
+        node.step_into(self.time, input, &mut self.output);
+        let sent = &self.output.messages[earlier..];
+
+        let of_vote = vote_check.and_then(|check| check.judge(node, sent));
+        let of_rejoin = replica
+            .rejoin_check
+            .judge(node, self.time, &cause, sent)
+            .err();
+        let violation = of_vote.or_else(|| judge_sends(node, sent)).or(of_rejoin);
+        self.violation = self.violation.or(violation);
     }
 }
 
@@ -172,17 +221,15 @@ impl World {
     /// Delivers an input to a running node.
     pub(super) fn deliver_input(&mut self, node_index: NodeIndex, input: NodeInput) {
         let replica = self.replica_mut(node_index);
-        if replica.has_failed {
-            return self.refuse(input);
+        let must_wait = replica.is_paused || replica.writing.is_some();
+
+        if replica.has_failed || (must_wait && replica.inbox.len() >= INBOX) {
+            self.refuse(input);
+        } else if must_wait {
+            replica.inbox.push_back(input);
+        } else {
+            self.run_turn(node_index, Some(input));
         }
-        if replica.is_paused || replica.writing.is_some() {
-            match replica.inbox.len() < INBOX {
-                true => replica.inbox.push_back(input),
-                false => self.refuse(input),
-            }
-            return;
-        }
-        self.run_turn(node_index, Some(input));
     }
 
     /// Drops an input. A client learns that its connection broke.
@@ -192,63 +239,91 @@ impl World {
         }
     }
 
-    /// Runs one turn, which is what a live node does with one batch: first the waiting inputs, then expired timers,
-    /// then the disk write.
-    fn run_turn(&mut self, node_index: NodeIndex, first: Option<NodeInput>) {
-        let now = self.now;
+    /// Runs one turn, which is what a live node does with one batch. `first` comes before the inputs in the inbox.
+    pub(super) fn run_turn(&mut self, node_index: NodeIndex, first: Option<NodeInput>) {
         self.check_waiting(node_index);
-        let keeps_view = self.disk_takes_time(node_index);
-        let committed = self.checker.history.committed.len() as Index;
-        let replica = &mut self.replicas[node_index as usize];
-        if replica.node.is_none()
-            || replica.has_failed
-            || replica.is_paused
-            || replica.writing.is_some()
-        {
+        if !self.replica(node_index).is_ready() {
             return;
         }
-        if keeps_view {
-            replica.remember_view();
+
+        let mut turn = self.begin_turn(node_index);
+        self.step_inputs(node_index, first, &mut turn);
+        self.step_timers(node_index, &mut turn);
+
+        if let Some((invariant, what)) = turn.violation {
+            let id = &self.ids[node_index as usize];
+            self.fail(invariant, format!("{id} {what}"));
         }
+        self.check_copies(node_index, turn.responders);
+
+        self.persist_then_perform(node_index, turn.output);
+        self.schedule_wake(node_index);
+        self.trace_view(node_index);
+    }
+
+    #[inline]
+    fn begin_turn(&mut self, node_index: NodeIndex) -> Turn {
+        // Until the write of this turn is complete, readers must see the store from before it.
+        if self.disk_takes_time(node_index) {
+            self.replica_mut(node_index).remember_view();
+        }
+
+        let replica = &mut self.replicas[node_index as usize];
+        replica.leader_before = replica.node.as_ref().and_then(Node::leader).cloned();
+
+        // Only a recording reads the notes of a node.
         if self.data_slot.is_some()
             && let Some(node) = &mut replica.node
         {
             node.begin_notes();
         }
-        replica.leader_before = replica.node.as_ref().and_then(Node::leader).cloned();
-        let time = replica.clock.time(now);
-        let mut output = self.outputs.pop().unwrap_or_default();
-        let (mut next, mut broken, mut heard) = (first, None, 0);
+
+        Turn {
+            time: replica.clock.time(self.now),
+            output: self.outputs.pop().unwrap_or_default(),
+            responders: 0,
+            violation: None,
+        }
+    }
+
+    #[inline]
+    fn step_inputs(
+        &mut self,
+        node_index: NodeIndex,
+        mut first: Option<NodeInput>,
+        turn: &mut Turn,
+    ) {
+        let committed = self.checker.history.committed.len() as Index;
+        let replica = &mut self.replicas[node_index as usize];
+
         for _ in 0..BATCH {
-            let Some(input) = next.take().or_else(|| replica.inbox.pop_front()) else {
+            let Some(input) = first.take().or_else(|| replica.inbox.pop_front()) else {
                 break;
             };
             if let NodeInput::Message(envelope) = &input
                 && envelope.message.is_answer()
             {
-                heard |= 1 << envelope.from;
+                turn.responders |= 1 << envelope.from;
             }
-            let input = input_of(replica, &self.ids, input, (now, committed));
-            broken = broken.or(step(replica, time, input, &mut output));
+
+            let input = input_of(replica, &self.ids, input, self.now, committed);
+            turn.step(replica, input);
         }
-        if let Some(due) = replica.node.as_ref().map(|node| node.due(time)) {
-            for input in due {
-                if matches!(input, Input::Suspended) {
-                    self.stats.cover(Coverage::Resumed);
-                }
-                broken = broken.or(step(replica, time, input, &mut output));
+    }
+
+    #[inline]
+    fn step_timers(&mut self, node_index: NodeIndex, turn: &mut Turn) {
+        let replica = &mut self.replicas[node_index as usize];
+        let Some(node) = &replica.node else {
+            return;
+        };
+
+        for input in node.due(turn.time) {
+            if matches!(input, Input::Suspended) {
+                self.stats.cover(Coverage::Resumed);
             }
+            turn.step(replica, input);
         }
-        if let Some((invariant, what)) = broken {
-            self.fail(
-                invariant,
-                format!("{} {what}", self.ids[node_index as usize]),
-            );
-        }
-        self.check_copies(node_index, heard);
-        self.persist_then_perform(node_index, output, keeps_view);
-        self.schedule_wake(node_index);
-        self.trace_view(node_index);
     }
 
     fn disk_takes_time(&self, node_index: NodeIndex) -> bool {
@@ -256,7 +331,7 @@ impl World {
     }
 
     /// Writes what the output requires to the disk, and then performs its effects.
-    fn persist_then_perform(&mut self, node_index: NodeIndex, output: Output, takes_time: bool) {
+    fn persist_then_perform(&mut self, node_index: NodeIndex, output: Output) {
         for record in &output.persist {
             self.check_wal_op(node_index, record);
         }
@@ -265,62 +340,76 @@ impl World {
                 self.record_loss(discarded);
             }
         }
-        let (records, mut effects) = driver::begin(
-            output,
-            &mut ReplicaHost {
-                world: self,
-                node_index,
-            },
-        );
+
+        let (records, mut effects) = driver::begin(output, &mut self.host(node_index));
         self.check_progress(node_index);
         if records.is_empty() {
             return self.release(node_index, effects);
         }
+
         let appends = effects.take_appends(self.plan.mode, &records);
+        self.send_early(node_index, appends);
+
+        if self.disk_takes_time(node_index) && self.replica(node_index).disk.blocks(&records) {
+            self.begin_write(node_index, PendingDiskWrite { records, effects });
+        } else {
+            self.write_and_release(node_index, &records, effects);
+        }
+    }
+
+    /// Sends the appends that a leader may send in parallel with its own disk write.
+    #[inline]
+    fn send_early(&mut self, node_index: NodeIndex, appends: Vec<(NodeId, Message)>) {
         let replica = self.replica_mut(node_index);
         let synced = replica.disk.synced().last_index();
-        replica.has_sent_early = appends.iter().any(|(_, append)| {
-            matches!(&append.body, Body::Append { entries, .. }
-                if entries.last().is_some_and(|entry| entry.id.index > synced))
-        });
+        replica.has_sent_early = appends
+            .iter()
+            .any(|(_, append)| has_entry_after(append, synced));
+
         for (to, append) in appends {
             self.send(node_index, &to, append);
         }
-        let scale = self.plan.scale;
-        let replica = self.replica_mut(node_index);
-        if !takes_time || !replica.disk.blocks(&records) {
-            return self.write_and_release(node_index, &records, effects);
-        }
+    }
+
+    /// Schedules the end of a write that takes time, and a power cut in its middle if a fault has asked for one.
+    fn begin_write(&mut self, node_index: NodeIndex, write: PendingDiskWrite) {
+        self.replica_mut(node_index).writes += 1;
+        let takes = self.write_duration(node_index, &write.records);
+
+        let replica = &mut self.replicas[node_index as usize];
         replica.visible_view = replica.previous_view.as_ref().map(|(_, view)| view.clone());
-        replica.writes += 1;
-        let bytes = match scale.disk_rate {
-            0 => 0,
-            rate => bytes_of(&records) * 1_000_000_000 / rate,
+        replica.writing = Some(write);
+
+        let start_count = replica.start_count;
+        let written = SimEvent::Written {
+            node_index,
+            start_count,
         };
-        replica.writing = Some(PendingDiskWrite { records, effects });
-        let (nth, start_count, slow) = (
-            replica.writes,
-            replica.start_count,
-            replica.extra_disk_delay,
-        );
-        let drawn = self.draw(node_index, 0x0d15_c000 + nth) % (scale.disk_jitter * 1000 + 1);
-        let takes = scale.disk * 1000 + drawn + slow + bytes;
-        self.queue.push(
-            self.now + takes,
-            SimEvent::Written {
+        self.queue.push(self.now + takes, written);
+
+        if replica.crashes_in_next_write {
+            let power_cut = SimEvent::PowerCut {
                 node_index,
                 start_count,
-            },
-        );
-        if self.replica(node_index).crashes_in_next_write {
-            self.queue.push(
-                self.now + takes / 2,
-                SimEvent::PowerCut {
-                    node_index,
-                    start_count,
-                },
-            );
+            };
+            self.queue.push(self.now + takes / 2, power_cut);
         }
+    }
+
+    fn write_duration(&self, node_index: NodeIndex, records: &[WalOp]) -> Nanos {
+        let scale = &self.plan.scale;
+        let replica = self.replica(node_index);
+
+        let drawn = self.draw(node_index, DISK_JITTER_SALT + replica.writes);
+        let jitter = drawn % (scale.disk_jitter * 1000 + 1);
+
+        // A rate of 0 means no limit.
+        let transfer = match scale.disk_rate {
+            0 => 0,
+            bytes_per_second => bytes_of(records) * 1_000_000_000 / bytes_per_second,
+        };
+
+        scale.disk * 1000 + jitter + transfer + replica.extra_disk_delay
     }
 
     /// Continues after a disk write.
@@ -333,6 +422,7 @@ impl World {
             replica.is_written = true;
             return;
         }
+
         let Some(PendingDiskWrite { records, effects }) = replica.writing.take() else {
             return;
         };
@@ -341,7 +431,13 @@ impl World {
         self.run_turn(node_index, None);
     }
 
-    fn write_and_release(&mut self, node_index: NodeIndex, records: &[WalOp], effects: Effects) {
+    /// Puts `records` on the disk, and performs `effects` if that succeeds.
+    pub(super) fn write_and_release(
+        &mut self,
+        node_index: NodeIndex,
+        records: &[WalOp],
+        effects: Effects,
+    ) {
         let replica = self.replica_mut(node_index);
         match replica.disk.write(records) {
             Ok(()) => {
@@ -364,11 +460,15 @@ impl World {
     }
 
     fn release(&mut self, node_index: NodeIndex, effects: Effects) {
-        let emptied = effects.release(&mut ReplicaHost {
+        let emptied = effects.release(&mut self.host(node_index));
+        self.outputs.push(emptied);
+    }
+
+    fn host(&mut self, node_index: NodeIndex) -> ReplicaHost<'_> {
+        ReplicaHost {
             world: self,
             node_index,
-        });
-        self.outputs.push(emptied);
+        }
     }
 
     /// Returns when the node's next timer expires.
@@ -380,19 +480,28 @@ impl World {
 
     /// Schedules a wake-up for the node's next timer.
     fn schedule_wake(&mut self, node_index: NodeIndex) {
-        let now = self.now;
-        let replica = &mut self.replicas[node_index as usize];
-        if replica.is_paused || replica.has_failed || replica.writing.is_some() {
+        if !self.replica(node_index).is_ready() {
             return;
         }
-        let Some(due) = replica.node.as_ref().and_then(Node::next_deadline) else {
+        let Some(deadline) = self.deadline(node_index) else {
             return;
         };
-        let at = replica.clock.when_shows(due).max(now);
+
+        // An earlier wake-up stays in the queue, and schedules the next one itself.
+        let at = deadline.max(self.now);
+        let replica = self.replica_mut(node_index);
         if at < replica.wake_at {
             replica.wake_at = at;
             self.queue.push(at, SimEvent::Wake(node_index));
         }
+    }
+
+    /// Computes the next wake-up again, after a change of the node's clock.
+    pub(super) fn reschedule_wake(&mut self, node_index: NodeIndex) {
+        self.replica_mut(node_index).wake_at = Nanos::MAX;
+        self.schedule_wake(node_index);
+        // The true time of its election timeout has changed, too.
+        self.trace_view(node_index);
     }
 
     /// Handles a wake-up. Returns false if it is outdated.
@@ -403,14 +512,23 @@ impl World {
             return false;
         }
         replica.wake_at = Nanos::MAX;
-        let time = replica.clock.time(now);
-        let is_due = |node: &Node| node.next_deadline().is_some_and(|due| due <= time);
-        match replica.node.as_ref().is_some_and(is_due) {
-            true => self.run_turn(node_index, None),
-            false => self.schedule_wake(node_index),
+
+        let deadline = replica.node.as_ref().and_then(Node::next_deadline);
+        if deadline.is_some_and(|deadline| deadline <= replica.clock.time(now)) {
+            self.run_turn(node_index, None);
+        } else {
+            self.schedule_wake(node_index);
         }
         true
     }
+}
+
+fn has_entry_after(message: &Message, index: Index) -> bool {
+    let Body::Append { entries, .. } = &message.body else {
+        return false;
+    };
+
+    entries.last().is_some_and(|entry| entry.id.index > index)
 }
 
 /// Performs the effects of one node's output.
@@ -437,25 +555,7 @@ impl Host for ReplicaHost<'_> {
     }
 }
 
-/// Steps a node. Returns the invariant that it violates, if any, and how.
-#[inline]
-fn step(
-    replica: &mut Replica,
-    time: Time,
-    input: Input,
-    output: &mut Output,
-) -> Option<(&'static str, &'static str)> {
-    let node = replica.node.as_mut()?;
-    let vote_check = VoteCheck::of(node, time, &input);
-    let cause = Cause::of(node, &input);
-    let earlier = output.messages.len();
-    node.step_into(time, input, output);
-    let sent = &output.messages[earlier..];
-    let broken = vote_check.and_then(|check| check.judge(node, sent));
-    let rejoin = replica.rejoin_check.judge(node, time, &cause, sent);
-    broken.or_else(|| judge_sends(node, sent)).or(rejoin.err())
-}
-
+/// An [`Input`] of the protocol, as it waits in an inbox.
 #[derive(Debug)]
 pub(super) enum NodeInput {
     Start {
@@ -502,13 +602,14 @@ impl NodeRequest {
     }
 }
 
-/// Converts an input for the node. A request gets its id.
+/// Converts an input for the node. A request gets its id, and becomes a [`PendingRequest`] with `since` and `committed`.
 #[inline]
 fn input_of(
     replica: &mut Replica,
     ids: &[NodeId],
     input: NodeInput,
-    (since, committed): (Nanos, Index),
+    since: Nanos,
+    committed: Index,
 ) -> Input {
     match input {
         NodeInput::Start { new_cluster } => Input::Start { new_cluster },
@@ -528,148 +629,5 @@ fn input_of(
             });
             request.input(id)
         }
-    }
-}
-
-impl World {
-    /// Starts a node on its disk. A damaged disk is replaced by an empty one.
-    pub(super) fn start(&mut self, node_index: NodeIndex, new_cluster: bool) {
-        if self.replica(node_index).is_up() || self.replica(node_index).is_removed {
-            return;
-        }
-        let recovered = match self.replica_mut(node_index).disk.recover() {
-            Ok(recovered) => recovered,
-            Err(_) if self.replica(node_index).disk.is_damaged => self.replace_disk(node_index),
-            Err(error) => {
-                let what = format!(
-                    "{} cannot read its disk: {error}",
-                    self.ids[node_index as usize]
-                );
-                return self.fail("what was written must be readable", what);
-            }
-        };
-        self.begin_rejoin_check(node_index, recovered.recovering);
-        let now = self.now;
-        let replica = self.replica_mut(node_index);
-        (replica.start_count, replica.started_at) = (replica.start_count + 1, now);
-        let salt = 0x5eed_0000 + u64::from(replica.start_count);
-        let seed = self.draw(node_index, salt);
-        let replica = self.replica_mut(node_index);
-        (replica.has_failed, replica.is_paused, replica.wake_at) = (false, false, Nanos::MAX);
-        replica.node = Some(Node::new(replica.config.clone(), recovered, seed));
-        replica.previous_view = None;
-        self.record_start(node_index);
-        self.trace(node_index, || TraceEventKind::Started);
-        self.run_turn(node_index, Some(NodeInput::Start { new_cluster }));
-    }
-
-    fn replace_disk(&mut self, node_index: NodeIndex) -> DurableState {
-        let disk_id = self.lose_disk(node_index);
-        // A cluster that began with one node may have grown.
-        let recovering = self.replicas.len() > 1;
-        let disk = &mut self.replica_mut(node_index).disk;
-        // Wiping and reading a simulated disk cannot fail.
-        let emptied = disk.wipe(disk_id, recovering).and_then(|()| disk.recover());
-        emptied.unwrap_or_default()
-    }
-
-    /// Gives a dead node a disk that tells neither of an earlier one nor of a cluster.
-    pub(super) fn replace_disk_unmarked(&mut self, node_index: NodeIndex) {
-        let disk = SimDisk::new(self.lose_disk(node_index), self.plan.scale.has_files);
-        self.replica_mut(node_index).disk = disk;
-    }
-
-    /// Records the loss of a node's disk, and returns the id of its next one.
-    fn lose_disk(&mut self, node_index: NodeIndex) -> DiskId {
-        self.record_wipe(node_index);
-        self.stats.cover(Coverage::DiskLost);
-        self.trace(node_index, || TraceEventKind::DiskLost);
-        let start_count = u64::from(self.replica(node_index).start_count);
-        DiskId(self.draw(node_index, 0xb007 + start_count) >> 11)
-    }
-
-    /// Kills a node: its port refuses connections from now on. With `power` it loses power, which tears an unfinished
-    /// write and loses unsynced data.
-    pub(super) fn kill(&mut self, node_index: NodeIndex, power: bool) {
-        let salt = 0x7ea5 + self.replica(node_index).writes;
-        let drawn = self.draw(node_index, salt);
-        let replica = self.replica_mut(node_index);
-        if replica.node.is_none() {
-            return;
-        }
-        if let Some(PendingDiskWrite { records, effects }) = replica.writing.take() {
-            replica.visible_view = None;
-            if power {
-                // Any part of the write may be on the disk. No promise relies on it yet.
-                let frames = count_frames(&records) as u64;
-                let whole = (drawn % (frames + 1)) as usize;
-                let tear = Tear {
-                    bytes: drawn >> 32,
-                    has_grown: drawn & (1 << 31) != 0,
-                };
-                let kept = replica.disk.tear(&records, whole, tear);
-                self.stats.cover(Coverage::TornWrite);
-                self.trace(node_index, || {
-                    TraceEventKind::Persisted(records[..kept].to_vec())
-                });
-                self.record_written(node_index, &records[..kept]);
-                self.record_torn_write(node_index, &records);
-            } else {
-                // The node dies right after its write.
-                self.write_and_release(node_index, &records, effects);
-            }
-        }
-        let replica = self.replica_mut(node_index);
-        replica.node = None;
-        replica.wake_at = Nanos::MAX;
-        (replica.is_paused, replica.has_failed, replica.is_written) = (false, false, false);
-        replica.crashes_in_next_write = false;
-        if power {
-            replica.disk.lose_unsynced();
-        }
-        self.disconnect_clients(node_index);
-        self.stats.cover(if power {
-            Coverage::PowerCut
-        } else {
-            Coverage::Killed
-        });
-        self.trace(node_index, || TraceEventKind::Died { power });
-    }
-
-    /// Breaks the connections of all clients that wait for the node.
-    fn disconnect_clients(&mut self, node_index: NodeIndex) {
-        let replica = self.replica_mut(node_index);
-        let pending = std::mem::take(&mut replica.pending).into_values();
-        let requesters: Vec<Requester> = pending.map(|pending| pending.requester).collect();
-        let inbox = std::mem::take(&mut replica.inbox);
-        for requester in requesters {
-            self.connection_broken(requester);
-        }
-        for input in inbox {
-            self.refuse(input);
-        }
-    }
-
-    /// Ends a pause. Inputs that arrived meanwhile are processed first.
-    pub(super) fn resume(&mut self, node_index: NodeIndex) {
-        let replica = self.replica_mut(node_index);
-        if !std::mem::take(&mut replica.is_paused) {
-            return;
-        }
-        let start_count = replica.start_count;
-        let is_written = std::mem::take(&mut replica.is_written);
-        self.trace(node_index, || TraceEventKind::Resumed);
-        match is_written {
-            true => self.written(node_index, start_count),
-            false => self.run_turn(node_index, None),
-        }
-    }
-
-    /// Computes the next wake-up again, after a change of the node's clock.
-    pub(super) fn reschedule_wake(&mut self, node_index: NodeIndex) {
-        self.replica_mut(node_index).wake_at = Nanos::MAX;
-        self.schedule_wake(node_index);
-        // The true time of its election timeout has changed, too.
-        self.trace_view(node_index);
     }
 }

@@ -10,31 +10,28 @@ use crate::base::types::EntryId;
 use crate::base::value::{Key, Value};
 use crate::model::faults::{Delivery, DeliveryRules, DiskDamage, Fault, LinkFault};
 use crate::model::plan::{AdminOperation, Micros, NodeIndex, Plan};
-use crate::replica::protocol::{Node, Reply};
-use crate::sim::clients::{Request, RequestKind, Requester};
+use crate::replica::kv::{Condition, Preconditions};
+use crate::replica::protocol::{Node, WriteOp};
+use crate::sim::clients::RequestKind;
 use crate::sim::invariants::Violation;
 use crate::sim::queue::Nanos;
 use crate::sim::recording::DataSlot;
 use crate::sim::replica::NodeRequest;
 use crate::sim::trace::Sink;
-use crate::sim::world::{SimEvent, World};
+use crate::sim::world::World;
+
+pub use crate::sim::manual_requests::ManualResponse;
 
 /// Stands for all clients in the rules of link faults. No node has this index.
 const CLIENTS: NodeIndex = NodeIndex::MAX;
 
-/// What a node answers to a request of a [`Stepper`].
-#[derive(Debug, Clone, PartialEq)]
-pub enum ManualResponse {
-    Reply(Reply),
-    /// The value and the entry that wrote it; `None`: there is no such key.
-    Found(Option<(Value, EntryId)>),
-    NotLeader,
-    /// The node is down: its port refuses the connection.
-    Unreachable,
-    /// The connection broke before an answer came.
-    Broken,
-}
+/// Separates the random decisions about the links of clients from those about the links between nodes.
+const CLIENTS_SALT: u64 = 0x4a4d;
 
+/// How often a request looks for its response.
+const POLL_INTERVAL: Micros = 1_000;
+
+/// What a [`Stepper`] asks of a node.
 #[derive(Debug, Clone)]
 pub enum ManualRequest {
     /// Reads the node's store, whatever its role.
@@ -42,21 +39,14 @@ pub enum ManualRequest {
     /// Reads the node's store if the node leads.
     AtLeader,
     Linearizable,
-    Write(
-        crate::replica::protocol::WriteOp,
-        Option<crate::replica::kv::Condition>,
-    ),
+    Write(WriteOp, Option<Condition>),
 }
 
-#[derive(Debug)]
-pub(super) struct PendingManualRequest {
-    key: Key,
-    response: Option<ManualResponse>,
-}
-
+/// A simulated cluster in which time passes only when the caller says so.
 pub struct Stepper {
     world: World,
-    next_fault: u32,
+    /// The highest number of a fault so far.
+    last_fault: u32,
     /// When faults end by themselves, and their numbers.
     ends: BTreeSet<(Nanos, u32)>,
     /// Faults on the links between clients and nodes.
@@ -88,9 +78,9 @@ impl Stepper {
         }
         Stepper {
             world,
-            next_fault: 1,
+            last_fault: 1,
             ends: BTreeSet::new(),
-            clients: DeliveryRules::seeded(seed ^ 0x4a4d),
+            clients: DeliveryRules::seeded(seed ^ CLIENTS_SALT),
         }
     }
 
@@ -101,7 +91,10 @@ impl Stepper {
     /// Lets time pass. Faults that have a duration end in time, also while a request waits.
     pub fn advance(&mut self, by: Micros) {
         let end = self.world.now + by * 1000;
-        while let Some((at, number)) = self.ends.first().copied().filter(|(at, _)| *at <= end) {
+
+        while let Some(&(at, number)) = self.ends.first()
+            && at <= end
+        {
             self.ends.pop_first();
             self.world.play_until(at);
             self.heal_fault(number);
@@ -109,24 +102,28 @@ impl Stepper {
         self.world.play_until(end);
     }
 
-    /// Moves the clock of a node through each of its deadlines up to its timeout, so that it sees no stall. Returns `None`
-    /// if no timeout runs there.
+    /// Moves the clock of a node to the end of its election timeout. Returns `None` if no timeout runs there.
+    ///
+    /// The clock stops at each deadline on the way. After one long jump, the node would think that it was paused.
     pub(crate) fn expire(&mut self, node_index: NodeIndex) -> Option<()> {
-        let (node, is_paused, _) = self.node(node_index);
-        let end = node.filter(|_| !is_paused)?.timeout()?;
+        let replica = self.world.replica(node_index);
+        if replica.is_paused {
+            return None;
+        }
+        let end = replica.node.as_ref()?.timeout()?;
 
         loop {
             let now = self.world.now;
             let replica = self.world.replica_mut(node_index);
-            let deadline = replica.node.as_ref()?.next_deadline();
-            let next = deadline.unwrap_or(end).min(end);
-
             let shown = replica.clock.time(now);
-            replica.clock.jump(nanos(next.max(shown) - shown));
+            let deadline = replica.node.as_ref()?.next_deadline();
+            let target = deadline.unwrap_or(end).min(end).max(shown);
+
+            replica.clock.jump(nanos(target - shown));
             self.world.reschedule_wake(node_index);
             self.advance(1);
 
-            if next.max(shown) >= end || self.violation().is_some() {
+            if target >= end || self.violation().is_some() {
                 return Some(());
             }
         }
@@ -151,8 +148,11 @@ impl Stepper {
     /// Returns the value of `key` at a node; `None`: the node does not answer.
     pub fn held(&self, node_index: NodeIndex, key: &Key) -> Option<Option<Value>> {
         let replica = self.world.replica(node_index);
-        let answers = replica.is_up() && !replica.is_paused;
-        answers.then(|| replica.find(key).map(|slot| slot.value.clone()))
+        if !replica.is_up() || replica.is_paused {
+            return None;
+        }
+
+        Some(replica.find(key).map(|found| found.value.clone()))
     }
 
     /// Whether the disk of any node holds this entry.
@@ -165,8 +165,8 @@ impl Stepper {
     }
 
     fn new_fault_number(&mut self) -> u32 {
-        self.next_fault += 1;
-        self.next_fault
+        self.last_fault += 1;
+        self.last_fault
     }
 
     /// Injects a fault with node names in place of roles, and returns its number.
@@ -179,12 +179,14 @@ impl Stepper {
     /// Injects a fault on the links between clients and these nodes, in both directions.
     pub fn inject_for_clients(&mut self, nodes: &[NodeIndex], fault: LinkFault) -> u32 {
         let number = self.new_fault_number();
-        let there = mix(self.world.plan.seed ^ mix(u64::from(number)));
+
         // Requests and responses are decided independently of each other.
-        let back = mix(there);
+        let request_seed = mix(self.world.plan.seed ^ mix(u64::from(number)));
+        let response_seed = mix(request_seed);
+
         let clients = &mut self.clients;
-        clients.inject_seeded(number, there, &[CLIENTS], nodes, fault, &[]);
-        clients.inject_seeded(number, back, nodes, &[CLIENTS], fault, &[]);
+        clients.inject_seeded(number, request_seed, &[CLIENTS], nodes, fault, &[]);
+        clients.inject_seeded(number, response_seed, nodes, &[CLIENTS], fault, &[]);
         number
     }
 
@@ -202,7 +204,7 @@ impl Stepper {
     /// Ends all faults. Dead nodes stay dead.
     pub fn heal(&mut self) {
         self.ends.clear();
-        for number in 1..=self.next_fault {
+        for number in 1..=self.last_fault {
             self.heal_fault(number);
         }
         self.world.faulty_until = self.world.now;
@@ -234,47 +236,45 @@ impl Stepper {
         request: ManualRequest,
         timeout: Micros,
     ) -> Option<ManualResponse> {
-        let number = self.world.manual_requests.len();
-        self.world.manual_requests.push(PendingManualRequest {
-            key: key.clone(),
-            response: None,
-        });
-        if let Delivery::Deliver { delay, .. } = self.clients.delivery(&CLIENTS, &node_index) {
-            let requester = Requester::Manual(number);
-            let at = self.world.now + self.world.client_latency(requester) + nanos(delay);
-            let request = Request {
-                requester,
-                kind: request_kind(key, request),
-            };
-            self.world.queue.push(
-                at,
-                SimEvent::Request {
-                    node_index,
-                    request,
-                },
-            );
-        }
         let end = self.world.now + timeout * 1000;
+        let number = self.world.open_manual_request(key.clone());
+
+        if let Delivery::Deliver { delay, .. } = self.clients.delivery(&CLIENTS, &node_index) {
+            let kind = request_kind(key, request);
+            self.world
+                .dispatch_manual_request(node_index, number, kind, nanos(delay));
+        }
         while self.is_waiting(number, end) {
-            self.advance(1_000);
+            self.advance(POLL_INTERVAL);
         }
-        let response = self.world.manual_requests[number].response.take()?;
+
         // A refused connection is no response of a node: faults on the way back do not apply.
-        if response == ManualResponse::Unreachable {
-            return Some(response);
+        let response = self.world.take_answer(number)?;
+        if response == ManualResponse::Unreachable || self.await_response(node_index, end) {
+            Some(response)
+        } else {
+            None
         }
-        let left = end.saturating_sub(self.world.now);
-        let back = match self.clients.delivery(&node_index, &CLIENTS) {
-            Delivery::Deliver { delay, .. } => Some(nanos(delay)).filter(|delay| *delay <= left),
-            Delivery::Drop => None,
-        };
-        self.advance(back.unwrap_or(left) / 1000);
-        back.map(|_| response)
     }
 
     fn is_waiting(&self, number: usize, end: Nanos) -> bool {
-        let is_answered = self.world.manual_requests[number].response.is_some();
-        !is_answered && self.world.now < end && self.world.violation.is_none()
+        !self.world.has_answer(number) && self.world.now < end && self.world.violation.is_none()
+    }
+
+    /// Lets time pass while a response is on its way back from a node. Returns whether it arrives by `end`.
+    fn await_response(&mut self, node_index: NodeIndex, end: Nanos) -> bool {
+        let left = end.saturating_sub(self.world.now);
+
+        match self.clients.delivery(&node_index, &CLIENTS) {
+            Delivery::Deliver { delay, .. } if nanos(delay) <= left => {
+                self.advance(nanos(delay) / 1000);
+                true
+            }
+            Delivery::Deliver { .. } | Delivery::Drop => {
+                self.advance(left / 1000);
+                false
+            }
+        }
     }
 }
 
@@ -291,65 +291,11 @@ fn request_kind(key: &Key, request: ManualRequest) -> RequestKind {
             key: key.clone(),
             change,
             preconditions: condition.map(|condition| {
-                Arc::new(crate::replica::kv::Preconditions {
+                Arc::new(Preconditions {
                     condition: Some(condition),
                     idempotency_key: None,
                 })
             }),
         }),
-    }
-}
-
-impl World {
-    /// Sends a request to one node, without retries. Returns the number of the request.
-    pub(super) fn send_manual_request(
-        &mut self,
-        node_index: NodeIndex,
-        key: u16,
-        kind: RequestKind,
-    ) -> usize {
-        let number = self.manual_requests.len();
-        let key = self.clients.key(key).clone();
-        self.manual_requests.push(PendingManualRequest {
-            key,
-            response: None,
-        });
-        let requester = Requester::Manual(number);
-        let at = self.now + self.client_latency(requester);
-        let request = Request { requester, kind };
-        self.queue.push(
-            at,
-            SimEvent::Request {
-                node_index,
-                request,
-            },
-        );
-        number
-    }
-
-    pub(super) fn has_answer(&self, number: usize) -> bool {
-        self.manual_requests[number].response.is_some()
-    }
-
-    pub(super) fn take_answer(&mut self, number: usize) -> Option<ManualResponse> {
-        self.manual_requests[number].response.take()
-    }
-
-    pub(super) fn on_manual_reply(&mut self, node_index: NodeIndex, number: usize, reply: Reply) {
-        match reply {
-            Reply::ReadReady => self.read_for_manual_request(node_index, number),
-            reply => self.complete_manual_request(number, ManualResponse::Reply(reply)),
-        }
-    }
-
-    pub(super) fn read_for_manual_request(&mut self, node_index: NodeIndex, number: usize) {
-        let key = &self.manual_requests[number].key;
-        let slot = self.replica(node_index).find(key);
-        let found = slot.map(|slot| (slot.value.clone(), slot.version.as_ref().clone()));
-        self.complete_manual_request(number, ManualResponse::Found(found));
-    }
-
-    pub(super) fn complete_manual_request(&mut self, number: usize, response: ManualResponse) {
-        self.manual_requests[number].response = Some(response);
     }
 }

@@ -1,5 +1,8 @@
 //! The state of one run: nodes, links, clients, and the virtual time that they share. The world takes one event at a
 //! time from the queue. The effects of an event are new events.
+//!
+//! This file has the state and the main loop. The other files of `sim` add methods to [`World`], each for one subject:
+//! `network.rs` sends messages, `replica.rs` steps nodes, `nemesis.rs` performs the steps of the plan, and so on.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -7,7 +10,7 @@ use std::time::Duration;
 
 use crate::base::event::Event;
 use crate::base::rng::mix;
-use crate::base::types::{Config, DiskId, NodeId, Time};
+use crate::base::types::{Config, NodeId, Time};
 use crate::model::faults::{Delivery, DeliveryRules};
 use crate::model::plan::{MAX_NODES, MessageDelivery, Micros, NodeIndex, Plan};
 use crate::model::recording::NodeView;
@@ -15,20 +18,22 @@ use crate::replica::protocol::{Message, MessageKind, Output, Reply};
 use crate::sim::clients::{ClientResponse, Clients, Request, Requester};
 use crate::sim::disk::SimDisk;
 use crate::sim::invariants::{InvariantChecker, Violation};
+use crate::sim::manual_requests::PendingManualRequest;
 use crate::sim::nemesis::InjectedFault;
 use crate::sim::queue::{Nanos, Queue};
 use crate::sim::recording::{DataSlot, ViewData};
 use crate::sim::replica::{NodeInput, Replica};
 use crate::sim::safety::{BrokenInvariant, Check};
 use crate::sim::stats::{MessageStats, Stats};
-use crate::sim::stepper::PendingManualRequest;
 use crate::sim::trace::{Sink, TraceEvent, TraceEventKind};
 
 /// The most events at one moment. If there are more, nodes answer each other without end.
 const MOST_AT_ONCE: u32 = 100_000;
 
+/// Something that is scheduled for a moment of virtual time.
 #[derive(Debug)]
 pub(super) enum SimEvent {
+    /// A message arrives.
     Message(Box<Envelope>),
     /// A message waits until `until` at a link of limited bandwidth, and then takes `latency` to arrive.
     BandwidthWait {
@@ -42,27 +47,33 @@ pub(super) enum SimEvent {
         peer: NodeIndex,
         message: MessageKind,
     },
+    /// A timer of the node may have expired.
     Wake(NodeIndex),
+    /// A disk write is complete. If the node has started again since, `start_count` differs from its own.
     Written {
         node_index: NodeIndex,
         start_count: u32,
     },
+    /// The node loses power in the middle of a disk write.
     PowerCut {
         node_index: NodeIndex,
         start_count: u32,
     },
+    /// The request of a client reaches a node.
     Request {
         node_index: NodeIndex,
         request: Request,
     },
+    /// The response reaches the client.
     Answer {
         requester: Requester,
         answer: ClientResponse,
     },
+    /// The timeout of this client may have expired.
     ClientTimeout(u16),
 }
 
-/// A message on its way. It is boxed, since it is moved several times.
+/// A message in flight. It is boxed, since it is moved several times.
 #[derive(Debug)]
 pub(super) struct Envelope {
     pub(super) from: NodeIndex,
@@ -103,6 +114,7 @@ pub(super) struct World {
     pub(super) operator_reply: Option<Reply>,
     /// When the last fault ended that was not a crash; `Nanos::MAX`: one is active.
     pub(super) faulty_until: Nanos,
+    /// The position of the next step in the plan.
     next_step: usize,
     sink: Option<Sink>,
     /// If it is present, the sink also receives the views of nodes, and this slot the data that belongs to each.
@@ -115,19 +127,13 @@ impl World {
     pub(super) fn new(plan: Arc<Plan>, sink: Option<Sink>) -> World {
         let ids: Vec<NodeId> = (1..=MAX_NODES).map(NodeId::nth).collect();
         let members = ids[..plan.nodes].to_vec();
-        let deliveries = plan.deliveries.as_ref().map(|deliveries| {
-            let key = |delivery: &MessageDelivery| (delivery.from, delivery.to, delivery.nth);
-            deliveries
-                .iter()
-                .map(|delivery| (key(delivery), delivery.delivery))
-                .collect()
-        });
+
         let mut world = World {
             now: 0,
             queue: Queue::new(),
             replicas: Vec::new(),
             faults: DeliveryRules::seeded(plan.seed),
-            planned_deliveries: deliveries,
+            planned_deliveries: plan.deliveries.as_deref().map(by_message),
             random_deliveries: Vec::new(),
             free_at: [[[0; 2]; MAX_NODES]; MAX_NODES],
             message_stats: MessageStats::default(),
@@ -149,6 +155,7 @@ impl World {
             ids,
             plan,
         };
+
         for node_index in 0..members.len() {
             world.add_replica(node_index as NodeIndex, members.clone());
         }
@@ -158,7 +165,7 @@ impl World {
     /// Adds a node that knows `members`.
     pub(super) fn add_replica(&mut self, node_index: NodeIndex, members: Vec<NodeId>) {
         let config = config(&self.plan, self.ids[node_index as usize].clone(), members);
-        let disk_id = DiskId(self.draw(node_index, 0xb007) >> 11);
+        let disk_id = self.draw_disk_id(node_index, 0);
         let disk = SimDisk::new(disk_id, self.plan.scale.has_files);
         self.replicas.push(Replica::new(config, disk, self.now));
         self.checker.add_node();
@@ -175,15 +182,16 @@ impl World {
             let step = self.plan.steps.get(self.next_step);
             let step_at = step.map(|step| step.at * 1000).filter(|at| *at <= end);
             let event_at = self.queue.next_at().filter(|at| *at <= end);
+
+            // At the same moment, a step of the plan comes before an event.
             match (step_at, event_at) {
+                (Some(step_at), Some(event_at)) if event_at < step_at => self.take_event(),
+                (Some(step_at), _) => self.take_step(step_at),
+                (None, Some(_)) => self.take_event(),
                 (None, None) => break,
-                (Some(step), event) if event.is_none_or(|event| step <= event) => {
-                    self.now = self.now.max(step);
-                    self.take_step();
-                }
-                _ => self.take_event(),
             }
         }
+
         self.now = self.now.max(end);
     }
 
@@ -191,6 +199,7 @@ impl World {
     pub(super) fn play_until_holds(&mut self, end: Nanos, holds: impl Fn(&World) -> bool) -> bool {
         // Each check costs time, and the exact moment does not matter.
         const POLL_INTERVAL: Nanos = 20_000_000;
+
         while self.now < end && self.violation.is_none() {
             if holds(self) {
                 return true;
@@ -200,10 +209,13 @@ impl World {
         self.violation.is_none() && holds(self)
     }
 
-    fn take_step(&mut self) {
+    fn take_step(&mut self, at: Nanos) {
+        self.now = self.now.max(at);
+
         let plan = self.plan.clone();
         let step = &plan.steps[self.next_step].step;
         self.next_step += 1;
+
         self.stats.events += 1;
         self.perform_step(step);
         self.check_periodically();
@@ -213,68 +225,65 @@ impl World {
         let Some((at, event)) = self.queue.pop() else {
             return;
         };
+
         self.at_once = if at > self.now { 0 } else { self.at_once + 1 };
         if self.at_once > MOST_AT_ONCE {
             let what = format!("{MOST_AT_ONCE} events happen at one moment; the last is {event:?}");
             return self.fail("time must go on", what);
         }
+
         self.now = at;
-        let counts = match event {
-            SimEvent::Message(envelope) => {
-                self.deliver(envelope);
-                true
-            }
+        if self.handle(event) {
+            self.stats.events += 1;
+            self.check_periodically();
+        }
+    }
+
+    /// Performs an event. Returns whether it counts as an event of the run, which a poll or an outdated timer does not.
+    #[inline]
+    fn handle(&mut self, event: SimEvent) -> bool {
+        match event {
+            SimEvent::Wake(node_index) => return self.wake(node_index),
+            SimEvent::ClientTimeout(client) => return self.client_timed_out(client),
             SimEvent::BandwidthWait {
                 until,
                 latency,
                 envelope,
             } => {
                 self.wait_for_bandwidth(until, latency, envelope);
-                false
+                return false;
             }
+
+            SimEvent::Message(envelope) => self.deliver(envelope),
             SimEvent::Refused { to, peer, message } => {
                 if self.replica(to).is_up() {
                     self.deliver_input(to, NodeInput::ConnectionRefused { peer, message });
                 }
-                true
             }
-            SimEvent::Wake(node_index) => self.wake(node_index),
             SimEvent::Written {
                 node_index,
                 start_count,
-            } => {
-                self.written(node_index, start_count);
-                true
-            }
+            } => self.written(node_index, start_count),
             SimEvent::PowerCut {
                 node_index,
                 start_count,
             } => {
                 let replica = self.replica(node_index);
                 if replica.start_count == start_count && replica.crashes_in_next_write {
-                    self.kill(node_index, true);
+                    let power = true;
+                    self.kill(node_index, power);
                 }
-                true
             }
             SimEvent::Request {
                 node_index,
                 request,
-            } => {
-                self.on_request(node_index, request);
-                true
-            }
-            SimEvent::Answer { requester, answer } => {
-                self.on_response(requester, answer);
-                true
-            }
-            SimEvent::ClientTimeout(client) => self.client_timed_out(client),
-        };
-        if counts {
-            self.stats.events += 1;
-            self.check_periodically();
+            } => self.on_request(node_index, request),
+            SimEvent::Answer { requester, answer } => self.on_response(requester, answer),
         }
+        true
     }
 
+    /// Counts, checks and traces an event that a node reports.
     pub(super) fn report(&mut self, node_index: NodeIndex, event: Event) {
         self.stats.on_event(node_index, &event);
         self.check_event(node_index, &event);
@@ -324,20 +333,27 @@ impl World {
         }
     }
 
+    /// Ends the run with a violation. Only the first one is kept.
     pub(super) fn fail(&mut self, invariant: &'static str, what: String) {
-        if self.violation.is_none() {
-            self.trace(0, || TraceEventKind::Violated {
-                invariant,
-                what: what.clone(),
-            });
-            let at = self.now / 1000;
-            self.violation = Some(Violation {
-                invariant,
-                what,
-                at,
-            });
+        if self.violation.is_some() {
+            return;
         }
+
+        self.trace(0, || TraceEventKind::Violated {
+            invariant,
+            what: what.clone(),
+        });
+        self.violation = Some(Violation {
+            invariant,
+            what,
+            at: self.now / 1000,
+        });
     }
+}
+
+fn by_message(deliveries: &[MessageDelivery]) -> HashMap<(NodeIndex, NodeIndex, u32), Delivery> {
+    let entry = |one: &MessageDelivery| ((one.from, one.to, one.nth), one.delivery);
+    deliveries.iter().map(entry).collect()
 }
 
 #[inline]
