@@ -25,6 +25,7 @@ impl Hasher for NumberHasher {
         self.0 = mix(self.0 ^ number);
     }
 
+    /// A key of this size is a fingerprint, whose bits are mixed already.
     fn write_u128(&mut self, number: u128) {
         self.0 = number as u64;
     }

@@ -9,8 +9,11 @@ pub(super) type Nanos = u64;
 #[derive(Debug)]
 pub(super) struct Queue<E> {
     heap: BinaryHeap<Reverse<HeapKey>>,
+    /// The events stay in these slots, and only their keys move in the heap.
     events: Vec<Option<E>>,
+    /// The slots that are empty.
     free: Vec<u32>,
+    /// How many events were added so far.
     sequence: u64,
 }
 

@@ -2,6 +2,7 @@
 //! equal runs have equal traces, byte for byte.
 
 use crate::base::event::Event;
+use crate::base::text::join;
 use crate::base::types::NodeId;
 use crate::model::faults::{Fault, fault_text, of_links, of_nodes};
 use crate::model::plan::{AdminOperation, NodeIndex};
@@ -34,6 +35,7 @@ pub fn is_in_summary(event: &TraceEvent) -> bool {
 /// Describes an event without its time. Messages and steps within a node are indented.
 pub fn describe(event: &TraceEvent) -> String {
     let id = name(event.node);
+
     match &event.what {
         TraceEventKind::Sent {
             to,
@@ -58,6 +60,7 @@ pub fn describe(event: &TraceEvent) -> String {
         }
         TraceEventKind::Reported(event) => words::node_event(&id, event),
         TraceEventKind::Viewed(view) => format!("  {id} is {} in term {}", view.role, view.term),
+
         TraceEventKind::Started => format!("{id} starts on its disk"),
         TraceEventKind::Died { power: true } => format!("{id} loses power"),
         TraceEventKind::Died { power: false } => format!("{id} is killed"),
@@ -69,29 +72,17 @@ pub fn describe(event: &TraceEvent) -> String {
         }
         TraceEventKind::Paused => format!("{id} is paused"),
         TraceEventKind::Resumed => format!("{id} resumes"),
-        TraceEventKind::FaultInjected { number, fault } => {
-            let what = match fault {
-                Fault::Partition { groups, .. } if groups.len() < 2 => {
-                    "a partition with all nodes on one side".to_owned()
-                }
-                of_links!() | of_nodes!() => fault_text::describe(fault, 0),
-            };
-            match *number < FOR_EVER {
-                true => format!("FAULT {number}: {what}"),
-                false => format!("PERMANENT FAULT: {what}"),
-            }
-        }
+
+        TraceEventKind::FaultInjected { number, fault } => injected_text(*number, fault),
         TraceEventKind::FaultHealed { number } => format!("fault {number} is healed"),
         TraceEventKind::Healed { quorum } if quorum.is_empty() => {
             "ALL FAULTS ARE HEALED".to_owned()
         }
         TraceEventKind::Healed { quorum } => {
-            let names: Vec<String> = quorum.iter().map(|p| name(*p).to_string()).collect();
-            format!(
-                "FAULTS END FOR {}; the others stay as they are",
-                names.join(", ")
-            )
+            let names = join(quorum.iter().copied().map(name), ", ");
+            format!("FAULTS END FOR {names}; the others stay as they are")
         }
+
         TraceEventKind::Operated { operation, target } => {
             format!(
                 "an operator asks {id} to {}",
@@ -101,6 +92,7 @@ pub fn describe(event: &TraceEvent) -> String {
         TraceEventKind::OperatorAnswered { reply } => {
             format!("  of {id}: {}", words::replied(&id, reply))
         }
+
         TraceEventKind::Skipped { client } => {
             format!("client {client} is busy, and skips an operation")
         }
@@ -120,10 +112,26 @@ pub fn describe(event: &TraceEvent) -> String {
             what,
             ..
         } => format!("client {client} completes operation {operation}: {what}"),
+
         TraceEventKind::FinalRead { key, seen } => {
             format!("{id} finally holds {}={seen}", key.as_str())
         }
         TraceEventKind::Violated { invariant, what } => format!("VIOLATION: {invariant}: {what}"),
+    }
+}
+
+fn injected_text(number: u32, fault: &Fault) -> String {
+    let what = match fault {
+        Fault::Partition { groups, .. } if groups.len() < 2 => {
+            "a partition with all nodes on one side".to_owned()
+        }
+        of_links!() | of_nodes!() => fault_text::describe(fault, 0),
+    };
+
+    if number < FOR_EVER {
+        format!("FAULT {number}: {what}")
+    } else {
+        format!("PERMANENT FAULT: {what}")
     }
 }
 

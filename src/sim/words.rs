@@ -11,6 +11,7 @@ use crate::replica::protocol::{HardState, Message, MessageKind, Reply, WalOp};
 /// Begins a refusal. A trace keeps replies only in words, and a story looks for this one.
 pub(crate) const NOT_LEADER: &str = "not the leader";
 
+/// Describes a message, as an indented line.
 pub fn sent(from: &NodeId, to: &NodeId, message: &Message, lost: bool) -> String {
     let delivery = if lost { "  (lost)" } else { "" };
     format!("  {from} → {to}: {}{delivery}", describe_message(message))
@@ -20,6 +21,7 @@ pub fn replied(id: &NodeId, reply: &Reply) -> String {
     format!("{id} answers the client: {}", answer(reply))
 }
 
+/// Describes a reply in a few words.
 pub fn answer(reply: &Reply) -> String {
     match reply {
         Reply::Applied { .. } => "done".to_owned(),
@@ -54,7 +56,15 @@ pub fn answer(reply: &Reply) -> String {
 
 /// Describes the records that reached a disk.
 pub fn persisted(records: &[WalOp]) -> String {
-    let record = |record: &WalOp| match record {
+    if records.is_empty() {
+        return "nothing".to_owned();
+    }
+
+    join(records.iter().map(describe_record), ", ")
+}
+
+fn describe_record(record: &WalOp) -> String {
+    match record {
         WalOp::HardState(HardState { term, vote: None }) => format!("term {term}"),
         WalOp::HardState(HardState {
             term,
@@ -70,10 +80,6 @@ pub fn persisted(records: &[WalOp]) -> String {
         WalOp::Recovering(true) => "that it must not vote".to_owned(),
         WalOp::Recovering(false) => "that it may vote".to_owned(),
         WalOp::Cluster(cluster) => format!("that it belongs to cluster {}", cluster.id),
-    };
-    match records.is_empty() {
-        true => "nothing".to_owned(),
-        false => join(records.iter().map(record), ", "),
     }
 }
 
@@ -94,6 +100,7 @@ pub fn reported(event: &Event) -> String {
     }
 }
 
+/// Returns the name of a kind of message in words: `heartbeat ack` for `HeartbeatAck`.
 pub fn kind(kind: MessageKind) -> String {
     let name = format!("{kind:?}");
     let mut words = String::new();
@@ -106,29 +113,17 @@ pub fn kind(kind: MessageKind) -> String {
     words
 }
 
-/// Describes what a seed drew.
+/// Describes what a seed has chosen at random: faults, timers, latencies and load.
 pub fn drawn(plan: &Plan) -> String {
     let ms = |micros: u64| format!("{} ms", micros as f64 / 1e3);
     let scale = &plan.scale;
-    let kinds: Vec<String> = plan
-        .kinds
-        .iter()
-        .map(|(kind, intensity)| {
-            format!(
-                "{} {:.2}",
-                format!("{kind:?}").to_lowercase(),
-                f64::from(*intensity) / 1e3
-            )
-        })
-        .collect();
-    let faults = match kinds.is_empty() {
-        true => "no faults".to_owned(),
-        false => kinds.join(", "),
-    };
+
+    let faults = drawn_faults(plan);
     let snapshots = match scale.snapshot_every {
         Some(every) => format!("a snapshot every {every} entries"),
         None => format!("a log of {} entries", scale.log_window),
     };
+
     format!(
         "drawn: {faults}; heartbeat {}, election timeout {}, write timeout {}; messages take \
         {} and up to {} more, the disk {} and up to {} more; {snapshots}; {} clients, {} keys",
@@ -142,4 +137,17 @@ pub fn drawn(plan: &Plan) -> String {
         plan.clients,
         scale.keys
     )
+}
+
+/// Lists the kinds of faults with their intensities: `crash 0.50, pause 1.00`.
+fn drawn_faults(plan: &Plan) -> String {
+    if plan.kinds.is_empty() {
+        return "no faults".to_owned();
+    }
+
+    let kinds = plan.kinds.iter().map(|(kind, per_thousand)| {
+        let name = format!("{kind:?}").to_lowercase();
+        format!("{name} {:.2}", f64::from(*per_thousand) / 1e3)
+    });
+    join(kinds, ", ")
 }

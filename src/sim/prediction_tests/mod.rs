@@ -20,11 +20,15 @@ const SEEDS: u64 = 6;
 /// Further seeds run only to find an effect that is rare, or a run without it.
 const MAX_SEEDS: u64 = 60;
 
+/// A prediction must not leave these out.
 const SERIOUS: [Effect; 3] = [
     Effect::LostWrites,
     Effect::WritesStop,
     Effect::WritesStopUntilFailover,
 ];
+
+/// All settings together have at least so many claims. With fewer, the predictions have become silent.
+const MIN_CLAIMS: u64 = 40_000;
 
 #[test]
 fn sample_of_predictions_holds() {
@@ -43,6 +47,7 @@ fn all_predictions_hold() {
     check_one_in(1);
 }
 
+/// Checks a fixed sample of the settings: about one in `share`.
 fn check_one_in(share: u64) {
     let mut number = 0;
     let mut checked_claims = 0;
@@ -72,7 +77,7 @@ fn check_one_in(share: u64) {
 
     println!("{checked_claims} claims in one of {share} of {number} settings");
     assert!(
-        checked_claims as u64 * share >= 40_000,
+        checked_claims as u64 * share >= MIN_CLAIMS,
         "only {checked_claims} claims"
     );
     assert!(mistakes.is_empty(), "{}", mistakes.join("\n"));
@@ -82,6 +87,7 @@ fn short_duration(baseline: &Baseline) -> Duration {
     6 * baseline.election_timeout
 }
 
+/// Returns the `claims` that the simulator contradicts, and the serious effects that they leave out.
 fn find_mistakes(
     baseline: &Baseline,
     fault: &Fault,
@@ -89,6 +95,7 @@ fn find_mistakes(
     margin: Margin,
     claims: &[(Effect, Certainty)],
 ) -> Vec<String> {
+    // Each seed runs once, when it is first needed. The seeds are always asked in order, from 0.
     let mut runs: Vec<BTreeSet<Effect>> = Vec::new();
     let mut shows = |effect: Effect, seed: u64| {
         if runs.len() as u64 == seed {
@@ -102,7 +109,7 @@ fn find_mistakes(
         let holds = match certainty {
             Certainty::Will => (0..SEEDS).all(|seed| shows(*effect, seed)),
             Certainty::Can => {
-                // A client outwaits only a short pause.
+                // Some effects show only if the fault ends before the timeout of the client.
                 let short = Some(short_duration(baseline));
                 (0..MAX_SEEDS).any(|seed| {
                     shows(*effect, seed) || observe(baseline, fault, short, seed).contains(effect)

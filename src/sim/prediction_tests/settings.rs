@@ -15,11 +15,32 @@ const FAST_TIMERS: [u64; 3] = [20, 200, 500];
 
 const SIZES: [usize; 6] = [1, 2, 3, 4, 5, MAX_NODES];
 
-/// A magnitude is far from every threshold, or may lie near one.
+/// The messages to which a fault of links is limited. The empty list stands for all.
+const MESSAGE_CLASSES: [&[MessageClass]; 6] = [
+    &[],
+    &[Replicate],
+    &[Heartbeats],
+    &[Votes],
+    &[Replicate, Heartbeats],
+    &[Replicate, Votes],
+];
+
+/// How far the magnitude of a fault is from the thresholds at which its effects change. A delay of 1.1 election
+/// timeouts is near one, for example. Near a threshold, a prediction may leave out an effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Margin {
     Wide,
     Narrow,
+}
+
+impl Margin {
+    fn narrow_if(self, is_near_threshold: bool) -> Margin {
+        if is_near_threshold {
+            Margin::Narrow
+        } else {
+            self
+        }
+    }
 }
 
 pub(super) fn baselines() -> Vec<Baseline> {
@@ -171,8 +192,7 @@ fn node_faults(baseline: &Baseline, targets: &[Target]) -> Vec<(Fault, Margin)> 
 
         // With `async` and no fast majority, the backoff of elections and the client's own timeout are thresholds too.
         let is_async = baseline.mode.replication == Replication::Async;
-        let is_open = is_async && 2 * targets.len() >= baseline.nodes.len();
-        let margin = if is_open { Margin::Narrow } else { margin };
+        let margin = margin.narrow_if(is_async && 2 * targets.len() >= baseline.nodes.len());
         faults.push((Fault::SlowDisk { nodes: nodes(), by }, margin));
     }
 
@@ -182,155 +202,136 @@ fn node_faults(baseline: &Baseline, targets: &[Target]) -> Vec<(Fault, Margin)> 
             rate_ppm: percent * 10_000,
         };
         let is_mild = (50..=150).contains(&percent);
-        faults.push((
-            skew,
-            if is_mild {
-                Margin::Wide
-            } else {
-                Margin::Narrow
-            },
-        ));
+        faults.push((skew, Margin::Wide.narrow_if(!is_mild)));
     }
 
     if targets.len() == 1 {
         for (fault, _) in impairments(baseline) {
             // The timeout of a client is its own, so no delay is far from it.
-            let margin = if fault.cut {
-                Margin::Wide
-            } else {
-                Margin::Narrow
-            };
-            faults.push((
-                Fault::Client {
-                    nodes: nodes(),
-                    fault,
-                },
-                margin,
-            ));
+            let margin = Margin::Wide.narrow_if(!fault.cut);
+            let nodes = nodes();
+            faults.push((Fault::Client { nodes, fault }, margin));
         }
     }
 
     faults
 }
 
+/// Returns what can be wrong with a link. Probabilities are in thousandths, and bandwidths in bytes a second.
 fn impairments(baseline: &Baseline) -> Vec<(LinkFault, Margin)> {
     let none = LinkFault::default();
-    let mut faults = vec![
-        (LinkFault::CUT, Margin::Wide),
-        (
-            LinkFault {
-                duplicate: 500,
-                ..none
-            },
-            Margin::Wide,
-        ),
-        (
-            LinkFault {
-                reorder: 500,
-                ..none
-            },
-            Margin::Wide,
-        ),
-        (
-            LinkFault {
-                bandwidth: 1 << 20,
-                ..none
-            },
-            Margin::Wide,
-        ),
-        (
-            LinkFault {
-                bandwidth: 500,
-                ..none
-            },
-            Margin::Narrow,
-        ),
-        (
-            LinkFault {
-                loss: 100,
-                burst: 750,
-                ..none
-            },
-            Margin::Narrow,
-        ),
-    ];
+    let mut faults = vec![(LinkFault::CUT, Margin::Wide)];
+    let mut add = |margin, fault| faults.push((fault, margin));
 
+    add(
+        Margin::Wide,
+        LinkFault {
+            duplicate: 500,
+            ..none
+        },
+    );
+    add(
+        Margin::Wide,
+        LinkFault {
+            reorder: 500,
+            ..none
+        },
+    );
+    for (bandwidth, margin) in [(1 << 20, Margin::Wide), (500, Margin::Narrow)] {
+        add(margin, LinkFault { bandwidth, ..none });
+    }
+
+    let lossy = |loss| LinkFault { loss, ..none };
+    let burst = 750;
+    add(
+        Margin::Narrow,
+        LinkFault {
+            burst,
+            ..lossy(100)
+        },
+    );
     for loss in [10, 50, 100, 300, 500, 900] {
-        faults.push((LinkFault { loss, ..none }, Margin::Narrow));
+        add(Margin::Narrow, lossy(loss));
     }
     for loss in [100, 250] {
         let delay = baseline.election_timeout / 6;
-        faults.push((
+        add(
+            Margin::Narrow,
             LinkFault {
                 delay,
-                loss,
-                ..none
+                ..lossy(loss)
             },
-            Margin::Narrow,
-        ));
+        );
     }
+
     for (delay, margin) in delays(baseline) {
-        faults.push((LinkFault { delay, ..none }, margin));
+        add(margin, LinkFault { delay, ..none });
     }
     for (jitter, _) in delays(baseline).into_iter().step_by(2) {
+        let jittery = LinkFault { jitter, ..none };
         let delay = jitter / 2;
-        faults.push((LinkFault { jitter, ..none }, Margin::Narrow));
-        faults.push((
-            LinkFault {
-                delay,
-                jitter,
-                ..none
-            },
-            Margin::Narrow,
-        ));
+        add(Margin::Narrow, jittery);
+        add(Margin::Narrow, LinkFault { delay, ..jittery });
     }
 
     faults
 }
 
-fn link_faults(baseline: &Baseline, targets: &[Target]) -> Vec<(Fault, Margin)> {
+/// The links that a fault affects.
+struct Links {
+    from: Vec<Target>,
+    to: Vec<Target>,
+    one_way: bool,
+}
+
+/// Returns the links from `targets` to all nodes. For a single node, also those to it, and those from the leader to it.
+fn links_of(baseline: &Baseline, targets: &[Target]) -> Vec<Links> {
     let all: Vec<Target> = baseline.nodes.iter().cloned().map(Target::Node).collect();
     let leader = [Target::Node(baseline.leader.clone())];
+    let one_way = |from: &[Target], to: &[Target]| Links {
+        from: from.to_vec(),
+        to: to.to_vec(),
+        one_way: true,
+    };
 
-    let mut ends = vec![(targets, &all[..], true)];
+    let mut links = vec![one_way(targets, &all)];
     if targets.len() == 1 {
-        ends.push((&all, targets, true));
+        links.push(one_way(&all, targets));
     }
     if targets.len() == 1 && targets != leader {
-        ends.push((&leader, targets, false));
-        ends.push((&leader, targets, true));
+        links.push(Links {
+            one_way: false,
+            ..one_way(&leader, targets)
+        });
+        links.push(one_way(&leader, targets));
     }
+    links
+}
 
-    let classes: [&[MessageClass]; 6] = [
-        &[],
-        &[Replicate],
-        &[Heartbeats],
-        &[Votes],
-        &[Replicate, Heartbeats],
-        &[Replicate, Votes],
-    ];
-
+fn link_faults(baseline: &Baseline, targets: &[Target]) -> Vec<(Fault, Margin)> {
     let mut faults = Vec::new();
-    for (from, to, one_way) in ends {
-        for only in classes {
+
+    for links in links_of(baseline, targets) {
+        for only in MESSAGE_CLASSES {
             for (fault, margin) in impairments(baseline) {
-                if (only == [Votes] || only.len() > 1) && !fault.cut {
+                // Votes and mixed classes are only cut.
+                let is_mixed = only.len() > 1;
+                if (only == [Votes] || is_mixed) && !fault.cut {
                     continue;
                 }
 
                 // Entries replace late heartbeats, so the pace of the client is a threshold too. With mixed classes, the
                 // rules cover only an outage under every leader.
-                let is_open = (only == [Heartbeats] && !fault.cut) || only.len() > 1;
-                let margin = if is_open { Margin::Narrow } else { margin };
+                let margin = margin.narrow_if((only == [Heartbeats] && !fault.cut) || is_mixed);
 
-                let links = Fault::Links {
-                    from: from.to_vec(),
-                    to: to.to_vec(),
+                let fault = Fault::Links {
+                    from: links.from.clone(),
+                    to: links.to.clone(),
                     fault,
                     only: only.to_vec(),
-                    one_way,
+                    one_way: links.one_way,
                 };
-                faults.push((links, margin));
+                faults.push((fault, margin));
             }
         }
     }
