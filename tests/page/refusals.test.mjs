@@ -1,0 +1,72 @@
+// The reason for a refused vote in a simulated run, which has the same elections each time.
+
+import assert from "node:assert/strict";
+import { readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { before, test } from "node:test";
+
+import { electionStory } from "../../src/front/page/story/stories.js";
+import { Cluster, recordingOf } from "./cluster.mjs";
+import { wholeText } from "./steps.mjs";
+
+let page = "";
+
+before(async () => {
+  const cluster = new Cluster();
+  const file = join(cluster.home, "run.html");
+
+  await cluster.run("sim", "--raft", "--nodes=5", "--seed=22", "--for=10s", "--html", file);
+  page = readFileSync(file, "utf8");
+  rmSync(cluster.home, { recursive: true });
+});
+
+function embedded(id) {
+  const [, text] = page.match(new RegExp(`id=${id}>\n(.*?)</script>`, "s"));
+  return text.trim();
+}
+
+function recordsOfRun() {
+  const lines = embedded("recording").split("\n");
+  return lines.map((line) => JSON.parse(line));
+}
+
+function factsOf(records) {
+  return records.flatMap(({ view }) => view?.facts ?? []);
+}
+
+/** Returns the reasons that the stories of all elections give. */
+function toldReasons(records) {
+  const recording = recordingOf(records.map((record) => JSON.stringify(record)));
+  const elections = recording.events.filter(({ event }) => event === "leader");
+  const text = elections.map((elected) => wholeText(electionStory(recording, elected).steps)).join("\n");
+
+  const reasons = [...text.matchAll(/refuses: (.*?)\./g)].map(([, reason]) => reason);
+  assert.ok(reasons.length > 0, text);
+  return reasons;
+}
+
+test("a simulated node records why it refuses its vote", () => {
+  const facts = factsOf(recordsOfRun());
+
+  assert.ok(facts.length > 0);
+  assert.ok(facts.every(({ fact, refusal }) => fact === "vote" && refusal));
+});
+
+test("a story tells the recorded reason", () => {
+  // No guess would give this reason with Raft.
+  const records = recordsOfRun();
+  for (const fact of factsOf(records)) fact.refusal = "higher-id";
+
+  assert.deepEqual(new Set(toldReasons(records)), new Set(["it has a higher id"]));
+});
+
+test("a story guesses the reason in a recording of an earlier release", () => {
+  const earlier = recordsOfRun();
+  for (const { view } of earlier) if (view) view.facts = undefined;
+
+  assert.deepEqual(toldReasons(earlier), toldReasons(recordsOfRun()));
+});
+
+test("the sequence diagram of a simulated run has no notes for refusals", () => {
+  assert.doesNotMatch(embedded("mermaid"), /refuses its/);
+});
