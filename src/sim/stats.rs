@@ -1,7 +1,7 @@
 //! Counts what happened in runs, and which rules of the protocol they exercised.
 //!
-//! The world passes each message that arrives, each event and each reply to [`Stats`], which counts the [`Coverage`] that
-//! it shows. A search adds up the counts of its runs, and `sim --resume` saves them as JSON.
+//! The world passes each message that arrives, each event and each reply to [`Stats`], which counts the [`Coverage`]
+//! that it shows. A search adds up the counts of its runs, and `sim --resume` saves them as JSON.
 
 use std::collections::BTreeMap;
 

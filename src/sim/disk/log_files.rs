@@ -1,7 +1,7 @@
 //! The bytes of the log files on a simulated disk.
 //!
-//! The code for real logs encodes and reads them, so a frame can be torn at any byte. Records are first added to the next
-//! frame, and reach the last file with a sync. A snapshot closes that file and begins a new one.
+//! The code for real logs encodes and reads them, so a frame can be torn at any byte. Records are first added to the
+//! next frame, and reach the last file with a sync. A snapshot closes that file and begins a new one.
 
 use std::io::Cursor;
 use std::path::Path;

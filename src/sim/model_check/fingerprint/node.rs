@@ -8,6 +8,9 @@
 //! Sequence numbers count a leader's messages to all followers. They enter as counts of the messages to one follower.
 //! The state of the random generator does not enter, because it only decides how long a node waits.
 //!
+//! Each struct is taken apart field by field, so that the compiler asks about a new one. The first number of an enum
+//! tells its variants apart.
+//!
 //! Reads, changes of members and transfers enter as debug output, with times and without new names. So different
 //! states are never taken for one, but some equal ones are not recognised.
 
@@ -64,6 +67,7 @@ impl Node {
             notes: _,
             without_effect: _,
         } = self;
+
         sketch.id(&config.id);
         sketch.number(*incarnation);
         sketch.number(*term);
@@ -72,33 +76,22 @@ impl Node {
         sketch.flag(*must_copy_data && log.last().is_none());
         sketch.flag(*ranks_by_log);
         sketch.flag(*is_new_cluster);
+
         sketch.log(log);
         sketch.store(store);
         sketch.number(*commit);
         sketch.number(*applied);
         sketch.members(members);
+
         sketch.maybe(leader.as_ref(), Sketch::id);
         sketch.flag(self.hears_leader(now));
         sketch.number(u64::from(deference.short_reigns));
         sketch.flag(self.defers(now));
-        sketch.maybe(partial_snapshot.as_ref(), |sketch, partial_snapshot| {
-            let PartialSnapshot {
-                snapshot,
-                source: (leader_term, incarnation),
-                log,
-                upto,
-            } = partial_snapshot;
-            sketch.snapshot(snapshot);
-            sketch.leader_term(leader_term);
-            sketch.number(*incarnation);
-            sketch.maybe(log.as_deref(), |sketch, log| {
-                sketch.position(Some(&log.last));
-                sketch.history(&log.history);
-            });
-            sketch.maybe(*upto, Sketch::number);
-        });
-        let asks = (!forwarded_reads.is_idle()).then(|| format!("{forwarded_reads:?}"));
-        sketch.maybe(asks, |sketch, asks| sketch.text(&asks));
+
+        sketch.maybe(partial_snapshot.as_ref(), sketch_partial_snapshot);
+        let reads = (!forwarded_reads.is_idle()).then_some(forwarded_reads);
+        sketch.maybe(reads, |sketch, reads| sketch.text(&format!("{reads:?}")));
+
         match state {
             RoleState::NotStarted => sketch.number(0),
             RoleState::Follower {
@@ -117,7 +110,11 @@ impl Node {
 
     /// Returns whether this node is a `raft` candidate that collects votes for its current term.
     pub fn collects_votes(&self) -> bool {
-        matches!(&self.state, RoleState::Candidate(CandidateState::Campaign(campaign)) if campaign.stage == Stage::Vote)
+        let RoleState::Candidate(CandidateState::Campaign(campaign)) = &self.state else {
+            return false;
+        };
+
+        campaign.stage == Stage::Vote
     }
 
     fn sketch_leader(
@@ -142,18 +139,28 @@ impl Node {
             // A leader hands over only if it hears a majority when its election timeout ends, and here it never does.
             stall: _,
         } = leader;
+
         sketch.number(4);
         sketch.number(*first_index);
-        let calls_roll = membership_change
+
+        // A read or a change of members waits for responses to messages that left after it. Only then do the sequence
+        // numbers themselves matter.
+        let has_roll_call = membership_change
             .as_ref()
-            .is_some_and(|c| c.roll_call.is_some());
-        let is_asked = !reads.is_idle() || requested_change.is_some() || calls_roll;
-        sketch.maybe(is_asked.then_some(*seq), Sketch::number);
-        let is_busy = is_asked || membership_change.is_some() || leadership_transfer.is_some();
-        let business = is_busy.then(|| {
-            format!("{reads:?} {membership_change:?} {requested_change:?} {leadership_transfer:?}")
-        });
-        sketch.maybe(business, |sketch, business| sketch.text(&business));
+            .is_some_and(|change| change.roll_call.is_some());
+        let awaits_responses = !reads.is_idle() || requested_change.is_some() || has_roll_call;
+        sketch.maybe(awaits_responses.then_some(*seq), Sketch::number);
+
+        let has_requests =
+            awaits_responses || membership_change.is_some() || leadership_transfer.is_some();
+        sketch.flag(has_requests);
+        if has_requests {
+            sketch.text(&format!(
+                "{reads:?} {membership_change:?} {requested_change:?} {leadership_transfer:?}"
+            ));
+        }
+
+        // Timers and followers are sorted by the new names of the nodes.
         let mut timers: Vec<(u64, u64, bool)> = timers
             .iter()
             .map(|(due, timer, to)| (sketch.name(to), *timer as u64, *due <= now))
@@ -164,6 +171,7 @@ impl Node {
             sketch.number(to);
             sketch.number(timer << 1 | u64::from(is_due));
         }
+
         let mut followers: Vec<(u64, &NodeId, &Progress)> = followers
             .iter()
             .map(|(id, progress)| (sketch.name(id), id, progress))
@@ -173,14 +181,22 @@ impl Node {
         for (name, id, progress) in followers {
             sketch.number(name);
             sketch.flag(self.is_cut_off_from(now, id));
-            self.sketch_progress(progress, now, &|seq| count(id, seq), is_asked, sketch);
+            self.sketch_progress(
+                progress,
+                now,
+                &|seq| count(id, seq),
+                awaits_responses,
+                sketch,
+            );
         }
+
         let ids = leader.followers.iter().map(|(id, _)| id);
         sketch_sync_acks(sync_acks, ids, count, sketch);
+
         sketch.number(pending_writes.len() as u64);
-        pending_writes
-            .iter()
-            .for_each(|write| sketch_write(write, sketch));
+        for write in pending_writes {
+            sketch_write(write, sketch);
+        }
     }
 
     fn sketch_progress(
@@ -188,7 +204,7 @@ impl Node {
         progress: &Progress,
         now: Time,
         count: &dyn Fn(u64) -> u64,
-        is_asked: bool,
+        awaits_responses: bool,
         sketch: &mut Sketch<'_>,
     ) {
         let Progress {
@@ -215,23 +231,27 @@ impl Node {
             snapshots: _,
             arrival: _,
         } = progress;
+
         sketch.maybe(*incarnation, Sketch::number);
         sketch.number(count(*incarnation_seq));
         sketch_state(state, sketch);
         sketch.number(*match_index);
         self.sketch_flow(flow, now, count, sketch);
+
         let is_due = |at: Time| u64::from(at <= now);
         sketch.maybe(send_at.map(is_due), Sketch::number);
         sketch.number(count(*installed_seq));
         sketch.number(count(*truncated_seq));
         sketch.number(*sent_commit);
         sketch.maybe(send_commit_at.map(is_due), Sketch::number);
+
         // Only reads, recoveries and, in modes without votes by log, doubts about a follower's log depend on the last
         // response.
-        let is_asked = is_asked || recovery.is_some();
-        sketch.maybe(is_asked.then_some(*last_acked_seq), Sketch::number);
+        let is_awaited = awaits_responses || recovery.is_some();
+        sketch.maybe(is_awaited.then_some(*last_acked_seq), Sketch::number);
         let is_doubted = self.config.mode.election != Election::Raft;
         sketch.maybe(is_doubted.then(|| count(*last_acked_seq)), Sketch::number);
+
         sketch.flag(*counts_for_quorum);
         sketch.maybe(recovery.as_ref(), |sketch, Recovery { goal, caught_up }| {
             sketch.maybe(*goal, Sketch::number);
@@ -260,29 +280,31 @@ impl Node {
             // Only full messages are paced, and the few writes of a search fill none.
             paced: _,
         } = flow;
+
+        let mut add_time = |time: Duration| sketch.number(time.as_nanos() as u64);
+        add_time(*round_trip);
+        add_time(*deviation);
+        add_time(*shortest);
+
+        // A time beyond the spacing or the timeout makes no further difference.
         let limits = self.flow_limits();
-        let mut span = |span: Duration| sketch.number(span.as_nanos() as u64);
-        span(*round_trip);
-        span(*deviation);
-        span(*shortest);
-        // A longer time makes no difference.
-        span(
-            last_sent
-                .map_or(Duration::MAX, |sent| now - sent)
-                .min(flow.spacing(&limits)),
-        );
+        let since_sent = last_sent.map_or(Duration::MAX, |sent| now - sent);
         let waited = if flow.is_idle() {
             Duration::ZERO
         } else {
             now - *waits_since
         };
-        span(waited.min(flow.timeout(&limits)));
-        in_flight
-            .iter()
-            .for_each(|message| span(now - message.sent));
+        add_time(since_sent.min(flow.spacing(&limits)));
+        add_time(waited.min(flow.timeout(&limits)));
+
+        for message in in_flight {
+            add_time(now - message.sent);
+        }
+
         sketch.number(*steps as u64);
         sketch.number(count(*resized));
         sketch.number(u64::from(*timeouts));
+
         sketch.number(in_flight.len() as u64);
         for message in in_flight {
             let InFlight {
@@ -298,6 +320,24 @@ impl Node {
             sketch.flag(*is_given_up);
         }
     }
+}
+
+fn sketch_partial_snapshot(sketch: &mut Sketch<'_>, partial: &PartialSnapshot) {
+    let PartialSnapshot {
+        snapshot,
+        source: (leader_term, incarnation),
+        log,
+        upto,
+    } = partial;
+
+    sketch.snapshot(snapshot);
+    sketch.leader_term(leader_term);
+    sketch.number(*incarnation);
+    sketch.maybe(log.as_deref(), |sketch, log| {
+        sketch.position(Some(&log.last));
+        sketch.history(&log.history);
+    });
+    sketch.maybe(*upto, Sketch::number);
 }
 
 fn sketch_candidate(candidate: &CandidateState, sketch: &mut Sketch<'_>) {
