@@ -6,6 +6,9 @@ use crate::sim::model_check::Invariant;
 /// The most timeouts, crashes or writes that a search can allow. A state counts each kind in five bits.
 pub const MOST: u32 = 31;
 
+/// The bits of one count in [`BudgetUsed`].
+const COUNT_BITS: u32 = 5;
+
 pub const MOST_NODES: usize = 5;
 
 /// The bounds of a search. Within them, every step is tried at any moment, in any order and at any node.
@@ -85,6 +88,13 @@ impl Bounds {
 
     /// Explains why these bounds cannot be searched, as a sentence.
     pub fn problem(&self) -> Option<String> {
+        let nodes = self.nodes;
+        if !(1..=MOST_NODES).contains(&nodes) {
+            return Some(format!(
+                "{nodes} nodes cannot be searched: choose 1 to {MOST_NODES}"
+            ));
+        }
+
         let counts = [
             ("timeouts", self.timeouts),
             ("heartbeats", self.heartbeats),
@@ -93,17 +103,11 @@ impl Bounds {
             ("duplicates", self.duplicates.unwrap_or(0)),
             ("losses", self.losses),
         ];
-        let too_many = counts.iter().find(|(_, count)| *count > MOST);
-        match too_many {
-            _ if !(1..=MOST_NODES).contains(&self.nodes) => Some(format!(
-                "{} nodes cannot be searched: choose 1 to {MOST_NODES}",
-                self.nodes
-            )),
-            Some((what, count)) => Some(format!(
-                "{count} {what} are too many: choose at most {MOST} (no search of more than a few ends)"
-            )),
-            None => None,
-        }
+        let (what, count) = counts.into_iter().find(|(_, count)| *count > MOST)?;
+        Some(format!(
+            "{count} {what} are too many: choose at most {MOST} \
+             (no search of more than a few ends)"
+        ))
     }
 
     /// Whether states are compared under all names of the nodes.
@@ -143,7 +147,7 @@ const ALL_BUDGETS: [Budget; 6] = [
 
 impl BudgetUsed {
     pub(super) fn of(self, what: Budget) -> u32 {
-        self.0 >> (5 * what as u32) & MOST
+        (self.0 >> (COUNT_BITS * what as u32)) & MOST
     }
 
     /// Adds one of `what`, if `bounds` allow it.
@@ -156,7 +160,11 @@ impl BudgetUsed {
             Budget::Duplicate => bounds.duplicates.unwrap_or(0),
             Budget::Loss => bounds.losses,
         };
-        (self.of(what) < most).then(|| BudgetUsed(self.0 + (1 << (5 * what as u32))))
+        if self.of(what) >= most {
+            return None;
+        }
+
+        Some(BudgetUsed(self.0 + (1 << (COUNT_BITS * what as u32))))
     }
 
     /// Whether `other` has used at least as much of everything.

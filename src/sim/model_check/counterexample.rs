@@ -1,14 +1,18 @@
 //! Describes the path to a violation: in sentences, and as events that a live cluster can repeat.
+//!
+//! The search keeps only the [`Move`]s of the path. This module takes them again from the first state, and runs the
+//! protocol for each, to learn what the node reported and sent.
 
 use crate::base::event::Event;
 use crate::base::text::join_names;
 use crate::base::types::{NodeId, Time};
 use crate::model::wire::messages::describe_message;
 use crate::replica::protocol::{Message, Status};
-use crate::sim::model_check::bounds::{Bounds, Budget};
+use crate::sim::model_check::bounds::Bounds;
 use crate::sim::model_check::envelope::Envelope;
+use crate::sim::model_check::moves::Move;
 use crate::sim::model_check::replica::StepResult;
-use crate::sim::model_check::state::{ClusterState, Move, StateContext, Transition};
+use crate::sim::model_check::state::{ClusterState, StateContext};
 use crate::sim::model_check::state_tables::{NodeEventKey, StateTables};
 use crate::sim::words::reported;
 
@@ -62,7 +66,7 @@ pub(super) fn describe_path(
         let Some(transition) = context.step(*moved) else {
             return steps;
         };
-        let sentence = sentence(&state, *moved, transition, tables);
+        let sentence = sentence(&state, *moved, transition.at, tables);
         let event = event(&state, *moved, tables);
 
         state.spent = transition.spent;
@@ -99,7 +103,7 @@ fn event(state: &ClusterState, moved: Move, tables: &StateTables) -> PathEvent {
         }
         Move::Timeout(at) => PathEvent::Timeout(node(at)),
         Move::Heartbeat(at) => PathEvent::Heartbeat(node(at)),
-        Move::Write(at) => PathEvent::Write(node(at), state.spent.of(Budget::Write) + 1),
+        Move::Write(at) => PathEvent::Write(node(at), state.next_value()),
         Move::Restart(at) => PathEvent::Restart(node(at)),
 
         Move::Deliver { again: true, .. } => {
@@ -125,109 +129,17 @@ fn name(at: usize) -> String {
     NodeId::nth(at + 1).to_string()
 }
 
-fn sentence(
-    state: &ClusterState,
-    moved: Move,
-    transition: Transition,
-    tables: &mut StateTables,
-) -> String {
-    let node = name(transition.at);
-    let envelope = |message: u32| tables.envelopes.get(message).clone();
-    let (begin, event) = match moved {
-        Move::Deliver { message, late, .. } => {
-            let Envelope {
-                from,
-                message: sent_message,
-                ..
-            } = envelope(message);
-            let unheard = if late {
-                ", which has not heard its leader for a while"
-            } else {
-                ""
-            };
-            let begin = format!(
-                "{}'s {} reaches {node}{unheard}",
-                name(from),
-                quote(&sent_message)
-            );
-            (begin, NodeEventKey::Arrival { message, late })
-        }
-        Move::Tear {
-            message,
-            late,
-            kept,
-        } => {
-            let Envelope {
-                from,
-                message: sent_message,
-                ..
-            } = envelope(message);
-            let begin = format!(
-                "{}'s {} reaches {node}, which crashes when {kept} of \
-                the records it writes are on its disk, and starts again",
-                name(from),
-                quote(&sent_message)
-            );
-            (
-                begin,
-                NodeEventKey::Tear {
-                    message,
-                    late,
-                    kept,
-                },
-            )
-        }
-        Move::Lose(message) => {
-            let Envelope { from, to, message } = envelope(message);
-            return format!(
-                "{}'s {} to {} is lost",
-                name(from),
-                quote(&message),
-                name(to)
-            );
-        }
-        Move::Refuse(message) => {
-            let Envelope { to, message, .. } = envelope(message);
-            let begin = format!(
-                "{} is down: its port refuses {node}'s {}",
-                name(to),
-                quote(&message)
-            );
-            (begin, NodeEventKey::Refusal(to, message.kind()))
-        }
-        Move::Timeout(at) => {
-            let leads = tables.replicas.get(state.replicas[at]).leads();
-            let begin = match leads {
-                true => format!("{node} hears no majority for an election timeout"),
-                false => format!("{node} hears nothing for an election timeout"),
-            };
-            (begin, NodeEventKey::Timeout)
-        }
-        Move::Heartbeat(_) => (
-            format!("a heartbeat interval passes at {node}"),
-            NodeEventKey::Heartbeat,
-        ),
-        Move::Write(_) => {
-            let nth = state.spent.of(Budget::Write) + 1;
-            (
-                format!("a client writes x={nth} to {node}"),
-                NodeEventKey::Write(nth),
-            )
-        }
-        Move::InterruptedWrite(_) => {
-            let nth = state.spent.of(Budget::Write) + 1;
-            return format!(
-                "a client writes x={nth} to {node}, which sends it, crashes before its disk has it, and starts again"
-            );
-        }
-        Move::Restart(_) => {
-            return format!("{node} crashes, and starts again on its disk");
-        }
+/// Describes a step in which the node at `at` acts: what happens, and what the node then does.
+fn sentence(state: &ClusterState, moved: Move, at: usize, tables: &StateTables) -> String {
+    let node = name(at);
+    let cause = describe_move(state, moved, &node, tables);
+
+    let Some(event) = event_with_consequences(state, moved, tables) else {
+        return cause;
     };
-    let result = tables.result_of(state.replicas[transition.at], event);
-    let effects: Vec<String> = consequences(&result);
+    let effects = consequences(&tables.result_of(state.replicas[at], event));
     if effects.is_empty() {
-        return begin;
+        return cause;
     }
 
     // The sentence of a refusal begins with the dead node, but it is the sender that acts.
@@ -235,31 +147,102 @@ fn sentence(
         Move::Refuse(_) => &node,
         _ => "it",
     };
-    format!("{begin}: {actor} {}", join_names(&effects))
+    format!("{cause}: {actor} {}", join_names(&effects))
 }
 
+/// Describes what happens to `node`, or to a message.
+fn describe_move(state: &ClusterState, moved: Move, node: &str, tables: &StateTables) -> String {
+    let receiver = |message: u32| name(tables.envelopes.get(message).to);
+    let describe = |message: u32| {
+        let envelope = tables.envelopes.get(message);
+        format!("{}'s {}", name(envelope.from), quote(&envelope.message))
+    };
+
+    match moved {
+        Move::Deliver {
+            message,
+            late: false,
+            ..
+        } => format!("{} reaches {node}", describe(message)),
+        Move::Deliver { message, .. } => format!(
+            "{} reaches {node}, which has not heard its leader for a while",
+            describe(message)
+        ),
+        Move::Tear { message, kept, .. } => format!(
+            "{} reaches {node}, which crashes when {kept} of \
+            the records it writes are on its disk, and starts again",
+            describe(message)
+        ),
+        Move::Lose(message) => format!("{} to {} is lost", describe(message), receiver(message)),
+        Move::Refuse(message) => format!(
+            "{} is down: its port refuses {}",
+            receiver(message),
+            describe(message)
+        ),
+
+        Move::Timeout(at) if tables.replicas.get(state.replicas[at]).leads() => {
+            format!("{node} hears no majority for an election timeout")
+        }
+        Move::Timeout(_) => format!("{node} hears nothing for an election timeout"),
+        Move::Heartbeat(_) => format!("a heartbeat interval passes at {node}"),
+        Move::Write(_) => format!("a client writes x={} to {node}", state.next_value()),
+        Move::InterruptedWrite(_) => format!(
+            "a client writes x={} to {node}, which sends it, \
+            crashes before its disk has it, and starts again",
+            state.next_value()
+        ),
+        Move::Restart(_) => format!("{node} crashes, and starts again on its disk"),
+    }
+}
+
+/// Returns the event at the node that acts; `None` if [`describe_move`] has said all.
+fn event_with_consequences(
+    state: &ClusterState,
+    moved: Move,
+    tables: &StateTables,
+) -> Option<NodeEventKey> {
+    match moved {
+        Move::Deliver { message, late, .. } => Some(NodeEventKey::Arrival { message, late }),
+        Move::Tear {
+            message,
+            late,
+            kept,
+        } => Some(NodeEventKey::Tear {
+            message,
+            late,
+            kept,
+        }),
+        Move::Refuse(message) => {
+            let facts = tables.message_facts[message as usize];
+            Some(NodeEventKey::Refusal(facts.to, facts.kind))
+        }
+        Move::Timeout(_) => Some(NodeEventKey::Timeout),
+        Move::Heartbeat(_) => Some(NodeEventKey::Heartbeat),
+        Move::Write(_) => Some(NodeEventKey::Write(state.next_value())),
+        Move::Lose(_) | Move::InterruptedWrite(_) | Move::Restart(_) => None,
+    }
+}
+
+/// Describes what a node reported, acknowledged and sent.
 fn consequences(result: &StepResult) -> Vec<String> {
     let mut effects: Vec<String> = result.events.iter().filter_map(describe_event).collect();
-    effects.extend(
-        result
-            .done
-            .iter()
-            .map(|id| format!("acknowledges the write {id:?}")),
-    );
+    for id in &result.done {
+        effects.push(format!("acknowledges the write {id:?}"));
+    }
+
     // The same message to several nodes is named once.
     let mut messages: Vec<(String, Vec<String>)> = Vec::new();
     for envelope in &result.sent {
         let text = quote(&envelope.message);
         match messages.iter_mut().find(|(known, _)| *known == text) {
-            Some((_, to)) => to.push(name(envelope.to)),
+            Some((_, receivers)) => receivers.push(name(envelope.to)),
             None => messages.push((text, vec![name(envelope.to)])),
         }
     }
-    effects.extend(
-        messages
-            .into_iter()
-            .map(|(text, to)| format!("sends {} {text}", join_names(&to))),
-    );
+
+    for (text, receivers) in messages {
+        effects.push(format!("sends {} {text}", join_names(&receivers)));
+    }
     effects
 }
 

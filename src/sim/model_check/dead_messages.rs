@@ -5,26 +5,22 @@
 //! term. A response to a leader is dead when the leader no longer leads that term. A request is dead when its response
 //! would be dead.
 //!
-//! This relies on knowledge of the protocol. So [`proves_dead_messages`] verifies it with every message and every node
-//! state that occurred. Take any run within the bounds, and leave out the arrivals of dead messages. The nodes go
-//! through the same states if three things hold, also under other names of the nodes. First, no node returns to an
-//! earlier epoch, which [`StateTables::outcome`] checks. Second, a dead message changes nothing, and every response to
-//! it is dead as well. Third, its sender does not change if a port refuses it. The responses are verified like messages
-//! that occurred.
-
-use std::collections::{BTreeMap, HashSet};
+//! This relies on knowledge of the protocol, so `dead_message_proof.rs` verifies it at the end of each search.
 
 use crate::base::types::{Election, Term};
 use crate::replica::protocol::{Body, Message, MessageKind};
-use crate::sim::hasher::NumberHasherBuilder;
 use crate::sim::model_check::envelope::Envelope;
-use crate::sim::model_check::replica::{NodeEvent, Replica};
-use crate::sim::model_check::state_tables::{Fingerprinted, StateTables};
+use crate::sim::model_check::replica::Replica;
+use crate::sim::model_check::state_tables::StateTables;
 
 /// How far a node has come: three epochs for each term.
 pub(super) type Epoch = u64;
 
-const NEVER: Epoch = Epoch::MAX;
+/// Every node has reached this epoch.
+pub(super) const ANY: Epoch = 0;
+
+/// No node reaches this epoch.
+pub(super) const NEVER: Epoch = Epoch::MAX;
 
 /// The epoch in which a node collects votes for `term`.
 const fn votes_in(term: Term) -> Epoch {
@@ -50,6 +46,23 @@ pub(super) fn epoch(replica: &Replica) -> Epoch {
     }
 }
 
+/// A message is dead once both its receiver and its sender have reached these epochs.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Death {
+    pub(super) receiver: Epoch,
+    pub(super) sender: Epoch,
+}
+
+impl Death {
+    fn at_receiver(receiver: Epoch) -> Death {
+        Death {
+            receiver,
+            sender: ANY,
+        }
+    }
+}
+
+/// The facts about a message that are needed in every cluster state.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct MessageFacts {
     pub(super) from: usize,
@@ -58,15 +71,13 @@ pub(super) struct MessageFacts {
     pub(super) is_answer: bool,
     /// Whether the effect depends on when the receiver last heard a leader.
     pub(super) depends_on_heard_leader: bool,
-    /// The message is dead once the receiver has reached this epoch and the sender has reached `dead_at_sender`.
-    pub(super) dead_at_receiver: Epoch,
-    pub(super) dead_at_sender: Epoch,
+    pub(super) death: Death,
 }
 
 impl MessageFacts {
     pub(super) fn new(envelope: &Envelope, tables: &StateTables) -> MessageFacts {
         let message = &envelope.message;
-        let (dead_there, dead_here) = death(message, tables.election(), tables.highest_raft_term);
+
         MessageFacts {
             from: envelope.from,
             to: envelope.to,
@@ -76,30 +87,43 @@ impl MessageFacts {
                 message.body,
                 Body::PreVote { .. } | Body::RequestVote { .. } | Body::Ping
             ),
-            dead_at_receiver: dead_there,
-            dead_at_sender: dead_here,
+            death: death(message, tables.election(), tables.highest_raft_term),
         }
     }
 }
 
-/// Returns the epochs of the receiver and of the sender from which on a message is dead.
-fn death(message: &Message, election: Election, highest_raft_term: Term) -> (Epoch, Epoch) {
-    let (is_raft, term) = (election == Election::Raft, message.header.term);
+fn death(message: &Message, election: Election, highest_raft_term: Term) -> Death {
+    let is_raft = election == Election::Raft;
+    let term = message.header.term;
+
     match &message.body {
-        // The sender of a pre-vote has not begun the term yet. Neither has the sender of a vote request in bully.
-        Body::VoteResponse { term, pre, .. } if *pre || !is_raft => (votes_in(*term), 0),
-        Body::VoteResponse { term: asked, .. } => (leads_in(*asked).max(votes_in(term)), 0),
+        // A candidate asks for pre-votes, and with `bully` for votes, before it begins the term.
+        Body::VoteResponse {
+            term: asked, pre, ..
+        } if *pre || !is_raft => Death::at_receiver(votes_in(*asked)),
+
+        // The election must be over, and the candidate must know the voter's term.
+        Body::VoteResponse { term: asked, .. } => {
+            Death::at_receiver(leads_in(*asked).max(votes_in(term)))
+        }
+
         // These answer the leader of one term.
         Body::HeartbeatAck { .. } | Body::AppendAck(_) | Body::SnapshotAck { .. } => {
-            (done_with(term), 0)
+            Death::at_receiver(done_with(term))
         }
+
         // A request for a pre-vote does not change its receiver.
-        Body::PreVote { .. } => (0, votes_in(term)),
+        Body::PreVote { .. } => Death {
+            receiver: ANY,
+            sender: votes_in(term),
+        },
+
         // The refusal carries the voter's term, which may be news to the candidate until it has the highest one.
-        Body::RequestVote { .. } if is_raft => {
-            let knows_all_terms = votes_in(highest_raft_term);
-            (votes_in(term + 1), leads_in(term).max(knows_all_terms))
-        }
+        Body::RequestVote { .. } if is_raft => Death {
+            receiver: votes_in(term + 1),
+            sender: leads_in(term).max(votes_in(highest_raft_term)),
+        },
+
         // Even an old message of a leader makes its receiver answer with a higher term, which the leader may not know.
         Body::Heartbeat { .. }
         | Body::Append { .. }
@@ -113,135 +137,9 @@ fn death(message: &Message, election: Election, highest_raft_term: Term) -> (Epo
         | Body::VotingRestored { .. }
         | Body::LegacyHeartbeat
         | Body::LegacyMap { .. }
-        | Body::LegacyAck { .. } => (NEVER, NEVER),
-    }
-}
-
-/// From which epoch on a sender must ignore that a port refuses such a message.
-type Refusals = BTreeMap<(usize, usize, MessageKind), Epoch>;
-
-/// Whether every message that `tables` takes for dead is dead.
-pub(super) fn proves_dead_messages(tables: &StateTables) -> bool {
-    let mut seen: HashSet<u128, NumberHasherBuilder> = HashSet::default();
-    let all = (0..tables.envelopes.len() as u32).map(|at| tables.envelopes.get(at));
-    let mut waiting: Vec<Envelope> = all
-        .flat_map(|one| unseen_renamings(one, &mut seen, tables))
-        .collect();
-    let (mut replicas, mut refusals) = (distinct_replicas(tables), Refusals::new());
-    while let Some(envelope) = waiting.pop() {
-        let facts = MessageFacts::new(&envelope, tables);
-        if facts.dead_at_receiver == Epoch::MAX {
-            continue;
-        }
-        if !facts.is_answer {
-            let link = (facts.from, facts.to, facts.kind);
-            let since = refusals.entry(link).or_insert(Epoch::MAX);
-            *since = facts.dead_at_sender.min(*since);
-        }
-        for tried in replicas[facts.to]
-            .iter_mut()
-            .filter(|replica| replica.epoch >= facts.dead_at_receiver)
-        {
-            let Some(answers) = tried.answers(&envelope, facts, tables) else {
-                return false;
-            };
-            for answer in answers {
-                let back = MessageFacts::new(&answer, tables);
-                let dies = back.to == facts.from && back.dead_at_receiver <= facts.dead_at_sender;
-                if !dies || back.dead_at_sender > 0 {
-                    return false;
-                }
-                waiting.extend(unseen_renamings(&answer, &mut seen, tables));
-            }
-        }
-    }
-    refusals.into_iter().all(|((from, to, kind), since)| {
-        let mut late = replicas[from]
-            .iter_mut()
-            .filter(|replica| replica.epoch >= since);
-        late.all(|replica| {
-            replica
-                .send_unchanged(NodeEvent::Refusal(to, kind), tables)
-                .is_some_and(|sent| sent.is_empty())
-        })
-    })
-}
-
-/// Returns `envelope` under all names of the nodes, except those that were seen.
-fn unseen_renamings(
-    envelope: &Envelope,
-    seen: &mut HashSet<u128, NumberHasherBuilder>,
-    tables: &StateTables,
-) -> Vec<Envelope> {
-    let new = tables
-        .renamings()
-        .filter(|names| seen.insert(envelope.fingerprint(names)));
-    new.map(|names| envelope.renamed(names)).collect()
-}
-
-/// A state of a node, to test messages on.
-struct TestedReplica<'a> {
-    replica: &'a Replica,
-    epoch: Epoch,
-    fingerprint: u128,
-    /// A copy for the next test. A test that changes the node uses it up.
-    spare: Option<Replica>,
-}
-
-/// Returns the states of running nodes that differ in more than names, for each node.
-fn distinct_replicas(tables: &StateTables) -> Vec<Vec<TestedReplica<'_>>> {
-    let mut seen: HashSet<u128, NumberHasherBuilder> = HashSet::default();
-    let mut replicas: Vec<Vec<TestedReplica<'_>>> =
-        (0..tables.nodes()).map(|_| Vec::new()).collect();
-    for at in 0..tables.replicas.len() as u32 {
-        let (replica, fingerprints) = (tables.replicas.get(at), tables.replicas.fingerprints(at));
-        if replica.node().is_some() && seen.insert(fingerprints.iter().copied().min().unwrap_or(0))
-        {
-            replicas[replica.at()].push(TestedReplica {
-                replica,
-                epoch: epoch(replica),
-                fingerprint: fingerprints[0],
-                spare: None,
-            });
-        }
-    }
-    replicas
-}
-
-impl TestedReplica<'_> {
-    /// Returns the responses to a message, at any time of its arrival; `None`: the message changes the node.
-    fn answers(
-        &mut self,
-        envelope: &Envelope,
-        facts: MessageFacts,
-        tables: &StateTables,
-    ) -> Option<Vec<Envelope>> {
-        let now = NodeEvent::Arrival {
-            envelope,
-            late: false,
-        };
-        let mut answers = self.send_unchanged(now, tables)?;
-        if facts.depends_on_heard_leader && self.replica.follows_leader() {
-            let late = NodeEvent::Arrival {
-                envelope,
-                late: true,
-            };
-            answers.extend(self.send_unchanged(late, tables)?);
-        }
-        Some(answers)
-    }
-
-    /// Returns the messages that an event makes the node send. Returns `None` if the event also changes the node.
-    fn send_unchanged(
-        &mut self,
-        event: NodeEvent<'_>,
-        tables: &StateTables,
-    ) -> Option<Vec<Envelope>> {
-        let spare = self.spare.take().unwrap_or_else(|| self.replica.clone());
-        let result = spare.apply(event, &tables.node_configs);
-        let own = tables.renamings().next().unwrap_or(&[]);
-        let stays = result.replica.fingerprint(own) == self.fingerprint;
-        self.spare = stays.then_some(result.replica);
-        stays.then_some(result.sent)
+        | Body::LegacyAck { .. } => Death {
+            receiver: NEVER,
+            sender: NEVER,
+        },
     }
 }

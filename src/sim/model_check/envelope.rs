@@ -3,7 +3,7 @@
 use crate::base::types::NodeId;
 use crate::replica::protocol::{Body, Message};
 use crate::sim::model_check::fingerprint::Sketch;
-use crate::sim::model_check::state_tables::Fingerprinted;
+use crate::sim::model_check::interner::Fingerprinted;
 
 /// A message on the wire. Nodes are numbered from 0.
 #[derive(Debug, Clone)]
@@ -28,23 +28,29 @@ impl Envelope {
 /// Returns the JSON of a message in which each node `k` is called `names[k]`. It replaces ids in the text, which is
 /// possible because no key or value looks like an id.
 fn renamed_json(message: &Message, names: &[u8]) -> String {
-    let json = serde_json::to_string(message).expect("a message is JSON");
+    let mut json = serde_json::to_string(message).expect("a message is JSON");
     if names.is_sorted() {
         return json;
     }
+
     let quoted = |k: usize| format!("\"{}\"", NodeId::nth(k + 1));
     let placeholder = |k: usize| format!("\"placeholder {k}\"");
-    let to_placeholder = |json: String, k| json.replace(&quoted(k), &placeholder(k));
-    let json = (0..names.len()).fold(json, to_placeholder);
-    let to_new_name =
-        |json: String, k: usize| json.replace(&placeholder(k), &quoted(names[k].into()));
-    (0..names.len()).fold(json, to_new_name)
+
+    // Without the placeholders, a node that is renamed already could be renamed again.
+    for k in 0..names.len() {
+        json = json.replace(&quoted(k), &placeholder(k));
+    }
+    for (k, name) in names.iter().enumerate() {
+        json = json.replace(&placeholder(k), &quoted(usize::from(*name)));
+    }
+    json
 }
 
 impl Fingerprinted for Envelope {
     fn sketch(&self, sketch: &mut Sketch<'_>) {
         sketch.nth(self.from);
         sketch.nth(self.to);
+
         let mut message = self.message.clone();
         // The order of members depends on their names.
         if let Body::InstallSnapshot(chunk) = &mut message.body {

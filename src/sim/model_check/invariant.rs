@@ -1,153 +1,65 @@
 //! Checks the safety properties (`sim/safety.rs`) after each step of the model checker.
+//!
+//! Each check runs as seldom as possible. What concerns a single node is checked once for each outcome in the tables
+//! ([`check_node`]). Two logs are compared once for each pair. Only the rest is checked in every step ([`check_step`]).
 
-use crate::base::types::{Election, EntryId, Index, Mode, Term};
+use crate::base::types::{EntryId, Index, Mode, Term};
 use crate::model::plan::NodeIndex;
-use crate::replica::protocol::Node;
+use crate::replica::protocol::WalOp;
+use crate::replica::protocol::log::Log;
 use crate::sim::model_check::fingerprint::Sketch;
-use crate::sim::model_check::replica::{NodeConfigs, Replica};
+use crate::sim::model_check::interner::Fingerprinted;
+use crate::sim::model_check::replica::Replica;
 use crate::sim::model_check::state::{ClusterState, Transition};
-use crate::sim::model_check::state_tables::{Fingerprinted, StateTables};
+use crate::sim::model_check::state_tables::StateTables;
 use crate::sim::reference_log::EntryKey;
 use crate::sim::safety::{
-    BrokenInvariant, Check, Invariant, SafetyHistory, check_copies, promised_copies,
+    BrokenInvariant, Check, Invariant, SafetyHistory, check_append_only, check_copies,
+    check_hard_state, promised_copies,
 };
 
-/// A node's log and store. Of compacted entries, only the ids are known.
-#[derive(Debug, Clone)]
-pub(super) struct LogView {
-    /// The ids of all entries, from index 1 on.
-    pub(super) ids: Vec<EntryId>,
-    /// A fingerprint of each command; 0 if the entry is compacted.
-    commands: Vec<u128>,
-    pub(super) commit: Index,
-    applied: Index,
-    store: u128,
+/// Checks a single node in its states `before` and `after` an event, which wrote `records`.
+pub(super) fn check_node(
+    before: u32,
+    after: u32,
+    records: &[WalOp],
+    tables: &StateTables,
+) -> Check {
+    let led = tables.summary(before).leads;
+    let stays_leader = led.is_some() && tables.summary(after).leads == led;
+    if stays_leader && tables.checks(Invariant::LeaderAppendOnly) {
+        let last = tables.view(before).ids.len() as Index;
+        for record in records {
+            check_append_only(record, last)?;
+        }
+    }
+
+    if tables.checks(Invariant::Durability) {
+        check_durability(tables.replicas.get(before), tables.replicas.get(after))?;
+    }
+    Ok(())
 }
 
-impl LogView {
-    pub(super) fn of(replica: &Replica, node_configs: &NodeConfigs) -> LogView {
-        let node: Node = replica.running_node(node_configs);
-        let log = node.log();
-        let fingerprint = |take: &dyn Fn(&mut Sketch<'_>)| {
-            let mut sketch = Sketch::new(&[]);
-            take(&mut sketch);
-            sketch.finish()
-        };
-        let command = |index| {
-            let entry = log.entry(index);
-            entry.map_or(0, |entry| {
-                fingerprint(&|sketch| sketch.command(&entry.command))
-            })
-        };
-        let indexes = 1..=log.last_index();
-        LogView {
-            ids: indexes
-                .clone()
-                .filter_map(|index| log.id_at(index))
-                .collect(),
-            commands: indexes.map(command).collect(),
-            commit: node.commit_index(),
-            applied: node.applied_index(),
-            store: fingerprint(&|sketch| sketch.store(node.store())),
-        }
+/// Checks that the term and the vote on the disk do not go back, and that the disk has what the node believes.
+fn check_durability(before: &Replica, after: &Replica) -> Check {
+    let disk = after.disk().durable_state();
+    check_hard_state(&before.disk().durable_state().hard_state, &disk.hard_state)?;
+
+    let Some(node) = after.node() else {
+        return Ok(());
+    };
+
+    let log = Log::recover(&disk);
+    let has_same_log =
+        node.log().compacted() == log.compacted() && node.log().iter().eq(log.iter());
+    let has_same_hard_state =
+        node.term() == disk.hard_state.term && node.vote() == disk.hard_state.vote.as_ref();
+    if has_same_log && has_same_hard_state {
+        return Ok(());
     }
 
-    pub(super) fn at(&self, index: Index) -> Option<&EntryId> {
-        self.ids.get((index as usize).checked_sub(1)?)
-    }
-
-    /// Returns a fingerprint of the committed entries.
-    pub(super) fn committed(&self) -> u128 {
-        let mut sketch = Sketch::new(&[]);
-        for id in self.ids.iter().take(self.commit as usize) {
-            sketch.entry_id(id);
-        }
-        sketch.finish()
-    }
-
-    pub(super) fn holds(&self, id: &EntryId) -> bool {
-        self.at(id.index) == Some(id)
-    }
-
-    /// Checks that two logs match.
-    fn mismatch(&self, other: &LogView, mode: Mode) -> Option<BrokenInvariant> {
-        let by_leader = mode.election == Election::LowestId;
-        let same = |a: &EntryId, b: &EntryId| match by_leader {
-            true => a == b,
-            false => a.term == b.term,
-        };
-        let shared = self.ids.len().min(other.ids.len());
-        let last = (0..shared)
-            .rev()
-            .find(|at| same(&self.ids[*at], &other.ids[*at]))?;
-        let differs = |at: &usize| {
-            let (a, b) = (self.commands[*at], other.commands[*at]);
-            self.ids[*at] != other.ids[*at] || (a != b && a != 0 && b != 0)
-        };
-        let at = (0..=last).find(differs)?;
-        let why = format!(
-            "two logs have entry {:?} in common, and yet at index {} one holds {:?} and the other {:?}{}",
-            self.ids[last],
-            at + 1,
-            self.ids[at],
-            other.ids[at],
-            if self.ids[at] == other.ids[at] {
-                ", which does something else"
-            } else {
-                ""
-            },
-        );
-        Some(BrokenInvariant::new(Invariant::LogMatching, why))
-    }
-
-    /// Checks that two stores are equal if the same entries were applied.
-    fn divergence(&self, other: &LogView) -> Option<BrokenInvariant> {
-        let applied = self.applied;
-        let differ = applied == other.applied && self.store != other.store;
-        differ.then(|| {
-            let why =
-                format!("two nodes applied everything up to {applied}, and their stores differ");
-            BrokenInvariant::new(Invariant::StateMachineSafety, why)
-        })
-    }
-}
-
-impl Fingerprinted for LogView {
-    fn sketch(&self, sketch: &mut Sketch<'_>) {
-        sketch.number(self.ids.len() as u64);
-        for (id, command) in self.ids.iter().zip(&self.commands) {
-            sketch.entry_id(id);
-            sketch.number(*command as u64);
-            sketch.number((*command >> 64) as u64);
-        }
-        sketch.number(self.commit);
-        sketch.number(self.applied);
-        sketch.number(self.store as u64);
-        sketch.number((self.store >> 64) as u64);
-    }
-}
-
-impl Fingerprinted for SafetyHistory {
-    fn sketch(&self, sketch: &mut Sketch<'_>) {
-        // Distinguishes a history from a node and from a message.
-        sketch.number(u64::MAX);
-        let mut leaders: Vec<(Term, u64)> = self
-            .leaders
-            .iter()
-            .map(|(term, at)| (*term, u64::from(sketch.names()[usize::from(*at)])))
-            .collect();
-        leaders.sort_unstable();
-        sketch.number(leaders.len() as u64);
-        for (term, leader) in leaders {
-            sketch.number(term);
-            sketch.number(leader);
-        }
-        sketch.number(self.committed.len() as u64);
-        for (key, term) in &self.committed {
-            sketch.entry_id(&key.id());
-            sketch.number(*term);
-        }
-    }
+    let why = "the term, vote or log on the disk differs from the node's".to_owned();
+    Err(BrokenInvariant::new(Invariant::Durability, why))
 }
 
 /// Checks `next`, to which `transition` led from `state`. Returns the history of `next`.
@@ -164,7 +76,9 @@ pub(super) fn check_step(
     if let Some(broken) = &tables.outcomes[outcome].broken {
         return Err(broken.clone());
     }
+
     let history = next_history(state, next, transition.at, outcome, tables)?;
+
     for at in 0..tables.nodes() {
         if state.replicas[at] != next.replicas[at] {
             check_log(next, at, tables, mode)?;
@@ -176,11 +90,7 @@ pub(super) fn check_step(
     Ok(history)
 }
 
-fn checks(invariant: Invariant, tables: &StateTables) -> bool {
-    tables.invariants.contains(&invariant)
-}
-
-/// Returns the history of `next`, in which the node at `at` has changed.
+/// Returns the history of `next`, with the terms that the node at `at` has won and the entries that it has committed.
 fn next_history(
     state: &ClusterState,
     next: &ClusterState,
@@ -188,63 +98,77 @@ fn next_history(
     outcome: usize,
     tables: &mut StateTables,
 ) -> Result<u32, BrokenInvariant> {
-    let [was, is] = [state, next].map(|state| &tables.summaries[state.replicas[at] as usize]);
-    let led = &tables.outcomes[outcome].led;
-    let commits = tables.tracks_commits && was.committed != is.committed;
-    if led.is_empty() && !commits {
+    let before = tables.summary(state.replicas[at]);
+    let after = tables.summary(next.replicas[at]);
+    let won_terms = &tables.outcomes[outcome].led;
+    let has_committed = tables.tracks_commits && before.committed != after.committed;
+    if won_terms.is_empty() && !has_committed {
         return Ok(state.history);
     }
-    let view = tables.views.get(is.view);
+
     let mut history = tables.histories.get(state.history).clone();
-    let node = at as NodeIndex;
-    for term in led {
-        if checks(Invariant::ElectionSafety, tables) {
-            history.add_leader(node, *term, |_| false)?;
+    for &term in won_terms {
+        if tables.checks(Invariant::ElectionSafety) {
+            // No disk is lost here, so nothing excuses a second leader.
+            history.add_leader(at as NodeIndex, term, |_| false)?;
         }
-        if checks(Invariant::LeaderCompleteness, tables) {
-            history.check_completeness(node, *term, |id| view.holds(id))?;
-        }
+        check_completeness(&history, next, at, term, tables)?;
     }
-    if commits {
+
+    if has_committed {
+        let view = tables.views.get(after.view);
         for id in view.ids.iter().take(view.commit as usize) {
-            history.commit(node, EntryKey::of(id), is.term)?;
+            history.commit(at as NodeIndex, EntryKey::of(id), after.term)?;
         }
-        for (at, replica) in next.replicas[..tables.nodes()].iter().enumerate() {
-            let summary = &tables.summaries[*replica as usize];
-            if let Some(term) = summary
-                .leads
-                .filter(|_| checks(Invariant::LeaderCompleteness, tables))
-            {
-                let view = tables.views.get(summary.view);
-                history.check_completeness(at as NodeIndex, term, |id| view.holds(id))?;
+
+        // The leader of a later term may be elected already, and must have these entries too.
+        for other in 0..tables.nodes() {
+            if let Some(term) = tables.summary(next.replicas[other]).leads {
+                check_completeness(&history, next, other, term, tables)?;
             }
         }
     }
     Ok(tables.history(history))
 }
 
-/// Checks that the log of a node matches all others.
-fn check_log(state: &ClusterState, at: usize, tables: &mut StateTables, mode: Mode) -> Check {
-    let own = tables.summaries[state.replicas[at] as usize].view;
-    for replica in &state.replicas[..tables.nodes()] {
-        let other = tables.summaries[*replica as usize].view;
-        let pair = u64::from(own.min(other)) << 32 | u64::from(own.max(other));
-        if own != other && !tables.matching.contains(&pair) {
-            let [a, b] = [own, other].map(|view| tables.views.get(view));
-            match mismatch(a, b, tables, mode) {
-                Some(broken) => return Err(broken),
-                None => drop(tables.matching.insert(pair)),
-            }
-        }
+/// Checks that the node at `at`, the leader of `term`, has the entries that were committed before that term.
+fn check_completeness(
+    history: &SafetyHistory,
+    state: &ClusterState,
+    at: usize,
+    term: Term,
+    tables: &StateTables,
+) -> Check {
+    if !tables.checks(Invariant::LeaderCompleteness) {
+        return Ok(());
     }
-    Ok(())
+
+    let view = tables.view(state.replicas[at]);
+    history.check_completeness(at as NodeIndex, term, |id| view.holds(id))
 }
 
-fn mismatch(a: &LogView, b: &LogView, tables: &StateTables, mode: Mode) -> Option<BrokenInvariant> {
-    let matching = checks(Invariant::LogMatching, tables);
-    let mismatch = matching.then(|| a.mismatch(b, mode)).flatten();
-    let safety = checks(Invariant::StateMachineSafety, tables);
-    mismatch.or_else(|| safety.then(|| a.divergence(b)).flatten())
+/// Checks that the log and the store of a node agree with those of all others.
+fn check_log(state: &ClusterState, at: usize, tables: &mut StateTables, mode: Mode) -> Check {
+    let own = tables.summary(state.replicas[at]).view;
+
+    for replica in &state.replicas[..tables.nodes()] {
+        let other = tables.summary(*replica).view;
+        let pair = (u64::from(own.min(other)) << 32) | u64::from(own.max(other));
+        if own == other || tables.matching.contains(&pair) {
+            continue;
+        }
+
+        let own_view = tables.views.get(own);
+        let other_view = tables.views.get(other);
+        if tables.checks(Invariant::LogMatching) {
+            own_view.check_matching(other_view, mode)?;
+        }
+        if tables.checks(Invariant::StateMachineSafety) {
+            own_view.check_same_store(other_view)?;
+        }
+        tables.matching.insert(pair);
+    }
+    Ok(())
 }
 
 /// Checks that as many nodes hold an acknowledged write as the mode promises.
@@ -254,18 +178,39 @@ fn check_acknowledged(
     tables: &StateTables,
     mode: Mode,
 ) -> Check {
-    if !checks(Invariant::Acknowledgement, tables) {
+    if !tables.checks(Invariant::Acknowledgement) {
         return Ok(());
     }
+
     let replicas = &state.replicas[..tables.nodes()];
-    let holds = |replica: &&u32| {
-        let view = tables.summaries[**replica as usize].view;
-        tables.views.get(view).holds(id)
-    };
-    let copies = replicas.iter().filter(holds).count();
-    check_copies(
-        id,
-        copies,
-        promised_copies(mode.replication, replicas.len()),
-    )
+    let holders = replicas
+        .iter()
+        .filter(|replica| tables.view(**replica).holds(id));
+    let promised = promised_copies(mode.replication, replicas.len());
+    check_copies(id, holders.count(), promised)
+}
+
+impl Fingerprinted for SafetyHistory {
+    fn sketch(&self, sketch: &mut Sketch<'_>) {
+        // Distinguishes a history from a node and from a message.
+        sketch.number(u64::MAX);
+
+        let mut leaders: Vec<(Term, u64)> = self
+            .leaders
+            .iter()
+            .map(|(term, at)| (*term, u64::from(sketch.names()[usize::from(*at)])))
+            .collect();
+        leaders.sort_unstable();
+        sketch.number(leaders.len() as u64);
+        for (term, leader) in leaders {
+            sketch.number(term);
+            sketch.number(leader);
+        }
+
+        sketch.number(self.committed.len() as u64);
+        for (key, term) in &self.committed {
+            sketch.entry_id(&key.id());
+            sketch.number(*term);
+        }
+    }
 }

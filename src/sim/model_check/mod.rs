@@ -60,7 +60,7 @@
 //! What a node does depends on that node alone, and many millions of cluster states contain only a few thousand
 //! different node states. So each node state and each message is stored once, under a number, and the protocol runs
 //! once for each pair (`state_tables`). The fingerprint of a cluster state is the sum of the fingerprints of its parts,
-//! 128 bits each. A step adds and subtracts a few numbers.
+//! 128 bits each. A step adds and subtracts a few numbers (`hashed_state`).
 //!
 //! # Caveats
 //!
@@ -85,14 +85,21 @@
 
 mod bounds;
 mod counterexample;
+mod dead_message_proof;
 mod dead_messages;
 mod envelope;
 mod fingerprint;
+mod frontier;
+mod hashed_state;
+mod interner;
 mod invariant;
+mod log_view;
+mod moves;
 mod replica;
 mod search;
 mod state;
 mod state_tables;
+mod visited;
 
 use std::ops::ControlFlow;
 
@@ -101,6 +108,7 @@ pub(crate) use counterexample::{PathEvent, PathMessage, PathStep};
 
 use crate::base::types::Term;
 pub use crate::sim::safety::Invariant;
+use search::Search;
 
 /// The result of a search.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -173,9 +181,13 @@ pub(crate) fn explore_with_path(
     bounds: &Bounds,
     progress: &mut dyn FnMut(&Explored) -> ControlFlow<()>,
 ) -> (Explored, Vec<PathStep>) {
-    let mut search =
-        |drops_dead_messages| search::Search::new(bounds, drops_dead_messages).run(progress);
-    // The first search returns `None` if a message that was taken for dead is not.
-    let found = bounds.drops_dead_messages.then(|| search(true)).flatten();
-    found.or_else(|| search(false)).unwrap_or_default()
+    let mut search = |drops_dead_messages| Search::new(bounds, drops_dead_messages).run(progress);
+
+    // The faster search has no result if a message that it took for dead is not.
+    if bounds.drops_dead_messages
+        && let Some(found) = search(true)
+    {
+        return found;
+    }
+    search(false).unwrap_or_default()
 }

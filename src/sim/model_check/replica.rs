@@ -1,4 +1,11 @@
 //! A node with its disk and its own clock, and what it does after each event.
+//!
+//! An event gives a new [`Replica`], and leaves the old one to the tables. The clock moves only as far as the event
+//! needs.
+//!
+//! A leader numbers its messages across all followers. Two states that differ only in the order in which it served them
+//! would then differ on the wire. So a message on the wire carries its count among those to the same follower, and a
+//! response gets the leader's own number back. If the leader sent 1 and 3 to node-2, that node sees 1 and 2.
 
 use std::time::Duration;
 
@@ -14,11 +21,16 @@ use crate::replica::protocol::{
 use crate::sim::model_check::bounds::{Bounds, InjectedBug};
 use crate::sim::model_check::envelope::Envelope;
 use crate::sim::model_check::fingerprint::Sketch;
-use crate::sim::model_check::state_tables::Fingerprinted;
+use crate::sim::model_check::interner::Fingerprinted;
+
+/// The election timeout of all nodes. It is so long that heartbeat intervals never add up to it.
+const TIMEOUT: Duration = Duration::from_secs(3600);
 
 #[derive(Debug, Clone)]
 pub(super) struct Replica {
+    /// Which node it is, from 0.
     at: usize,
+    /// `None`: it is down.
     node: Option<Node>,
     disk: MemoryDisk,
     now: Time,
@@ -32,6 +44,7 @@ pub(super) struct StepResult {
     pub(super) replica: Replica,
     pub(super) sent: Vec<Envelope>,
     pub(super) events: Vec<Event>,
+    /// The writes that it acknowledged.
     pub(super) done: Vec<EntryId>,
     /// The records that were written to the disk.
     pub(super) records: Vec<WalOp>,
@@ -96,11 +109,13 @@ impl Replica {
     /// Lets the leader send what may leave before the write is on its disk, and then crash and start again. If nothing
     /// may leave, nothing happens: a plain crash covers that case.
     fn interrupt_write(self, n: u32, node_configs: &NodeConfigs) -> StepResult {
-        let (mut node, now) = (self.running_node(node_configs), self.now);
+        let now = self.now;
+        let mut node = self.running_node(node_configs);
         let mut output = node.step(now, write(n));
         for input in node.due(now) {
             node.step_into(now, input, &mut output);
         }
+
         let mut interrupted = StepResult::of(self);
         let (records, mut effects) = driver::begin(output, &mut interrupted);
         for (to, append) in effects.take_appends(node.config().mode, &records) {
@@ -109,6 +124,7 @@ impl Replica {
         if interrupted.sent.is_empty() {
             return StepResult::of(interrupted.replica);
         }
+
         interrupted.replica.crash(node_configs);
         let mut started = interrupted.replica.start(node_configs, false);
         started.sent.append(&mut interrupted.sent);
@@ -127,6 +143,7 @@ impl Replica {
         if late {
             self.now = now + TIMEOUT;
         }
+
         let from = node_configs.id(envelope.from);
         let message = self.with_own_seq(envelope);
         let mut result = self.step_node(Input::Message { from, message });
@@ -134,14 +151,17 @@ impl Replica {
         result
     }
 
+    /// Returns the time at which a timeout or a heartbeat happens.
     fn time_of(&self, event: NodeEvent<'_>) -> Time {
-        let deadline = self.node.as_ref().and_then(Node::next_deadline);
-        let heartbeat = Config::default_heartbeat(self.sent_seqs.len());
-        match (self.leads(), event) {
-            (true, NodeEvent::Heartbeat) => self.now + heartbeat,
+        if !self.leads() {
+            let deadline = self.node.as_ref().and_then(Node::next_deadline);
+            return deadline.map_or(self.now, |deadline| deadline.max(self.now));
+        }
+
+        match event {
+            NodeEvent::Heartbeat => self.now + Config::default_heartbeat(self.sent_seqs.len()),
             // The leader sent heartbeats all the time, and all were lost.
-            (true, _) => self.now + TIMEOUT + Duration::from_nanos(1),
-            (false, _) => deadline.map_or(self.now, |deadline| deadline.max(self.now)),
+            _ => self.now + TIMEOUT + Duration::from_nanos(1),
         }
     }
 
@@ -150,6 +170,7 @@ impl Replica {
         self.now = Time::ZERO;
         self.forget_sent_seqs();
         self.disk.lose_unsynced();
+
         let found = self.disk.durable_state();
         match node_configs.injected_bug {
             Some(InjectedBug::ForgetsVote) => {
@@ -224,6 +245,7 @@ impl Replica {
         self.node.as_ref().is_some_and(Node::is_leader)
     }
 
+    /// Returns the term that it leads.
     pub(super) fn led(&self) -> Option<Term> {
         self.node
             .as_ref()
@@ -233,13 +255,18 @@ impl Replica {
 
     /// Whether a timeout of this node can end.
     pub(super) fn can_time_out(&self) -> bool {
-        self.node.as_ref().is_some_and(|node| {
-            let config = node.config();
-            let guarded =
-                config.raft_options.check_quorum && config.mode.election == Election::Raft;
-            (!node.is_leader() && node.next_deadline().is_some())
-                || (node.is_leader() && guarded && config.members.voters.len() > 1)
-        })
+        let Some(node) = &self.node else {
+            return false;
+        };
+        if !node.is_leader() {
+            return node.next_deadline().is_some();
+        }
+
+        // The only timeout of a leader is that of check quorum.
+        let config = node.config();
+        config.mode.election == Election::Raft
+            && config.raft_options.check_quorum
+            && config.members.voters.len() > 1
     }
 
     /// Whether it follows a leader, so that it matters when it last heard that one.
@@ -256,13 +283,16 @@ impl Replica {
     /// Returns a response with the sequence number that this node gave to its message.
     fn with_own_seq(&self, envelope: &Envelope) -> Message {
         let mut message = envelope.message.clone();
-        let seq = &mut message.header.seq;
-        if let Body::HeartbeatAck { .. } | Body::AppendAck(_) | Body::SnapshotAck { .. } =
-            message.body
-            && *seq > 0
-        {
-            let sent = self.sent_seqs[envelope.from].get(*seq as usize - 1);
-            *seq = sent.copied().unwrap_or(u64::MAX);
+        let answers_leader = matches!(
+            message.body,
+            Body::HeartbeatAck { .. } | Body::AppendAck(_) | Body::SnapshotAck { .. }
+        );
+
+        // A rejection has the number 0. A count that this leader has not reached becomes a number that it never gave.
+        let count = message.header.seq as usize;
+        if answers_leader && count > 0 {
+            let sent = self.sent_seqs[envelope.from].get(count - 1);
+            message.header.seq = sent.copied().unwrap_or(u64::MAX);
         }
         message
     }
@@ -276,9 +306,13 @@ impl Replica {
                 message.header.seq = self.sent_seqs[to].len() as u64;
             }
             Body::Pong { heard_ago, .. } | Body::VoteResponse { heard_ago, .. } => {
-                let is_long = heard_ago.is_some_and(|ago| ago >= TIMEOUT);
-                let seen = if is_long { TIMEOUT } else { Duration::ZERO };
-                *heard_ago = heard_ago.map(|_| seen);
+                if let Some(ago) = heard_ago {
+                    *ago = if *ago >= TIMEOUT {
+                        TIMEOUT
+                    } else {
+                        Duration::ZERO
+                    };
+                }
             }
             _ => {}
         }
@@ -315,6 +349,7 @@ impl StepResult {
         if node.is_leader() && led != Some(node.term()) {
             self.replica.forget_sent_seqs();
         }
+
         let (records, effects) = driver::begin(output, self);
         self.replica.disk.persist(&records);
         self.records.extend(records);
@@ -325,7 +360,9 @@ impl StepResult {
 impl Host for StepResult {
     fn send(&mut self, to: NodeId, mut message: Message) {
         // Fingerprints leave out what a node knows of its cluster, so that must have no effect on other nodes.
-        (message.header.cluster, message.header.expects_data) = (None, false);
+        message.header.cluster = None;
+        message.header.expects_data = false;
+
         let known = to.number().filter(|to| *to <= self.replica.sent_seqs.len());
         if let Some(to) = known.map(|number| number - 1) {
             self.sent.push(Envelope {
@@ -352,28 +389,29 @@ impl Fingerprinted for Replica {
         sketch.nth(self.at);
         sketch.disk(&self.disk.durable_state());
         sketch.number(self.disk.durable_commit());
+
         let count = |to: &NodeId, seq: u64| {
             to.number()
                 .map_or(0, |number| self.receivers_seq(number - 1, seq))
         };
         sketch.maybe(self.node.as_ref(), |sketch, node| {
             node.sketch(self.now, &count, sketch);
+
             // The next sequence number at each receiver.
             if node.is_leader() {
-                let sent = self.sent_seqs.iter().map(Vec::len).enumerate();
-                let mut sent: Vec<(u8, usize)> =
-                    sent.map(|(to, n)| (sketch.names()[to], n)).collect();
-                sent.sort_unstable();
-                sent.iter()
-                    .for_each(|(_, sent)| sketch.number(*sent as u64));
+                let lengths = self.sent_seqs.iter().map(Vec::len);
+                let mut by_new_name = Vec::from_iter(sketch.names().iter().copied().zip(lengths));
+                by_new_name.sort_unstable();
+
+                for (_, sent) in by_new_name {
+                    sketch.number(sent as u64);
+                }
             }
         });
     }
 }
 
-/// The election timeout of all nodes. It is so long that heartbeat intervals never add up to it.
-const TIMEOUT: Duration = Duration::from_secs(3600);
-
+/// The configuration of each node, and the deliberate bug of their disks.
 #[derive(Debug)]
 pub(super) struct NodeConfigs {
     pub(super) configs: Vec<Config>,
@@ -410,6 +448,7 @@ impl NodeConfigs {
     }
 }
 
+/// Something that happens to one node.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum NodeEvent<'a> {
     /// A message arrives. `late`: the node has heard no leader for an election timeout, and has not started an election
@@ -431,6 +470,7 @@ pub(super) enum NodeEvent<'a> {
     Timeout,
     /// A heartbeat interval passes. Only for a leader.
     Heartbeat,
+    /// A client writes this value.
     Write(u32),
     /// A leader sends the entry of a write, crashes before its disk has it, and starts again.
     InterruptedWrite(u32),
@@ -472,7 +512,10 @@ mod tests {
             });
             let leader = elected(&node_configs);
             let result = leader.result_of(NodeEvent::InterruptedWrite(1), &node_configs);
-            let has_entry = |envelope: &Envelope| matches!(&envelope.message.body, Body::Append { entries, .. } if entries.len() == 1);
+            let has_entry = |envelope: &Envelope| match &envelope.message.body {
+                Body::Append { entries, .. } => entries.len() == 1,
+                _ => false,
+            };
             assert_eq!(result.sent.iter().any(has_entry), mode == Mode::RAFT);
             assert_eq!(result.replica.leads(), mode != Mode::RAFT);
             assert_eq!(result.replica.disk.last_index(), leader.disk.last_index());

@@ -1,6 +1,10 @@
-//! A state of the cluster, the possible steps, and where each leads.
+//! A state of the cluster, the steps that are possible in it, and where each leads.
+//!
+//! A state consists of numbers, which refer to the [`StateTables`]. [`StateContext::moves`] lists its steps, and
+//! [`StateContext::step`] looks up what one of them changes. A step that the [`Bounds`] limit spends from a budget.
 
 use crate::sim::model_check::bounds::{Bounds, Budget, BudgetUsed, MOST_NODES};
+use crate::sim::model_check::moves::Move;
 use crate::sim::model_check::state_tables::{NodeEventKey, ReplicaSummary, StateTables};
 
 /// A state of the cluster.
@@ -15,95 +19,21 @@ pub(super) struct ClusterState {
     pub(super) wire: Vec<u32>,
 }
 
-/// One step of the cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Move {
-    /// A message arrives. `late`: the receiver has not heard its leader for an election timeout. `again`: the message
-    /// stays on the wire and may arrive once more.
-    Deliver {
-        message: u32,
-        late: bool,
-        again: bool,
-    },
-    /// A message arrives, and the receiver crashes when only `kept` of the resulting records are on its disk.
-    Tear {
-        message: u32,
-        late: bool,
-        kept: usize,
-    },
-    Lose(u32),
-    /// The port of the receiver refuses a message, because the receiver is down.
-    Refuse(u32),
-    /// A node's timeout ends.
-    Timeout(usize),
-    /// A heartbeat interval passes at a leader.
-    Heartbeat(usize),
-    /// A client writes to a leader.
-    Write(usize),
-    /// The same, but the leader crashes when it has sent the entry and before its disk has it.
-    InterruptedWrite(usize),
-    /// A node that crashed starts again.
-    Restart(usize),
-}
-
-impl Move {
-    /// Stores a step in 32 bits.
-    pub(super) fn pack(self) -> u32 {
-        let (kind, about) = match self {
-            Move::Deliver {
-                message,
-                late,
-                again,
-            } => (u32::from(late) | u32::from(again) << 1, message),
-            Move::Lose(message) => (4, message),
-            Move::Refuse(message) => (5, message),
-            Move::Timeout(at) => (6, at as u32),
-            Move::Heartbeat(at) => (7, at as u32),
-            Move::Write(at) => (8, at as u32),
-            Move::InterruptedWrite(at) => (8, (MOST_NODES + at) as u32),
-            Move::Restart(at) => (9, at as u32),
-            Move::Tear {
-                message,
-                late,
-                kept,
-            } => (8 + u32::from(late) + 2 * kept as u32, message),
-        };
-        about << 4 | kind
-    }
-
-    pub(super) fn unpack(packed: u32) -> Move {
-        let about = packed >> 4;
-        match packed & 15 {
-            4 => Move::Lose(about),
-            5 => Move::Refuse(about),
-            6 => Move::Timeout(about as usize),
-            7 => Move::Heartbeat(about as usize),
-            8 if (about as usize) < MOST_NODES => Move::Write(about as usize),
-            8 => Move::InterruptedWrite(about as usize - MOST_NODES),
-            9 => Move::Restart(about as usize),
-            kind @ 0..4 => Move::Deliver {
-                message: about,
-                late: kind & 1 == 1,
-                again: kind & 2 == 2,
-            },
-            kind => Move::Tear {
-                message: about,
-                late: kind & 1 == 1,
-                kept: (kind as usize - 8) / 2,
-            },
-        }
+impl ClusterState {
+    /// Returns the value of the next write: the n-th write of a path writes n.
+    pub(super) fn next_value(&self) -> u32 {
+        self.spent.of(Budget::Write) + 1
     }
 }
-
-/// The most records of one step that a crash may leave on the disk.
-pub(super) const MOST_TORN: usize = 3;
 
 /// The effect of a step.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Transition {
-    /// The node that acts, its new state, and what else it did.
+    /// The node that acts.
     pub(super) at: usize,
+    /// Its new state.
     pub(super) replica: u32,
+    /// What else it did, as a number in [`StateTables::outcomes`]; `None` if no node acts.
     pub(super) outcome: Option<u32>,
     /// Another node that goes down, and its new state.
     pub(super) down: Option<(usize, u32)>,
@@ -120,8 +50,17 @@ pub(super) struct StateContext<'a> {
 }
 
 impl StateContext<'_> {
+    /// Returns what the path has spent with one more `what`; `None` if the bounds forbid that.
     fn spend(&self, what: Budget) -> Option<BudgetUsed> {
         self.state.spent.and(what, self.bounds)
+    }
+
+    fn spend_if(&self, costs: bool, what: Budget) -> Option<BudgetUsed> {
+        if costs {
+            self.spend(what)
+        } else {
+            Some(self.state.spent)
+        }
     }
 
     fn may(&self, what: Budget) -> bool {
@@ -129,87 +68,90 @@ impl StateContext<'_> {
     }
 
     fn summary(&self, at: usize) -> &ReplicaSummary {
-        &self.tables.summaries[self.state.replicas[at] as usize]
+        self.tables.summary(self.state.replicas[at])
     }
 
     /// Lists all steps that may change something.
     pub(super) fn moves(&self, moves: &mut Vec<Move>) {
         moves.clear();
-        let mut before = None;
-        for message in self.state.wire.iter().copied() {
-            // Of several equal messages, it is enough that one arrives.
-            if before.replace(message) != Some(message) {
-                self.message_moves(message, moves);
-            }
+
+        // Of several equal messages, it is enough that one arrives.
+        for copies in self.state.wire.chunk_by(|one, next| one == next) {
+            self.message_moves(copies[0], moves);
         }
         for at in 0..self.bounds.nodes {
-            let summary = self.summary(at);
-            let leads = summary.leads.is_some();
-            let can = [
-                (
-                    self.may(Budget::Timeout) && summary.can_time_out,
-                    Move::Timeout(at),
-                ),
-                (self.may(Budget::Heartbeat) && leads, Move::Heartbeat(at)),
-                (self.may(Budget::Write) && leads, Move::Write(at)),
-                (
-                    self.may(Budget::Write) && self.may(Budget::Crash) && leads,
-                    Move::InterruptedWrite(at),
-                ),
-                (self.may(Budget::Crash) || !summary.is_up, Move::Restart(at)),
-            ];
-            moves.extend(
-                can.into_iter()
-                    .filter_map(|(can, which)| can.then_some(which)),
-            );
+            self.node_moves(at, moves);
         }
     }
 
     fn message_moves(&self, message: u32, moves: &mut Vec<Move>) {
         let facts = self.tables.message_facts[message as usize];
-        let (receiver, sender) = (self.summary(facts.to), self.summary(facts.from));
-        let lates = 1 + usize::from(facts.depends_on_heard_leader && receiver.follows_leader);
-        for late in [false, true]
-            .into_iter()
-            .take(lates)
-            .filter(|_| receiver.is_up)
-        {
-            let deliver = |again| Move::Deliver {
-                message,
-                late,
-                again,
-            };
-            if !self.bounds.keeps_all() {
-                moves.push(deliver(false));
-            }
-            if self.bounds.keeps_all() || self.may(Budget::Duplicate) {
-                moves.push(deliver(true));
+        let receiver = self.summary(facts.to);
+
+        if receiver.is_up {
+            self.deliveries(message, false, moves);
+            if facts.depends_on_heard_leader && receiver.follows_leader {
+                self.deliveries(message, true, moves);
             }
         }
+
+        // A response opens no connection, so no port refuses it.
         let can_be_down = !receiver.is_up || self.may(Budget::Crash);
-        if can_be_down && sender.is_up && !facts.is_answer {
+        if can_be_down && self.summary(facts.from).is_up && !facts.is_answer {
             moves.push(Move::Refuse(message));
         }
+
         if self.may(Budget::Loss) {
             moves.push(Move::Lose(message));
         }
     }
 
+    /// Adds the arrival after which a message is gone, and the one after which it may arrive again.
+    fn deliveries(&self, message: u32, late: bool, moves: &mut Vec<Move>) {
+        let deliver = |again| Move::Deliver {
+            message,
+            late,
+            again,
+        };
+
+        if !self.bounds.keeps_all() {
+            moves.push(deliver(false));
+        }
+        if self.bounds.keeps_all() || self.may(Budget::Duplicate) {
+            moves.push(deliver(true));
+        }
+    }
+
+    fn node_moves(&self, at: usize, moves: &mut Vec<Move>) {
+        let node = self.summary(at);
+        let leads = node.leads.is_some();
+
+        if node.can_time_out && self.may(Budget::Timeout) {
+            moves.push(Move::Timeout(at));
+        }
+        if leads && self.may(Budget::Heartbeat) {
+            moves.push(Move::Heartbeat(at));
+        }
+        if leads && self.may(Budget::Write) {
+            moves.push(Move::Write(at));
+            if self.may(Budget::Crash) {
+                moves.push(Move::InterruptedWrite(at));
+            }
+        }
+        if !node.is_up || self.may(Budget::Crash) {
+            moves.push(Move::Restart(at));
+        }
+    }
+
     /// Returns the transition that `moved` causes; `None` if it changes nothing or the bounds forbid it.
     pub(super) fn step(&mut self, moved: Move) -> Option<Transition> {
-        let spent = self.state.spent;
         match moved {
             Move::Deliver {
                 message,
                 late,
                 again,
             } => {
-                let costs = again && !self.bounds.keeps_all();
-                let spent = if costs {
-                    self.spend(Budget::Duplicate)?
-                } else {
-                    spent
-                };
+                let spent = self.spend_if(again && !self.bounds.keeps_all(), Budget::Duplicate)?;
                 let event = NodeEventKey::Arrival { message, late };
                 let gone = (!again).then_some(message);
                 self.node_step(self.receiver(message), event, gone, spent)
@@ -219,24 +161,17 @@ impl StateContext<'_> {
                 late,
                 kept,
             } => {
+                let spent = self.spend(Budget::Crash)?;
                 let event = NodeEventKey::Tear {
                     message,
                     late,
                     kept,
                 };
-                let gone = (!self.bounds.keeps_all()).then_some(message);
-                let spent = self.spend(Budget::Crash)?;
-                self.node_step(self.receiver(message), event, gone, spent)
+                self.node_step(self.receiver(message), event, self.used_up(message), spent)
             }
-            Move::Lose(message) => Some(Transition {
-                at: 0,
-                replica: self.state.replicas[0],
-                outcome: None,
-                down: None,
-                gone: Some(message),
-                spent: self.spend(Budget::Loss)?,
-            }),
+            Move::Lose(message) => self.lose(message),
             Move::Refuse(message) => self.refuse(message),
+
             Move::Timeout(at) => {
                 let spent = self.spend(Budget::Timeout)?;
                 self.node_step(at, NodeEventKey::Timeout, None, spent)
@@ -246,26 +181,22 @@ impl StateContext<'_> {
                 self.node_step(at, NodeEventKey::Heartbeat, None, spent)
             }
             Move::Write(at) => {
-                let (nth, spent) = (spent.of(Budget::Write) + 1, self.spend(Budget::Write)?);
-                self.node_step(at, NodeEventKey::Write(nth), None, spent)
+                let spent = self.spend(Budget::Write)?;
+                let event = NodeEventKey::Write(self.state.next_value());
+                self.node_step(at, event, None, spent)
             }
             Move::InterruptedWrite(at) => {
-                let nth = spent.of(Budget::Write) + 1;
                 let spent = self.spend(Budget::Write)?.and(Budget::Crash, self.bounds)?;
-                self.node_step(at, NodeEventKey::InterruptedWrite(nth), None, spent)
+                let event = NodeEventKey::InterruptedWrite(self.state.next_value());
+                self.node_step(at, event, None, spent)
             }
-            Move::Restart(at) => {
-                let is_up = self.summary(at).is_up;
-                let spent = if is_up {
-                    self.spend(Budget::Crash)?
-                } else {
-                    spent
-                };
-                let crashed = self.after_crash(at);
-                let outcome = self.tables.outcome(crashed, NodeEventKey::Start);
-                self.transition(at, outcome, None, spent)
-            }
+            Move::Restart(at) => self.restart(at),
         }
+    }
+
+    /// Returns the message that leaves the wire when it has had its effect, unless all messages stay.
+    fn used_up(&self, message: u32) -> Option<u32> {
+        (!self.bounds.keeps_all()).then_some(message)
     }
 
     fn receiver(&self, message: u32) -> usize {
@@ -293,16 +224,35 @@ impl StateContext<'_> {
         self.tables.outcomes[outcome as usize].replica
     }
 
+    fn restart(&mut self, at: usize) -> Option<Transition> {
+        // A node that is down has spent its crash already.
+        let spent = self.spend_if(self.summary(at).is_up, Budget::Crash)?;
+
+        let crashed = self.after_crash(at);
+        let outcome = self.tables.outcome(crashed, NodeEventKey::Start);
+        self.transition(at, outcome, None, spent)
+    }
+
+    /// No node acts in a loss, so the transition names the first one with its present state.
+    fn lose(&self, message: u32) -> Option<Transition> {
+        Some(Transition {
+            at: 0,
+            replica: self.state.replicas[0],
+            outcome: None,
+            down: None,
+            gone: Some(message),
+            spent: self.spend(Budget::Loss)?,
+        })
+    }
+
+    /// The receiver crashes unless it is down, and the sender learns of the refusal.
     fn refuse(&mut self, message: u32) -> Option<Transition> {
         let facts = self.tables.message_facts[message as usize];
-        let spent = match self.summary(facts.to).is_up {
-            true => self.spend(Budget::Crash)?,
-            false => self.state.spent,
-        };
-        let gone = (!self.bounds.keeps_all()).then_some(message);
-        // A crash that causes no refusal may as well happen right before the restart.
+        let spent = self.spend_if(self.summary(facts.to).is_up, Budget::Crash)?;
+
+        // If the sender does not react, the crash may as well happen right before the restart.
         let event = NodeEventKey::Refusal(facts.to, facts.kind);
-        let mut transition = self.node_step(facts.from, event, gone, spent)?;
+        let mut transition = self.node_step(facts.from, event, self.used_up(message), spent)?;
         transition.down = Some((facts.to, self.after_crash(facts.to)));
         Some(transition)
     }
@@ -316,8 +266,11 @@ impl StateContext<'_> {
         spent: BudgetUsed,
     ) -> Option<Transition> {
         let result = &self.tables.outcomes[outcome as usize];
-        let is_same = result.replica == self.state.replicas[at] && result.sent.is_empty();
-        (!is_same).then_some(Transition {
+        if result.replica == self.state.replicas[at] && result.sent.is_empty() {
+            return None;
+        }
+
+        Some(Transition {
             at,
             replica: result.replica,
             outcome: Some(outcome),
@@ -325,39 +278,5 @@ impl StateContext<'_> {
             gone,
             spent,
         })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn packed_move_is_unpacked_to_the_same_move() {
-        let message = 77;
-        let mut all = vec![
-            Move::Lose(message),
-            Move::Refuse(message),
-            Move::Timeout(2),
-            Move::Heartbeat(0),
-            Move::Write(4),
-            Move::InterruptedWrite(0),
-            Move::Restart(1),
-        ];
-        for late in [false, true] {
-            all.extend([false, true].map(|again| Move::Deliver {
-                message,
-                late,
-                again,
-            }));
-            all.extend((1..=MOST_TORN).map(|kept| Move::Tear {
-                message,
-                late,
-                kept,
-            }));
-        }
-        for moved in all {
-            assert_eq!(Move::unpack(moved.pack()), moved);
-        }
     }
 }

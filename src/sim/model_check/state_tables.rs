@@ -8,19 +8,17 @@ use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 
 use crate::base::event::Event;
-use crate::base::types::{Election, EntryId, Index, Term};
-use crate::replica::protocol::log::Log;
-use crate::replica::protocol::{MessageKind, WalOp};
+use crate::base::types::{Election, EntryId, Term};
+use crate::replica::protocol::MessageKind;
 use crate::sim::hasher::NumberHasherBuilder;
-use crate::sim::model_check::bounds::Bounds;
+use crate::sim::model_check::bounds::{Bounds, MOST, MOST_NODES};
 use crate::sim::model_check::dead_messages::{Epoch, MessageFacts, epoch};
 use crate::sim::model_check::envelope::Envelope;
-use crate::sim::model_check::fingerprint::Sketch;
-use crate::sim::model_check::invariant::LogView;
+use crate::sim::model_check::interner::{Interner, Renamings};
+use crate::sim::model_check::invariant::check_node;
+use crate::sim::model_check::log_view::LogView;
 use crate::sim::model_check::replica::{NodeConfigs, NodeEvent, Replica, StepResult};
-use crate::sim::safety::{
-    BrokenInvariant, Check, Invariant, SafetyHistory, check_append_only, check_hard_state,
-};
+use crate::sim::safety::{BrokenInvariant, Invariant, SafetyHistory};
 
 /// A [`NodeEvent`] with numbers instead of messages.
 #[derive(Debug, Clone, Copy)]
@@ -44,23 +42,35 @@ pub(super) enum NodeEventKey {
 }
 
 impl NodeEventKey {
+    /// Returns a number below 2^32 that no other event has. Each kind of event has a range of its own.
     fn code(self) -> u64 {
+        const VALUES: u64 = MOST as u64 + 1;
+        const KINDS: u64 = MessageKind::ALL.len() as u64;
+
+        const WRITES: u64 = 4;
+        const INTERRUPTED_WRITES: u64 = WRITES + VALUES;
+        const REFUSALS: u64 = INTERRUPTED_WRITES + VALUES;
+        const ARRIVALS: u64 = REFUSALS + MOST_NODES as u64 * KINDS;
+
+        // A message has eight codes: late or not, and whole (0) or torn after 1 to 3 records.
+        let arrival = |message: u32, late: bool, kept: usize| {
+            ARRIVALS + u64::from(message) * 8 + kept as u64 * 2 + u64::from(late)
+        };
+
         match self {
             NodeEventKey::Timeout => 0,
             NodeEventKey::Heartbeat => 1,
             NodeEventKey::Crash => 2,
             NodeEventKey::Start => 3,
-            NodeEventKey::Write(n) => 8 + u64::from(n),
-            NodeEventKey::Refusal(peer, kind) => 64 + peer as u64 * 32 + kind as u64,
-            NodeEventKey::InterruptedWrite(n) => 224 + u64::from(n),
-            NodeEventKey::Arrival { message, late } => {
-                256 + u64::from(message) * 8 + u64::from(late)
-            }
+            NodeEventKey::Write(value) => WRITES + u64::from(value),
+            NodeEventKey::InterruptedWrite(value) => INTERRUPTED_WRITES + u64::from(value),
+            NodeEventKey::Refusal(peer, kind) => REFUSALS + peer as u64 * KINDS + kind as u64,
+            NodeEventKey::Arrival { message, late } => arrival(message, late, 0),
             NodeEventKey::Tear {
                 message,
                 late,
                 kept,
-            } => 256 + u64::from(message) * 8 + kept as u64 * 2 + u64::from(late),
+            } => arrival(message, late, kept),
         }
     }
 }
@@ -72,9 +82,11 @@ pub(super) struct ReplicaSummary {
     /// It follows a leader.
     pub(super) follows_leader: bool,
     pub(super) epoch: Epoch,
+    /// The term that it leads.
     pub(super) leads: Option<Term>,
     pub(super) can_time_out: bool,
     pub(super) term: Term,
+    /// Its log and its store, as a number in [`StateTables::views`].
     pub(super) view: u32,
     /// A fingerprint of the entries that it knows to be committed.
     pub(super) committed: u128,
@@ -98,14 +110,17 @@ pub(super) struct NodeOutcome {
 #[derive(Debug)]
 pub(super) struct StateTables {
     pub(super) node_configs: NodeConfigs,
-    pub(super) invariants: Vec<Invariant>,
+    invariants: Vec<Invariant>,
     /// Whether an invariant needs to know what was committed.
     pub(super) tracks_commits: bool,
     renamings: Renamings,
+    /// For the views, which are never renamed.
     identity: Renamings,
     pub(super) replicas: Interner<Replica>,
+    /// One for each of `replicas`.
     pub(super) summaries: Vec<ReplicaSummary>,
     pub(super) envelopes: Interner<Envelope>,
+    /// One for each of `envelopes`.
     pub(super) message_facts: Vec<MessageFacts>,
     /// In `raft`, each term begins with a timeout.
     pub(super) highest_raft_term: Term,
@@ -113,26 +128,34 @@ pub(super) struct StateTables {
     pub(super) epochs_increase: bool,
     pub(super) views: Interner<LogView>,
     pub(super) histories: Interner<SafetyHistory>,
-    pub(super) sent: Vec<u32>,
+    /// The messages of all outcomes. Those of one outcome are sorted.
+    sent: Vec<u32>,
     pub(super) outcomes: Vec<NodeOutcome>,
     /// The outcome of each node state and event.
     outcome_cache: HashMap<u64, u32, NumberHasherBuilder>,
-    /// Pairs of logs that match.
+    /// Pairs of views that are known to match, with one number in each half.
     pub(super) matching: HashSet<u64, NumberHasherBuilder>,
 }
 
 impl StateTables {
     pub(super) fn new(bounds: &Bounds) -> StateTables {
-        let renamings = Renamings::new(bounds.nodes, bounds.renames());
+        let renamings = if bounds.renames() {
+            Renamings::all(bounds.nodes)
+        } else {
+            Renamings::only_identity(bounds.nodes)
+        };
         let renaming_count = renamings.len();
-        let counts = [Invariant::StateMachineSafety, Invariant::LeaderCompleteness];
+        let about_commits = [Invariant::StateMachineSafety, Invariant::LeaderCompleteness];
+
         StateTables {
-            tracks_commits: counts.iter().any(|which| bounds.invariants.contains(which)),
+            tracks_commits: about_commits
+                .iter()
+                .any(|which| bounds.invariants.contains(which)),
             node_configs: NodeConfigs::new(bounds),
             highest_raft_term: bounds.timeouts.into(),
             invariants: bounds.invariants.clone(),
             renamings,
-            identity: Renamings::new(bounds.nodes, false),
+            identity: Renamings::only_identity(bounds.nodes),
             replicas: Interner::new(renaming_count),
             summaries: Vec::new(),
             envelopes: Interner::new(renaming_count),
@@ -151,9 +174,8 @@ impl StateTables {
         self.renamings.len()
     }
 
-    /// Returns all renamings, the identity first.
-    pub(super) fn renamings(&self) -> impl Iterator<Item = &[u8]> {
-        self.renamings.iter()
+    pub(super) fn renamings(&self) -> &Renamings {
+        &self.renamings
     }
 
     pub(super) fn nodes(&self) -> usize {
@@ -164,6 +186,31 @@ impl StateTables {
         self.node_configs.election()
     }
 
+    /// Whether the search checks this invariant.
+    pub(super) fn checks(&self, invariant: Invariant) -> bool {
+        self.invariants.contains(&invariant)
+    }
+
+    #[inline]
+    pub(super) fn summary(&self, replica: u32) -> &ReplicaSummary {
+        &self.summaries[replica as usize]
+    }
+
+    /// Returns the log and the store of a node state.
+    pub(super) fn view(&self, replica: u32) -> &LogView {
+        self.views.get(self.summary(replica).view)
+    }
+
+    /// Returns the messages that a node sent in an outcome, sorted.
+    #[inline]
+    pub(super) fn sent_in(&self, outcome: Option<u32>) -> &[u32] {
+        match outcome {
+            Some(outcome) => &self.sent[self.outcomes[outcome as usize].sent.clone()],
+            None => &[],
+        }
+    }
+
+    /// Returns the number of a node state, which it adds if it is new.
     pub(super) fn replica(&mut self, replica: Replica) -> u32 {
         let at = self.replicas.number(replica, &self.renamings);
         if at as usize == self.summaries.len() {
@@ -188,6 +235,7 @@ impl StateTables {
         }
     }
 
+    /// Returns the number of a message, which it adds if it is new.
     fn envelope(&mut self, envelope: Envelope) -> u32 {
         let facts = MessageFacts::new(&envelope, self);
         let at = self.envelopes.number(envelope, &self.renamings);
@@ -197,6 +245,7 @@ impl StateTables {
         at
     }
 
+    /// Returns the number of a history, which it adds if it is new.
     pub(super) fn history(&mut self, history: SafetyHistory) -> u32 {
         self.histories.number(history, &self.renamings)
     }
@@ -207,6 +256,7 @@ impl StateTables {
         if let Some(number) = self.outcome_cache.get(&key) {
             return *number;
         }
+
         let result = self.result_of(replica, event);
         let number = self.add_outcome(replica, result);
         self.outcome_cache.insert(key, number);
@@ -251,14 +301,16 @@ impl StateTables {
             records,
         } = result;
         let replica = self.replica(replica);
+
         let from = self.sent.len();
         for envelope in sent {
             let message = self.envelope(envelope);
             self.sent.push(message);
         }
         self.sent[from..].sort_unstable();
-        let [was, is] = [before, replica].map(|replica| self.summaries[replica as usize].epoch);
-        self.epochs_increase &= was <= is;
+
+        self.epochs_increase &= self.summary(before).epoch <= self.summary(replica).epoch;
+
         let led = events.iter().filter_map(|event| match event {
             Event::Leader { term } => Some(*term),
             _ => None,
@@ -269,153 +321,9 @@ impl StateTables {
             records: records.len(),
             led: led.collect(),
             done,
-            broken: self.check_node(before, replica, &records).err(),
+            broken: check_node(before, replica, &records, self).err(),
         };
         self.outcomes.push(outcome);
         self.outcomes.len() as u32 - 1
-    }
-
-    /// Checks the invariants that concern a single node before and after an event, which wrote `records`.
-    fn check_node(&self, before: u32, after: u32, records: &[WalOp]) -> Check {
-        let [was, is] = [before, after].map(|at| &self.summaries[at as usize]);
-        let checks = |invariant| self.invariants.contains(&invariant);
-        if checks(Invariant::LeaderAppendOnly) && is.leads.is_some() && was.leads == is.leads {
-            let last = self.views.get(was.view).ids.len() as Index;
-            let mut records = records.iter();
-            records.try_for_each(|op| check_append_only(op, last))?;
-        }
-        match checks(Invariant::Durability) {
-            true => self.check_durability(before, after),
-            false => Ok(()),
-        }
-    }
-
-    fn check_durability(&self, before: u32, after: u32) -> Check {
-        let (was, replica) = (self.replicas.get(before), self.replicas.get(after));
-        let [old, found] = [was, replica].map(|replica| replica.disk().durable_state());
-        check_hard_state(&old.hard_state, &found.hard_state)?;
-        let Some(node) = replica.node() else {
-            return Ok(());
-        };
-        let (log, kept) = (node.log(), Log::recover(&found));
-        let same_log = log.compacted() == kept.compacted() && log.iter().eq(kept.iter());
-        let hard_state = &found.hard_state;
-        match same_log && (node.term(), node.vote()) == (hard_state.term, hard_state.vote.as_ref())
-        {
-            true => Ok(()),
-            false => {
-                let why = "the term, vote or log on the disk differs from the node's".to_owned();
-                Err(BrokenInvariant::new(Invariant::Durability, why))
-            }
-        }
-    }
-}
-
-/// The permutations of the nodes under which states are compared. The identity is the first.
-#[derive(Debug)]
-pub(super) struct Renamings(Vec<Vec<u8>>);
-
-impl Renamings {
-    /// Creates every permutation of `nodes` nodes, or only the identity unless `all` is set.
-    pub(super) fn new(nodes: usize, all: bool) -> Renamings {
-        let own: Vec<u8> = (0..nodes as u8).collect();
-        let mut renamings = vec![own];
-        for fixed in 0..if all { nodes } else { 0 } {
-            let swapped = renamings.iter().flat_map(|renaming| {
-                (fixed + 1..nodes).map(move |with| {
-                    let mut renaming = renaming.clone();
-                    renaming.swap(fixed, with);
-                    renaming
-                })
-            });
-            let swapped: Vec<Vec<u8>> = swapped.collect();
-            renamings.extend(swapped);
-        }
-        Renamings(renamings)
-    }
-
-    pub(super) fn len(&self) -> usize {
-        self.0.len()
-    }
-
-    pub(super) fn iter(&self) -> impl Iterator<Item = &[u8]> {
-        self.0.iter().map(Vec::as_slice)
-    }
-}
-
-/// Something that has a fingerprint under each renaming of the nodes.
-pub(super) trait Fingerprinted {
-    /// Adds everything that distinguishes it from others.
-    fn sketch(&self, sketch: &mut Sketch<'_>);
-
-    /// Returns its fingerprint with the nodes renamed to `names`.
-    fn fingerprint(&self, names: &[u8]) -> u128 {
-        let mut sketch = Sketch::new(names);
-        self.sketch(&mut sketch);
-        sketch.finish()
-    }
-}
-
-/// Different items of one kind, with their fingerprints under each renaming.
-#[derive(Debug)]
-pub(super) struct Interner<T> {
-    items: Vec<T>,
-    fingerprints: Vec<u128>,
-    renaming_count: usize,
-    numbers: HashMap<u128, u32, NumberHasherBuilder>,
-}
-
-impl<T: Fingerprinted> Interner<T> {
-    pub(super) fn new(renaming_count: usize) -> Interner<T> {
-        Interner {
-            items: Vec::new(),
-            fingerprints: Vec::new(),
-            renaming_count,
-            numbers: HashMap::default(),
-        }
-    }
-
-    /// Returns the number of `item`. An item with a new fingerprint gets a new number.
-    pub(super) fn number(&mut self, item: T, renamings: &Renamings) -> u32 {
-        let own = renamings.iter().next().unwrap_or(&[]);
-        let next = self.items.len() as u32;
-        let at = *self.numbers.entry(item.fingerprint(own)).or_insert(next);
-        if at == next {
-            self.fingerprints
-                .extend(renamings.iter().map(|names| item.fingerprint(names)));
-            self.items.push(item);
-        }
-        at
-    }
-
-    pub(super) fn get(&self, at: u32) -> &T {
-        &self.items[at as usize]
-    }
-
-    pub(super) fn len(&self) -> usize {
-        self.items.len()
-    }
-
-    /// Returns the fingerprints of an item under each renaming.
-    pub(super) fn fingerprints(&self, at: u32) -> &[u128] {
-        let from = at as usize * self.renaming_count;
-        &self.fingerprints[from..from + self.renaming_count]
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn permutations_are_complete_and_begin_with_the_identity() {
-        for (nodes, factorial) in [(1, 1), (2, 2), (3, 6), (4, 24), (5, 120)] {
-            let mut renamings = Renamings::new(nodes, true).0;
-            assert_eq!(renamings[0], (0..nodes as u8).collect::<Vec<u8>>());
-            renamings.sort();
-            renamings.dedup();
-            assert_eq!(renamings.len(), factorial);
-        }
-        assert_eq!(Renamings::new(3, false).len(), 1);
     }
 }

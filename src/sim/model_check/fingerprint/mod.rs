@@ -29,6 +29,7 @@ pub struct Sketch<'a> {
 impl<'a> Sketch<'a> {
     /// Returns an empty hash that calls `node-k` by the name `names[k - 1]`.
     pub fn new(names: &'a [u8]) -> Sketch<'a> {
+        // Any two different numbers would do. These are the first ones of SHA-512.
         Sketch {
             low: 0x6a09_e667_f3bc_c908,
             high: 0xbb67_ae85_84ca_a73b,
@@ -45,6 +46,12 @@ impl<'a> Sketch<'a> {
         self.high = mix(self.high.wrapping_add(number)).wrapping_mul(0xff51_afd7_ed55_8ccd);
     }
 
+    /// Adds the result of another sketch.
+    pub fn fingerprint(&mut self, fingerprint: u128) {
+        self.number(fingerprint as u64);
+        self.number((fingerprint >> 64) as u64);
+    }
+
     pub fn flag(&mut self, flag: bool) {
         self.number(u64::from(flag));
     }
@@ -59,10 +66,10 @@ impl<'a> Sketch<'a> {
     }
 
     /// Adds an optional value.
-    pub fn maybe<T>(&mut self, it: Option<T>, take: impl FnOnce(&mut Self, T)) {
-        self.flag(it.is_some());
-        if let Some(it) = it {
-            take(self, it);
+    pub fn maybe<T>(&mut self, value: Option<T>, add: impl FnOnce(&mut Self, T)) {
+        self.flag(value.is_some());
+        if let Some(value) = value {
+            add(self, value);
         }
     }
 
@@ -73,15 +80,14 @@ impl<'a> Sketch<'a> {
     /// Returns the new name of `id`.
     pub fn name(&self, id: &NodeId) -> u64 {
         let at = id.number().and_then(|number| number.checked_sub(1));
-        let known = at.and_then(|at| self.names.get(at));
-        known.map_or_else(
-            || {
-                let mut unknown = Sketch::new(&[]);
-                unknown.text(id.as_str());
-                unknown.low | 1 << 63
-            },
-            |name| u64::from(*name),
-        )
+        if let Some(name) = at.and_then(|at| self.names.get(at)) {
+            return u64::from(*name);
+        }
+
+        // A node without a new name gets a hash of its id. The highest bit sets that apart from all new names.
+        let mut unknown = Sketch::new(&[]);
+        unknown.text(id.as_str());
+        unknown.low | (1 << 63)
     }
 
     pub fn id(&mut self, id: &NodeId) {
@@ -137,6 +143,7 @@ impl<'a> Sketch<'a> {
     }
 
     pub fn command(&mut self, command: &Command) {
+        // The first number tells the variants apart.
         let preconditions = match command {
             Command::Put {
                 key,
@@ -159,6 +166,7 @@ impl<'a> Sketch<'a> {
                 return self.members(members);
             }
         };
+
         // Preconditions may name entries. The nodes in them are not renamed.
         let conditions = preconditions
             .as_ref()
