@@ -102,12 +102,14 @@ impl InspectedRun {
         let broken = sentences
             .into_iter()
             .find(|sentence| sentence.tone == SentenceKind::Broken);
+
         let name = format!("{}, seed {}", self.plan.mode, self.plan.seed);
         let title = match violation {
             Some(violation) if violation.is_liveness_violation() => format!("{name}: stuck"),
             Some(_) => format!("{name}: unsafe"),
             None => name,
         };
+
         let note = match violation {
             Some(_) => format!(
                 "shrunk to {} of {} events",
@@ -116,6 +118,7 @@ impl InspectedRun {
             ),
             None => format!("{} events", self.events()),
         };
+
         spacetime::Heading {
             title,
             verdict: broken.map_or("Every promise kept.".to_owned(), |broken| broken.text),
@@ -130,6 +133,7 @@ fn record_trace(plan: &Arc<Plan>) -> Vec<TraceEvent> {
     let sink = trace.clone();
     let record = move |event| sink.lock().push(event);
     run(plan, Some(Box::new(record)));
+
     let mut trace = trace.lock();
     std::mem::take(&mut *trace)
 }

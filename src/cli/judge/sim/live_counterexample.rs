@@ -124,6 +124,7 @@ async fn write_script(
     Ok(script.text(&up, &about))
 }
 
+/// Takes a step in the live cluster, and checks that its nodes are then like those of the model.
 async fn play(cluster: &TemporaryCluster, step: &PathStep) -> Result<(), Misfit> {
     cause(cluster, &step.event).await?;
 
@@ -141,21 +142,16 @@ async fn play(cluster: &TemporaryCluster, step: &PathStep) -> Result<(), Misfit>
     Ok(())
 }
 
+/// Gives the commands that make `event` happen.
 async fn cause(cluster: &TemporaryCluster, event: &PathEvent) -> Result<(), Misfit> {
     let control = &cluster.control;
     let info = cluster.host().info();
 
     match event {
-        PathEvent::Timeout(node) => drop(
-            control
-                .change_time(&TimeRequest::expire(node.clone()))
-                .await?,
-        ),
+        PathEvent::Timeout(node) => change_time(cluster, TimeRequest::expire(node.clone())).await?,
         PathEvent::Heartbeat(node) => {
             jump(cluster, node, info.heartbeat_ms).await?;
-            control
-                .change_time(&TimeRequest::quiet_step(Some(0)))
-                .await?;
+            change_time(cluster, TimeRequest::quiet_step(Some(0))).await?;
         }
         PathEvent::Write(node, value) => write(cluster, node, *value).await?,
         PathEvent::Restart(node) => {
@@ -175,18 +171,20 @@ async fn cause(cluster: &TemporaryCluster, event: &PathEvent) -> Result<(), Misf
         }
         PathEvent::Loss(message) => {
             let message = find(cluster, message).await?;
-            control
-                .change_time(&TimeRequest::Drop {
-                    message,
-                    also: Vec::new(),
-                })
-                .await?;
+            let also = Vec::new();
+            change_time(cluster, TimeRequest::Drop { message, also }).await?;
         }
         PathEvent::Other(what) => return Err(Misfit(format!("no command causes {what}"))),
     }
     Ok(())
 }
 
+async fn change_time(cluster: &TemporaryCluster, request: TimeRequest) -> Result<(), Misfit> {
+    cluster.control.change_time(&request).await?;
+    Ok(())
+}
+
+/// Moves the clock of one node ahead.
 async fn jump(cluster: &TemporaryCluster, node: &NodeId, millis: u64) -> Result<(), Misfit> {
     let jump = Fault::ClockJump {
         nodes: vec![node.clone().into()],
@@ -198,55 +196,35 @@ async fn jump(cluster: &TemporaryCluster, node: &NodeId, millis: u64) -> Result<
 }
 
 async fn write(cluster: &TemporaryCluster, node: &NodeId, value: u32) -> Result<(), Misfit> {
-    let attempt = async {
-        let address = cluster
-            .state
-            .nodes
-            .iter()
-            .find(|address| address.id == *node)?;
-        let value = Value::parse(value.to_string().as_bytes()).ok()?;
-        let client = target::data_client(target::NODE_TIMEOUT).ok()?;
+    let refused = || Misfit(format!("{node} does not take the write"));
 
-        client
-            .submit(
-                &address.url,
-                &Key::new("x"),
-                Some(&value),
-                &WriteOptions::default(),
-            )
-            .await
-            .ok()
-    };
+    let mut addresses = cluster.state.nodes.iter();
+    let address = addresses
+        .find(|address| address.id == *node)
+        .ok_or_else(refused)?;
+    let client = target::data_client(target::NODE_TIMEOUT).map_err(|_| refused())?;
 
-    attempt
+    let key = Key::new("x");
+    let value = Value::parse(value.to_string().as_bytes()).map_err(|_| refused())?;
+    let options = WriteOptions::default();
+    client
+        .submit(&address.url, &key, Some(&value), &options)
         .await
-        .map(drop)
-        .ok_or_else(|| Misfit(format!("{node} does not take the write")))
+        .map_err(|_| refused())?;
+    Ok(())
 }
 
 async fn deliver(cluster: &TemporaryCluster, message: &PathMessage) -> Result<(), Misfit> {
     let message = find(cluster, message).await?;
     let detail = StepDetail::Usual;
 
-    cluster
-        .control
-        .change_time(&TimeRequest::Deliver { message, detail })
-        .await?;
-    Ok(())
+    change_time(cluster, TimeRequest::Deliver { message, detail }).await
 }
 
 /// Returns the oldest message in flight that says the same.
 async fn find(cluster: &TemporaryCluster, wanted: &PathMessage) -> Result<MessageChoice, Misfit> {
-    // The values of the model are strings, and those of the script numbers.
-    let without_entries = |mut fields: serde_json::Value| {
-        fields
-            .as_object_mut()
-            .map(|fields| fields.remove("entries"));
-        fields
-    };
-    let fields = without_entries(
-        serde_json::to_value(MessageFields::of(&wanted.message)).unwrap_or_default(),
-    );
+    let fields = serde_json::to_value(MessageFields::of(&wanted.message));
+    let fields = without_entries(fields.unwrap_or_default());
 
     let in_flight = cluster.control.time().await?.messages.into_iter();
     let on_link =
@@ -257,6 +235,14 @@ async fn find(cluster: &TemporaryCluster, wanted: &PathMessage) -> Result<Messag
     oldest
         .map(MessageChoice::Number)
         .ok_or_else(|| Misfit(NOT_IN_FLIGHT.to_owned()))
+}
+
+/// The values of the model are strings, and those of the script numbers. So entries cannot be compared.
+fn without_entries(mut fields: serde_json::Value) -> serde_json::Value {
+    if let Some(fields) = fields.as_object_mut() {
+        fields.remove("entries");
+    }
+    fields
 }
 
 /// What the invariants depend on.

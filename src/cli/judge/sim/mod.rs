@@ -1,9 +1,14 @@
 //! `sim`: runs the protocol in virtual time, under random faults or in every possible order.
+//!
+//! The command has three forms. It searches many seeds (`run_many`), plays one seed or one saved run (`run_one`), or
+//! checks the model (`model_check.rs`). `report.rs` describes the result of the first two.
 
 mod inspected_run;
 mod live_counterexample;
 mod model_check;
+mod model_check_report;
 mod report;
+mod report_json;
 mod resume;
 pub(crate) mod search_config;
 
@@ -18,14 +23,15 @@ use clap::Args;
 use signal_hook::consts::{SIGINT, SIGTERM};
 
 use crate::cli::judge::sim::report::SearchReport;
+use crate::cli::judge::sim::resume::SearchFile;
 use crate::cli::judge::sim::search_config::SearchConfig;
 use crate::cli::shared::args::duration;
 use crate::cli::shared::ending::{self, JunitArg, Summary};
 use crate::cli::shared::files::{Files, Output};
 use crate::cli::shared::mode_args::ModeFlags;
 use crate::cli::shared::progress::{NOTE_INTERVAL, ProgressLine};
-use crate::cli::shared::{CliError, GlobalArgs, out, slow_build};
-use crate::model::plan::{Expect, Plan};
+use crate::cli::shared::{CliError, GlobalArgs, slow_build};
+use crate::model::plan::{Expect, Micros, Plan};
 use crate::sim::{Tally, TraceEvent, generate_plan, run_seeds, trace_lines};
 
 /// Simulate the protocol in virtual time under random faults
@@ -140,11 +146,13 @@ fn simulate(args: &Sim, global: &GlobalArgs) -> Result<Summary, CliError> {
         let plan = resume::read_plan(file)?;
         return run_one(args, global, &Arc::new(plan), None);
     }
+
     if args.trace && global.json {
         return Err(
             CliError::usage("--trace prints text, not JSON").hint("leave out --json or --trace")
         );
     }
+
     let config = SearchConfig::from_args(args)?;
     if let Some(seed) = args.seed {
         let plan = Arc::new(generate_plan(&config.options, seed));
@@ -155,6 +163,7 @@ fn simulate(args: &Sim, global: &GlobalArgs) -> Result<Summary, CliError> {
     run_many(args, global, &config)
 }
 
+/// Plays a single plan. `config` is `None` if the plan comes from a file.
 fn run_one(
     args: &Sim,
     global: &GlobalArgs,
@@ -164,6 +173,7 @@ fn run_one(
     let is_closed = Arc::new(AtomicBool::new(false));
     let sink = args.trace.then(|| trace_printer(is_closed.clone()));
     let outcome = crate::sim::run(plan, sink);
+
     let mut tally = Tally::from(plan.seed);
     tally.add(plan, &outcome);
     let report = SearchReport {
@@ -173,6 +183,7 @@ fn run_one(
         tally: &tally,
         is_complete: true,
     };
+
     if args.trace {
         let is_broken = outcome.violation.is_some() && !is_closed.load(Ordering::Relaxed);
         return Ok(report.after_trace(plan, is_broken));
@@ -205,44 +216,38 @@ fn stop_flag() -> Result<Arc<AtomicBool>, CliError> {
 /// Runs a search over many seeds. The report sums them up, and shows the first failing run.
 fn run_many(args: &Sim, global: &GlobalArgs, config: &SearchConfig) -> Result<Summary, CliError> {
     let stop = stop_flag()?;
-    let seeds = args.seeds.0.clone();
-    let (mut tally, earlier) = match &args.resume {
-        Some(file) => resume::read(file, config, &seeds)?,
-        None => (Tally::from(seeds.start), Vec::new()),
-    };
-    for run in &earlier {
-        out::warn(&run.describe());
+    let seeds = &args.seeds.0;
+
+    let mut tally = Tally::from(seeds.start);
+    let mut file = None;
+    if let Some(path) = &args.resume {
+        file = Some(SearchFile::open(path, config, seeds, &mut tally)?);
     }
-    if let Some(file) = &args.resume {
-        // If the file cannot be written, the user learns it now and not after hours.
-        resume::write(file, config, &tally, &earlier)?;
-    }
-    let jobs = args.jobs.map_or_else(
-        || std::thread::available_parallelism().map_or(1, usize::from),
-        usize::from,
-    );
+
     let progress = ProgressLine::alone(global, Some(NOTE_INTERVAL));
-    let at_start = (tally.seeds, tally.virtual_time);
-    let (mut saved, mut saved_at) = (Ok(()), std::time::Instant::now());
+    let resumed = Resumed {
+        seeds: tally.seeds,
+        virtual_time: tally.virtual_time,
+    };
+    let after_each_seed = |tally: &Tally| {
+        progress.show(|| progress_line(tally, seeds, &resumed, progress.seconds()));
+        if let Some(file) = &mut file {
+            file.save_if_due(tally);
+        }
+    };
     run_seeds(
         &config.options,
-        &seeds,
-        jobs,
+        seeds,
+        jobs(args),
         args.until_found,
         &stop,
         &mut tally,
-        |tally| {
-            progress.show(|| progress_line(tally, &seeds, at_start, progress.seconds()));
-            let is_due = saved.is_ok() && saved_at.elapsed().as_secs() > 0;
-            if let Some(file) = args.resume.as_ref().filter(|_| is_due) {
-                saved = resume::write(file, config, tally, &earlier);
-                saved_at = std::time::Instant::now();
-            }
-        },
+        after_each_seed,
     );
-    if let Some(file) = &args.resume {
-        saved = resume::write(file, config, &tally, &earlier);
-    }
+
+    // The report is printed even if the progress cannot be saved.
+    let save_error = file.and_then(|file| file.save(&tally).err());
+
     let is_found = args.until_found && !tally.violations.is_empty();
     let report = SearchReport {
         args,
@@ -251,8 +256,14 @@ fn run_many(args: &Sim, global: &GlobalArgs, config: &SearchConfig) -> Result<Su
         tally: &tally,
         is_complete: tally.next >= seeds.end || is_found,
     };
-    // The report is printed even if the progress could not be saved.
-    Ok(with_error(report.write(None)?, saved.err()))
+    Ok(with_error(report.write(None)?, save_error))
+}
+
+fn jobs(args: &Sim) -> usize {
+    match args.jobs {
+        Some(jobs) => usize::from(jobs),
+        None => std::thread::available_parallelism().map_or(1, usize::from),
+    }
 }
 
 /// Unlike the other judges, `sim` exits with the code of an error, whatever its verdict is.
@@ -262,15 +273,19 @@ fn with_error(mut summary: Summary, error: Option<CliError>) -> Summary {
     summary
 }
 
-/// Formats the progress of a search. `at_start` has the number of seeds and the virtual time of earlier, resumed
-/// searches, which do not count for the speed.
-fn progress_line(tally: &Tally, seeds: &Range<u64>, at_start: (u64, u64), seconds: f64) -> String {
+/// What a search had done before it was resumed. That does not count for its speed.
+struct Resumed {
+    seeds: u64,
+    virtual_time: Micros,
+}
+
+fn progress_line(tally: &Tally, seeds: &Range<u64>, resumed: &Resumed, seconds: f64) -> String {
     format!(
         "{} of {} seeds, {:.0} a second, {:.0} × real time, {} violations",
         tally.next - seeds.start,
         seeds.end - seeds.start,
-        (tally.seeds - at_start.0) as f64 / seconds,
-        (tally.virtual_time - at_start.1) as f64 / 1e6 / seconds,
+        (tally.seeds - resumed.seeds) as f64 / seconds,
+        (tally.virtual_time - resumed.virtual_time) as f64 / 1e6 / seconds,
         tally.violations.len()
     )
 }

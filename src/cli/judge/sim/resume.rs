@@ -1,17 +1,21 @@
 //! Files of `sim`: the progress of a long search, and failing runs that can be repeated.
+//!
+//! Both are JSON. `--resume` keeps the tally of a search with its flags, and continues only the same search. `--keep`
+//! saves the whole plan of a run, so `--replay` does not depend on how a later version makes plans from seeds.
 
 use std::fs;
 use std::io::{BufReader, Write};
 use std::ops::Range;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::base::debug_log::OrLog;
 use crate::cli::judge::sim::search_config::SearchConfig;
-use crate::cli::shared::CliError;
 use crate::cli::shared::command_line::CommandLine;
+use crate::cli::shared::{CliError, out};
 use crate::model::plan::Plan;
 use crate::sim::Tally;
 
@@ -19,6 +23,8 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// A seed has the same plan in these versions, so this one can continue their searches.
 const EARLIER_VERSIONS: [&str; 3] = ["0.3.0", "0.4.0", "0.5.0"];
+
+const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The progress of a search.
 #[derive(Serialize, Deserialize)]
@@ -33,13 +39,13 @@ struct SavedSearch {
 
 /// The seeds that an earlier version has run. Its nodes may have acted differently.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct EarlierSeeds {
+struct EarlierSeeds {
     version: String,
     seeds: Range<u64>,
 }
 
 impl EarlierSeeds {
-    pub(super) fn describe(&self) -> String {
+    fn describe(&self) -> String {
         let EarlierSeeds { version, seeds } = self;
 
         format!(
@@ -57,46 +63,115 @@ struct SavedRun {
     plan: Plan,
 }
 
-/// Reads the progress of a search, or begins a new one if there is no file.
-pub(super) fn read(
+/// The file of `--resume`, while its search runs.
+pub(super) struct SearchFile<'a> {
+    path: &'a Path,
+    config: &'a SearchConfig,
+    earlier: Vec<EarlierSeeds>,
+    /// `None` after a failure. Only the end of the search then tries again, and reports the error.
+    next_save: Option<Instant>,
+}
+
+impl<'a> SearchFile<'a> {
+    /// Opens or creates the file. If it exists, its progress replaces `tally`.
+    pub(super) fn open(
+        path: &'a Path,
+        config: &'a SearchConfig,
+        seeds: &Range<u64>,
+        tally: &mut Tally,
+    ) -> Result<SearchFile<'a>, CliError> {
+        let mut earlier = Vec::new();
+        if path.exists() {
+            let saved = read_search(path, config, seeds)?;
+            earlier = saved.seeds_of_earlier_versions(seeds.start);
+            *tally = saved.tally;
+        }
+        for seeds in &earlier {
+            out::warn(&seeds.describe());
+        }
+
+        let file = SearchFile {
+            path,
+            config,
+            earlier,
+            next_save: Some(Instant::now() + SAVE_INTERVAL),
+        };
+
+        // If the file cannot be written, the user learns it now and not after hours.
+        file.save(tally)?;
+        Ok(file)
+    }
+
+    pub(super) fn save_if_due(&mut self, tally: &Tally) {
+        if self.next_save.is_some_and(|due| due <= Instant::now()) {
+            self.next_save = match self.save(tally) {
+                Ok(()) => Some(Instant::now() + SAVE_INTERVAL),
+                Err(_) => None,
+            };
+        }
+    }
+
+    pub(super) fn save(&self, tally: &Tally) -> Result<(), CliError> {
+        let search = SavedSearch {
+            version: VERSION.to_owned(),
+            command: self.config.flags.clone(),
+            tally: tally.clone(),
+            earlier: self.earlier.clone(),
+        };
+        save(self.path, &search)
+    }
+}
+
+impl SavedSearch {
+    fn is_of_earlier_version(&self) -> bool {
+        EARLIER_VERSIONS.contains(&self.version.as_str())
+    }
+
+    fn is_continued_by(&self, config: &SearchConfig) -> bool {
+        // A file of an earlier build has the other name of the flag.
+        let has_same_flags = self.command.replace("--time ", "--for ") == config.flags;
+
+        has_same_flags && (self.version == VERSION || self.is_of_earlier_version())
+    }
+
+    /// Returns the seeds that the file lists as earlier, and those that its own version ran, if that is not this one.
+    fn seeds_of_earlier_versions(&self, first_seed: u64) -> Vec<EarlierSeeds> {
+        let mut earlier = self.earlier.clone();
+
+        let first_own = earlier.last().map_or(first_seed, |run| run.seeds.end);
+        if self.is_of_earlier_version() && first_own < self.tally.next {
+            earlier.push(EarlierSeeds {
+                version: self.version.clone(),
+                seeds: first_own..self.tally.next,
+            });
+        }
+        earlier
+    }
+}
+
+/// Reads the progress of a search, and checks that `config` and `seeds` continue it.
+fn read_search(
     file: &Path,
     config: &SearchConfig,
     seeds: &Range<u64>,
-) -> Result<(Tally, Vec<EarlierSeeds>), CliError> {
-    if !file.exists() {
-        return Ok((Tally::from(seeds.start), Vec::new()));
-    }
+) -> Result<SavedSearch, CliError> {
+    let saved: SavedSearch = parse(file)?;
 
-    let mut state: SavedSearch = parse(file)?;
-    let is_earlier = EARLIER_VERSIONS.contains(&state.version.as_str());
-
-    // A file of an earlier build has the other name of the flag.
-    let has_same_flags = state.command.replace("--time ", "--for ") == config.flags;
-    if !has_same_flags || !(is_earlier || state.version == VERSION) {
+    if !saved.is_continued_by(config) {
         return Err(CliError::usage(format!(
             "{} belongs to another search: {} (version {})",
             file.display(),
-            CommandLine::new("sim").args(&state.command),
-            state.version
+            CommandLine::new("sim").args(&saved.command),
+            saved.version
         ))
         .hint("choose another file, or use the same flags and version"));
     }
-    check_seeds(&state.tally, seeds).map_err(|why| {
+
+    check_seeds(&saved.tally, seeds).map_err(|why| {
         CliError::usage(format!("{}: {why}", file.display()))
             .hint("choose another file, or a range that begins with the same seed and ends later")
     })?;
-
-    let first = state
-        .earlier
-        .last()
-        .map_or(seeds.start, |run| run.seeds.end);
-    if is_earlier && first < state.tally.next {
-        state.earlier.push(EarlierSeeds {
-            version: state.version,
-            seeds: first..state.tally.next,
-        });
-    }
-    Ok((state.tally, state.earlier))
+    Ok(saved)
 }
 
 /// Checks that `seeds` begins with the first seed of the saved search, and includes all that it has finished.
@@ -104,29 +179,14 @@ fn check_seeds(tally: &Tally, seeds: &Range<u64>) -> Result<(), String> {
     let Some(start) = tally.began() else {
         return Err("the file is damaged: its numbers contradict each other".to_owned());
     };
-    let next = tally.next;
-    match start == seeds.start && next <= seeds.end {
-        true => Ok(()),
-        false => Err(format!(
-            "it contains seeds {start}..{next}, but --seeds is {}..{}",
-            seeds.start, seeds.end
-        )),
-    }
-}
 
-pub(super) fn write(
-    file: &Path,
-    config: &SearchConfig,
-    tally: &Tally,
-    earlier: &[EarlierSeeds],
-) -> Result<(), CliError> {
-    let state = SavedSearch {
-        version: VERSION.to_owned(),
-        command: config.flags.clone(),
-        tally: tally.clone(),
-        earlier: earlier.to_vec(),
-    };
-    save(file, &state)
+    let next = tally.next;
+    if start != seeds.start || next > seeds.end {
+        return Err(format!(
+            "it contains seeds {start}..{next}, but --seeds is {seeds:?}"
+        ));
+    }
+    Ok(())
 }
 
 pub(super) fn read_plan(file: &Path) -> Result<Plan, CliError> {
@@ -175,11 +235,13 @@ fn save(file: &Path, what: &impl Serialize) -> Result<(), CliError> {
         CliError::system(&format!("cannot write {}", file.display()), error)
     };
     let text = serde_json::to_vec(what).map_err(|error| failed(&error))?;
+
     let temporary = file.with_extension("part");
     // In a shared directory such as /tmp, another user may have created a link with this name: never write through it.
     fs::remove_file(&temporary).or_log("remove a temporary file");
     let created = fs::File::create_new(&temporary);
     let written = created.and_then(|mut file| file.write_all(&text));
     written.map_err(|error| failed(&error))?;
+
     fs::rename(&temporary, file).map_err(|error| failed(&error))
 }

@@ -25,11 +25,14 @@ pub(super) fn seeds(text: &str) -> Result<Seeds, String> {
         Some((first, end)) => number(first).zip(number(end)),
         None => number(text).map(|count| (0, count)),
     };
+
     match range {
-        Some((first, end)) if first < end && end - first <= MAX_SEEDS => Ok(Seeds(first..end)),
-        Some((first, end)) if first >= end => Err("the range contains no seed".to_owned()),
-        Some(_) => Err(format!("there can be at most {MAX_SEEDS} seeds")),
         None => Err("write it as 1000, or as 5..900".to_owned()),
+        Some((first, end)) if first >= end => Err("the range contains no seed".to_owned()),
+        Some((first, end)) if end - first > MAX_SEEDS => {
+            Err(format!("there can be at most {MAX_SEEDS} seeds"))
+        }
+        Some((first, end)) => Ok(Seeds(first..end)),
     }
 }
 
@@ -43,6 +46,7 @@ pub(crate) fn faults(text: &str) -> Result<FaultKinds, String> {
         "none" => return Ok(FaultKinds(Vec::new())),
         _ => {}
     }
+
     let kinds = text.split(',').map(|name| {
         FaultKind::from_str(name.trim(), true).map_err(|_| {
             let known = join(FaultKind::ALL.map(name_of), ", ");
@@ -66,6 +70,7 @@ pub(crate) fn format_kinds(kinds: &[FaultKind]) -> String {
 
 pub(super) struct SearchConfig {
     pub(super) options: Options,
+    /// The first seed.
     pub(super) first: u64,
     /// All flags that influence a run, except for its seed.
     pub(super) flags: String,
@@ -85,6 +90,7 @@ impl SearchConfig {
             rate: args.ops,
             expect: args.expect,
         };
+
         let mut flags = vec![ModeFlags::command_line(mode, raft_options)];
         flags.extend(options.nodes.map(|nodes| format!("--nodes {nodes}")));
         flags.push(format!("--for {}", format_duration(args.time)));
@@ -94,6 +100,7 @@ impl SearchConfig {
         if args.expect != Expect::Promised {
             flags.push(format!("--expect {}", name_of(args.expect)));
         }
+
         Ok(SearchConfig {
             options,
             first: args.seeds.0.start,

@@ -1,0 +1,243 @@
+//! The report of `sim --exhaustive`, as text and as JSON.
+//!
+//! A proof holds only within the bounds of its search, so both forms name them.
+
+use serde::Serialize;
+
+use crate::base::text::{format_count, format_number};
+use crate::cli::shared::command_line::{CommandLine, name_of};
+use crate::cli::shared::mode_args::ModeFlags;
+use crate::cli::shared::report::repeat_line_with_version;
+use crate::sim::model_check::{Bounds, Counterexample, Explored, SearchEnd};
+
+pub(super) struct ModelCheckReport<'a> {
+    pub(super) bounds: &'a Bounds,
+    pub(super) found: &'a Explored,
+}
+
+/// The JSON. [`Explored`] explains the counts.
+#[derive(Serialize)]
+pub(super) struct ModelCheckSummary<'a> {
+    version: &'a str,
+    command: String,
+    verdict: &'a str,
+    whole: bool,
+    nodes: usize,
+    bounds: Limits,
+    states: u64,
+    represented: u64,
+    configurations: u64,
+    transitions: u64,
+    deepest: u32,
+    highest_term: u64,
+    node_states: u64,
+    messages: u64,
+    invariants: Vec<String>,
+    violations: Vec<ModelCheckViolation<'a>>,
+}
+
+#[derive(Serialize)]
+struct Limits {
+    depth: Option<u32>,
+    timeouts: u32,
+    crashes: u32,
+    writes: u32,
+    heartbeats: u32,
+    duplicates: Option<u32>,
+    losses: &'static str,
+}
+
+#[derive(Serialize)]
+struct ModelCheckViolation<'a> {
+    invariant: String,
+    what: &'a str,
+    story: &'a [String],
+}
+
+impl ModelCheckReport<'_> {
+    fn verdict(&self) -> &'static str {
+        match self.found.end {
+            SearchEnd::Exhausted | SearchEnd::Depth => "proved within these bounds",
+            SearchEnd::Violated => "UNSAFE",
+            SearchEnd::Full => {
+                "not a proof: there are more states than --most-states allows; no violation so far"
+            }
+            SearchEnd::Stopped => "not a proof: interrupted; no violation so far",
+        }
+    }
+
+    fn describe_bounds(&self) -> String {
+        let bounds = self.bounds;
+        let listed = [
+            format_count(bounds.timeouts, "timeout", "timeouts"),
+            format_count(bounds.crashes, "crash", "crashes"),
+            format_count(bounds.writes, "write", "writes"),
+            format_count(
+                bounds.heartbeats,
+                "heartbeat interval",
+                "heartbeat intervals",
+            ),
+            format_count(
+                bounds.duplicates.unwrap_or(0),
+                "message that arrives twice",
+                "messages that arrive twice",
+            ),
+        ];
+
+        let steps = match bounds.depth {
+            Some(depth) => format!("paths of up to {depth} steps"),
+            None => "paths of any length".to_owned(),
+        };
+        format!(
+            "every order of arrivals, any losses, {}; {steps}",
+            listed.join(", ")
+        )
+    }
+
+    fn invariant_names(&self) -> Vec<String> {
+        let all = self.bounds.invariants.iter();
+        all.map(ToString::to_string).collect()
+    }
+
+    /// Returns the command that repeats the search.
+    pub(super) fn command(&self) -> String {
+        let bounds = self.bounds;
+        let mut command = CommandLine::new("sim")
+            .flag("exhaustive", true)
+            .args(&ModeFlags::command_line(bounds.mode, bounds.raft_options))
+            .option("nodes", bounds.nodes);
+
+        // A limit that has its default needs no flag.
+        let defaults = Bounds::of(bounds.mode);
+        let limits = [
+            ("depth", bounds.depth, None),
+            ("timeouts", Some(bounds.timeouts), Some(defaults.timeouts)),
+            ("crashes", Some(bounds.crashes), Some(defaults.crashes)),
+            ("writes", Some(bounds.writes), Some(defaults.writes)),
+            (
+                "heartbeats",
+                Some(bounds.heartbeats),
+                Some(defaults.heartbeats),
+            ),
+            ("duplicates", bounds.duplicates, defaults.duplicates),
+        ];
+        for (flag, limit, default) in limits {
+            if limit != default
+                && let Some(limit) = limit
+            {
+                command = command.option(flag, limit);
+            }
+        }
+
+        if bounds.invariants != defaults.invariants {
+            let names: Vec<String> = bounds.invariants.iter().copied().map(name_of).collect();
+            command = command.option("invariant", names.join(","));
+        }
+        command.to_string()
+    }
+
+    /// Returns the text.
+    pub(super) fn lines(&self) -> Vec<String> {
+        let Bounds { mode, nodes, .. } = self.bounds;
+        let mut lines = vec![
+            format!(
+                "{mode}, {nodes} nodes, exhaustive search: {}",
+                self.verdict()
+            ),
+            format!("  {}", self.describe_bounds()),
+            format!("  {}", self.describe_states()),
+            format!("  {}", self.describe_depth()),
+        ];
+
+        let names = self.invariant_names().join(", ");
+        match &self.found.violation {
+            Some(violation) => self.describe_violation(violation, &mut lines),
+            None if self.found.end.is_whole() => lines.push(format!("  no state breaks {names}")),
+            None => lines.push(format!("  no explored state violates {names}")),
+        }
+        lines
+    }
+
+    fn describe_states(&self) -> String {
+        let found = self.found;
+
+        let mut states = format!("{} states", format_number(found.states));
+        if found.represented != found.states {
+            states += &format!(
+                " (they represent {}, which differ only in the names of nodes)",
+                format_number(found.represented)
+            );
+        }
+
+        format!(
+            "{states}; {} different ones if messages in flight are ignored; {} transitions",
+            format_number(found.configurations),
+            format_number(found.transitions)
+        )
+    }
+
+    fn describe_depth(&self) -> String {
+        let Explored { depth, term, .. } = self.found;
+        let beyond = match self.found.end {
+            SearchEnd::Exhausted => ", and there are no other states",
+            SearchEnd::Depth => ", and deeper ones were not checked",
+            SearchEnd::Violated | SearchEnd::Full | SearchEnd::Stopped => "",
+        };
+
+        format!("the deepest is {depth} steps away{beyond}; the highest term is {term}")
+    }
+
+    fn describe_violation(&self, violation: &Counterexample, lines: &mut Vec<String>) {
+        lines.push(format!(
+            "\nUNSAFE: {}\n  {}\n  no shorter path leads to a violation than these {} steps:",
+            violation.invariant,
+            violation.why,
+            violation.steps.len()
+        ));
+
+        for (number, step) in (1..).zip(&violation.steps) {
+            lines.push(format!("    {number:>2}. {step}"));
+        }
+        lines.push(repeat_line_with_version(&self.command()));
+    }
+
+    pub(super) fn json(&self) -> ModelCheckSummary<'_> {
+        let ModelCheckReport { bounds, found } = *self;
+        let violations = found.violation.iter().map(|violation| ModelCheckViolation {
+            invariant: violation.invariant.to_string(),
+            what: &violation.why,
+            story: &violation.steps,
+        });
+
+        ModelCheckSummary {
+            version: env!("CARGO_PKG_VERSION"),
+            command: self.command(),
+            verdict: match found.end {
+                SearchEnd::Exhausted | SearchEnd::Depth => "proved",
+                SearchEnd::Violated => "unsafe",
+                SearchEnd::Full | SearchEnd::Stopped => "unfinished",
+            },
+            whole: found.end.is_whole(),
+            nodes: bounds.nodes,
+            bounds: Limits {
+                depth: bounds.depth,
+                timeouts: bounds.timeouts,
+                crashes: bounds.crashes,
+                writes: bounds.writes,
+                heartbeats: bounds.heartbeats,
+                duplicates: bounds.duplicates,
+                losses: "any",
+            },
+            states: found.states,
+            represented: found.represented,
+            configurations: found.configurations,
+            transitions: found.transitions,
+            deepest: found.depth,
+            highest_term: found.term,
+            node_states: found.node_states,
+            messages: found.messages,
+            invariants: self.invariant_names(),
+            violations: violations.collect(),
+        }
+    }
+}
