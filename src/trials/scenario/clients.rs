@@ -1,7 +1,8 @@
 //! The step `clients`: clients that read and write at the same time, while the following steps run.
 //!
-//! Each client is a task with a seeded generator of its own. It chooses an operation, sends it, records it in the history
-//! of the run, and pauses. Every value that it writes is unique, so the checker can tell which write a read has seen.
+//! Each client is a task with a seeded generator of its own. It chooses an operation, sends it, records it in the
+//! history of the run, and pauses. Every value that it writes is unique, so the checker can tell which write a read has
+//! seen.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -1,7 +1,7 @@
 //! Deserializes the TOML of a scenario file.
 //!
-//! The tables in `format` are public, so they can gain no field, and they reject unknown keys. All further keys, such as
-//! `[check]` or `bind`, are therefore taken out of the parsed TOML first, and deserialized into types of their own.
+//! The tables in `format` are public, so they can gain no field, and they reject unknown keys. All further keys, such
+//! as `[check]` or `bind`, are therefore taken out of the parsed TOML first, and deserialized into types of their own.
 
 use serde::Deserialize;
 use toml::Spanned;

@@ -1,7 +1,8 @@
 //! The keys of a step for which the public [`Step`] has no room, and a scenario that has them.
 //!
 //! A new field would break the users of [`Step`] and [`Scenario`], who may construct them. So [`StepExtras`] holds the
-//! further keys of a step, and [`Script`] is a scenario with those. `src/manual/schemas/scenario.json` describes each key.
+//! further keys of a step, and [`Script`] is a scenario with those. `src/manual/schemas/scenario.json` describes each
+//! key.
 
 use std::collections::BTreeMap;
 use std::ops::{Deref, Range};

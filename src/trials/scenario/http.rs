@@ -1,7 +1,7 @@
 //! The step `http`: one request to a node's own port, and what the answer must contain.
 //!
-//! The table `json` lists fields that the answer must have; other fields are ignored. A name may also be spelled in snake
-//! case. Three values are placeholders: `"$any"` is any value, `"$node"` the id of the node that was asked, and
+//! The table `json` lists fields that the answer must have; other fields are ignored. A name may also be spelled in
+//! snake case. Three values are placeholders: `"$any"` is any value, `"$node"` the id of the node that was asked, and
 //! `"$leader"` that of the leader.
 
 use std::collections::BTreeMap;

@@ -2,8 +2,8 @@
 //! `src/manual/scenarios.md` describes the files for users.
 //!
 //! 1. `document` deserializes a file into the tables of [`mod@format`], and `engine` fits them to a store.
-//! 2. `read` and `actions` turn the tables into steps, and `validate` checks those. The result is a `Script`: the public
-//!    [`Scenario`], and the further keys of `extras`.
+//! 2. `read` and `actions` turn the tables into steps, and `validate` checks those. The result is a `Script`: the
+//!    public [`Scenario`], and the further keys of `extras`.
 //! 3. `player` plays the steps, and records the run. It evaluates `conditions` on the nodes that `selectors` resolves,
 //!    and a step that does not go as written becomes a `failure`.
 //! 4. [`verdict`] judges the run. `check` adds the rules for grading a user's program.

@@ -1,7 +1,7 @@
 //! The question of a step. A lesson asks it before the experiment, and lets the cluster answer it.
 //!
-//! The file does not say which choice is right. Each choice describes a result, and the right one is the first whose result
-//! came about. So one question serves every mode.
+//! The file does not say which choice is right. Each choice describes a result, and the right one is the first whose
+//! result came about. So one question serves every mode.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,5 @@
-//! Turns the tables of a file into a validated [`Script`]: applies the defaults, and leaves out the steps for other modes.
+//! Turns the tables of a file into a validated [`Script`]: applies the defaults, and leaves out the steps for other
+//! modes.
 
 use std::ops::RangeInclusive;
 

@@ -1,5 +1,5 @@
-//! A scenario after it was parsed and validated: its cluster and its steps. These types are public. `extras` has the keys
-//! that they leave out.
+//! A scenario after it was parsed and validated: its cluster and its steps. These types are public. `extras` has the
+//! keys that they leave out.
 
 use std::time::Duration;
 

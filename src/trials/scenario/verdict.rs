@@ -51,31 +51,31 @@ impl ScenarioOutcome {
         }
     }
 
-    /// Takes back a failure that may come from a step that could not see the nodes, or from a schedule that did not come
-    /// about. The history still counts.
+    /// Takes back a failure that may come from a step that could not see the nodes, or from a schedule that did not
+    /// come about. The history still counts.
     pub(crate) fn excuse(&mut self, findings: &Findings, scenario: &Scenario) {
-        let why = match &findings.failure {
-            Some(Failure { line, mismatch, .. })
-                if mismatch.is_unobserved && self.failed.is_some() =>
-            {
-                format!("line {line}: {}", mismatch.what)
-            }
-            Some(_) => return,
-            None => match findings.missed() {
-                Some(why) if !matches!(self.verdict, Verdict::Broken(_)) => {
-                    describe_missed(why, Lang::En)
-                }
-                _ => return,
-            },
-        };
+        if let Some(why) = self.find_excuse(findings) {
+            self.failed = early_mismatch(scenario.verdict, &self.verdict).map(failure_at_end);
+            self.undecided = Some(why);
+        }
+    }
 
-        self.failed = early_mismatch(scenario.verdict, &self.verdict).map(failure_at_end);
-        self.undecided = Some(why);
+    fn find_excuse(&self, findings: &Findings) -> Option<String> {
+        if let Some(Failure { line, mismatch, .. }) = &findings.failure {
+            let is_excused = mismatch.is_unobserved && self.failed.is_some();
+            return is_excused.then(|| format!("line {line}: {}", mismatch.what));
+        }
+
+        // A violation counts, whether the schedules came about or not.
+        if matches!(self.verdict, Verdict::Broken(_)) {
+            return None;
+        }
+        findings.missed().map(|why| describe_missed(why, Lang::En))
     }
 
     /// Returns whether the failure may come from connections that opened during a cut, which a real network would not
-    /// allow (see `chaos/openings.rs`). If the run also has a violation that cannot come from them, that one becomes the
-    /// verdict, and the failure stands.
+    /// allow (see `chaos/openings.rs`). If the run also has a violation that cannot come from them, that one becomes
+    /// the verdict, and the failure stands.
     pub(crate) fn weigh_openings(
         &mut self,
         script: &Script,

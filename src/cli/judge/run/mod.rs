@@ -1,7 +1,7 @@
 //! `run`: plays scenario files, and checks their results.
 //!
-//! For each file, `load` reads the scenario and chooses its store. An [`Experiment`] plays it on a new cluster or in the
-//! simulator, and judges the run. `report` describes the result.
+//! For each file, `load` reads the scenario and chooses its store. An [`Experiment`] plays it on a new cluster or in
+//! the simulator, and judges the run. `report` describes the result.
 
 mod load;
 mod report;

@@ -1,8 +1,8 @@
 //! Decides the verdict of a check. The first rule that applies counts:
 //!
 //! 1. Traffic went past the proxy, or the run was interrupted: unknown.
-//! 2. A step failed: missed if the nodes were not in its `given` state, unknown if the player was at fault, and otherwise
-//!    failed. The player's fault does not hide a wrong history.
+//! 2. A step failed: missed if the nodes were not in its `given` state, unknown if the player was at fault, and
+//!    otherwise failed. The player's fault does not hide a wrong history.
 //! 3. The history counts, and is wrong or cannot be judged: failed, or unknown.
 //! 4. A schedule did not come about: missed.
 //! 5. Otherwise the check has passed.

@@ -1,7 +1,8 @@
 //! Fits a scenario file to the store that plays it.
 //!
 //! The file or the command line chooses the store, and the defaults of the steps depend on it. So a file is read in two
-//! stages: [`ScenarioSource::parse`] shows the caller what the file asks for, and one of these methods returns its steps:
+//! stages: [`ScenarioSource::parse`] shows the caller what the file asks for, and one of these methods returns its
+//! steps:
 //!
 //! | store | keys in `[cluster]` | method |
 //! |---|---|---|

@@ -1,7 +1,7 @@
 //! Waits until one of some nodes leads, whatever the others believe. The keys `elects` and `bind` need that.
 //!
-//! A schedule is stricter, because it waits for one particular election. A deposed leader that still claims to lead does
-//! not count there, and the wait ends as soon as another node wins.
+//! A schedule is stricter, because it waits for one particular election. A deposed leader that still claims to lead
+//! does not count there, and the wait ends as soon as another node wins.
 
 use crate::base::event::event_text::say;
 use crate::base::text::join;

@@ -2,8 +2,8 @@
 //!
 //! [`Player`] holds the state of a run, and each module adds the methods for one job:
 //!
-//! - `sections` and `schedules` choose the next step, and decide what a failed step means. For a lesson, `stepper` leaves
-//!   that to its caller.
+//! - `sections` and `schedules` choose the next step, and decide what a failed step means. For a lesson, `stepper`
+//!   leaves that to its caller.
 //! - `step` plays one step. Its action is in `faults`, `operations`, `http`, `workload`, `triggers`, `elections`,
 //!   `always` or `time`.
 //! - `waits` lets time pass, at the intervals of `pace`, and `observe` looks at the nodes.

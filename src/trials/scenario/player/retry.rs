@@ -1,7 +1,7 @@
 //! Decides whether a request is sent again after an answer that its step does not expect.
 //!
-//! A step such as `put = { key = "a", value = 1 }` is meant for whichever node leads. It should not fail only because an
-//! election is under way, so the player retries it until the step's timeout:
+//! A step such as `put = { key = "a", value = 1 }` is meant for whichever node leads. It should not fail only because
+//! an election is under way, so the player retries it until the step's timeout:
 //!
 //! | answer | retried |
 //! |---|---|

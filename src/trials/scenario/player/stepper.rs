@@ -1,5 +1,5 @@
-//! Plays a scenario one step at a time, for a lesson. The caller decides when a step begins, and whether the run goes on
-//! after a step that did not go as written.
+//! Plays a scenario one step at a time, for a lesson. The caller decides when a step begins, and whether the run goes
+//! on after a step that did not go as written.
 
 use std::sync::Arc;
 
@@ -159,8 +159,8 @@ impl<'s> Stepper<'s> {
         }
     }
 
-    /// Returns the action at `position` with the names that a command needs. A command knows neither `old-leader` nor the
-    /// file's name of a fault, and could choose another `follower`.
+    /// Returns the action at `position` with the names that a command needs. A command knows neither `old-leader` nor
+    /// the file's name of a fault, and could choose another `follower`.
     pub(crate) fn named_action(
         &self,
         position: usize,

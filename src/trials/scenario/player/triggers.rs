@@ -1,8 +1,8 @@
 //! The steps that arm a trigger, wait for a trigger or a hold, and end a hold.
 //!
-//! A *trigger* injects a fault at a certain request or term. A *hold* keeps messages in flight until a step releases it.
-//! Both live in the cluster, so the player polls the control API for their state. A step refers to them by a label: the
-//! `name` that the file gives them.
+//! A *trigger* injects a fault at a certain request or term. A *hold* keeps messages in flight until a step releases
+//! it. Both live in the cluster, so the player polls the control API for their state. A step refers to them by a label:
+//! the `name` that the file gives them.
 
 use crate::base::types::NodeId;
 use crate::client::control::ControlClient;

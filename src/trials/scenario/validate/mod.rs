@@ -87,9 +87,34 @@ impl Validator {
         }
     }
 
-    /// Mostly follows the order in which the player carries out the keys. So `after` cannot use a name that its own step
-    /// binds, but the action can.
+    /// Mostly follows the order in which the player carries out the keys. So `after` cannot use a name that its own
+    /// step binds, but the action can.
     fn check_step(&mut self, step: &Step, extras: &StepExtras) -> Result<(), KeyError> {
+        self.check_preparation(step, extras)?;
+        self.check_extra_actions(extras)?;
+        if let Some(given) = &extras.given {
+            self.nodes
+                .check_condition(given)
+                .map_err(KeyError::of("given"))?;
+        }
+        self.labels.check_uses(step, extras, &mut self.nodes)?;
+
+        keys::check_modifiers(step, extras)?;
+        self.labels.add_hold_or_trigger(step, extras, &self.nodes)?;
+        keys::check_paths(step, extras).map_err(KeyError::of("paths"))?;
+        keys::check_durations(step, extras)?;
+        self.labels
+            .add_name(step, extras)
+            .map_err(KeyError::of("name"))?;
+
+        if let Some(key) = step.action.key() {
+            self.check_action(&step.action).map_err(KeyError::of(key))?;
+        }
+        Ok(())
+    }
+
+    /// Checks the keys that begin a section, wait, or give names to nodes.
+    fn check_preparation(&mut self, step: &Step, extras: &StepExtras) -> Result<(), KeyError> {
         if let Some(section) = extras.section {
             self.begin_section(section)
                 .map_err(KeyError::of("section"))?;
@@ -109,26 +134,6 @@ impl Validator {
         }
         for name in extras.bind.keys() {
             self.nodes.bind(name).map_err(KeyError::of("bind"))?;
-        }
-
-        self.check_extra_actions(extras)?;
-        if let Some(given) = &extras.given {
-            self.nodes
-                .check_condition(given)
-                .map_err(KeyError::of("given"))?;
-        }
-        self.labels.check_uses(step, extras, &mut self.nodes)?;
-
-        keys::check_modifiers(step, extras)?;
-        self.labels.add_hold_or_trigger(step, extras, &self.nodes)?;
-        keys::check_paths(step, extras).map_err(KeyError::of("paths"))?;
-        keys::check_durations(step, extras)?;
-        self.labels
-            .add_name(step, extras)
-            .map_err(KeyError::of("name"))?;
-
-        if let Some(key) = step.action.key() {
-            self.check_action(&step.action).map_err(KeyError::of(key))?;
         }
         Ok(())
     }
