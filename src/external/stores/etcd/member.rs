@@ -183,3 +183,26 @@ impl Member {
         Ok(total)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_large_store_pauses_between_counts() {
+        let began = Instant::now();
+        let ended = began + Duration::from_millis(10);
+
+        for (total, pause) in [(FEW_KEYS, 0), (FEW_KEYS + 1, 300)] {
+            let mut keys = KeyCount::default();
+            assert!(keys.begin(1, began));
+            assert!(!keys.begin(2, began), "the first count runs alone");
+
+            keys.finish(1, total, began, ended);
+            let resumes = ended + Duration::from_millis(pause);
+            assert_eq!(keys.paused_until.unwrap_or(ended), resumes);
+            assert!(!keys.begin(1, resumes), "this revision has its count");
+            assert!(keys.begin(2, resumes));
+        }
+    }
+}

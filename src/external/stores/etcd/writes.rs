@@ -141,3 +141,17 @@ fn batch_length(entries: &[RawEntry], max_keys: usize) -> usize {
     });
     fitting.count().max(1)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_spelling_of_a_read_is_a_version() {
+        assert_eq!(revision_of("7"), 7);
+
+        for text in ["0", "-3", "007", "+7", "x", ""] {
+            assert_eq!(revision_of(text), IMPOSSIBLE_REVISION, "{text}");
+        }
+    }
+}

@@ -2,6 +2,8 @@
 //!
 //! The keys are rows of `cluster.kv`. The first write creates that table, so a database that only the user's tests use
 //! stays empty. As in Redis, the version of a key is a hash of its value.
+//!
+//! `kv` has the SQL of this client, and `connection` sends it. `contents` serves crash tests, and `protocol` the proxy.
 
 mod catalog;
 mod connection;

@@ -216,7 +216,6 @@ impl RedisClient {
             ));
         }
 
-        // The role comes second, in the same round trip.
         let commands = [command("GET", key.as_str()), cmd("ROLE")];
         let [reply, role] = self.node(node)?.server.send(commands).await?;
         if consistency == Consistency::Leader && !is_master(&role)? {
