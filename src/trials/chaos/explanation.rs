@@ -1,9 +1,11 @@
-//! Finds a few operations that show why a history is not linearizable.
+//! Finds the few operations that show a violation of a history, so that a report can draw them.
 
 use std::time::Instant;
 
 use crate::check::short_cases::short_case;
-use crate::check::{Explanation, History, explain};
+use crate::check::{Explanation, History, explain, explain_sequential};
+use crate::model::plan::history_check::HistoryViolation;
+use crate::trials::chaos::verdict::{BrokenPromise, JUDGING_TIMEOUT};
 
 /// An explanation with more operations is hard to read, so the search continues.
 const MAX_OPERATIONS: usize = 5;
@@ -11,23 +13,65 @@ const MAX_OPERATIONS: usize = 5;
 /// Each key costs a pass over the history.
 const MAX_KEYS: usize = 50;
 
-/// Explains why `history` is not linearizable. `key` is known to violate it, but another key may
-/// have a shorter explanation.
-pub(super) fn shortest_explanation(
-    history: &History,
-    key: usize,
-    deadline: Instant,
-) -> Option<Explanation> {
-    match shortest_case(history, [key].into_iter().chain(0..history.keys.len())) {
-        Some(case) if length(&case) <= MAX_OPERATIONS => Some(case),
-        case => case
-            .into_iter()
-            .chain(explain(history, key, deadline))
-            .min_by_key(length),
+/// Describes a violation of `history`, with an explanation if its operations have no valid order.
+pub(super) fn explain_violation(history: &History, violation: HistoryViolation) -> BrokenPromise {
+    let deadline = Instant::now() + JUDGING_TIMEOUT;
+    let mut description = violation.what;
+    let mut explanation = None;
+
+    // Only a violation of linearizability has a key.
+    if let Some(key) = violation.key {
+        explanation = shortest_explanation(history, key, deadline);
+
+        // Another key than the reported one may have the shorter explanation.
+        if let Some(key) = explanation
+            .as_ref()
+            .and_then(|found| found.history.keys.first())
+        {
+            description = format!("no order explains what clients saw of {key}");
+        }
+    } else if !violation.order.is_empty() || violation.invariant == "sequential consistency" {
+        let found = explain_sequential(history, &violation.operations, &violation.order, deadline);
+        explanation = Some(found);
+    }
+
+    let events = match &explanation {
+        Some(found) => invocations(&found.history, &found.operations),
+        None => invocations(history, &violation.operations),
+    };
+    BrokenPromise {
+        invariant: violation.invariant.to_owned(),
+        description,
+        events,
+        explanation,
     }
 }
 
-/// Returns the shortest stale read or lost write in the first of `keys`.
+fn invocations(history: &History, operations: &[usize]) -> Vec<usize> {
+    operations
+        .iter()
+        .map(|index| history.operations[*index].invoked)
+        .collect()
+}
+
+/// Explains why `history` is not linearizable. `key` is known to violate it, but another key may
+/// have a shorter explanation.
+fn shortest_explanation(history: &History, key: usize, deadline: Instant) -> Option<Explanation> {
+    let keys = [key].into_iter().chain(0..history.keys.len());
+    let case = shortest_case(history, keys);
+    if case
+        .as_ref()
+        .is_some_and(|case| length(case) <= MAX_OPERATIONS)
+    {
+        return case;
+    }
+
+    // The general search is slower, but explains any violation.
+    let searched = explain(history, key, deadline);
+    case.into_iter().chain(searched).min_by_key(length)
+}
+
+/// Returns the shortest stale read or lost write among the first [`MAX_KEYS`] of `keys`.
 pub(super) fn shortest_case(
     history: &History,
     keys: impl Iterator<Item = usize>,

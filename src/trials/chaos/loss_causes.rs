@@ -11,7 +11,7 @@ use crate::model::faults::Fault;
 use crate::model::plan::Micros;
 use crate::trials::chaos::losses::Losses;
 use crate::trials::chaos::node_states::{ObservedState, StateSpan, spans};
-use crate::trials::chaos::verdict::describe_write;
+use crate::trials::chaos::run_facts::describe_write;
 use crate::trials::harness::recorded_run::{
     RecordedAction, RecordedFault, RecordedOperation, RecordedRun,
 };

@@ -11,9 +11,10 @@ use crate::model::faults::{Direction, Fault};
 use crate::model::plan::{Expect, Micros};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::StoreInfo;
+use crate::trials::chaos::leaders::{check_overlap, why_terms_prove_nothing};
 use crate::trials::chaos::reach::describe_openings_in_cuts;
 use crate::trials::chaos::siblings;
-use crate::trials::chaos::verdict::{Judge, check_overlap, why_terms_prove_nothing};
+use crate::trials::chaos::verdict::Judge;
 use crate::trials::harness::recorded_run::{RecordedAction, RecordedFault, RecordedRun};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]

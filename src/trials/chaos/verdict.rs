@@ -1,26 +1,39 @@
-//! Judges a live run. The checks of the client history are the ones that judge simulated runs. The
-//! other checks use only what can be observed from outside.
+//! Judges a live run by what can be observed from outside. The first finding decides:
+//!
+//! | | finding | verdict |
+//! |---|---|---|
+//! | 1 | the faults missed a part of the cluster (`reach`) | unknown |
+//! | 2 | two nodes led where only one may (`leaders`) | broken |
+//! | 3 | another client wrote to the keys of the run | unknown |
+//! | 4 | the history fails the checks that also judge simulated runs | broken, or unknown if the checker gives up |
+//! | 5 | a write is lost (`losses`), or the nodes did not converge | broken, or unknown if the end does not show it |
+//! | 6 | the run cannot show what is expected (`not_checked`) | unknown |
+//! | 7 | writes failed although a majority was there (`availability`) | broken, or unknown if that is unclear |
+//! | 8 | the nodes may only share their data (`replication`) | unknown |
+//! | 9 | too little happened (`inconclusive`) | unknown |
+//!
+//! Without a finding, the promise is kept.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
 use std::time::{Duration, Instant};
 
-use crate::base::event::Event;
 use crate::base::event::event_text::Lang;
 use crate::base::order::Sort;
-use crate::base::types::{LeaderTerm, NodeId, Term};
-use crate::check::history::{Call, Completion};
-use crate::check::{Budget, Explanation, History, explain_sequential};
-use crate::model::plan::history_check::{self, HistoryVerdict, HistoryViolation, Requirement};
+use crate::check::history::Completion;
+use crate::check::{Budget, Explanation};
+use crate::model::plan::history_check::{self, HistoryVerdict, Requirement};
 use crate::model::plan::{Expect, Plan};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::{Promise, StoreInfo};
 use crate::model::wire::subject::Subject;
+use crate::trials::chaos::inconclusive::{why_inconclusive, why_no_fault};
 use crate::trials::chaos::losses::{
     Losses, final_history, find_losses, lost_in_conflicts, missing_in_final_reads,
 };
-use crate::trials::chaos::measures::{Measures, OutsideFaults};
+use crate::trials::chaos::measures::Measures;
 use crate::trials::chaos::reach::describe_bypasses;
-use crate::trials::chaos::{availability, explanation, node_states, siblings};
+use crate::trials::chaos::run_facts::{describe_write, has_lost_disks};
+use crate::trials::chaos::{availability, explanation, siblings};
 use crate::trials::harness::final_reads::strongest_read;
 use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
 
@@ -96,7 +109,7 @@ impl<'a> Judge<'a> {
         Subject::of(self.store)
     }
 
-    /// What probes report about an engine is no proof, so only its history counts.
+    /// Finds the lost writes. What probes report about an engine is no proof, so only its history counts.
     pub(crate) fn losses(&self, run: &RecordedRun) -> Losses {
         use Subject::{Attached, BareEngine, BuiltIn, Engine, Program, Servers, Service, Sites};
         let lost = match self.subject() {
@@ -107,6 +120,8 @@ impl<'a> Judge<'a> {
                 missing_in_final_reads(run)
             }
         };
+
+        // These stores do not promise to report their losses.
         let unreported = Vec::new();
         Losses { lost, unreported }
     }
@@ -118,104 +133,166 @@ impl<'a> Judge<'a> {
         losses: &Losses,
         measures: &Measures,
     ) -> Verdict {
-        match (
-            self.observations(run, losses),
-            why_inconclusive(self.subject(), run, measures),
-        ) {
-            (Verdict::Kept, Some(why)) => Verdict::Unknown(why),
-            (verdict, _) => verdict,
+        let verdict = self.observations(run, losses);
+
+        if matches!(verdict, Verdict::Kept)
+            && let Some(why) = why_inconclusive(self.subject(), run, measures)
+        {
+            return Verdict::Unknown(why);
         }
+        verdict
     }
 
     /// Judges a run in which only a user's command sent requests, so that there is no history.
     pub(crate) fn convergence(&self, run: &RecordedRun) -> Verdict {
+        if let Some(why) = self.bypass() {
+            return Verdict::Unknown(why);
+        }
+
         let plan = &Plan {
             expect: Expect::Eventual,
             ..self.plan.clone()
         };
-        let unknown = self.bypass().map(Verdict::Unknown);
-        let verdict =
-            unknown.or_else(|| Judge { plan, ..*self }.check_settled(&self.promise(run), run));
-        let verdict = verdict.or_else(|| why_no_fault(self.subject(), run).map(Verdict::Unknown));
-        self.if_replicated(verdict.unwrap_or(Verdict::Kept))
-    }
+        let judge = Judge { plan, ..*self };
+        if let Some(verdict) = judge.check_settled(&self.promise(run), run) {
+            return verdict;
+        }
 
-    /// Takes back a pass of nodes that may only share their data. A violation still counts.
-    fn if_replicated(&self, verdict: Verdict) -> Verdict {
-        let doubt = self.store.and_then(|store| store.replication_doubt.clone());
-        match (verdict, doubt) {
-            (Verdict::Kept, Some(doubt)) => Verdict::Unknown(doubt),
-            (verdict, _) => verdict,
+        match why_no_fault(self.subject(), run) {
+            Some(why) => Verdict::Unknown(why),
+            None => self.kept_if_replicated(),
         }
     }
 
+    /// Judges what happened in a run, however little that is.
     pub(crate) fn observations(&self, run: &RecordedRun, losses: &Losses) -> Verdict {
-        let mut verdict = self.trusting_refusals(run, losses);
-        if let (Verdict::Broken(broken), Some(place)) =
-            (&mut verdict, self.store.and_then(StoreInfo::not_done))
-        {
-            let doubted = with_unknown_refusals(run);
-            if !matches!(
-                self.trusting_refusals(&doubted, &self.losses(&doubted)),
-                Verdict::Broken(_)
-            ) {
-                broken.description += &format!(
-                    "; this verdict depends on `not-done` ({place}): if a write can take effect although it got such an answer, remove that answer from the list"
-                );
-            }
+        match self.judge_as_recorded(run, losses) {
+            Verdict::Kept => self.kept_if_replicated(),
+            Verdict::Broken(broken) => Verdict::Broken(self.with_not_done_note(run, broken)),
+            unknown @ Verdict::Unknown(_) => unknown,
         }
-        self.if_replicated(verdict)
     }
 
-    fn trusting_refusals(&self, run: &RecordedRun, losses: &Losses) -> Verdict {
-        let (plan, promise) = (self.plan, &self.promise(run));
-        if let Some(why) = self.bypass() {
-            return Verdict::Unknown(why);
-        }
-        let single = promise.siblings.then(|| siblings::with_single_values(run));
-        let (whole, run) = (run, single.as_ref().unwrap_or(run));
-        if let Some(broken) = self.check_leaders(promise, run) {
-            return Verdict::Broken(broken);
-        }
-        if run.is_shared
-            && let Some((key, value)) = run.foreign_value()
-        {
-            return Verdict::Unknown(format!(
-                "{key} had the value {value}, which this run never wrote: another client writes to the same keys"
-            ));
-        }
-        let check_losses = || self.check_losses(promise, run, losses).map(Verdict::Broken);
-        // The keys of other stores are read back even if their nodes differ, and a loss says more than a difference.
-        let is_read_back =
-            !self.subject().is_in_process() && run.final_state.not_observed.is_none();
-        let verdict = self
-            .check_history(promise, run)
-            .or_else(|| is_read_back.then(check_losses).flatten())
-            .or_else(|| self.check_settled(promise, run))
-            .or_else(check_losses)
-            .or_else(|| self.why_uncheckable(whole).map(Verdict::Unknown));
-        match verdict {
-            Some(verdict) => verdict,
-            None if plan.expect == Expect::Available => match self.why_client_is_suspect(run) {
-                Some(why) => Verdict::Unknown(why.to_owned()),
-                None => availability::judge(plan, whole),
-            },
+    /// Nodes that may only share their data do not pass.
+    fn kept_if_replicated(&self) -> Verdict {
+        match self.store.and_then(|store| store.replication_doubt.clone()) {
+            Some(doubt) => Verdict::Unknown(doubt),
             None => Verdict::Kept,
         }
     }
 
-    /// Names what the faults have missed.
+    /// Under `not-done`, a user lists the responses after which a write certainly had no effect. That list may be wrong,
+    /// so this adds a note to a violation that disappears if such writes may have happened.
+    fn with_not_done_note(&self, run: &RecordedRun, mut broken: BrokenPromise) -> BrokenPromise {
+        let Some(place) = self.store.and_then(StoreInfo::not_done) else {
+            return broken;
+        };
+
+        let without_list = with_unknown_refusals(run);
+        let verdict = self.judge_as_recorded(&without_list, &self.losses(&without_list));
+        if !matches!(verdict, Verdict::Broken(_)) {
+            broken.description += &format!(
+                "; this verdict depends on `not-done` ({place}): if a write can take effect \
+                although it got such an answer, remove that answer from the list"
+            );
+        }
+        broken
+    }
+
+    /// Looks for the findings 1 to 7 of the module's table.
+    fn judge_as_recorded(&self, run: &RecordedRun, losses: &Losses) -> Verdict {
+        if let Some(why) = self.bypass() {
+            return Verdict::Unknown(why);
+        }
+
+        // The checks expect one value for each read.
+        let promise = self.promise(run);
+        let finding = if promise.siblings {
+            self.check_safety(&promise, &siblings::with_single_values(run), losses)
+        } else {
+            self.check_safety(&promise, run, losses)
+        };
+        if let Some(verdict) = finding {
+            return verdict;
+        }
+
+        if let Some(why) = self.why_uncheckable(run) {
+            return Verdict::Unknown(why);
+        }
+        self.check_availability(run)
+    }
+
+    /// Checks the leaders, the history and the final state. Returns `None` if all are in order.
+    fn check_safety(
+        &self,
+        promise: &Promise,
+        run: &RecordedRun,
+        losses: &Losses,
+    ) -> Option<Verdict> {
+        if let Some(broken) = self.check_leaders(promise, run) {
+            return Some(Verdict::Broken(broken));
+        }
+
+        if run.is_shared
+            && let Some((key, value)) = run.foreign_value()
+        {
+            return Some(Verdict::Unknown(format!(
+                "{key} had the value {value}, which this run never wrote: \
+                another client writes to the same keys"
+            )));
+        }
+
+        self.check_history(promise, run)
+            .or_else(|| self.check_final_state(promise, run, losses))
+    }
+
+    fn check_final_state(
+        &self,
+        promise: &Promise,
+        run: &RecordedRun,
+        losses: &Losses,
+    ) -> Option<Verdict> {
+        let check_losses = || self.check_losses(promise, run, losses).map(Verdict::Broken);
+        let check_settled = || self.check_settled(promise, run);
+
+        // The keys of other stores are read back even if their nodes differ, and a loss says more than a difference.
+        let is_read_back =
+            !self.subject().is_in_process() && run.final_state.not_observed.is_none();
+        if is_read_back {
+            check_losses().or_else(check_settled)
+        } else {
+            check_settled().or_else(check_losses)
+        }
+    }
+
+    fn check_availability(&self, run: &RecordedRun) -> Verdict {
+        if self.plan.expect != Expect::Available {
+            return Verdict::Kept;
+        }
+
+        match self.why_client_is_suspect(run) {
+            Some(why) => Verdict::Unknown(why.to_owned()),
+            None => availability::judge(self.plan, run),
+        }
+    }
+
+    /// Names the connections and processes that the faults have missed, if there are any.
     pub(crate) fn bypass(&self) -> Option<String> {
         describe_bypasses(&self.store?.bypasses, Lang::En)
     }
 
     /// Returns why writes that failed may say nothing about the availability of an engine.
     pub(crate) fn why_client_is_suspect(&self, run: &RecordedRun) -> Option<&'static str> {
-        let mut writes = run.scheduled().filter(|one| one.is_write()).peekable();
-        let all_failed = writes.peek().is_some() && !writes.any(RecordedOperation::is_acknowledged);
-        (self.subject().is_behind_gateway() && all_failed).then_some(
-            "no write was ever acknowledged, so the store client may be at fault; try: cluster put KEY VALUE",
-        )
+        let has_written = run.scheduled().any(RecordedOperation::is_write);
+        let has_succeeded = run.scheduled().any(RecordedOperation::is_acknowledged);
+
+        if self.subject().is_behind_gateway() && has_written && !has_succeeded {
+            return Some(
+                "no write was ever acknowledged, so the store client may be at fault; \
+                try: cluster put KEY VALUE",
+            );
+        }
+        None
     }
 
     pub(super) fn promise(&self, run: &RecordedRun) -> Promise {
@@ -235,67 +312,49 @@ impl<'a> Judge<'a> {
         match self.plan.expect {
             Expect::Promised => promise.converges,
             Expect::Eventual => true,
+            // The built-in store must converge, whatever else the user expects.
             _ => self.subject().shows_logs(),
         }
     }
 
-    /// Checks that no term has two leaders and, if expected, that no two nodes act as leaders at the same time.
-    pub(super) fn check_leaders(
-        &self,
-        promise: &Promise,
-        run: &RecordedRun,
-    ) -> Option<BrokenPromise> {
-        let is_expected = self.plan.expect == Expect::OneLeader;
-        match self.store {
-            None if is_expected => check_terms(run)
-                .or_else(|| check_overlap(self.plan, run))
-                .or_else(|| check_acknowledging_leaders(run)),
-            None if promise.one_leader_per_term => check_terms(run),
-            Some(store)
-                if self.demands_one_leader(promise)
-                    && why_terms_prove_nothing(store, run).is_none() =>
-            {
-                check_terms(run)
-            }
-            _ => None,
-        }
-    }
+    fn requirement(&self, promise: &Promise) -> Requirement {
+        let expect = self.plan.expect;
+        // The nodes of an engine are compared while the cluster settles, not through the history.
+        let is_compared = expect == Expect::Eventual && !self.subject().shows_logs();
 
-    pub(super) fn demands_one_leader(&self, promise: &Promise) -> bool {
-        match self.plan.expect {
-            Expect::Promised => promise.one_leader_per_term,
-            expect => expect == Expect::OneLeader,
+        if is_compared || promise.siblings {
+            Requirement::Nothing
+        } else {
+            expect.requirement_under(promise)
         }
     }
 
     /// Returns `None` if the history meets the requirement.
     pub(super) fn check_history(&self, promise: &Promise, run: &RecordedRun) -> Option<Verdict> {
-        let weakest = match self.plan.expect {
+        // A promise covers only linearizable reads. Any other expectation covers the reads that the clients used.
+        let weakest_covered = match self.plan.expect {
             Expect::Promised => Consistency::Linearizable,
             _ => self.reads(),
         };
-        let judged = run.history(
-            weakest == Consistency::Linearizable,
-            weakest != Consistency::Local,
-        );
-        let all_reads = run.history_of(|_| true);
-        let requirement = match self.plan.expect {
-            // Settling has compared the nodes of an engine.
-            Expect::Eventual if !self.subject().shows_logs() => Requirement::Nothing,
-            _ if promise.siblings => Requirement::Nothing,
-            expect => expect.requirement_under(promise),
-        };
+        let omits_leader_reads = weakest_covered == Consistency::Linearizable;
+        let omits_local_reads = weakest_covered != Consistency::Local;
+        let covered = run.history(omits_leader_reads, omits_local_reads);
+        let whole = run.history_of(|_| true);
+
+        let requirement = self.requirement(promise);
         let deadline = Instant::now() + JUDGING_TIMEOUT;
         let budget = Budget::from(deadline);
-        match history_check::check_history(requirement, &judged, &all_reads, budget, deadline) {
+        match history_check::check_history(requirement, &covered, &whole, budget, deadline) {
             HistoryVerdict::Kept => None,
             HistoryVerdict::Undecided(why) => Some(Verdict::Unknown(why)),
             HistoryVerdict::Broken(violation) => {
-                let history = match requirement {
-                    Requirement::Linearizable | Requirement::Sequential => &judged,
-                    Requirement::Nothing | Requirement::Has(_) => &all_reads,
+                let checked = match requirement {
+                    Requirement::Linearizable | Requirement::Sequential => &covered,
+                    Requirement::Nothing | Requirement::Has(_) => &whole,
                 };
-                Some(Verdict::Broken(explain_violation(history, violation)))
+                Some(Verdict::Broken(explanation::explain_violation(
+                    checked, violation,
+                )))
             }
         }
     }
@@ -307,15 +366,16 @@ impl<'a> Judge<'a> {
                 "the final state is unknown: {why}"
             )));
         }
+        // The faults of an attached cluster may still be active.
+        if self.subject().has_operator() {
+            return None;
+        }
+
         let why = run.final_state.not_converged.as_ref()?;
         let description = format!("after all faults were healed: {why}");
-        if self.subject().has_operator() {
-            None
-        } else if self.demands_convergence(promise) {
-            Some(Verdict::Broken(BrokenPromise::new(
-                "convergence",
-                description,
-            )))
+        if self.demands_convergence(promise) {
+            let broken = BrokenPromise::new("convergence", description);
+            Some(Verdict::Broken(broken))
         } else {
             Some(Verdict::Unknown(description))
         }
@@ -328,17 +388,18 @@ impl<'a> Judge<'a> {
         run: &RecordedRun,
         losses: &Losses,
     ) -> Option<BrokenPromise> {
-        let missing = match self.plan.expect {
+        let forbidden = match self.plan.expect {
             Expect::Promised if Expect::Promised.may_lose_under(promise) => &losses.unreported,
             Expect::Promised | Expect::NoLostAcks => &losses.lost,
             _ => return None,
         };
-        let mut broken = describe_losses(run, missing)?;
-        // The checker knows no concurrent writes that must both stay.
+        let mut writes = Vec::from_iter(forbidden.iter().map(|index| &run.operations[*index]));
+        let mut broken = describe_losses(run, &writes)?;
+
+        // Our own nodes also lose writes in ways that the checker cannot explain, such as a conflict between sites.
         if !self.subject().is_in_process() {
             // Among equally short cases, this prefers the key that the description names.
-            let mut writes = Vec::from_iter(missing.iter().map(|n| &run.operations[*n]));
-            writes.order_by_key(|write| std::cmp::Reverse(write.returned));
+            writes.order_by_key(|write| Reverse(write.returned));
             let keys = writes.iter().map(|write| write.key);
             broken.explanation = explanation::shortest_case(&final_history(run), keys);
         }
@@ -349,248 +410,40 @@ impl<'a> Judge<'a> {
 /// Returns `run` as if each refused write may have happened.
 fn with_unknown_refusals(run: &RecordedRun) -> RecordedRun {
     let mut run = run.clone();
-    let unused = run
+    let last_process = run
         .operations
         .iter()
-        .map(|it| it.process + 1)
-        .max()
-        .unwrap_or(0)..;
-    let refused = run
-        .operations
-        .iter_mut()
-        .filter(|it| it.is_write() && it.is_rejected);
-    // Nothing follows an unknown outcome in its process.
-    for (operation, process) in refused.zip(unused) {
-        (operation.is_rejected, operation.end, operation.process) =
-            (false, Completion::Unknown, process);
+        .map(|operation| operation.process)
+        .max();
+    let mut unused_process = last_process.map_or(0, |last| last + 1);
+
+    for operation in &mut run.operations {
+        if operation.is_write() && operation.is_rejected {
+            operation.is_rejected = false;
+            operation.end = Completion::Unknown;
+
+            // Nothing follows an unknown outcome in its process.
+            operation.process = unused_process;
+            unused_process += 1;
+        }
     }
     run
 }
 
-fn has_lost_disks(run: &RecordedRun) -> bool {
-    run.events.iter().any(|event| event.event == Event::Wiped)
-}
-
-/// Returns why the leaders that probes saw say nothing about the safety of elections, if that is so.
-pub(super) fn why_terms_prove_nothing(
-    store: &StoreInfo,
-    run: &RecordedRun,
-) -> Option<&'static str> {
-    if !store
-        .client()
-        .is_some_and(|client| client.leaders && client.terms)
-    {
-        Some("the store client does not report both leaders and terms")
-    } else if has_lost_disks(run) {
-        Some("a node that lost its disk may vote twice in one term")
-    } else {
-        None
-    }
-}
-
-fn check_terms(run: &RecordedRun) -> Option<BrokenPromise> {
-    let mut leaders: BTreeMap<Term, &NodeId> = BTreeMap::new();
-    for event in &run.events {
-        let (Event::Leader { term }, Some(node)) = (&event.event, &event.node) else {
-            continue;
-        };
-        let other = *leaders.entry(*term).or_insert(node);
-        if other != node {
-            let description = format!("{other} and {node} both lead term {term}");
-            return Some(BrokenPromise::new("election safety", description));
-        }
-    }
-    None
-}
-
-pub(super) fn check_overlap(plan: &Plan, run: &RecordedRun) -> Option<BrokenPromise> {
-    let min_duration = 2 * plan.scale.election_timeout;
-    node_states::two_leaders(run, min_duration).map(|(a, b, at)| {
-        let at = at as f64 / 1e6;
-        let description =
-            format!("{a} and {b} both lead at {at:.3} s, each for more than two election timeouts");
-        BrokenPromise::new("one leader", description)
-    })
-}
-
-/// Finds a write that was acknowledged by an old leader although a later leader had acknowledged
-/// another write before it was invoked.
-fn check_acknowledging_leaders(run: &RecordedRun) -> Option<BrokenPromise> {
-    let acknowledged = run
-        .operations
-        .iter()
-        .filter(|operation| operation.is_acknowledged());
-    let leader_term = |operation: &RecordedOperation| {
-        let entry = operation.entry.as_ref()?;
-        let (term, leader) = (entry.term, entry.leader.clone());
-        Some(LeaderTerm { term, leader })
-    };
-    let mut writes: Vec<(&RecordedOperation, LeaderTerm)> = acknowledged
-        .filter_map(|operation| Some((operation, leader_term(operation)?)))
-        .collect();
-    writes.order_by_key(|(operation, _)| operation.returned);
-    let mut by_invocation: Vec<&(&RecordedOperation, LeaderTerm)> = writes.iter().collect();
-    by_invocation.order_by_key(|(operation, _)| operation.invoked);
-    let mut acknowledged_before = writes.iter().peekable();
-    let mut latest: Option<&(&RecordedOperation, LeaderTerm)> = None;
-    for later in by_invocation {
-        while let Some(earlier) =
-            acknowledged_before.next_if(|(write, _)| write.returned < Some(later.0.invoked))
-        {
-            if latest.is_none_or(|latest| latest.1 < earlier.1) {
-                latest = Some(earlier);
-            }
-        }
-        if let Some(conflicting) = latest.filter(|latest| latest.1 > later.1) {
-            let mut broken = BrokenPromise::new(
-                "one leader",
-                format!(
-                    "{} was acknowledged by {}, though {}, a later leader, had acknowledged {} before it was invoked",
-                    describe_write(run, later.0),
-                    later.1.leader,
-                    conflicting.1.leader,
-                    describe_write(run, conflicting.0)
-                ),
-            );
-            broken.events = vec![conflicting.0.invoked, later.0.invoked];
-            return Some(broken);
-        }
-    }
-    None
-}
-
-fn explain_violation(history: &History, violation: HistoryViolation) -> BrokenPromise {
-    let deadline = Instant::now() + JUDGING_TIMEOUT;
-    let explanation = match violation.key {
-        Some(key) => explanation::shortest_explanation(history, key, deadline),
-        None if !violation.order.is_empty() || violation.invariant == "sequential consistency" => {
-            Some(explain_sequential(
-                history,
-                &violation.operations,
-                &violation.order,
-                deadline,
-            ))
-        }
-        None => None,
-    };
-    let events = match &explanation {
-        Some(explanation) => {
-            let operation = |number: &usize| explanation.history.operations[*number].invoked;
-            explanation.operations.iter().map(operation).collect()
-        }
-        None => {
-            let operation = |number: &usize| history.operations[*number].invoked;
-            violation.operations.iter().map(operation).collect()
-        }
-    };
-    // Another key than the reported one may have the shorter explanation.
-    let key = explanation.as_ref().filter(|_| violation.key.is_some());
-    let key = key.and_then(|explanation| explanation.history.keys.first());
-    let description = key.map(|key| format!("no order explains what clients saw of {key}"));
-    BrokenPromise {
-        invariant: violation.invariant.to_owned(),
-        description: description.unwrap_or(violation.what),
-        events,
-        explanation,
-    }
-}
-
-fn describe_losses(run: &RecordedRun, missing: &[usize]) -> Option<BrokenPromise> {
+/// Returns `None` if no write is lost.
+fn describe_losses(run: &RecordedRun, lost: &[&RecordedOperation]) -> Option<BrokenPromise> {
     // The example of the report shows the last lost write, too.
-    let number = *missing
-        .iter()
-        .max_by_key(|n| run.operations[**n].returned)?;
-    let others = match missing.len() - 1 {
-        0 => String::new(),
-        others => format!(", and so are {others} more"),
-    };
-    let write = &run.operations[number];
-    let mut broken = BrokenPromise::new(
-        NO_LOSS,
-        format!(
-            "{} was acknowledged and is gone{others}",
-            describe_write(run, write)
-        ),
-    );
-    broken.events = missing.iter().map(|n| run.operations[*n].invoked).collect();
-    Some(broken)
-}
+    let last = lost.iter().max_by_key(|write| write.returned)?;
 
-/// Describes a write, with its log entry if that is known.
-pub(super) fn describe_write(run: &RecordedRun, operation: &RecordedOperation) -> String {
-    let key = &run.keys[operation.key];
-    let text = match &operation.call {
-        Call::Write(value) | Call::Cas(_, value) => format!("{key}={value}"),
-        _ => format!("a delete of {key}"),
-    };
-    let entry = operation.entry.as_ref().filter(|entry| entry.index > 0);
-    entry.map_or(text.clone(), |entry| format!("{text} ({entry:?})"))
-}
-
-fn why_no_fault(subject: Subject, run: &RecordedRun) -> Option<String> {
-    let took_effect = run.faults.iter().any(|fault| fault.skip_reason.is_none());
-    // The operator of an attached cluster injects faults at times that the run does not know.
-    (!took_effect && !subject.has_operator())
-        .then(|| "no fault took effect: there was nothing to survive".to_owned())
-}
-
-/// Returns why a run without a violation proves nothing, if that is so.
-fn why_inconclusive(subject: Subject, run: &RecordedRun, measures: &Measures) -> Option<String> {
-    if let Some(why) = why_no_fault(subject, run) {
-        return Some(why);
+    let mut description = format!("{} was acknowledged and is gone", describe_write(run, last));
+    if lost.len() > 1 {
+        description += &format!(", and so are {} more", lost.len() - 1);
     }
-    let knows_faults = !subject.has_operator();
-    let OutsideFaults {
-        due,
-        answered,
-        skipped,
-    } = measures.outside_faults;
-    // A healthy engine or client program may be slower than the rate.
-    let excused = if subject.is_behind_gateway() {
-        skipped
-    } else {
-        0
-    };
-    if knows_faults && 2 * answered < due - excused {
-        let skipped_text = match skipped {
-            0 => String::new(),
-            n => format!(" ({n} were never invoked, because their client was still waiting)"),
-        };
-        return Some(format!(
-            "while no fault was active, {answered} of {due} operations were answered{skipped_text}: too few to prove anything"
-        ));
-    }
-    if measures.acknowledged == 0 {
-        return Some("no write was acknowledged: none could be lost".to_owned());
-    }
-    why_too_few_answers(run, measures).filter(|_| subject.is_behind_gateway())
-}
 
-/// Writes and reads count apart, because a store may refuse nearly all of one kind.
-fn why_too_few_answers(run: &RecordedRun, measures: &Measures) -> Option<String> {
-    let count = |name, is_read: bool| {
-        let of_kind = || {
-            run.scheduled()
-                .filter(|one| one.reading.is_some() == is_read)
-        };
-        (
-            name,
-            of_kind().filter(|one| one.is_answered()).count(),
-            of_kind().count(),
-        )
-    };
-    let (writes, reads) = (count("writes", false), count("reads", true));
-    let all = (
-        "operations",
-        writes.1 + reads.1,
-        measures.operations + measures.skipped,
-    );
-    let (name, answered, due) = [all, writes, reads]
-        .into_iter()
-        .find(|(_, answered, due)| 10 * answered < *due)?;
-    Some(format!(
-        "{answered} of {due} {name} were answered: too few to prove anything"
-    ))
+    Some(BrokenPromise {
+        events: lost.iter().map(|write| write.invoked).collect(),
+        ..BrokenPromise::new(NO_LOSS, description)
+    })
 }
 
 #[cfg(test)]
@@ -598,11 +451,7 @@ pub(super) mod tests {
     use super::*;
     use crate::base::types::{Election, Mode, RaftOptions, Replication};
     use crate::check::history::{Call, Completion};
-    use crate::model::faults::Fault;
-    use crate::model::plan::Micros;
-    use crate::trials::chaos::measures::measure;
     use crate::trials::chaos::plan_generator::{self, ChaosOptions};
-    use crate::trials::harness::recorded_run::RecordedFault;
 
     pub(in crate::trials::chaos) fn plan() -> Plan {
         let options = ChaosOptions {
@@ -664,61 +513,5 @@ pub(super) mod tests {
         run.final_state = Default::default();
         run.final_state.not_converged = Some("no node answered a read of k0".to_owned());
         assert!(matches!(verdict(&run), Verdict::Broken(_)));
-    }
-
-    /// Returns a run of one second with a fault in its second half.
-    fn run_with_fault() -> RecordedRun {
-        let fault = Fault::FullDisk { nodes: Vec::new() };
-        RecordedRun {
-            schedule_end: 1_000_000,
-            faults: vec![RecordedFault {
-                until: Some(900_000),
-                ..RecordedFault::new(1, fault, "a fault".to_owned(), 500_000)
-            }],
-            keys: vec!["k0".to_owned()],
-            ..RecordedRun::default()
-        }
-    }
-
-    fn acknowledged_write(at: Micros) -> RecordedOperation {
-        RecordedOperation {
-            end: Completion::Ok(None),
-            invoked: at as usize,
-            returned: Some(at as usize + 1),
-            returned_at: at + 1,
-            ..RecordedOperation::new(0, 0, Call::Write(at.to_string().into()), None, at)
-        }
-    }
-
-    fn inconclusive(run: &RecordedRun) -> Option<String> {
-        super::why_inconclusive(Subject::BuiltIn, run, &measure(run))
-    }
-
-    #[test]
-    fn run_with_few_answers_outside_faults_is_inconclusive() {
-        let mut run = run_with_fault();
-        run.operations = (0..10).map(|n| acknowledged_write(10_000 * n)).collect();
-        assert_eq!(inconclusive(&run), None);
-        // Operations that were due while the fault was active do not count.
-        run.skipped = (0..30).map(|n| 500_000 + 10_000 * n).collect();
-        assert_eq!(inconclusive(&run), None);
-        run.skipped.extend((0..11).map(|n| 100_000 + n));
-        let why = inconclusive(&run);
-        assert_eq!(
-            why.as_deref(),
-            Some(
-                "while no fault was active, 10 of 21 operations were answered (11 were never invoked, because their client was still waiting): \
-             too few to prove anything"
-            )
-        );
-    }
-
-    #[test]
-    fn run_without_acknowledged_write_is_inconclusive() {
-        let why = inconclusive(&run_with_fault());
-        assert_eq!(
-            why.as_deref(),
-            Some("no write was acknowledged: none could be lost")
-        );
     }
 }

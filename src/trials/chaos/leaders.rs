@@ -1,0 +1,211 @@
+//! Checks that a cluster had only one leader.
+//!
+//! | check | violation | applies to |
+//! |---|---|---|
+//! | terms | two nodes lead the same term | a store that promises this, and `--expect one-leader` |
+//! | overlap | two nodes lead at the same time for long | `--expect one-leader` on the built-in store |
+//! | writes | a replaced leader still acknowledges a write | the same |
+//!
+//! Of another store we see only what probes report. Their times are not exact, so only its terms can be judged.
+
+use std::collections::BTreeMap;
+
+use crate::base::event::Event;
+use crate::base::order::Sort;
+use crate::base::types::{LeaderTerm, NodeId, Term};
+use crate::model::plan::{Expect, Plan};
+use crate::model::wire::store::{Promise, StoreInfo};
+use crate::trials::chaos::node_states;
+use crate::trials::chaos::run_facts::{describe_write, has_lost_disks, seconds};
+use crate::trials::chaos::verdict::{BrokenPromise, Judge};
+use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
+
+const ONE_LEADER: &str = "one leader";
+
+impl Judge<'_> {
+    pub(super) fn check_leaders(
+        &self,
+        promise: &Promise,
+        run: &RecordedRun,
+    ) -> Option<BrokenPromise> {
+        if let Some(store) = self.store {
+            let is_judged =
+                self.demands_one_leader(promise) && why_terms_prove_nothing(store, run).is_none();
+            return if is_judged { check_terms(run) } else { None };
+        }
+
+        if self.plan.expect == Expect::OneLeader {
+            check_terms(run)
+                .or_else(|| check_overlap(self.plan, run))
+                .or_else(|| check_acknowledging_leaders(run))
+        } else if promise.one_leader_per_term {
+            // The built-in store must keep this promise, whatever else the user expects.
+            check_terms(run)
+        } else {
+            None
+        }
+    }
+
+    pub(super) fn demands_one_leader(&self, promise: &Promise) -> bool {
+        match self.plan.expect {
+            Expect::Promised => promise.one_leader_per_term,
+            expect => expect == Expect::OneLeader,
+        }
+    }
+}
+
+/// Returns why the leaders that probes saw say nothing about the safety of elections, if that is so.
+pub(super) fn why_terms_prove_nothing(
+    store: &StoreInfo,
+    run: &RecordedRun,
+) -> Option<&'static str> {
+    let reports_terms = store
+        .client()
+        .is_some_and(|client| client.leaders && client.terms);
+
+    if !reports_terms {
+        Some("the store client does not report both leaders and terms")
+    } else if has_lost_disks(run) {
+        Some("a node that lost its disk may vote twice in one term")
+    } else {
+        None
+    }
+}
+
+fn check_terms(run: &RecordedRun) -> Option<BrokenPromise> {
+    let mut leaders: BTreeMap<Term, &NodeId> = BTreeMap::new();
+
+    for timed in &run.events {
+        let (Event::Leader { term }, Some(node)) = (&timed.event, &timed.node) else {
+            continue;
+        };
+        let first = *leaders.entry(*term).or_insert(node);
+        if first != node {
+            let description = format!("{first} and {node} both lead term {term}");
+            return Some(BrokenPromise::new("election safety", description));
+        }
+    }
+    None
+}
+
+/// A replaced leader needs some time to notice, so a short overlap is allowed.
+pub(super) fn check_overlap(plan: &Plan, run: &RecordedRun) -> Option<BrokenPromise> {
+    let (first, second, at) = node_states::two_leaders(run, 2 * plan.scale.election_timeout)?;
+
+    let description = format!(
+        "{first} and {second} both lead at {:.3} s, each for more than two election timeouts",
+        seconds(at)
+    );
+    Some(BrokenPromise::new(ONE_LEADER, description))
+}
+
+/// An acknowledged write, and the leader that its response named.
+struct LeaderWrite<'a> {
+    operation: &'a RecordedOperation,
+    by: LeaderTerm,
+}
+
+impl LeaderWrite<'_> {
+    fn of(operation: &RecordedOperation) -> Option<LeaderWrite<'_>> {
+        if !operation.is_acknowledged() {
+            return None;
+        }
+
+        let entry = operation.entry.as_ref()?;
+        let by = LeaderTerm {
+            term: entry.term,
+            leader: entry.leader.clone(),
+        };
+        Some(LeaderWrite { operation, by })
+    }
+}
+
+/// Finds a write that an old leader acknowledged, although it began after a later leader had acknowledged one:
+///
+/// ```text
+/// node-2, term 2   [── write ──]
+/// node-1, term 1                  [── write ──]
+/// ```
+fn check_acknowledging_leaders(run: &RecordedRun) -> Option<BrokenPromise> {
+    let mut by_completion = Vec::from_iter(run.operations.iter().filter_map(LeaderWrite::of));
+    by_completion.order_by_key(|write| write.operation.returned);
+    let mut by_invocation = Vec::from_iter(&by_completion);
+    by_invocation.order_by_key(|write| write.operation.invoked);
+
+    // One pass through both lists. Of the writes that completed before `write` began, `newest` has the latest leader.
+    let mut completions = by_completion.iter().peekable();
+    let mut newest: Option<&LeaderWrite> = None;
+    for write in by_invocation {
+        let began = Some(write.operation.invoked);
+        while let Some(earlier) = completions.next_if(|other| other.operation.returned < began) {
+            if newest.is_none_or(|newest| newest.by < earlier.by) {
+                newest = Some(earlier);
+            }
+        }
+
+        if let Some(newest) = newest
+            && newest.by > write.by
+        {
+            return Some(describe_stale_leader(run, write, newest));
+        }
+    }
+    None
+}
+
+fn describe_stale_leader(
+    run: &RecordedRun,
+    stale: &LeaderWrite,
+    newer: &LeaderWrite,
+) -> BrokenPromise {
+    let description = format!(
+        "{} was acknowledged by {}, though {}, a later leader, had acknowledged {} before it was invoked",
+        describe_write(run, stale.operation),
+        stale.by.leader,
+        newer.by.leader,
+        describe_write(run, newer.operation)
+    );
+
+    BrokenPromise {
+        events: vec![newer.operation.invoked, stale.operation.invoked],
+        ..BrokenPromise::new(ONE_LEADER, description)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::types::EntryId;
+    use crate::check::history::{Call, Completion};
+
+    fn write(term: Term, invoked: usize, returned: usize) -> RecordedOperation {
+        RecordedOperation {
+            end: Completion::Ok(None),
+            invoked,
+            returned: Some(returned),
+            entry: Some(EntryId {
+                index: 1,
+                term,
+                leader: NodeId::nth(term as usize),
+                incarnation: 1,
+            }),
+            ..RecordedOperation::new(0, 0, Call::Delete, None, 0)
+        }
+    }
+
+    #[test]
+    fn old_leader_may_acknowledge_only_a_write_that_began_before_its_successor_acknowledged_one() {
+        for (operations, cited) in [
+            ([write(1, 0, 1), write(2, 2, 3)], None),
+            ([write(2, 0, 2), write(1, 1, 3)], None),
+            ([write(2, 0, 1), write(1, 2, 3)], Some(vec![0, 2])),
+        ] {
+            let run = RecordedRun {
+                keys: vec!["k".to_owned()],
+                operations: operations.to_vec(),
+                ..RecordedRun::default()
+            };
+            let broken = check_acknowledging_leaders(&run);
+            assert_eq!(broken.map(|broken| broken.events), cited);
+        }
+    }
+}
