@@ -1,10 +1,13 @@
 //! Fits a chaos run to what a store offers: its reads, its faults and its timers.
+//!
+//! A run goes on without the faults that the store cannot have, and the report lists them. It is refused only if it would
+//! be pointless: the store lacks the reads, or can have none of the faults that the user named.
 
 use std::time::Duration;
 
-use crate::base::text::name_of;
+use crate::base::text::{join, name_of};
 use crate::model::faults::target::Target;
-use crate::model::faults::{DiskDamage, Fault, LinkExtras, LinkFault};
+use crate::model::faults::{DiskDamage, Fault, LinkExtras, LinkFault, fault_text};
 use crate::model::plan::{FaultKind, Plan};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::StoreInfo;
@@ -14,6 +17,12 @@ use crate::trials::chaos::plan_generator::ChaosOptions;
 
 /// Each client of an engine holds one of the control server's connections, and commands and the page need some, too.
 const MAX_ENGINE_CLIENTS: usize = 64;
+
+/// The lengths of faults follow the failover time. Below this one, they would end before probes have seen their effect.
+const MIN_FAILOVER: Duration = Duration::from_millis(300);
+
+/// A run that is shorter than so many failovers gets a note.
+const MIN_FAILOVERS_PER_RUN: u64 = 4;
 
 /// What decides a plan besides [`ChaosOptions`].
 #[derive(Debug, Clone, Copy, Default)]
@@ -29,10 +38,23 @@ pub(crate) struct StoreOptions<'a> {
 #[derive(Debug)]
 pub(crate) struct StorePlan {
     pub(crate) plan: Plan,
-    /// The kinds of faults that the store cannot have, each with the reason.
-    pub(crate) left_out: Vec<(FaultKind, String)>,
+    pub(crate) left_out: Vec<LeftOut>,
     /// What else differs from the request, in sentences for the user.
     pub(crate) notes: Vec<String>,
+}
+
+/// A kind of fault that the store cannot have.
+#[derive(Debug)]
+pub(crate) struct LeftOut {
+    pub(crate) kind: FaultKind,
+    pub(crate) why: String,
+}
+
+impl LeftOut {
+    pub(super) fn new(kind: FaultKind, why: &str) -> LeftOut {
+        let why = why.to_owned();
+        LeftOut { kind, why }
+    }
 }
 
 /// Why the store cannot have the requested run.
@@ -47,141 +69,156 @@ impl StoreOptions<'_> {
         Duplicates::of(self.store, self.names_faults)
     }
 
-    fn refusal(&self, kind: FaultKind, options: &ChaosOptions) -> Option<&str> {
-        use FaultKind::{Delay, Drop, Duplicate, Membership, Partition, Reorder};
-        let needs_peer = matches!(
-            kind,
-            Partition | Delay | Drop | Duplicate | Reorder | Membership
-        );
-        let is_alone =
-            self.most_nodes(options) == 1 && !Subject::of(self.store).faults_only_connections();
-        self.refusal_of_store(kind)
-            .or((needs_peer && is_alone).then_some("the cluster has only one node"))
-    }
-
-    /// Only the built-in store can get more nodes during a run.
-    fn most_nodes(&self, options: &ChaosOptions) -> usize {
-        match self.store.is_none() && options.faults.contains(&FaultKind::Membership) {
-            true => usize::MAX,
-            false => options.nodes,
-        }
-    }
-
-    /// Removes the targets that no node of this cluster can be. If none remains, returns why no fault is possible.
-    pub(super) fn remove_absent_roles(&self, options: &mut ChaosOptions) -> Option<String> {
-        let nodes = self.most_nodes(options);
-        let leaders = self.store.map_or(1, |store| store.sites.len().max(1));
-        let is_absent = |target: &Target| match target {
-            Target::Follower => nodes <= leaders,
-            Target::Minority => nodes < 3,
-            _ => false,
-        };
-        let (absent, present): (Vec<_>, _) = options.targets.drain(..).partition(is_absent);
-        options.targets = present;
-        let role = absent.first().filter(|_| options.targets.is_empty())?;
-        Some(format!("the cluster has no {role}; give --target random"))
-    }
-
-    fn refusal_of_store(&self, kind: FaultKind) -> Option<&str> {
-        let store = self.store?;
-        let needs_roles =
-            kind == FaultKind::Duplicate && self.duplicates() == Duplicates::FromLeader;
-        let has_roles = store.client().is_some_and(|client| client.leaders);
-        refusal(store, kind).or((needs_roles && !has_roles).then_some(duplicates::NO_ROLES))
-    }
-
     /// Returns the offered reads, from the weakest to the strongest.
     pub(super) fn reads(&self, options: &ChaosOptions) -> &[Consistency] {
         use Consistency::{Leader, Linearizable, Local};
-        match self.store.map(StoreInfo::client) {
-            Some(Some(client)) => &client.reads,
-            Some(None) => &[],
+        match self.store {
+            Some(store) => store.client().map_or(&[], |client| &client.reads),
             None if options.mode.is_linearizable() => &[Local, Leader, Linearizable],
             None => &[Local, Leader],
         }
     }
 
+    /// Refuses clients or reads that the store cannot have.
     pub(super) fn check_workload(&self, options: &ChaosOptions) -> Result<(), PlanRefusal> {
-        let name = self
-            .store
-            .map_or_else(|| options.mode.to_string(), |store| store.engine.clone());
+        let subject = Subject::of(self.store);
         let reads = self.reads(options);
+        let name = match self.store {
+            Some(store) => store.engine.clone(),
+            None => options.mode.to_string(),
+        };
+
         if reads.is_empty() && options.clients > 0 {
+            let hint = "name a client in the recipe; \
+                or let your command check the result: --clients 0 -- COMMAND";
             return Err(PlanRefusal {
                 message: format!(
                     "{name} has no store client that reads, so chaos has nothing to judge"
                 ),
-                hint:
-                    "name a client in the recipe; or let your command check the result: --clients 0 -- COMMAND"
-                        .to_owned(),
+                hint: hint.to_owned(),
             });
         }
-        if let Some(level) = self.consistency.filter(|level| !reads.contains(level)) {
-            let other = if level == Consistency::Linearizable
-                && Subject::of(self.store).is_users_program()
-            {
-                ", or start the nodes with --contract raft"
-            } else {
-                ""
-            };
-            let offered: Vec<&str> = reads.iter().map(|level| level.as_str()).collect();
-            return Err(PlanRefusal {
-                message: format!("{name} offers no {} reads", level.as_str()),
-                hint: format!("give --consistency {}{other}", offered.join(" or ")),
-            });
+
+        if let Some(level) = self.consistency
+            && !reads.contains(&level)
+        {
+            let offered = join(reads.iter().map(|level| level.as_str()), " or ");
+            let mut hint = format!("give --consistency {offered}");
+            if level == Consistency::Linearizable && subject.is_users_program() {
+                hint += ", or start the nodes with --contract raft";
+            }
+            let message = format!("{name} offers no {} reads", level.as_str());
+            return Err(PlanRefusal { message, hint });
         }
+
+        // Each node gets one more client, which only reads.
         let most = MAX_ENGINE_CLIENTS.saturating_sub(options.nodes);
-        if Subject::of(self.store).is_behind_gateway() && options.clients > most {
+        let clients = options.clients;
+        if subject.is_behind_gateway() && clients > most {
             return Err(PlanRefusal {
-                message: format!(
-                    "chaos on {name} supports at most {most} clients, not {}",
-                    options.clients
-                ),
+                message: format!("chaos on {name} supports at most {most} clients, not {clients}"),
                 hint: "give a lower --clients".to_owned(),
             });
         }
         Ok(())
     }
 
-    /// Returns the requested kinds of faults that the store cannot have, each with the reason.
-    pub(super) fn left_out(
-        &self,
-        options: &ChaosOptions,
-    ) -> Result<Vec<(FaultKind, String)>, PlanRefusal> {
-        let refusal = |kind| self.refusal(kind, options);
-        let refused = |kind: &FaultKind| Some((*kind, refusal(*kind)?.to_owned()));
-        let left_out: Vec<_> = options.faults.iter().filter_map(refused).collect();
+    /// Refuses a run if the store can have none of the faults that the user named.
+    pub(super) fn check_faults(&self, options: &ChaosOptions) -> Result<(), PlanRefusal> {
         // A cluster that is only too small gets the verdict that no fault took effect.
-        let is_impossible = |kind: &FaultKind| self.refusal_of_store(*kind).is_some();
-        let is_refused = self.names_faults && options.faults.iter().all(is_impossible);
-        let Some((kind, reason)) = left_out.first().filter(|_| is_refused) else {
-            return Ok(left_out);
+        let store_takes = |kind: &FaultKind| self.refusal_of_store(*kind).is_none();
+        if !self.names_faults || options.faults.iter().any(store_takes) {
+            return Ok(());
+        }
+        // `--faults none` leaves nothing out.
+        let Some(LeftOut { kind, why }) = self.left_out(options).into_iter().next() else {
+            return Ok(());
         };
-        let possible = FaultKind::ALL
-            .into_iter()
-            .filter(|kind| refusal(*kind).is_none());
-        let possible: Vec<String> = possible.map(name_of).collect();
-        Err(PlanRefusal {
-            message: format!(
-                "none of these faults is possible; {}: {reason}",
-                name_of(*kind)
-            ),
-            hint: match possible.as_slice() {
-                [] => {
-                    "this store takes no fault; for other stores, see: cluster engines".to_owned()
-                }
-                possible => format!("choose among --faults {}", possible.join(",")),
-            },
-        })
+
+        let mut possible = FaultKind::ALL.to_vec();
+        possible.retain(|kind| self.refusal(*kind, options).is_none());
+        let hint = if possible.is_empty() {
+            "this store takes no fault; for other stores, see: cluster engines".to_owned()
+        } else {
+            let names = join(possible.into_iter().map(name_of), ",");
+            format!("choose among --faults {names}")
+        };
+
+        let message = format!("none of these faults is possible; {}: {why}", name_of(kind));
+        Err(PlanRefusal { message, hint })
+    }
+
+    /// Returns the requested kinds of faults that this cluster cannot have.
+    pub(super) fn left_out(&self, options: &ChaosOptions) -> Vec<LeftOut> {
+        let refused = |kind: &FaultKind| Some(LeftOut::new(*kind, self.refusal(*kind, options)?));
+        options.faults.iter().filter_map(refused).collect()
+    }
+
+    /// Returns why this cluster cannot have faults of `kind`.
+    fn refusal(&self, kind: FaultKind, options: &ChaosOptions) -> Option<&str> {
+        use FaultKind::{Delay, Drop, Duplicate, Membership, Partition, Reorder};
+        if let Some(why) = self.refusal_of_store(kind) {
+            return Some(why);
+        }
+
+        // The faults of a user's server hit the connections of its clients, so one server is enough.
+        let needs_peer = matches!(
+            kind,
+            Partition | Delay | Drop | Duplicate | Reorder | Membership
+        ) && !Subject::of(self.store).faults_only_connections();
+        if needs_peer && options.nodes == 1 && !self.can_grow(options) {
+            return Some("the cluster has only one node");
+        }
+        None
+    }
+
+    /// Returns why no cluster of this store can have faults of `kind`, whatever its size.
+    fn refusal_of_store(&self, kind: FaultKind) -> Option<&str> {
+        let store = self.store?;
+        if let Some(why) = refusal_of_kind(store, kind) {
+            return Some(why);
+        }
+
+        let needs_leader =
+            kind == FaultKind::Duplicate && self.duplicates() == Duplicates::FromLeader;
+        if needs_leader && !reports_leaders(store) {
+            return Some(duplicates::NO_ROLES);
+        }
+        None
+    }
+
+    /// Only the built-in store can get more nodes during a run.
+    fn can_grow(&self, options: &ChaosOptions) -> bool {
+        self.store.is_none() && options.faults.contains(&FaultKind::Membership)
+    }
+
+    /// Removes the targets that no node of this cluster can be. If none remains, returns why no fault is possible.
+    pub(super) fn remove_absent_roles(&self, options: &mut ChaosOptions) -> Option<String> {
+        if self.can_grow(options) {
+            return None;
+        }
+
+        let first = options.targets.first()?.clone();
+        let leaders = self.store.map_or(1, |store| store.sites.len().max(1));
+        options.targets.retain(|target| match target {
+            Target::Follower => options.nodes > leaders,
+            Target::Minority => options.nodes >= 3,
+            _ => true,
+        });
+
+        if options.targets.is_empty() {
+            return Some(format!("the cluster has no {first}; give --target random"));
+        }
+        None
     }
 }
 
-/// Returns the operations a second. The chapter's programs send their whole store with each write, often on one thread.
+/// Returns the operations a second. The programs of users may send their whole store with each write, on one thread.
 pub(crate) fn default_rate(subject: Subject) -> u64 {
     if subject.is_users_program() { 50 } else { 200 }
 }
 
-/// A plan has no room for extras. In front of a user's server, each of its cuts is an outage.
+/// Returns the options of `fault` that a plan cannot hold. In front of a user's server, each cut is an outage.
 pub(crate) fn extras_of(subject: Subject, duplicates: Duplicates, fault: &Fault) -> LinkExtras {
     LinkExtras {
         spares_leader: duplicates == Duplicates::FromLeader && fault.duplicates(),
@@ -191,28 +228,46 @@ pub(crate) fn extras_of(subject: Subject, duplicates: Duplicates, fault: &Fault)
     }
 }
 
-/// Returns why the store cannot have a typical fault of this kind.
-fn refusal(store: &StoreInfo, kind: FaultKind) -> Option<&str> {
-    if store.subject().faults_only_connections() {
-        let is_possible = matches!(kind, FaultKind::Crash | FaultKind::Delay | FaultKind::Drop);
-        return (!is_possible).then_some(
-            "cluster does not run that server, and can break only the connections to it",
+/// Describes `fault` with its extras, in a cluster of so many `nodes`.
+pub(crate) fn describe_fault(
+    subject: Subject,
+    duplicates: Duplicates,
+    fault: &Fault,
+    nodes: usize,
+) -> String {
+    let plain = fault_text::describe(fault, nodes);
+    extras_of(subject, duplicates, fault).describe(fault, &plain)
+}
+
+fn reports_leaders(store: &StoreInfo) -> bool {
+    store.client().is_some_and(|client| client.leaders)
+}
+
+fn refusal_of_kind(store: &StoreInfo, kind: FaultKind) -> Option<&str> {
+    let subject = store.subject();
+    if subject.faults_only_connections() {
+        return match kind {
+            FaultKind::Crash | FaultKind::Delay | FaultKind::Drop => None,
+            _ => Some("cluster does not run that server, and can break only the connections to it"),
+        };
+    }
+
+    let can_transfer = store.client().is_some_and(|client| client.transfer);
+    if kind == FaultKind::Membership && !can_transfer && !subject.has_operator() {
+        return Some(
+            "the members of this store are fixed, and its client cannot transfer the leadership",
         );
     }
-    let (nodes, by) = (Vec::new(), Duration::ZERO);
-    let can_transfer = store.client().is_some_and(|client| client.transfer);
-    let link = LinkFault {
-        loss: (kind == FaultKind::Drop).into(),
-        duplicate: (kind == FaultKind::Duplicate).into(),
-        reorder: (kind == FaultKind::Reorder).into(),
-        ..LinkFault::default()
-    };
-    store.refusal(&match kind {
-        FaultKind::Membership if !can_transfer && !store.subject().has_operator() => {
-            return Some(
-                "the members of this store are fixed, and its client cannot transfer the leadership",
-            );
-        }
+    store.refusal(&sample_fault(kind))
+}
+
+/// Returns a fault that a store refuses exactly if it refuses `kind`. Its targets and amounts do not matter.
+fn sample_fault(kind: FaultKind) -> Fault {
+    let nodes = Vec::new();
+    let by = Duration::ZERO;
+
+    match kind {
+        // Only an attached cluster refuses a pause, and it takes no transfer of leadership either.
         FaultKind::Pause | FaultKind::Membership => Fault::Pause { nodes },
         FaultKind::Crash => Fault::Kill {
             nodes,
@@ -222,24 +277,30 @@ fn refusal(store: &StoreInfo, kind: FaultKind) -> Option<&str> {
         FaultKind::Skew => Fault::ClockJump { nodes, by },
         FaultKind::Disk => Fault::SlowDisk { nodes, by },
         FaultKind::Delay | FaultKind::Drop | FaultKind::Duplicate | FaultKind::Reorder => {
+            let link = LinkFault {
+                loss: (kind == FaultKind::Drop).into(),
+                duplicate: (kind == FaultKind::Duplicate).into(),
+                reorder: (kind == FaultKind::Reorder).into(),
+                ..LinkFault::default()
+            };
             Fault::links(nodes, Vec::new(), link, true)
         }
-    })
+    }
 }
 
 /// Adapts the timers and the targets to an engine. Returns what the user should know about that.
 pub(super) fn adapt(options: &mut ChaosOptions, store: &StoreInfo) -> Vec<String> {
-    let (engine, failover_ms) = (&store.engine, store.timers.failover_ms);
-    // Shorter faults would end before probes have seen their effect.
-    options.election_timeout = Duration::from_millis(failover_ms.max(300));
-    let mut notes = Vec::new();
+    options.election_timeout = store.failover().max(MIN_FAILOVER);
     if options.faults.is_empty() {
-        return notes;
+        return Vec::new();
     }
-    let has_leaders = store.client().is_some_and(|client| client.leaders);
+
+    let engine = &store.engine;
     let can_fail_over = !store.subject().faults_only_connections();
+    let mut notes = Vec::new();
+
     let is_role = |target: &Target| matches!(target, Target::Leader | Target::Follower);
-    if !has_leaders && options.targets.iter().any(is_role) {
+    if !reports_leaders(store) && options.targets.iter().any(is_role) {
         options.targets.retain(|target| !is_role(target));
         options.targets.push(Target::Random);
         if can_fail_over {
@@ -248,15 +309,21 @@ pub(super) fn adapt(options: &mut ChaosOptions, store: &StoreInfo) -> Vec<String
             ));
         }
     }
+
     if options.faults.contains(&FaultKind::Membership) {
-        notes.push(
-            "the members of this store are fixed: only the leadership is handed over".to_owned(),
-        );
+        let note = "the members of this store are fixed: only the leadership is handed over";
+        notes.push(note.to_owned());
     }
-    let enough = failover_ms.saturating_mul(4).div_ceil(1000);
-    if options.time / 1_000_000 < enough && can_fail_over && !store.has_fixed_leader() {
+
+    let needed_seconds = store
+        .timers
+        .failover_ms
+        .saturating_mul(MIN_FAILOVERS_PER_RUN)
+        .div_ceil(1000);
+    let is_short = Duration::from_micros(options.time).as_secs() < needed_seconds;
+    if is_short && can_fail_over && !store.has_fixed_leader() {
         notes.push(format!(
-            "the faults may end before {engine} fails over; give --for {enough}s or more"
+            "the faults may end before {engine} fails over; give --for {needed_seconds}s or more"
         ));
     }
     notes
@@ -313,7 +380,7 @@ mod tests {
         let (store, options) = (plain_store(), options(&FaultKind::ALL, &Target::ROLES));
         for seed in 0..20 {
             let StorePlan { plan, left_out, .. } = for_store(&options, seed, on(&store)).unwrap();
-            let kinds: Vec<_> = left_out.iter().map(|(kind, _)| *kind).collect();
+            let kinds: Vec<_> = left_out.iter().map(|left_out| left_out.kind).collect();
             assert_eq!(kinds, [Drop, Duplicate, Reorder, Skew, Disk, Membership]);
             assert_eq!(faults(&plan)[0].nodes(), Some(&[Target::Leader][..]));
             for fault in faults(&plan) {
@@ -329,19 +396,29 @@ mod tests {
         }
     }
 
-    /// Returns the target, the start and the end of each kill.
-    fn kills(plan: &Plan) -> Vec<(Target, u64, u64)> {
+    #[derive(Debug)]
+    struct Kill {
+        target: Target,
+        from: u64,
+        until: u64,
+    }
+
+    fn kills(plan: &Plan) -> Vec<Kill> {
         let end = |number| {
             plan.steps
                 .iter()
-                .find(|it| it.step == PlanStep::Heal(number))
+                .find(|timed| timed.step == PlanStep::Heal(number))
         };
         let kills = plan.steps.iter().filter_map(|timed| match &timed.step {
             PlanStep::Fault {
                 number,
                 fault: Fault::Kill { nodes, .. },
                 ..
-            } => Some((nodes[0].clone(), timed.at, end(*number)?.at)),
+            } => Some(Kill {
+                target: nodes[0].clone(),
+                from: timed.at,
+                until: end(*number)?.at,
+            }),
             _ => None,
         });
         kills.collect()
@@ -363,9 +440,12 @@ mod tests {
                     ..options(faults, targets)
                 };
                 let kills = kills(&for_store(&options, seed, on(&store)).unwrap().plan);
-                assert_eq!(kills[0], (Target::Leader, kills[0].1, kills[0].1));
-                assert!(kills[1].2 - kills[1].1 >= 4_000_000, "{kills:?}");
-                assert!(targets.len() > 1 || kills.iter().all(|it| it.0 == Target::Leader));
+                assert_eq!(kills[0].target, Target::Leader);
+                assert_eq!(kills[0].from, kills[0].until);
+                assert!(kills[1].until - kills[1].from >= 4_000_000, "{kills:?}");
+                assert!(
+                    targets.len() > 1 || kills.iter().all(|kill| kill.target == Target::Leader)
+                );
             }
         }
     }
@@ -382,9 +462,17 @@ mod tests {
             let [_, before, late, early, last, ..] = &kills[..] else {
                 panic!("{kills:?}");
             };
-            let targets = [&late.0, &early.0, &last.0].map(Target::as_str);
+            let targets = [&late.target, &early.target, &last.target].map(Target::as_str);
             assert_eq!(targets, ["minority", "majority", "leader"]);
-            let times = [before.2, late.1, early.1, early.2, last.1, late.2, last.2];
+            let times = [
+                before.until,
+                late.from,
+                early.from,
+                early.until,
+                last.from,
+                late.until,
+                last.until,
+            ];
             assert!(times.is_sorted_by(|a, b| a < b), "{kills:?}");
         }
     }
@@ -396,7 +484,7 @@ mod tests {
             ..options(&[FaultKind::Crash], &[Target::Leader])
         };
         let StorePlan { plan, notes, .. } = for_store(&options, 1, on(&plain_store())).unwrap();
-        assert!(kills(&plan)[0].2 >= 5_000_000);
+        assert!(kills(&plan)[0].until >= 5_000_000);
         assert!(notes[0].contains("no time to restart"), "{notes:?}");
     }
 
@@ -438,7 +526,7 @@ mod tests {
             ..options(&[FaultKind::Crash], &[Target::Follower])
         };
         let StorePlan { plan, left_out, .. } = for_store(&options, 1, on(&plain)).unwrap();
-        assert!(faults(&plan).is_empty() && left_out[0].1.contains("has no follower"));
+        assert!(faults(&plan).is_empty() && left_out[0].why.contains("has no follower"));
     }
 
     #[test]

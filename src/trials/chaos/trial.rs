@@ -13,7 +13,7 @@ use futures_util::future::OptionFuture;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::Lang;
-use crate::model::plan::{FaultKind, Plan};
+use crate::model::plan::Plan;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
@@ -28,6 +28,7 @@ use crate::trials::chaos::openings::describe_doubt;
 use crate::trials::chaos::reach::store_after;
 use crate::trials::chaos::replication;
 use crate::trials::chaos::simulated;
+use crate::trials::chaos::store_plan::LeftOut;
 use crate::trials::chaos::verdict::{BrokenPromise, Judge, Verdict};
 use crate::trials::harness::observer::describe_error;
 use crate::trials::harness::recorded_run::{RecordedAction, RecordedFault, RecordedRun};
@@ -35,8 +36,7 @@ use crate::trials::harness::recorded_run::{RecordedAction, RecordedFault, Record
 pub(crate) struct PlannedRun {
     pub(crate) plan: Arc<Plan>,
     pub(crate) store: Option<StoreInfo>,
-    /// The kinds of faults that the store cannot have, each with the reason.
-    pub(crate) left_out: Vec<(FaultKind, String)>,
+    pub(crate) left_out: Vec<LeftOut>,
     /// Whether chaos has clients of its own, whose history can carry a verdict.
     pub(crate) has_clients: bool,
     pub(crate) consistency: Option<Consistency>,

@@ -17,7 +17,7 @@ use crate::model::plan::FaultKind;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
 use crate::trials::chaos::plan_generator;
-use crate::trials::chaos::store_plan::StoreOptions;
+use crate::trials::chaos::store_plan::{LeftOut, StoreOptions};
 use crate::trials::chaos::trial::PlannedRun;
 use crate::trials::harness::recorded_run::RecordedRun;
 
@@ -133,7 +133,7 @@ impl PlannedRun {
     /// Names the faults that are left out, in one line for each reason.
     pub(super) fn left_out_lines(&self) -> Vec<String> {
         let mut kinds: BTreeMap<&str, Vec<FaultKind>> = BTreeMap::new();
-        for (kind, why) in &self.left_out {
+        for LeftOut { kind, why } in &self.left_out {
             kinds.entry(why).or_default().push(*kind);
         }
         let line = |(why, kinds): (&str, Vec<_>)| {

@@ -25,7 +25,6 @@ use crate::cli::shared::{CliError, GlobalArgs, out, report};
 use crate::front::views::chaos::RunPage;
 use crate::front::views::intervals;
 use crate::front::views::page::Tone;
-use crate::model::faults::fault_text;
 use crate::model::faults::target::Target;
 use crate::model::plan::{Expect, PlanStep, TimedStep};
 use crate::model::wire::data::Consistency;
@@ -34,7 +33,7 @@ use crate::os::process::describe_exit;
 use crate::sim::recording::without_views;
 use crate::trials::chaos::loss_causes::{LossGroup, explain_losses};
 use crate::trials::chaos::not_checked::{Check, NotChecked};
-use crate::trials::chaos::store_plan::{default_rate, extras_of};
+use crate::trials::chaos::store_plan::{default_rate, describe_fault};
 use crate::trials::chaos::trial::{ChaosResult, PlannedRun};
 use crate::trials::chaos::verdict::{BrokenPromise, Verdict};
 use crate::trials::harness::recorded_run::RecordedFault;
@@ -95,8 +94,7 @@ pub(super) fn announce(global: &GlobalArgs, planned: &PlannedRun, args: &Chaos) 
     for timed @ TimedStep { at, step } in &plan.steps {
         let mut what = match step {
             PlanStep::Fault { fault, .. } => {
-                extras_of(planned.subject(), planned.duplicates, fault)
-                    .describe(fault, &fault_text::describe(fault, plan.nodes))
+                describe_fault(planned.subject(), planned.duplicates, fault, plan.nodes)
             }
             PlanStep::Operate {
                 operation, target, ..
@@ -681,7 +679,7 @@ impl ChaosReport<'_> {
             },
             not_checked: &self.result.not_checked,
             faults_left_out: left_out
-                .map(|(kind, why)| json!({"kind": name_of(*kind), "why": why}))
+                .map(|left_out| json!({"kind": name_of(left_out.kind), "why": left_out.why}))
                 .collect(),
             losses: self.loss_groups(),
             example: self.witness(),
