@@ -1,9 +1,14 @@
 //! `chaos`: injects random faults into a cluster, and checks whether it keeps its promises.
 
+mod announcement;
 mod demands;
 mod hunt;
 mod planning;
 mod report;
+mod report_headline;
+mod report_json;
+mod report_measures;
+mod report_page;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -58,6 +63,9 @@ const FAULTS: &str = "crash,partition,delay,drop,duplicate,reorder,pause,skew,di
 
 /// The default targets of the faults.
 const TARGETS: &str = "leader,follower,random";
+
+const DEFAULT_CLIENTS: u16 = 5;
+const DEFAULT_KEYS: u16 = 5;
 
 fn role(name: &str) -> Result<Target, String> {
     let roles = Target::ROLES.each_ref().map(Target::as_str).join(", ");
@@ -117,7 +125,7 @@ pub(crate) struct Chaos {
     #[arg(long, value_name = "N",  value_parser = clap::value_parser!(u64).range(1..=100_000))]
     rate: Option<u64>,
     /// Number of keys in the workload
-    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..=1000))]
+    #[arg(long, value_name = "N", default_value_t = DEFAULT_KEYS, value_parser = clap::value_parser!(u16).range(1..=1000))]
     keys: u16,
     /// Guarantee to check
     #[arg(long, value_enum, value_name = "WHAT", default_value_t)]
@@ -164,7 +172,7 @@ pub(crate) struct Chaos {
 
 impl Chaos {
     fn clients(&self) -> u16 {
-        self.clients.unwrap_or(5)
+        self.clients.unwrap_or(DEFAULT_CLIENTS)
     }
 
     /// On a user's server or service, only the command sends requests.

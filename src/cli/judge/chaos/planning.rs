@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::base::text::clean;
-use crate::cli::judge::chaos::{Chaos, FAULTS, report};
+use crate::cli::judge::chaos::{Chaos, FAULTS, announcement};
 use crate::cli::judge::sim::search_config::format_kinds;
 use crate::cli::shared::args::seed_or_random;
 use crate::cli::shared::report::run_name;
@@ -20,6 +20,13 @@ use crate::trials::chaos::plan_generator;
 use crate::trials::chaos::store_plan::{LeftOut, StoreOptions};
 use crate::trials::chaos::trial::PlannedRun;
 use crate::trials::harness::recorded_run::RecordedRun;
+
+/// More operations might not fit into memory.
+const MAX_OPERATIONS: u64 = 20_000_000;
+
+/// A plan has no room for more nodes.
+const MAX_NODES: usize = 200;
+const MAX_SIMULATED_NODES: usize = 9;
 
 /// The configuration of the cluster under test.
 pub(super) struct ClusterConfig {
@@ -60,7 +67,7 @@ impl ClusterConfig {
         Subject::of(self.store.as_ref())
     }
 
-    /// The plan generator decides this for an engine.
+    /// Only a linearizable mode of the built-in store can change its members. The plan generator decides for an engine.
     fn allows(&self, kind: FaultKind) -> bool {
         kind != FaultKind::Membership
             || self.subject().is_behind_gateway()
@@ -69,49 +76,32 @@ impl ClusterConfig {
 }
 
 impl PlannedRun {
-    /// Makes the plan, and prints it.
+    /// Makes the plan, and prints it unless the run is futile.
     pub(super) fn announce(
         args: &Chaos,
         global: &GlobalArgs,
         config: ClusterConfig,
     ) -> Result<PlannedRun, CliError> {
-        check_limits(args, &config)?;
-        let seed = seed_or_random(args.seed)?;
-        let store = StoreOptions {
-            store: config.store.as_ref(),
-            consistency: args.consistency,
-            names_faults: format_kinds(&args.faults.0) != FAULTS,
-        };
-        let generated = plan_generator::for_store(&plan_options(args, &config), seed, store)
-            .map_err(|refusal| CliError::usage(refusal.message).hint(refusal.hint))?;
-        let (mut notes, duplicates) = (generated.notes, store.duplicates());
-        if !args.faults.0.iter().all(|kind| config.allows(*kind)) {
-            notes.push(
-                "no node is added or removed: that needs raft with quorum or sync".to_owned(),
-            );
+        let (mut planned, mut notes) = make_plan(args, config)?;
+
+        // An empty run shows what no run on this store can check.
+        let judge = planned.judge();
+        if planned.has_clients
+            && let Some(why) = judge.why_uncheckable(&RecordedRun::default())
+        {
+            if !judge.can_fail() && !args.has_other_use() {
+                planned.is_futile = true;
+                return Ok(planned);
+            }
+            notes.push(format!("this run cannot pass; {why}"));
         }
-        let mut planned = PlannedRun {
-            plan: Arc::new(generated.plan),
-            store: config.store,
-            left_out: generated.left_out,
-            has_clients: args.clients() > 0,
-            consistency: args.consistency,
-            min_availability: args.min_availability,
-            duplicates,
-            is_futile: false,
-        };
-        let uncheckable = planned.judge().why_uncheckable(&RecordedRun::default());
-        let uncheckable = uncheckable.filter(|_| planned.has_clients);
-        planned.is_futile =
-            uncheckable.is_some() && !planned.judge().can_fail() && !args.has_other_use();
-        if planned.is_futile {
-            return Ok(planned);
-        }
-        notes.extend(uncheckable.map(|why| format!("this run cannot pass; {why}")));
+
         for note in notes {
             out::note(global, &clean(&note));
         }
-        report::announce(global, &planned, args);
+        for line in announcement::lines(args, &planned) {
+            out::note(global, &line);
+        }
         Ok(planned)
     }
 
@@ -132,48 +122,76 @@ impl PlannedRun {
 
     /// Names the faults that are left out, in one line for each reason.
     pub(super) fn left_out_lines(&self) -> Vec<String> {
-        let mut kinds: BTreeMap<&str, Vec<FaultKind>> = BTreeMap::new();
+        let mut kinds_by_reason: BTreeMap<&str, Vec<FaultKind>> = BTreeMap::new();
         for LeftOut { kind, why } in &self.left_out {
-            kinds.entry(why).or_default().push(*kind);
+            kinds_by_reason.entry(why).or_default().push(*kind);
         }
-        let line = |(why, kinds): (&str, Vec<_>)| {
-            format!("  faults left out: {}: {why}", format_kinds(&kinds))
-        };
-        kinds.into_iter().map(line).collect()
+
+        kinds_by_reason
+            .iter()
+            .map(|(why, kinds)| format!("faults left out: {}: {why}", format_kinds(kinds)))
+            .collect()
     }
 }
 
-/// More operations might not fit into memory.
-const MAX_OPERATIONS: u64 = 20_000_000;
+/// Returns the run, and notes on how it differs from the request.
+fn make_plan(args: &Chaos, config: ClusterConfig) -> Result<(PlannedRun, Vec<String>), CliError> {
+    check_limits(args, &config)?;
+    let seed = seed_or_random(args.seed)?;
 
-/// A plan has no room for more nodes. The simulator supports fewer.
-const MAX_NODES: usize = 200;
+    let store = StoreOptions {
+        store: config.store.as_ref(),
+        consistency: args.consistency,
+        names_faults: format_kinds(&args.faults.0) != FAULTS,
+    };
+    let generated = plan_generator::for_store(&plan_options(args, &config), seed, store)
+        .map_err(|refusal| CliError::usage(refusal.message).hint(refusal.hint))?;
+
+    let mut notes = generated.notes;
+    if !args.faults.0.iter().all(|kind| config.allows(*kind)) {
+        notes.push("no node is added or removed: that needs raft with quorum or sync".to_owned());
+    }
+
+    let planned = PlannedRun {
+        plan: Arc::new(generated.plan),
+        duplicates: store.duplicates(),
+        store: config.store,
+        left_out: generated.left_out,
+        has_clients: args.clients() > 0,
+        consistency: args.consistency,
+        min_availability: args.min_availability,
+        is_futile: false,
+    };
+    Ok((planned, notes))
+}
 
 fn check_limits(args: &Chaos, config: &ClusterConfig) -> Result<(), CliError> {
-    let operations = args
-        .rate(config.subject())
-        .saturating_mul(args.time.as_secs());
+    let rate = args.rate(config.subject());
+    let operations = rate.saturating_mul(args.time.as_secs());
     if operations > MAX_OPERATIONS {
         let message =
             format!("a run can have at most {MAX_OPERATIONS} operations, not {operations}");
         return Err(CliError::usage(message).hint("give a lower --rate, or a shorter --for"));
     }
-    if args.history.is_some()
-        && config
-            .store
-            .as_ref()
-            .is_some_and(|store| store.promise.siblings)
-    {
+
+    let has_siblings = config
+        .store
+        .as_ref()
+        .is_some_and(|store| store.promise.siblings);
+    if args.history.is_some() && has_siblings {
         let message =
             "--history does not work with siblings: in a history, a read returns one value";
         return Err(CliError::usage(message).hint("leave it out"));
     }
-    let most = if args.sim { 9 } else { MAX_NODES };
-    if config.nodes > most {
-        let message = format!(
-            "{} nodes are too many: chaos supports at most {most}",
-            config.nodes
-        );
+
+    let nodes = config.nodes;
+    let most = if args.sim {
+        MAX_SIMULATED_NODES
+    } else {
+        MAX_NODES
+    };
+    if nodes > most {
+        let message = format!("{nodes} nodes are too many: chaos supports at most {most}");
         return Err(CliError::usage(message).hint("use fewer nodes: --up '--nodes 5'"));
     }
     Ok(())
