@@ -15,7 +15,8 @@ use crate::base::order::Sort;
 use crate::base::types::{LeaderTerm, NodeId, Term};
 use crate::model::plan::{Expect, Plan};
 use crate::model::wire::store::{Promise, StoreInfo};
-use crate::trials::chaos::node_states;
+use crate::trials::chaos::final_log::leader_term;
+use crate::trials::chaos::node_states::{self, Overlap};
 use crate::trials::chaos::run_facts::{describe_write, has_lost_disks, seconds};
 use crate::trials::chaos::verdict::{BrokenPromise, Judge};
 use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
@@ -90,7 +91,8 @@ fn check_terms(run: &RecordedRun) -> Option<BrokenPromise> {
 
 /// A replaced leader needs some time to notice, so a short overlap is allowed.
 pub(super) fn check_overlap(plan: &Plan, run: &RecordedRun) -> Option<BrokenPromise> {
-    let (first, second, at) = node_states::two_leaders(run, 2 * plan.scale.election_timeout)?;
+    let allowed = 2 * plan.scale.election_timeout;
+    let Overlap { first, second, at } = node_states::two_leaders(run, allowed)?;
 
     let description = format!(
         "{first} and {second} both lead at {:.3} s, each for more than two election timeouts",
@@ -111,11 +113,7 @@ impl LeaderWrite<'_> {
             return None;
         }
 
-        let entry = operation.entry.as_ref()?;
-        let by = LeaderTerm {
-            term: entry.term,
-            leader: entry.leader.clone(),
-        };
+        let by = leader_term(operation.entry.as_ref()?);
         Some(LeaderWrite { operation, by })
     }
 }
@@ -158,7 +156,8 @@ fn describe_stale_leader(
     newer: &LeaderWrite,
 ) -> BrokenPromise {
     let description = format!(
-        "{} was acknowledged by {}, though {}, a later leader, had acknowledged {} before it was invoked",
+        "{} was acknowledged by {}, though {}, a later leader, had acknowledged {} before it was \
+        invoked",
         describe_write(run, stale.operation),
         stale.by.leader,
         newer.by.leader,

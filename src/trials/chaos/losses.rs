@@ -1,19 +1,18 @@
 //! Finds acknowledged writes that were lost, as far as that can be observed.
 //!
 //! The history decides, with the check of `cluster check`: a write is lost if the final read of its key shows an
-//! older value. That misses writes that were replaced later. Built-in nodes add evidence about those: they report what
-//! they discard, and each acknowledged write names its log entry. A log has one entry per index, and the leader terms
-//! of its entries never decrease. So all entries are lost but the longest sequence that fits into one log.
+//! older value. That misses writes that were replaced later. Our own nodes add evidence about those: they report what
+//! they discard, and each acknowledged write names its log entry, which must fit into the final log (`final_log`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use crate::base::event::{EntryRange, Event, LostWrite};
-use crate::base::order::Sort;
-use crate::base::types::{EntryId, LeaderTerm};
+use crate::base::types::EntryId;
 use crate::check::history::Call;
 use crate::check::{History, Property, PropertyVerdict, check_property};
 use crate::model::plan::Micros;
+use crate::trials::chaos::final_log::{self, LoggedWrite};
 use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -49,43 +48,25 @@ impl Losses {
     }
 }
 
+/// Finds the lost writes of the built-in store.
 pub fn find_losses(run: &RecordedRun) -> Losses {
-    let end = run.final_state.last_entry.as_ref();
-    let events = run.events.iter().map(|event| &event.event);
-    // The latest report about an entry holds.
-    let reports = events.rev().filter_map(|event| match event {
-        Event::Lost(loss) => Some((true, &loss.entries)),
-        Event::Found { entries, .. } => Some((false, entries)),
-        _ => None,
-    });
-    let reports: Vec<(bool, &Vec<EntryRange>)> = reports.collect();
-    let is_discarded = |entry: &EntryId| {
-        let is_about = |(_, ranges): &&(bool, &Vec<EntryRange>)| {
-            ranges.iter().any(|range| range.contains(entry))
-        };
-        let report = reports.iter().find(is_about);
-        report.is_some_and(|(is_lost, _)| *is_lost)
-    };
-    // A node may have discarded an entry that the final log still has.
-    let is_kept =
-        |entry: &EntryId| end.is_some_and(|end| end.same_origin(entry) && entry.index <= end.index);
-    let is_reported = |(entry, _): &(EntryId, usize)| !is_kept(entry) && is_discarded(entry);
-    let acknowledged_entry = |(number, operation): (usize, &RecordedOperation)| {
-        let entry = operation
-            .entry
-            .clone()
-            .filter(|entry| entry.index > 0 && operation.is_acknowledged())?;
-        Some((entry, number))
-    };
-    let acknowledged_writes = run
-        .operations
-        .iter()
-        .enumerate()
-        .filter_map(acknowledged_entry);
-    let (reported, others): (Vec<_>, Vec<_>) = acknowledged_writes.partition(is_reported);
-    let reported: BTreeSet<usize> = reported.into_iter().map(|(_, number)| number).collect();
+    let last_entry = run.final_state.last_entry.as_ref();
+    let reports = entry_reports(run);
+
+    let mut reported = BTreeSet::new();
+    let mut others = Vec::new();
+    for write in logged_writes(run) {
+        // A node may have discarded an entry that the final log still has.
+        let is_kept = last_entry.is_some_and(|last| final_log::surely_contains(last, &write.entry));
+        if !is_kept && is_reported_lost(&reports, &write.entry) {
+            reported.insert(write.operation);
+        } else {
+            others.push(write);
+        }
+    }
+
     let mut lost = reported.clone();
-    lost.extend(entries_not_in_log(others, end));
+    lost.extend(final_log::writes_outside(others, last_entry));
     lost.extend(missing_in_final_reads(run));
     Losses {
         unreported: lost.difference(&reported).copied().collect(),
@@ -93,24 +74,81 @@ pub fn find_losses(run: &RecordedRun) -> Losses {
     }
 }
 
-/// Returns the key and the name of each write that the sites report as lost and have not found again, with the time of
-/// the report.
-pub(super) fn reported_by_sites(run: &RecordedRun) -> BTreeMap<(&str, &EntryId), Micros> {
-    fn name(write: &LostWrite) -> Option<(&str, &EntryId)> {
-        Some((write.key.as_str(), write.entry.as_ref()?))
+/// Returns the acknowledged writes whose responses named a log entry.
+fn logged_writes(run: &RecordedRun) -> Vec<LoggedWrite> {
+    let mut writes = Vec::new();
+    for (operation, recorded) in run.operations.iter().enumerate() {
+        if let Some(entry) = &recorded.entry
+            && entry.index > 0
+            && recorded.is_acknowledged()
+        {
+            let entry = entry.clone();
+            writes.push(LoggedWrite { entry, operation });
+        }
     }
+    writes
+}
+
+/// A node says that it has discarded these entries, or that they have arrived after all.
+struct EntryReport<'a> {
+    entries: &'a [EntryRange],
+    is_lost: bool,
+}
+
+fn entry_reports(run: &RecordedRun) -> Vec<EntryReport<'_>> {
+    let reports = run.events.iter().filter_map(|timed| match &timed.event {
+        Event::Lost(loss) => Some(EntryReport {
+            entries: &loss.entries,
+            is_lost: true,
+        }),
+        Event::Found { entries, .. } => Some(EntryReport {
+            entries,
+            is_lost: false,
+        }),
+        _ => None,
+    });
+    reports.collect()
+}
+
+/// The latest report about an entry holds.
+fn is_reported_lost(reports: &[EntryReport], entry: &EntryId) -> bool {
+    for report in reports.iter().rev() {
+        if report.entries.iter().any(|range| range.contains(entry)) {
+            return report.is_lost;
+        }
+    }
+    false
+}
+
+/// Identifies a write of a multi-leader cluster.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct SiteWrite<'a> {
+    pub(super) key: &'a str,
+    pub(super) entry: &'a EntryId,
+}
+
+impl SiteWrite<'_> {
+    fn of(write: &LostWrite) -> Option<SiteWrite<'_>> {
+        Some(SiteWrite {
+            key: write.key.as_str(),
+            entry: write.entry.as_ref()?,
+        })
+    }
+}
+
+/// Returns the writes that the sites report as lost and have not found again, each with the time of its report.
+pub(super) fn reported_by_sites(run: &RecordedRun) -> BTreeMap<SiteWrite<'_>, Micros> {
     let mut reported = BTreeMap::new();
     for timed in &run.events {
         match &timed.event {
-            Event::Lost(loss) => reported.extend(
-                loss.writes
-                    .iter()
-                    .filter_map(name)
-                    .map(|name| (name, timed.at)),
-            ),
+            Event::Lost(loss) => {
+                for write in loss.writes.iter().filter_map(SiteWrite::of) {
+                    reported.insert(write, timed.at);
+                }
+            }
             Event::Found { writes, .. } => {
-                for name in writes.iter().filter_map(name) {
-                    reported.remove(&name);
+                for write in writes.iter().filter_map(SiteWrite::of) {
+                    reported.remove(&write);
                 }
             }
             _ => {}
@@ -119,86 +157,32 @@ pub(super) fn reported_by_sites(run: &RecordedRun) -> BTreeMap<(&str, &EntryId),
     reported
 }
 
-/// Returns the writes that the final reads show as lost, and those that the cluster reports. To a history, a conflict
+/// Returns the writes that the final reads show as lost, and those that the sites report. To a history, a conflict
 /// looks like an ordinary overwrite.
 pub(super) fn lost_in_conflicts(run: &RecordedRun) -> Vec<usize> {
     let reported = reported_by_sites(run);
-    let is_reported = |write: &RecordedOperation| {
-        let entry = write.entry.as_ref().filter(|_| write.is_acknowledged());
-        entry.is_some_and(|entry| reported.contains_key(&(run.keys[write.key].as_str(), entry)))
-    };
-    let mut lost: BTreeSet<usize> = missing_in_final_reads(run).into_iter().collect();
-    lost.extend((0..run.operations.len()).filter(|at| is_reported(&run.operations[*at])));
+    let mut lost = BTreeSet::from_iter(missing_in_final_reads(run));
+
+    for (index, write) in run.operations.iter().enumerate() {
+        let Some(entry) = &write.entry else {
+            continue;
+        };
+        let key = &run.keys[write.key];
+        if write.is_acknowledged() && reported.contains_key(&SiteWrite { key, entry }) {
+            lost.insert(index);
+        }
+    }
     lost.into_iter().collect()
-}
-
-fn leader_term(entry: &EntryId) -> LeaderTerm {
-    LeaderTerm {
-        term: entry.term,
-        leader: entry.leader.clone(),
-    }
-}
-
-/// Returns the indexes of the entries that cannot be in a log that ends with `end`.
-fn entries_not_in_log(mut entries: Vec<(EntryId, usize)>, end: Option<&EntryId>) -> Vec<usize> {
-    entries.sort();
-    // The log certainly contains the entries that the leader of its last entry acknowledged.
-    // Entries of other leaders at these indexes are lost.
-    let is_of_last_leader = |entry: &EntryId| end.is_some_and(|end| end.same_origin(entry));
-    let acknowledged_by_last_leader = entries.iter().filter(|(entry, _)| is_of_last_leader(entry));
-    let first = acknowledged_by_last_leader
-        .map(|(entry, _)| entry.index)
-        .min();
-    let fits = |(entry, _): &&(EntryId, usize)| match end {
-        None => true,
-        Some(end) if is_of_last_leader(entry) => entry.index <= end.index,
-        Some(end) => {
-            entry.index < first.unwrap_or(end.index) && leader_term(entry) <= leader_term(end)
-        }
-    };
-    let candidates: Vec<&(EntryId, usize)> = entries.iter().filter(fits).collect();
-    let kept: BTreeSet<usize> = longest_consistent(&candidates).into_iter().collect();
-    let lost = entries.iter().filter(|(_, number)| !kept.contains(number));
-    lost.map(|(_, number)| *number).collect()
-}
-
-/// Returns the longest sequence of entries with increasing indexes and non-decreasing leader terms,
-/// by patience sorting. Entries at the same index are sorted by decreasing leader term, so that the
-/// sequence contains at most one of them.
-fn longest_consistent(entries: &[&(EntryId, usize)]) -> Vec<usize> {
-    let mut entries = entries.to_vec();
-    entries.order_by(|(a, _), (b, _)| (a.index, leader_term(b)).cmp(&(b.index, leader_term(a))));
-    // `ends` has the last entry of the best sequence of each length, `before` the predecessor of
-    // each entry.
-    let mut ends: Vec<usize> = Vec::new();
-    let mut before: Vec<Option<usize>> = Vec::new();
-    for (at, (entry, _)) in entries.iter().enumerate() {
-        let term = leader_term(entry);
-        let length = ends.partition_point(|end| {
-            let (last, _) = entries[*end];
-            leader_term(last) <= term
-        });
-        before.push(length.checked_sub(1).map(|shorter| ends[shorter]));
-        match ends.get_mut(length) {
-            Some(end) => *end = at,
-            None => ends.push(at),
-        }
-    }
-    let mut sequence = Vec::new();
-    let mut next = ends.last().copied();
-    while let Some(at) = next {
-        sequence.push(entries[at].1);
-        next = before[at];
-    }
-    sequence
 }
 
 /// Returns the writes, and the first final read of each key, which is its strongest.
 pub(super) fn final_history(run: &RecordedRun) -> History {
     let mut history = run.history_of(|operation| operation.is_write() || operation.is_final);
+
     let mut keys_read = BTreeSet::new();
-    let operations = &mut history.operations;
-    operations.retain(|one| one.call != Call::Read || keys_read.insert(one.key));
+    history
+        .operations
+        .retain(|operation| operation.call != Call::Read || keys_read.insert(operation.key));
     history
 }
 
@@ -210,13 +194,15 @@ pub(super) fn missing_in_final_reads(run: &RecordedRun) -> Vec<usize> {
     let PropertyVerdict::Violated { operations, .. } = verdict else {
         return Vec::new();
     };
-    let named: BTreeSet<usize> = operations
+
+    // The history has other indexes than the run, but the same positions of invocations.
+    let cited: BTreeSet<usize> = operations
         .iter()
-        .map(|n| history.operations[*n].invoked)
+        .map(|index| history.operations[*index].invoked)
         .collect();
-    let is_lost = |write: &RecordedOperation| write.is_write() && named.contains(&write.invoked);
+    let is_lost = |write: &RecordedOperation| write.is_write() && cited.contains(&write.invoked);
     (0..run.operations.len())
-        .filter(|n| is_lost(&run.operations[*n]))
+        .filter(|index| is_lost(&run.operations[*index]))
         .collect()
 }
 
@@ -237,45 +223,6 @@ mod tests {
         }
     }
 
-    fn lost(entries: &[(u64, u64, usize)], end: (u64, u64, usize)) -> Vec<usize> {
-        let numbered = entries.iter().enumerate();
-        let numbered = numbered.map(|(n, (i, t, l))| (entry(*i, *t, *l), n));
-        entries_not_in_log(numbered.collect(), Some(&entry(end.0, end.1, end.2)))
-    }
-
-    #[test]
-    fn consistent_entries_are_not_lost() {
-        let entries = [(1, 1, 1), (2, 1, 1), (5, 2, 2), (6, 2, 2)];
-        assert!(lost(&entries, (6, 2, 2)).is_empty());
-        assert!(lost(&entries, (9, 4, 1)).is_empty());
-    }
-
-    #[test]
-    fn entries_after_or_beside_the_last_entry_are_lost() {
-        assert_eq!(lost(&[(1, 1, 1), (7, 1, 1)], (6, 2, 2)), [1]);
-        assert_eq!(lost(&[(6, 1, 1)], (6, 2, 2)), [0]);
-    }
-
-    #[test]
-    fn shorter_of_two_contradicting_sequences_is_lost() {
-        // Node-1 acknowledged entries 5 to 7 in term 1. Node-2 took over after entry 4 and
-        // acknowledged four more.
-        let entries = [
-            (4, 1, 1),
-            (5, 1, 1),
-            (6, 1, 1),
-            (7, 1, 1),
-            (6, 2, 2),
-            (7, 2, 2),
-            (8, 2, 2),
-            (9, 2, 2),
-        ];
-        assert_eq!(lost(&entries, (9, 2, 2)), [2, 3]);
-        // The log certainly contains node-2's entry 5, so node-1's is lost, too.
-        let entries = [(5, 1, 1), (6, 1, 1), (5, 2, 2), (6, 2, 2), (7, 2, 2)];
-        assert_eq!(lost(&entries, (7, 2, 2)), [0, 1]);
-    }
-
     fn acknowledged(
         number: usize,
         call: Call,
@@ -291,25 +238,15 @@ mod tests {
         }
     }
 
-    /// Node-1 acknowledges entry 5 and, if `is_deleted`, deletes its key. Node-2 takes over after
+    /// Node-1 acknowledges entry 5 and deletes its key. Node-2 takes over after
     /// entry 4, acknowledges its own entry 5, and deletes the key.
-    fn taken_over(is_deleted: bool) -> RecordedRun {
-        let mut operations = vec![acknowledged(
-            0,
-            Call::Write("1".into()),
-            0,
-            Some(entry(5, 1, 1)),
-        )];
-        if is_deleted {
-            operations.push(acknowledged(1, Call::Delete, 0, Some(entry(6, 1, 1))));
-        }
-        operations.push(acknowledged(
-            2,
-            Call::Write("2".into()),
-            1,
-            Some(entry(5, 2, 2)),
-        ));
-        operations.push(acknowledged(3, Call::Delete, 0, Some(entry(6, 2, 2))));
+    fn taken_over() -> RecordedRun {
+        let operations = vec![
+            acknowledged(0, Call::Write("1".into()), 0, Some(entry(5, 1, 1))),
+            acknowledged(1, Call::Delete, 0, Some(entry(6, 1, 1))),
+            acknowledged(2, Call::Write("2".into()), 1, Some(entry(5, 2, 2))),
+            acknowledged(3, Call::Delete, 0, Some(entry(6, 2, 2))),
+        ];
         let mut run = RecordedRun {
             keys: vec!["k0".to_owned(), "k1".to_owned()],
             operations,
@@ -343,7 +280,7 @@ mod tests {
 
     #[test]
     fn lost_write_is_unreported_even_if_its_key_was_deleted_later() {
-        let mut run = taken_over(true);
+        let mut run = taken_over();
         let losses = find_losses(&run);
         assert_eq!((losses.lost, losses.unreported), (vec![0, 1], vec![0, 1]));
         run.events = vec![reported(5)];
@@ -355,7 +292,7 @@ mod tests {
 
     #[test]
     fn reported_write_that_arrived_later_is_not_lost() {
-        let mut run = taken_over(true);
+        let mut run = taken_over();
         run.operations.truncate(1);
         let lost = reported(5);
         let found = TimedEvent {
@@ -378,7 +315,7 @@ mod tests {
 
     #[test]
     fn write_that_one_node_discarded_and_the_last_leader_kept_is_not_lost() {
-        let mut run = taken_over(true);
+        let mut run = taken_over();
         run.events = vec![reported(6)];
         run.final_state.last_entry = Some(entry(5, 1, 1));
         run.operations.truncate(2);
@@ -390,9 +327,12 @@ mod tests {
     fn long_run_is_examined_in_linear_time() {
         // One leader acknowledges all of these writes, and another takes over after them.
         let last: u64 = 60_000;
-        let write = |n: u64| match n > last / 2 {
-            true => Call::Write("1".into()),
-            false => Call::Delete,
+        let write = |n: u64| {
+            if n > last / 2 {
+                Call::Write("1".into())
+            } else {
+                Call::Delete
+            }
         };
         let operations =
             (0..last).map(|n| acknowledged(n as usize, write(n), 0, Some(entry(n, 1, 1))));

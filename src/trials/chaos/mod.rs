@@ -31,6 +31,7 @@ mod evidence;
 mod explanation;
 mod fault_choice;
 mod fault_schedule;
+mod final_log;
 mod inconclusive;
 mod leaders;
 pub mod live;

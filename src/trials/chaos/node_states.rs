@@ -1,11 +1,16 @@
 //! Derives the states of each node over time, and finds out whether two nodes led at once.
+//!
+//! Events show when a node led or was dead, and faults show when it was paused or partitioned. The two kinds of spans can
+//! overlap. A running follower has no span.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use crate::base::event::Event;
 use crate::base::types::NodeId;
 use crate::model::faults::{Fault, of_nodes};
 use crate::model::plan::Micros;
+use crate::trials::chaos::run_facts::effective_faults;
 use crate::trials::harness::recorded_run::{RecordedAction, RecordedFault, RecordedRun};
 
 /// A period during which a node was in one state.
@@ -35,13 +40,10 @@ pub fn all_nodes(run: &RecordedRun) -> Vec<NodeId> {
 
 /// Returns the states of `node` until `end`.
 pub fn spans(run: &RecordedRun, node: &NodeId, end: Micros) -> Vec<StateSpan> {
-    let mut spans = roles(run, node, end);
-    for fault in run
-        .faults
-        .iter()
-        .filter(|fault| fault.skip_reason.is_none())
-    {
-        if let Some(state) = state(fault, node) {
+    let mut spans = spans_from_events(run, node, end);
+
+    for fault in effective_faults(run) {
+        if let Some(state) = state_during(fault, node) {
             spans.push(StateSpan {
                 from: fault.from,
                 until: fault.until.unwrap_or(end),
@@ -52,95 +54,112 @@ pub fn spans(run: &RecordedRun, node: &NodeId, end: Micros) -> Vec<StateSpan> {
     spans
 }
 
-/// Finds two nodes that led at the same time, both for longer than `min_duration`, and the time at
-/// which that began.
-pub(super) fn two_leaders(
-    run: &RecordedRun,
-    min_duration: Micros,
-) -> Option<(NodeId, NodeId, Micros)> {
-    let end = run.schedule_end;
+/// Two nodes that led at the same time.
+#[derive(Debug, PartialEq)]
+pub(super) struct Overlap {
+    pub(super) first: NodeId,
+    pub(super) second: NodeId,
+    /// From this time on, both had led for longer than allowed.
+    pub(super) at: Micros,
+}
+
+/// Finds two nodes that led at the same time, when each had already led for longer than `allowed`.
+pub(super) fn two_leaders(run: &RecordedRun, allowed: Micros) -> Option<Overlap> {
     let nodes = all_nodes(run);
-    let led = |node: &NodeId| {
-        let running = leading_while_running(run, node, end).into_iter();
-        let long = running.filter(|(from, until)| *until > from + min_duration);
-        long.map(|(from, until)| (node.clone(), from + min_duration, until))
-            .collect::<Vec<_>>()
-    };
-    let all: Vec<(NodeId, Micros, Micros)> = nodes.iter().flat_map(led).collect();
-    let overlap = |a: &(NodeId, Micros, Micros), b: &(NodeId, Micros, Micros)| {
-        let from = a.1.max(b.1);
-        (a.0 < b.0 && from < a.2.min(b.2)).then(|| (a.0.clone(), b.0.clone(), from))
-    };
-    let mut pairs = all
-        .iter()
-        .flat_map(|a| all.iter().filter_map(move |b| overlap(a, b)));
-    pairs.next()
+    let mut periods = Vec::new();
+    for node in &nodes {
+        for led in leading_while_running(run, node) {
+            periods.push((node, led.start + allowed..led.end));
+        }
+    }
+
+    for (first, first_led) in &periods {
+        for (second, second_led) in &periods {
+            let both = first_led.start.max(second_led.start)..first_led.end.min(second_led.end);
+            if first < second && !both.is_empty() {
+                return Some(Overlap {
+                    first: (*first).clone(),
+                    second: (*second).clone(),
+                    at: both.start,
+                });
+            }
+        }
+    }
+    None
 }
 
 /// Returns the periods during which `node` led and was not paused. A paused leader cannot notice
 /// that it was replaced.
-fn leading_while_running(run: &RecordedRun, node: &NodeId, end: Micros) -> Vec<(Micros, Micros)> {
-    let all = spans(run, node, end);
-    let (led, other): (Vec<StateSpan>, Vec<StateSpan>) = all
-        .into_iter()
-        .partition(|span| matches!(span.state, ObservedState::Leading(_)));
-    let mut running: Vec<(Micros, Micros)> =
-        led.iter().map(|span| (span.from, span.until)).collect();
-    for pause in other
+fn leading_while_running(run: &RecordedRun, node: &NodeId) -> Vec<Range<Micros>> {
+    let spans = spans(run, node, run.schedule_end);
+    let leading = spans
         .iter()
-        .filter(|span| span.state == ObservedState::Paused)
-    {
-        let parts = running.into_iter().flat_map(|(from, until)| {
-            let before = (from, until.min(pause.from));
-            let after = (from.max(pause.until), until);
-            [before, after]
-        });
-        running = parts.filter(|(from, until)| from < until).collect();
+        .filter(|span| matches!(span.state, ObservedState::Leading(_)));
+    let pauses = spans
+        .iter()
+        .filter(|span| span.state == ObservedState::Paused);
+
+    let mut periods = Vec::from_iter(leading.map(|span| span.from..span.until));
+    for pause in pauses {
+        periods = periods
+            .iter()
+            .flat_map(|period| around(period, pause))
+            .collect();
+        periods.retain(|period| !period.is_empty());
     }
-    running
+    periods
 }
 
-fn roles(run: &RecordedRun, node: &NodeId, end: Micros) -> Vec<StateSpan> {
+/// Returns the parts of `period` before and after `pause`. Each may be empty.
+fn around(period: &Range<Micros>, pause: &StateSpan) -> [Range<Micros>; 2] {
+    let before = period.start..period.end.min(pause.from);
+    let after = period.start.max(pause.until)..period.end;
+    [before, after]
+}
+
+/// Returns when `node` led, and when it was dead.
+fn spans_from_events(run: &RecordedRun, node: &NodeId, end: Micros) -> Vec<StateSpan> {
+    let span = |from, state| StateSpan {
+        from,
+        until: end,
+        state,
+    };
     let mut spans = Vec::new();
-    let mut open =
-        (run.first_leader.as_ref() == Some(node)).then_some((0, ObservedState::Leading(None)));
-    let mut change =
-        |open: &mut Option<(Micros, ObservedState)>, at: Micros, next: Option<ObservedState>| {
-            if let Some((from, state)) = open.take() {
-                let until = at;
-                spans.push(StateSpan { from, until, state });
-            }
-            *open = next.map(|next| (at, next));
-        };
-    let events = run
+
+    // No event reports the first leader, because it led before the run began.
+    let mut current = None;
+    if run.first_leader.as_ref() == Some(node) {
+        current = Some(span(0, ObservedState::Leading(None)));
+    }
+
+    for timed in run
         .events
         .iter()
-        .filter(|event| event.node.as_ref() == Some(node));
-    for event in events {
-        match &event.event {
-            Event::Leader { term } => {
-                change(
-                    &mut open,
-                    event.at,
-                    Some(ObservedState::Leading(Some(*term))),
-                );
-            }
-            Event::Killed | Event::Crashed { .. } | Event::Removed => {
-                change(&mut open, event.at, Some(ObservedState::Dead))
-            }
+        .filter(|timed| timed.node.as_ref() == Some(node))
+    {
+        let next_state = match timed.event {
+            Event::Leader { term } => Some(ObservedState::Leading(Some(term))),
+            Event::Killed | Event::Crashed { .. } | Event::Removed => Some(ObservedState::Dead),
             Event::Revived
             | Event::SteppedDown { .. }
             | Event::NoQuorum { .. }
             | Event::Following { .. }
-            | Event::DiskFailed { .. } => change(&mut open, event.at, None),
-            _ => {}
+            | Event::DiskFailed { .. } => None,
+            _ => continue,
+        };
+
+        if let Some(mut ended) = current {
+            ended.until = timed.at;
+            spans.push(ended);
         }
+        current = next_state.map(|state| span(timed.at, state));
     }
-    change(&mut open, end, None);
+
+    spans.extend(current);
     spans
 }
 
-fn state(recorded: &RecordedFault, node: &NodeId) -> Option<ObservedState> {
+fn state_during(recorded: &RecordedFault, node: &NodeId) -> Option<ObservedState> {
     let RecordedAction::Fault(fault) = &recorded.action else {
         return None;
     };
@@ -181,7 +200,7 @@ mod tests {
             schedule_end: 500,
             ..RecordedRun::default()
         };
-        let overlap = two_leaders(&run, 50).map(|(.., at)| at);
+        let overlap = two_leaders(&run, 50).map(|overlap| overlap.at);
         assert_eq!(overlap, Some(150));
         assert_eq!(two_leaders(&run, 450), None);
         let nodes = vec![NodeId::nth(1).into()];

@@ -1,9 +1,14 @@
-//! Judges a store whose reads may return several values. The driver records such a read as one value: see
-//! [`as_one_value`](crate::model::wire::siblings::as_one_value).
+//! Judges a store whose reads may return several concurrent values, which are called siblings.
+//!
+//! Such a store may drop a value only for a write that has seen it. The history does not show what a write has seen, so a
+//! put that the final reads lack is certainly lost only if all other writes of its key had ended before it began.
+//!
+//! The driver records a read of siblings as one value: see [`as_one_value`](crate::model::wire::siblings::as_one_value).
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::event::Event;
+use crate::base::types::NodeId;
 use crate::check::history::{Call, Completion};
 use crate::model::plan::Micros;
 use crate::model::wire::siblings::split;
@@ -18,24 +23,169 @@ pub(super) fn with_single_values(run: &RecordedRun) -> RecordedRun {
     let written: BTreeSet<(usize, &str)> = run
         .operations
         .iter()
-        .filter_map(|one| Some((one.key, put_value(one)?)))
+        .filter_map(|put| Some((put.key, put_value(put)?)))
         .collect();
+
     let mut single = run.clone();
-    for (at, read) in run.operations.iter().enumerate() {
-        let value = read_value(read).filter(|value| !written.contains(&(read.key, *value)));
-        for (n, sibling) in value.and_then(split).into_iter().flatten().enumerate() {
-            let read = RecordedOperation {
+    for (index, read) in run.operations.iter().enumerate() {
+        // A client may have written a value that only looks like a list of siblings.
+        if let Some(value) = read_value(read)
+            && !written.contains(&(read.key, value))
+            && let Some(siblings) = split(value)
+        {
+            let mut reads = siblings.iter().map(|sibling| RecordedOperation {
                 end: Completion::Ok(Some(sibling.as_str().into())),
                 ..read.clone()
-            };
-            if n == 0 {
-                single.operations[at] = read;
-            } else {
-                single.operations.push(read);
+            });
+            if let Some(first) = reads.next() {
+                single.operations[index] = first;
             }
+            single.operations.extend(reads);
         }
     }
     single
+}
+
+/// A lost write counts as unreported unless the disk of the node that acknowledged it was wiped afterwards.
+pub(super) fn find_losses(run: &RecordedRun) -> Losses {
+    let missing = MissingPuts::find(run);
+
+    let mut lost = reported_writes(run, &missing);
+    lost.extend(&missing.unseen);
+
+    let mut unreported = missing.unseen;
+    unreported.retain(|index| !is_wiped_later(run, &run.operations[*index]));
+    Losses {
+        lost: lost.into_iter().collect(),
+        unreported,
+    }
+}
+
+/// Counts the puts that are gone without a report, and that another write may have seen.
+pub(super) fn count_overwritten(run: &RecordedRun) -> usize {
+    let missing = MissingPuts::find(run);
+    let reported = reported_writes(run, &missing);
+
+    let overwritten = missing.maybe_seen.iter();
+    overwritten
+        .filter(|index| !reported.contains(index))
+        .count()
+}
+
+/// The acknowledged puts whose values the final reads lack, as indexes of operations.
+#[derive(Default)]
+struct MissingPuts {
+    /// No other write can have seen these.
+    unseen: Vec<usize>,
+    maybe_seen: Vec<usize>,
+}
+
+impl MissingPuts {
+    fn find(run: &RecordedRun) -> MissingPuts {
+        let single = with_single_values(run);
+        let final_values = final_values(&single);
+        let write_ends = write_ends(run);
+
+        let mut missing = MissingPuts::default();
+        for (index, put) in run.operations.iter().enumerate() {
+            let (Some(value), Some(kept)) = (put_value(put), final_values.get(&put.key)) else {
+                continue;
+            };
+            if !put.is_acknowledged() || kept.contains(value) {
+                continue;
+            }
+
+            let mut latest_first = write_ends[&put.key].iter().rev();
+            let last_other = latest_first.find(|end| end.operation != index);
+            if last_other.is_some_and(|end| end.position >= put.invoked) {
+                missing.maybe_seen.push(index);
+            } else {
+                missing.unseen.push(index);
+            }
+        }
+        missing
+    }
+}
+
+/// Returns the values of each key that was read back. `run` has one value in each read.
+fn final_values(run: &RecordedRun) -> BTreeMap<usize, BTreeSet<&str>> {
+    let mut values: BTreeMap<usize, BTreeSet<&str>> = BTreeMap::new();
+    for read in &run.operations {
+        if read.is_final && read.is_answered() {
+            values.entry(read.key).or_default().extend(read_value(read));
+        }
+    }
+    values
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct WriteEnd {
+    /// Among all invocations and completions.
+    position: usize,
+    operation: usize,
+}
+
+/// Returns for each key when its writes ended.
+fn write_ends(run: &RecordedRun) -> BTreeMap<usize, BTreeSet<WriteEnd>> {
+    let mut ends: BTreeMap<usize, BTreeSet<WriteEnd>> = BTreeMap::new();
+    for (operation, write) in run.operations.iter().enumerate() {
+        if !write.is_write() || write.end == Completion::Fail {
+            continue;
+        }
+
+        // A write with an unknown outcome may take effect at any time.
+        let position = match write.returned {
+            Some(position) if write.is_acknowledged() => position,
+            _ => usize::MAX,
+        };
+        ends.entry(write.key).or_default().insert(WriteEnd {
+            position,
+            operation,
+        });
+    }
+    ends
+}
+
+/// Returns the acknowledged writes that the cluster reports as lost with a disk.
+///
+/// A report names an entry, but responses name none. So it stands for the latest write of its node to its key that may
+/// be gone, and that no other report stands for.
+fn reported_writes(run: &RecordedRun, missing: &MissingPuts) -> BTreeSet<usize> {
+    let missing_puts = BTreeSet::from_iter(missing.unseen.iter().chain(&missing.maybe_seen));
+    let may_be_gone = |index: usize| {
+        let write = &run.operations[index];
+        let is_acknowledged_delete = write.is_acknowledged() && put_value(write).is_none();
+        missing_puts.contains(&index) || is_acknowledged_delete || write.is_ambiguous()
+    };
+
+    let mut matched = BTreeSet::new();
+    for (report, reported_at) in reported_by_sites(run) {
+        let fits_report = |write: &RecordedOperation| {
+            run.keys[write.key] == report.key
+                && write.invoked_at <= reported_at
+                && may_be_answered_by(write, Some(&report.entry.leader))
+        };
+        let latest = (0..run.operations.len()).rfind(|index| {
+            may_be_gone(*index) && fits_report(&run.operations[*index]) && !matched.contains(index)
+        });
+        matched.extend(latest);
+    }
+
+    matched.retain(|index| run.operations[*index].is_acknowledged());
+    matched
+}
+
+fn is_wiped_later(run: &RecordedRun, put: &RecordedOperation) -> bool {
+    run.events.iter().any(|timed| {
+        timed.event == Event::Wiped
+            && may_be_answered_by(put, timed.node.as_ref())
+            && timed.at + EVENT_SLACK >= put.invoked_at
+    })
+}
+
+/// A write whose node is unknown may be that of any node.
+fn may_be_answered_by(write: &RecordedOperation, node: Option<&NodeId>) -> bool {
+    write.answered_by().is_none() || write.answered_by() == node
 }
 
 fn put_value(operation: &RecordedOperation) -> Option<&str> {
@@ -52,104 +202,9 @@ fn read_value(operation: &RecordedOperation) -> Option<&str> {
     }
 }
 
-/// Returns the acknowledged puts that the final reads lack: first those that no write can have seen, then the others.
-fn vanished(run: &RecordedRun) -> (Vec<usize>, Vec<usize>) {
-    let single = with_single_values(run);
-    let mut kept: BTreeMap<usize, BTreeSet<&str>> = BTreeMap::new();
-    for read in single
-        .operations
-        .iter()
-        .filter(|one| one.is_final && one.is_answered())
-    {
-        kept.entry(read.key).or_default().extend(read_value(read));
-    }
-    // When the writes of each key ended. One with an unknown outcome may take effect at any time.
-    let mut ends: BTreeMap<usize, BTreeSet<(usize, usize)>> = BTreeMap::new();
-    let all = || run.operations.iter().enumerate();
-    for (at, write) in all().filter(|(_, one)| one.is_write() && one.end != Completion::Fail) {
-        let end = write.returned.filter(|_| write.is_acknowledged());
-        ends.entry(write.key)
-            .or_default()
-            .insert((end.unwrap_or(usize::MAX), at));
-    }
-    let is_gone = |put: &RecordedOperation| {
-        let found = put_value(put).zip(kept.get(&put.key));
-        put.is_acknowledged() && found.is_some_and(|(value, kept)| !kept.contains(value))
-    };
-    let gone = all().filter(|(_, one)| is_gone(one)).map(|(at, _)| at);
-    gone.partition(|at| {
-        let put = &run.operations[*at];
-        let mut later = ends[&put.key].range((put.invoked, 0)..);
-        later.all(|(_, other)| other == at)
-    })
-}
-
-/// A lost write counts as unreported unless the disk of the node that acknowledged it was wiped afterwards.
-pub(super) fn find_losses(run: &RecordedRun) -> Losses {
-    let is_excused = |put: &RecordedOperation| {
-        let mut wipes = run
-            .events
-            .iter()
-            .filter(|event| event.event == Event::Wiped);
-        wipes.any(|wipe| {
-            let is_its_disk = put
-                .answered_by()
-                .is_none_or(|node| wipe.node.as_ref() == Some(node));
-            is_its_disk && wipe.at + EVENT_SLACK >= put.invoked_at
-        })
-    };
-    let (lost, _) = vanished(run);
-    let unreported = lost
-        .iter()
-        .copied()
-        .filter(|at| !is_excused(&run.operations[*at]))
-        .collect();
-    let mut lost: BTreeSet<usize> = lost.into_iter().collect();
-    lost.extend(reported(run));
-    Losses {
-        lost: lost.into_iter().collect(),
-        unreported,
-    }
-}
-
-/// Returns the acknowledged writes that the cluster reports as lost with a disk. A client sees contexts and no names of
-/// writes, so a report stands for the latest write of its node to its key that the final reads lack.
-fn reported(run: &RecordedRun) -> Vec<usize> {
-    let (unseen, overwritten) = vanished(run);
-    let gone: BTreeSet<usize> = unseen.into_iter().chain(overwritten).collect();
-    let mut taken = BTreeSet::new();
-    for ((key, entry), reported_at) in reported_by_sites(run) {
-        let fits = |(at, write): &(usize, &RecordedOperation)| {
-            let is_acknowledged_delete = write.is_acknowledged() && put_value(write).is_none();
-            (gone.contains(at) || is_acknowledged_delete || write.is_ambiguous())
-                && run.keys[write.key] == key
-                && write.invoked_at <= reported_at
-                && write.answered_by().is_none_or(|node| *node == entry.leader)
-                && !taken.contains(at)
-        };
-        let latest = run.operations.iter().enumerate().rfind(fits);
-        taken.extend(latest.map(|(at, _)| at));
-    }
-    taken
-        .into_iter()
-        .filter(|at| run.operations[*at].is_acknowledged())
-        .collect()
-}
-
-/// Counts the puts that are gone, and that another write may have seen.
-pub(super) fn count_overwritten(run: &RecordedRun) -> usize {
-    let reported = reported(run);
-    vanished(run)
-        .1
-        .iter()
-        .filter(|at| !reported.contains(at))
-        .count()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::types::NodeId;
     use crate::trials::harness::recorded_run::TimedEvent;
     use crate::trials::harness::recorder::OperationRecorder;
 
