@@ -1,16 +1,25 @@
 //! Judges whether writes succeeded while a majority of the nodes was alive and connected.
+//!
+//! An election takes time, so the promise is broken only by a long outage, during which the faults have left a healthy
+//! majority for just as long. If the faults do not show whether there was one, as with lost messages, the verdict is
+//! unknown.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use crate::base::types::NodeId;
 use crate::model::faults::Fault;
 use crate::model::faults::target::Target;
 use crate::model::plan::{Micros, Plan};
 use crate::trials::chaos::measures::periods_without_writes;
+use crate::trials::chaos::run_facts::{effective_faults, seconds};
 use crate::trials::chaos::verdict::{BrokenPromise, Verdict};
 use crate::trials::harness::recorded_run::{RecordedAction, RecordedOperation, RecordedRun};
 
-/// What the faults show about a majority of the nodes.
+/// An outage may last for one write timeout and so many election timeouts.
+const ALLOWED_ELECTIONS: u64 = 10;
+
+/// What the faults show about a majority of the nodes, from the worst to the best.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Majority {
     /// No majority was alive and connected.
@@ -23,64 +32,68 @@ enum Majority {
 
 /// Judges the scheduled writes of a run.
 pub(super) fn judge(plan: &Plan, run: &RecordedRun) -> Verdict {
-    let writes: Vec<&RecordedOperation> = run
-        .scheduled()
-        .filter(|operation| operation.is_write())
-        .collect();
-    let max_duration = plan.scale.write_timeout + 10 * plan.scale.election_timeout;
+    let allowed = plan.scale.write_timeout + ALLOWED_ELECTIONS * plan.scale.election_timeout;
+    let writes = Vec::from_iter(run.scheduled().filter(|operation| operation.is_write()));
+
     // A node that rejects a write proves nothing about the others.
-    let retried: Vec<&RecordedOperation> = writes
-        .iter()
-        .copied()
-        .filter(|write| !write.asked_one_node)
-        .collect();
-    let mut unclear = None;
-    for (from, until) in periods_without_writes(&retried, run.schedule_end, max_duration) {
-        let longest = |least| longest_time(run, from, until, least);
-        let healthy = longest(Majority::Healthy);
-        let what = format!(
-            "from {:.3} s on no write was acknowledged for {:.1} s",
-            from as f64 / 1e6,
-            (until - from) as f64 / 1e6
-        );
-        if healthy > max_duration {
-            let healthy = healthy as f64 / 1e6;
-            let what =
-                format!("{what}, though a majority was available for {healthy:.1} s of them");
-            return Verdict::Broken(BrokenPromise::new("availability", what));
+    let mut retried = writes.clone();
+    retried.retain(|write| !write.asked_one_node);
+    let outages = periods_without_writes(&retried, run.schedule_end, allowed);
+
+    for outage in &outages {
+        let healthy = longest_time(run, outage, Majority::Healthy);
+        if healthy > allowed {
+            let description = format!(
+                "{}, though a majority was available for {:.1} s of them",
+                describe_outage(outage),
+                seconds(healthy)
+            );
+            return Verdict::Broken(BrokenPromise::new("availability", description));
         }
-        if longest(Majority::Unclear) > max_duration {
-            unclear.get_or_insert(format!(
-                "{what}, and the faults do not show whether a majority was available"
+    }
+
+    for outage in &outages {
+        if longest_time(run, outage, Majority::Unclear) > allowed {
+            return Verdict::Unknown(format!(
+                "{}, and the faults do not show whether a majority was available",
+                describe_outage(outage)
             ));
         }
     }
-    match unclear.or_else(|| why_unproven(plan, run, &writes)) {
-        Some(why) => Verdict::Unknown(why),
-        None => Verdict::Kept,
+
+    if may_need_all_nodes(plan, run, &writes) {
+        let why = "every write failed that was tried while a minority of the nodes was down, \
+            but no node was down for long enough to prove that writes need all nodes";
+        return Verdict::Unknown(why.to_owned());
     }
+    Verdict::Kept
 }
 
-/// Returns why the run does not show that a majority is enough: each write that clients tried
-/// without the other nodes failed, but not for so long that the promise is certainly broken.
-fn why_unproven(plan: &Plan, run: &RecordedRun, writes: &[&RecordedOperation]) -> Option<String> {
+fn describe_outage(outage: &Range<Micros>) -> String {
+    format!(
+        "from {:.3} s on no write was acknowledged for {:.1} s",
+        seconds(outage.start),
+        seconds(outage.end - outage.start)
+    )
+}
+
+/// Whether clients tried to write while a minority was down, and never succeeded.
+fn may_need_all_nodes(plan: &Plan, run: &RecordedRun, writes: &[&RecordedOperation]) -> bool {
+    let has_failed = writes.iter().any(|write| {
+        let at = write.invoked_at;
+        !write.is_answered()
+            && is_node_down(run, at, at)
+            && majority_at(run, at) > Majority::Missing
+    });
+
     // The times of faults are not exact, because nodes die and return while a request is answered.
     let margin = plan.scale.heartbeat;
-    let is_tried = |write: &&RecordedOperation| {
-        !write.is_answered()
-            && is_node_down(run, write.invoked_at, write.invoked_at)
-            && majority_at(run, write.invoked_at) > Majority::Missing
-    };
-    let is_done = |write: &&RecordedOperation| {
+    let has_succeeded = writes.iter().any(|write| {
         let from = write.invoked_at.saturating_sub(margin);
         write.is_acknowledged() && is_node_down(run, from, write.returned_at + margin)
-    };
-    let is_unproven = writes.iter().any(is_tried) && !writes.iter().any(is_done);
-    is_unproven.then(|| {
-        "every write failed that was tried while a minority of the nodes was down, \
-        but no node was down for long enough to prove that writes need all nodes"
-            .to_owned()
-    })
+    });
+
+    has_failed && !has_succeeded
 }
 
 /// Returns whether one fault stopped or isolated a node from `from` to `until`.
@@ -95,67 +108,97 @@ fn stops_nodes(fault: &Fault) -> bool {
     fault.kills() || matches!(fault, Fault::Pause { .. } | Fault::Isolate { .. })
 }
 
-/// Returns the longest period between `from` and `until` during which the state of the majority was
-/// `least` or better.
-fn longest_time(run: &RecordedRun, from: Micros, until: Micros, least: Majority) -> Micros {
-    let faults = run
-        .faults
-        .iter()
-        .filter(|fault| fault.skip_reason.is_none());
-    let changes = faults
-        .flat_map(|fault| [Some(fault.from), fault.until])
-        .flatten();
-    let mut times: Vec<Micros> = changes.filter(|at| (from..until).contains(at)).collect();
-    times.extend([from, until]);
+/// Returns the length of the longest part of `period` during which the state of the majority was `least` or better.
+fn longest_time(run: &RecordedRun, period: &Range<Micros>, least: Majority) -> Micros {
+    // The state changes only when a fault begins or ends.
+    let mut times = vec![period.start, period.end];
+    for fault in effective_faults(run) {
+        let changes = [fault.from].into_iter().chain(fault.until);
+        times.extend(changes.filter(|at| period.contains(at)));
+    }
     times.sort_unstable();
-    let (mut longest, mut current) = (0, 0);
+
+    let mut longest = 0;
+    let mut current = 0;
     for pair in times.windows(2) {
-        current = match majority_at(run, pair[0]) >= least {
-            true => current + pair[1] - pair[0],
-            false => 0,
-        };
-        longest = longest.max(current);
+        if majority_at(run, pair[0]) >= least {
+            current += pair[1] - pair[0];
+            longest = longest.max(current);
+        } else {
+            current = 0;
+        }
     }
     longest
 }
 
 fn majority_at(run: &RecordedRun, at: Micros) -> Majority {
-    let (mut stopped, mut disturbed) = (BTreeSet::new(), BTreeSet::new());
-    let (mut partitions, mut has_other_link_faults) = (Vec::new(), false);
-    for recorded in run.faults.iter().filter(|fault| fault.is_active(at)) {
-        match &recorded.action {
-            RecordedAction::Fault(fault) if stops_nodes(fault) => stopped.extend(&recorded.nodes),
-            RecordedAction::Fault(Fault::Partition {
-                groups,
-                one_way: false,
-            }) => partitions.push(groups),
-            RecordedAction::Fault(fault) if fault.nodes().is_none() => has_other_link_faults = true,
-            _ => disturbed.extend(&recorded.nodes),
-        }
-    }
-    // Nodes are connected if each partition has them in the same group.
-    let groups_of = |node: &NodeId| -> Vec<Option<usize>> {
-        let group = |groups: &&Vec<Vec<Target>>| {
-            let is_named =
-                |group: &Vec<Target>| group.iter().any(|target| target.node() == Some(node));
-            groups.iter().position(is_named)
-        };
-        partitions.iter().map(group).collect()
-    };
-    let has_majority = |nodes: &mut dyn Iterator<Item = &NodeId>| {
-        let mut sizes: BTreeMap<Vec<Option<usize>>, usize> = BTreeMap::new();
-        nodes.for_each(|node| *sizes.entry(groups_of(node)).or_default() += 1);
-        sizes.values().any(|size| 2 * size > run.nodes.len())
-    };
-    let mut running = run.nodes.iter().filter(|node| !stopped.contains(node));
-    let mut healthy = running.clone().filter(|node| !disturbed.contains(node));
-    if !has_other_link_faults && has_majority(&mut healthy) {
+    let faults = ActiveFaults::at(run, at);
+    let is_majority = |nodes: &[&NodeId]| 2 * faults.most_connected(nodes) > run.nodes.len();
+
+    let mut running = Vec::from_iter(&run.nodes);
+    running.retain(|node| !faults.stopped.contains(node));
+    let mut healthy = running.clone();
+    healthy.retain(|node| !faults.disturbed.contains(node));
+
+    if is_majority(&healthy) && !faults.has_other_link_faults {
         Majority::Healthy
-    } else if has_majority(&mut running) {
+    } else if is_majority(&running) {
         Majority::Unclear
     } else {
         Majority::Missing
     }
+}
+
+/// The faults at one moment, by their effect.
+#[derive(Default)]
+struct ActiveFaults<'a> {
+    /// The nodes that are dead, paused or isolated.
+    stopped: BTreeSet<&'a NodeId>,
+    /// The nodes that run with a fault, such as a slow disk.
+    disturbed: BTreeSet<&'a NodeId>,
+    /// The groups of each two-way partition. The nodes that it does not name form one more group.
+    partitions: Vec<&'a [Vec<Target>]>,
+    /// Whether links have a fault whose effect on a majority is unclear.
+    has_other_link_faults: bool,
+}
+
+impl ActiveFaults<'_> {
+    fn at(run: &RecordedRun, at: Micros) -> ActiveFaults<'_> {
+        let mut active = ActiveFaults::default();
+        for recorded in run.faults.iter().filter(|fault| fault.is_active(at)) {
+            match &recorded.action {
+                RecordedAction::Fault(fault) if stops_nodes(fault) => {
+                    active.stopped.extend(&recorded.nodes);
+                }
+                RecordedAction::Fault(Fault::Partition {
+                    groups,
+                    one_way: false,
+                }) => {
+                    active.partitions.push(groups);
+                }
+                RecordedAction::Fault(fault) if fault.nodes().is_none() => {
+                    active.has_other_link_faults = true;
+                }
+                _ => active.disturbed.extend(&recorded.nodes),
+            }
+        }
+        active
+    }
+
+    /// Returns how many of `nodes` at most are connected: each partition has them in the same group.
+    fn most_connected(&self, nodes: &[&NodeId]) -> usize {
+        let mut sizes: BTreeMap<Vec<Option<usize>>, usize> = BTreeMap::new();
+        for node in nodes {
+            let sides = self.partitions.iter().map(|groups| group_of(node, groups));
+            *sizes.entry(sides.collect()).or_default() += 1;
+        }
+        sizes.into_values().max().unwrap_or(0)
+    }
+}
+
+fn group_of(node: &NodeId, groups: &[Vec<Target>]) -> Option<usize> {
+    let is_node = |target: &Target| target.node() == Some(node);
+    groups.iter().position(|group| group.iter().any(is_node))
 }
 
 #[cfg(test)]

@@ -1,10 +1,16 @@
 //! Measures a run: outages and the faults that caused them, latency, and messages.
+//!
+//! Only the operations of the schedule count, not the final reads. Latency counts from when an operation was due, so a
+//! client that is blocked does not hide the wait of its later operations (coordinated omission).
+
+use std::ops::Range;
 
 use serde::Serialize;
 
 use crate::base::event::Event;
 use crate::model::plan::Micros;
 use crate::model::wire::messages::MessageCounts;
+use crate::trials::chaos::run_facts::effective_faults;
 use crate::trials::harness::recorded_run::{RecordedFault, RecordedOperation, RecordedRun};
 
 /// The shortest period without an acknowledged write that counts as an outage.
@@ -12,6 +18,9 @@ const MIN_OUTAGE: Micros = 100_000;
 
 /// An outage is also at least this many times as long as the mean time between writes.
 const OUTAGE_FACTOR: u64 = 12;
+
+/// The times of faults are not exact, so a fault can cause an outage that begins this much before it or after its end.
+const CAUSE_SLACK: Micros = 100_000;
 
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct Measures {
@@ -66,91 +75,88 @@ pub struct Latency {
     pub p99_ms: f64,
 }
 
-pub fn measure(run: &RecordedRun) -> Measures {
-    let operations: Vec<&RecordedOperation> = run.scheduled().collect();
-    let answered = operations
-        .iter()
-        .filter(|operation| operation.is_answered())
-        .count();
-    let due = operations.len() + run.skipped.len();
-    let messages = run.messages;
-    Measures {
-        operations: operations.len(),
-        skipped: run.skipped.len(),
-        availability: 100.0 * answered as f64 / due.max(1) as f64,
-        outside_faults: outside_faults(run, &operations),
-        acknowledged: operations
-            .iter()
-            .filter(|operation| operation.is_acknowledged())
-            .count(),
-        ambiguous: operations
-            .iter()
-            .filter(|operation| operation.is_ambiguous())
-            .count(),
-        leader_changes: leader_changes(run),
-        outages: outages(run, &operations),
-        latency: latencies(run, &operations),
-        messages,
-        messages_per_operation: messages
-            .filter(|_| !operations.is_empty())
-            .map(|counts| counts.others as f64 / operations.len().max(1) as f64),
-    }
-}
-
-fn outside_faults(run: &RecordedRun, operations: &[&RecordedOperation]) -> OutsideFaults {
-    let is_outside = |at: Micros| !run.faults.iter().any(|fault| fault.is_active(at));
-    let outside = operations
-        .iter()
-        .filter(|operation| is_outside(operation.due_at));
-    let skipped = run.skipped.iter().filter(|due| is_outside(**due));
-    let skipped = skipped.count();
-    OutsideFaults {
-        due: outside.clone().count() + skipped,
-        answered: outside.filter(|operation| operation.is_answered()).count(),
-        skipped,
-    }
-}
-
-fn leader_changes(run: &RecordedRun) -> usize {
-    let leaders = run.events.iter().filter_map(|event| match event.event {
-        Event::Leader { .. } => event.node.as_ref(),
-        _ => None,
-    });
-    let leaders: Vec<_> = leaders.collect();
-    // No event reports the first leader, because it led before the run began.
-    let first = usize::from(
-        run.first_leader.is_some() && run.first_leader.as_ref() != leaders.first().copied(),
-    );
-    first * usize::from(!leaders.is_empty())
-        + leaders.windows(2).filter(|pair| pair[0] != pair[1]).count()
-}
-
 impl Measures {
     /// Returns the total length of all outages, in milliseconds.
     pub fn unavailable_ms(&self) -> f64 {
+        // `sum` would give -0.0 without outages.
         let lasted = self.outages.iter().map(|outage| outage.lasted_ms);
         lasted.fold(0.0, |all, lasted| all + lasted)
     }
 }
 
-fn outages(run: &RecordedRun, operations: &[&RecordedOperation]) -> Vec<Outage> {
-    let writes: Vec<&RecordedOperation> = operations
-        .iter()
-        .copied()
-        .filter(|operation| operation.is_write())
-        .collect();
+pub fn measure(run: &RecordedRun) -> Measures {
+    let count = |is_counted: fn(&RecordedOperation) -> bool| {
+        run.scheduled()
+            .filter(|operation| is_counted(operation))
+            .count()
+    };
+    let invoked = run.scheduled().count();
+    let answered = count(RecordedOperation::is_answered);
+    let due = invoked + run.skipped.len();
+
+    let messages_per_operation = match run.messages {
+        Some(counts) if invoked > 0 => Some(counts.others as f64 / invoked as f64),
+        _ => None,
+    };
+    Measures {
+        operations: invoked,
+        skipped: run.skipped.len(),
+        availability: 100.0 * answered as f64 / due.max(1) as f64,
+        outside_faults: outside_faults(run),
+        acknowledged: count(RecordedOperation::is_acknowledged),
+        ambiguous: count(RecordedOperation::is_ambiguous),
+        leader_changes: leader_changes(run),
+        outages: outages(run),
+        latency: latencies(run),
+        messages: run.messages,
+        messages_per_operation,
+    }
+}
+
+fn outside_faults(run: &RecordedRun) -> OutsideFaults {
+    let is_outside = |at: Micros| !run.faults.iter().any(|fault| fault.is_active(at));
+    let invoked = || {
+        run.scheduled()
+            .filter(|operation| is_outside(operation.due_at))
+    };
+    let skipped = run.skipped.iter().filter(|due| is_outside(**due)).count();
+
+    OutsideFaults {
+        due: invoked().count() + skipped,
+        answered: invoked()
+            .filter(|operation| operation.is_answered())
+            .count(),
+        skipped,
+    }
+}
+
+/// A leader that wins again is no change.
+fn leader_changes(run: &RecordedRun) -> usize {
+    let elected = run.events.iter().filter_map(|timed| match timed.event {
+        Event::Leader { .. } => timed.node.as_ref(),
+        _ => None,
+    });
+
+    // No event reports the first leader, because it led before the run began.
+    let leaders = Vec::from_iter(run.first_leader.iter().chain(elected));
+    leaders.windows(2).filter(|pair| pair[0] != pair[1]).count()
+}
+
+fn outages(run: &RecordedRun) -> Vec<Outage> {
+    let writes = Vec::from_iter(run.scheduled().filter(|operation| operation.is_write()));
     let Some(first) = writes.iter().map(|write| write.due_at).min() else {
         return Vec::new();
     };
-    let mean = (run.schedule_end - first.min(run.schedule_end)) / writes.len() as u64;
-    let min_length = MIN_OUTAGE.max(OUTAGE_FACTOR * mean);
-    let periods = periods_without_writes(&writes, run.schedule_end, min_length);
-    let outage = |(from, until): (Micros, Micros)| Outage {
-        from_ms: from as f64 / 1e3,
-        lasted_ms: (until - from) as f64 / 1e3,
-        after: cause(run, from, until).map(|fault| fault.description.clone()),
+    let mean_gap = run.schedule_end.saturating_sub(first) / writes.len() as u64;
+    let min_length = MIN_OUTAGE.max(OUTAGE_FACTOR * mean_gap);
+
+    let outage = |period: &Range<Micros>| Outage {
+        from_ms: period.start as f64 / 1e3,
+        lasted_ms: (period.end - period.start) as f64 / 1e3,
+        after: cause(run, period).map(|fault| fault.description.clone()),
     };
-    periods.into_iter().map(outage).collect()
+    let periods = periods_without_writes(&writes, run.schedule_end, min_length);
+    periods.iter().map(outage).collect()
 }
 
 /// Returns the periods until `end`, longer than `min_length`, in which clients waited for `writes`
@@ -159,34 +165,30 @@ pub(super) fn periods_without_writes(
     writes: &[&RecordedOperation],
     end: Micros,
     min_length: Micros,
-) -> Vec<(Micros, Micros)> {
+) -> Vec<Range<Micros>> {
     let Some(first) = writes.iter().map(|write| write.due_at).min() else {
         return Vec::new();
     };
     let acknowledged = writes.iter().filter(|write| write.is_acknowledged());
-    let mut acknowledged: Vec<Micros> = acknowledged.map(|write| write.returned_at).collect();
-    acknowledged.sort_unstable();
+    let mut acknowledged_at = Vec::from_iter(acknowledged.map(|write| write.returned_at));
+    acknowledged_at.sort_unstable();
+
+    let is_long = |period: &Range<Micros>| period.end > period.start + min_length;
     let mut periods = Vec::new();
-    let mut last = first;
-    for next in acknowledged.into_iter().chain([end]) {
-        if next > last + min_length
-            && let Some((from, until)) = waiting_period(writes, last, next)
-            && until > from + min_length
-        {
-            periods.push((from, until));
+    let mut previous = first;
+    for next in acknowledged_at.into_iter().chain([end]) {
+        let gap = previous..next;
+        if is_long(&gap) {
+            periods.extend(waiting_period(writes, gap).filter(is_long));
         }
-        last = last.max(next);
+        previous = previous.max(next);
     }
     periods
 }
 
-/// Returns the part of a period without acknowledged writes during which a client waited for a
-/// write. A client that waits for a read shows nothing about writes.
-fn waiting_period(
-    writes: &[&RecordedOperation],
-    last: Micros,
-    next: Micros,
-) -> Option<(Micros, Micros)> {
+/// Returns the part of a `gap` between acknowledgements during which a client waited for a write. A client that waits
+/// for a read shows nothing about writes.
+fn waiting_period(writes: &[&RecordedOperation], gap: Range<Micros>) -> Option<Range<Micros>> {
     // A client still waits for an operation that was never completed.
     let returned_at = |write: &RecordedOperation| match write.returned {
         Some(_) => write.returned_at,
@@ -194,54 +196,50 @@ fn waiting_period(
     };
     let waiting = writes
         .iter()
-        .filter(|write| write.invoked_at < next && returned_at(write) > last);
+        .filter(|write| write.invoked_at < gap.end && returned_at(write) > gap.start);
+
     let from = waiting.clone().map(|write| write.invoked_at).min()?;
     let until = waiting.map(|write| returned_at(write)).max()?;
-    Some((from.max(last), until.min(next)))
+    Some(from.max(gap.start)..until.min(gap.end))
 }
 
 /// Returns the last fault that was active when the outage began, or else the first that began
 /// during it.
-fn cause(run: &RecordedRun, from: Micros, until: Micros) -> Option<&RecordedFault> {
-    let effective = || {
-        run.faults
-            .iter()
-            .filter(|fault| fault.skip_reason.is_none())
+fn cause<'a>(run: &'a RecordedRun, outage: &Range<Micros>) -> Option<&'a RecordedFault> {
+    let was_active = |fault: &&RecordedFault| {
+        fault.from <= outage.start + CAUSE_SLACK
+            && fault
+                .until
+                .is_none_or(|end| end + CAUSE_SLACK > outage.start)
     };
-    let is_active = |fault: &&RecordedFault| {
-        fault.from <= from + MIN_OUTAGE && fault.until.is_none_or(|end| end + MIN_OUTAGE > from)
-    };
-    let before = effective().filter(is_active).max_by_key(|fault| fault.from);
-    before.or_else(|| effective().find(|fault| (from..until).contains(&fault.from)))
+
+    let last_active = effective_faults(run)
+        .filter(was_active)
+        .max_by_key(|fault| fault.from);
+    last_active.or_else(|| effective_faults(run).find(|fault| outage.contains(&fault.from)))
 }
 
-fn latencies(run: &RecordedRun, operations: &[&RecordedOperation]) -> [Latency; 3] {
-    let faults = run
-        .faults
-        .iter()
-        .filter(|fault| fault.skip_reason.is_none());
-    let first = faults
-        .clone()
-        .map(|fault| fault.from)
-        .min()
-        .unwrap_or(Micros::MAX);
-    let mut latencies: [Vec<Micros>; 3] = Default::default();
-    for operation in operations
-        .iter()
-        .filter(|operation| operation.is_answered())
-    {
-        let overlaps = |fault: &RecordedFault| {
-            fault.from <= operation.returned_at
-                && fault.until.is_none_or(|until| operation.due_at < until)
-        };
-        let phase = match faults.clone().any(overlaps) {
-            true => 1,
-            false if operation.due_at < first => 0,
-            false => 2,
-        };
-        latencies[phase].push(operation.returned_at.saturating_sub(operation.due_at));
+/// Returns the latency before the first fault, during faults, and between or after them.
+fn latencies(run: &RecordedRun) -> [Latency; 3] {
+    let first_fault = effective_faults(run).map(|fault| fault.from).min();
+    let [mut before, mut during, mut after] = [Vec::new(), Vec::new(), Vec::new()];
+
+    for operation in run.scheduled().filter(|operation| operation.is_answered()) {
+        let took = operation.returned_at.saturating_sub(operation.due_at);
+
+        if effective_faults(run).any(|fault| overlaps(fault, operation)) {
+            during.push(took);
+        } else if first_fault.is_none_or(|first| operation.due_at < first) {
+            before.push(took);
+        } else {
+            after.push(took);
+        }
     }
-    latencies.map(latency)
+    [before, during, after].map(latency)
+}
+
+fn overlaps(fault: &RecordedFault, operation: &RecordedOperation) -> bool {
+    fault.from <= operation.returned_at && fault.until.is_none_or(|until| operation.due_at < until)
 }
 
 fn latency(mut latencies: Vec<Micros>) -> Latency {
