@@ -7,17 +7,22 @@
 use crate::base::event::event_text::{Lang, say};
 use crate::model::wire::store::StoreInfo;
 
-pub(super) const NO_ROLES: &str = "the nodes report no leader, so a duplicate could repeat a write that a follower forwards; to get duplicates anyway, name them in --faults";
+/// Why the default faults have no duplicates on a store whose leader is unknown.
+pub(super) const NO_ROLES: &str = "the nodes report no leader, so a duplicate could repeat a \
+    write that a follower forwards; to get duplicates anyway, name them in --faults";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Duplicates {
     /// They are messages of a protocol that must cope with them, or the store has none.
     Harmless,
+    /// Only the requests of the leader are sent twice.
     FromLeader,
+    /// The user asked for duplicates, so the requests of any node are sent twice.
     AnyRequest,
 }
 
 impl Duplicates {
+    /// `names_faults`: the user gave `--faults`.
     pub(crate) fn of(store: Option<&StoreInfo>, names_faults: bool) -> Duplicates {
         if !store.is_some_and(StoreInfo::duplicates_are_requests) {
             Duplicates::Harmless
@@ -33,7 +38,9 @@ impl Duplicates {
 pub(crate) fn doubt(lang: Lang) -> String {
     say!(
         lang,
-        "this verdict may depend on a repeated request: cluster was asked to send requests twice, also a write that a follower forwards to the leader, which no network does",
-        "cela peut venir d'une requête répétée : cluster devait envoyer des requêtes deux fois, même une écriture qu'un suiveur transmet au leader, ce qu'aucun réseau ne fait"
+        "this verdict may depend on a repeated request: cluster was asked to send requests \
+        twice, also a write that a follower forwards to the leader, which no network does",
+        "cela peut venir d'une requête répétée : cluster devait envoyer des requêtes deux fois, \
+        même une écriture qu'un suiveur transmet au leader, ce qu'aucun réseau ne fait"
     )
 }

@@ -1,4 +1,7 @@
-//! What a run cannot show. Reports list it, so that it never looks as if it had passed.
+//! Finds what a run cannot show. Reports list it, so that it never looks as if it had passed.
+//!
+//! Most gaps only accompany the verdict. A gap in the main part of what is expected makes the verdict unknown
+//! ([`Judge::why_uncheckable`]). With an empty run, the same functions tell beforehand what no run on a store can show.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -7,16 +10,19 @@ use serde::Serialize;
 
 use crate::base::event::Event;
 use crate::base::event::event_text::Lang;
+use crate::base::types::NodeId;
 use crate::model::faults::{Direction, Fault};
 use crate::model::plan::{Expect, Micros};
 use crate::model::wire::data::Consistency;
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::store::{Promise, StoreInfo};
 use crate::trials::chaos::leaders::{check_overlap, why_terms_prove_nothing};
 use crate::trials::chaos::reach::describe_openings_in_cuts;
+use crate::trials::chaos::run_facts::has_crash;
 use crate::trials::chaos::siblings;
 use crate::trials::chaos::verdict::Judge;
 use crate::trials::harness::recorded_run::{RecordedAction, RecordedFault, RecordedRun};
 
+/// What a run may fail to check. Its name is a value of the JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(into = "&str")]
 pub(crate) enum Check {
@@ -66,148 +72,156 @@ impl fmt::Display for NotChecked {
 impl Judge<'_> {
     /// Returns the parts of the promise or the expectation that `run` does not show.
     pub(crate) fn not_checked(&self, run: &RecordedRun) -> Vec<NotChecked> {
-        let (promise, expect) = (self.promise(run), self.plan.expect);
-        let is_promised = |is_in_promise| is_in_promise && expect == Expect::Promised;
-        let mut found = Vec::new();
-        let mut add = |what, why: String| found.push(NotChecked { what, why });
-        if is_promised(promise.linearizable) && self.reads() != Consistency::Linearizable {
-            let level = self.reads().as_str();
-            add(
-                Check::LinearizableReads,
-                format!(
-                    "the guarantee does not cover {level} reads; to check them: --expect linearizable"
-                ),
-            );
-        }
-        let Some(store) = self.store else {
-            return found;
-        };
-        if let unread @ 1.. = unread_keys(run) {
-            let keys = run.keys.len();
-            add(
-                Check::LostWrites,
-                format!("{unread} of {keys} keys were not read back"),
-            );
-        }
-        if promise.siblings {
-            if let count @ 1.. = siblings::count_overwritten(run) {
-                add(
+        let promise = &self.promise(run);
+
+        let mut gaps = vec![(Check::LinearizableReads, self.why_reads_uncovered(promise))];
+        if let Some(store) = self.store {
+            gaps.extend([
+                (Check::LostWrites, why_losses_unchecked(run)),
+                (
                     Check::OverwrittenWrites,
-                    format!(
-                        "{count} are gone, and the history does not show whether the later writes of their keys had seen them"
-                    ),
-                );
+                    why_overwrites_unchecked(promise, run),
+                ),
+                (Check::OrderOfReads, self.why_order_unchecked(promise)),
+                (Check::OneLeader, self.why_leaders_unchecked(store, run)),
+                (Check::Convergence, self.why_not_compared(store, run)),
+                (Check::Availability, self.why_availability_unchecked()),
+                (
+                    Check::Connecting,
+                    describe_openings_in_cuts(store, Lang::En),
+                ),
+            ]);
+        }
+
+        gaps.into_iter()
+            .filter_map(|(what, why)| Some(NotChecked { what, why: why? }))
+            .collect()
+    }
+
+    fn why_reads_uncovered(&self, promise: &Promise) -> Option<String> {
+        let is_promised = promise.linearizable && self.plan.expect == Expect::Promised;
+        if !is_promised || self.reads() == Consistency::Linearizable {
+            return None;
+        }
+
+        let level = self.reads().as_str();
+        Some(format!(
+            "the guarantee does not cover {level} reads; to check them: --expect linearizable"
+        ))
+    }
+
+    fn why_order_unchecked(&self, promise: &Promise) -> Option<String> {
+        if !promise.siblings || !orders_reads(self.plan.expect) {
+            return None;
+        }
+
+        let why = "the checker expects one value for each read, \
+            but a read of siblings returns several";
+        Some(why.to_owned())
+    }
+
+    fn why_leaders_unchecked(&self, store: &StoreInfo, run: &RecordedRun) -> Option<String> {
+        if !self.demands_one_leader(&store.promise) {
+            return None;
+        }
+        if let Some(why) = why_terms_prove_nothing(store, run) {
+            return Some(why.to_owned());
+        }
+
+        // The empty run before the start has no nodes.
+        let has_seen_leader = run
+            .events
+            .iter()
+            .any(|timed| matches!(timed.event, Event::Leader { .. }));
+        if !has_seen_leader && !run.nodes.is_empty() {
+            return Some("no probe saw a leader".to_owned());
+        }
+
+        if self.plan.expect != Expect::OneLeader {
+            return None;
+        }
+        let overlap = check_overlap(self.plan, run)?.description;
+        Some(format!(
+            "it seems that {overlap}, but a node that fails its probes keeps its last role"
+        ))
+    }
+
+    fn why_not_compared(&self, store: &StoreInfo, run: &RecordedRun) -> Option<String> {
+        if !self.demands_convergence(&store.promise) {
+            return None;
+        }
+        if !store.offered_reads().contains(&Consistency::Local) {
+            return Some("the store client cannot read a single node's data".to_owned());
+        }
+
+        if store.subject().has_operator() {
+            if self.plan.nodes < 2 {
+                return Some("one endpoint has no other to be compared with".to_owned());
             }
-            if orders_reads(expect) {
-                add(
-                    Check::OrderOfReads,
-                    "the checker expects one value for each read, but a read of siblings returns several"
-                        .to_owned(),
-                );
+            // The operator's faults may still be active, so a difference is no violation.
+            if let Some(why) = &run.final_state.not_converged {
+                return Some(why.clone());
             }
         }
-        if self.demands_one_leader(&promise)
-            && let Some(why) = self.why_leaders_unchecked(store, run)
-        {
-            add(Check::OneLeader, why);
+
+        // After a semicolon, the reason may quote the last lines of a node. The verdict already has those.
+        let why = run.final_state.not_observed.as_deref()?;
+        why.split("; ").next().map(str::to_owned)
+    }
+
+    fn why_availability_unchecked(&self) -> Option<String> {
+        if self.plan.expect != Expect::Available || !self.subject().has_operator() {
+            return None;
         }
-        if self.demands_convergence(&promise)
-            && let Some(why) = why_not_compared(store, self.plan.nodes, run)
-        {
-            add(Check::Convergence, why);
-        }
-        if expect == Expect::Available && store.subject().has_operator() {
-            let why = "only the operator knows when a majority was alive and connected";
-            add(Check::Availability, why.to_owned());
-        }
-        if let Some(why) = describe_openings_in_cuts(store, Lang::En) {
-            add(Check::Connecting, why);
-        }
-        found
+        Some("only the operator knows when a majority was alive and connected".to_owned())
     }
 
     /// Returns what the faults of a chaos run on an engine have not put to the test.
     pub(crate) fn untested_faults(&self, run: &RecordedRun) -> Option<NotChecked> {
-        let store = self.store.filter(|_| !self.subject().is_in_process())?;
+        let store = self.store?;
+        if store.subject().is_in_process() {
+            return None;
+        }
+
         if store.subject().has_operator() {
-            let why = "chaos injected none, and cannot see whether you did".to_owned();
             return Some(NotChecked {
                 what: Check::Faults,
-                why,
+                why: "chaos injected none, and cannot see whether you did".to_owned(),
             });
         }
-
-        // After a crash, the timers are not the likely reason why no node took over.
-        let has_crash = (run.events.iter()).any(|it| matches!(it.event, Event::Crashed { .. }));
-        let mut faults = run
-            .faults
-            .iter()
-            .filter(|_| run.nodes.len() >= 3 && !store.has_fixed_leader() && !has_crash);
-        let fault =
-            faults.find(|fault| has_no_successor(fault, run, store.timers.failover_ms * 1000))?;
-        let why = format!(
-            "no node took over during fault {} ({}); the store may need longer than its timers say, above all after a pause",
-            fault.number, fault.description
-        );
         Some(NotChecked {
             what: Check::Failover,
-            why,
-        })
-    }
-
-    fn why_leaders_unchecked(&self, store: &StoreInfo, run: &RecordedRun) -> Option<String> {
-        if let Some(why) = why_terms_prove_nothing(store, run) {
-            return Some(why.to_owned());
-        }
-        let mut events = run.events.iter();
-        // Before a run, there is no node yet.
-        if !run.nodes.is_empty() && !events.any(|timed| matches!(timed.event, Event::Leader { .. }))
-        {
-            return Some("no probe saw a leader".to_owned());
-        }
-        let overlap =
-            check_overlap(self.plan, run).filter(|_| self.plan.expect == Expect::OneLeader);
-        overlap.map(|overlap| {
-            format!(
-                "it seems that {}, but a node that fails its probes keeps its last role",
-                overlap.description
-            )
+            why: why_failover_untested(store, run)?,
         })
     }
 
     /// Whether a run that cannot show all that is expected may still find a violation.
     pub(crate) fn can_fail(&self) -> bool {
-        let (Some(store), run) = (self.store, &RecordedRun::default()) else {
+        let Some(store) = self.store else {
             return true;
         };
-        let promise = self.promise(run);
-        // Nodes may also fail to agree on a leader.
+
+        // Nodes can differ in their data, or in the leader that they name.
         let shows_disagreement = store.client().is_some_and(|client| client.leaders)
             || store.offered_reads().contains(&Consistency::Local);
         let can_diverge = shows_disagreement && !store.subject().has_operator();
-        (self.demands_convergence(&promise) && can_diverge)
-            || (self.demands_one_leader(&promise) && why_terms_prove_nothing(store, run).is_none())
+        let shows_terms = why_terms_prove_nothing(store, &RecordedRun::default()).is_none();
+
+        (self.demands_convergence(&store.promise) && can_diverge)
+            || (self.demands_one_leader(&store.promise) && shows_terms)
     }
 
-    /// Returns why `run` shows nothing of what is expected, if that is so.
+    /// Returns why `run` does not show the main part of what is expected, if that is so.
     pub(crate) fn why_uncheckable(&self, run: &RecordedRun) -> Option<String> {
-        let (store, promise) = (self.store?, self.promise(run));
+        let store = self.store?;
+        let promise = &store.promise;
+
         let needed = match self.plan.expect {
             expect if promise.siblings && orders_reads(expect) => Check::OrderOfReads,
             Expect::Promised if promise.linearizable || promise.no_lost_acks => Check::LostWrites,
             Expect::Promised if promise.converges => Check::Convergence,
             Expect::Promised if promise.one_leader_per_term => Check::OneLeader,
-            Expect::Promised => {
-                let advice = if store.subject().is_users_program() {
-                    "give --expect linearizable, or --expect no-lost-acks"
-                } else {
-                    "give --expect, or a promise in its recipe"
-                };
-                let engine = &store.engine;
-                return Some(format!(
-                    "{engine} promises nothing that can be checked: {advice}"
-                ));
-            }
+            Expect::Promised => return Some(describe_empty_promise(store)),
             Expect::NoLostAcks => Check::LostWrites,
             Expect::OneLeader => Check::OneLeader,
             Expect::Eventual => Check::Convergence,
@@ -217,36 +231,23 @@ impl Judge<'_> {
             | Expect::ReadYourWrites
             | Expect::MonotonicReads => return None,
         };
-        let mut missing = self.not_checked(run).into_iter();
-        missing
-            .find(|one| one.what == needed)
-            .map(|one| one.to_string())
+
+        let gaps = self.not_checked(run);
+        let gap = gaps.iter().find(|gap| gap.what == needed)?;
+        Some(gap.to_string())
     }
 }
 
-/// Whether `recorded` took away the leader alone for the time of a `failover`, and no other node began to lead.
-fn has_no_successor(recorded: &RecordedFault, run: &RecordedRun, failover: Micros) -> bool {
-    let RecordedAction::Fault(
-        Fault::Kill { .. }
-        | Fault::Pause { .. }
-        | Fault::Isolate {
-            direction: Direction::Both,
-            ..
-        },
-    ) = recorded.action
-    else {
-        return false;
+fn describe_empty_promise(store: &StoreInfo) -> String {
+    let advice = if store.subject().is_users_program() {
+        "give --expect linearizable, or --expect no-lost-acks"
+    } else {
+        "give --expect, or a promise in its recipe"
     };
-    let (from, until) = (recorded.from, recorded.until.unwrap_or(run.schedule_end));
-    let leader_at = |at| {
-        let mut events = run.events.iter();
-        let latest =
-            events.rfind(|timed| timed.at <= at && matches!(timed.event, Event::Leader { .. }));
-        latest.map_or(run.first_leader.as_ref(), |timed| timed.node.as_ref())
-    };
-    let is_leader = |at| leader_at(at).is_some_and(|leader| recorded.nodes == [leader.clone()]);
-    // An election that the fault has begun may end just after it.
-    until >= from + failover && is_leader(from) && is_leader(until) && is_leader(until + failover)
+    format!(
+        "{} promises nothing that can be checked: {advice}",
+        store.engine
+    )
 }
 
 fn orders_reads(expect: Expect) -> bool {
@@ -256,32 +257,83 @@ fn orders_reads(expect: Expect) -> bool {
     )
 }
 
-fn unread_keys(run: &RecordedRun) -> usize {
-    let reads = run
+fn why_losses_unchecked(run: &RecordedRun) -> Option<String> {
+    let final_reads = run
         .operations
         .iter()
-        .filter(|one| one.is_final && one.is_answered());
-    let read: BTreeSet<usize> = reads.map(|read| read.key).collect();
-    run.keys.len() - read.len()
+        .filter(|read| read.is_final && read.is_answered());
+    let keys_read: BTreeSet<usize> = final_reads.map(|read| read.key).collect();
+
+    let keys = run.keys.len();
+    match keys - keys_read.len() {
+        0 => None,
+        unread => Some(format!("{unread} of {keys} keys were not read back")),
+    }
 }
 
-fn why_not_compared(store: &StoreInfo, nodes: usize, run: &RecordedRun) -> Option<String> {
-    if !store.offered_reads().contains(&Consistency::Local) {
-        return Some("the store client cannot read a single node's data".to_owned());
+fn why_overwrites_unchecked(promise: &Promise, run: &RecordedRun) -> Option<String> {
+    if !promise.siblings {
+        return None;
     }
-    if store.subject().has_operator() && nodes < 2 {
-        return Some("one endpoint has no other to be compared with".to_owned());
+
+    match siblings::count_overwritten(run) {
+        0 => None,
+        count => Some(format!(
+            "{count} are gone, and the history does not show \
+            whether the later writes of their keys had seen them"
+        )),
     }
-    let state = &run.final_state;
-    // The operator's faults may still be active.
-    let excused = state
-        .not_converged
-        .clone()
-        .filter(|_| store.subject().has_operator());
-    // The report quotes the last lines of a node only once.
-    let unobserved = state
-        .not_observed
-        .as_deref()
-        .and_then(|why| why.split("; ").next());
-    excused.or(unobserved.map(str::to_owned))
+}
+
+fn why_failover_untested(store: &StoreInfo, run: &RecordedRun) -> Option<String> {
+    let can_fail_over = run.nodes.len() >= 3 && !store.has_fixed_leader();
+    // After a crash, the timers are not the likely reason why no node took over.
+    if !can_fail_over || has_crash(run) {
+        return None;
+    }
+
+    let failover = store.timers.failover_ms * 1000;
+    let fault = run
+        .faults
+        .iter()
+        .find(|fault| has_no_successor(fault, run, failover))?;
+    Some(format!(
+        "no node took over during fault {} ({}); \
+        the store may need longer than its timers say, above all after a pause",
+        fault.number, fault.description
+    ))
+}
+
+/// Whether `fault` took away the leader alone for the time of a `failover`, and no other node began to lead.
+fn has_no_successor(fault: &RecordedFault, run: &RecordedRun, failover: Micros) -> bool {
+    let removes_nodes = matches!(
+        fault.action,
+        RecordedAction::Fault(
+            Fault::Kill { .. }
+                | Fault::Pause { .. }
+                | Fault::Isolate {
+                    direction: Direction::Both,
+                    ..
+                }
+        )
+    );
+    let [node] = fault.nodes.as_slice() else {
+        return false;
+    };
+
+    let until = fault.until.unwrap_or(run.schedule_end);
+    let is_long = until >= fault.from + failover;
+
+    // An election that the fault has begun may end just after it.
+    let moments = [fault.from, until, until + failover];
+    removes_nodes && is_long && moments.iter().all(|at| leader_at(run, *at) == Some(node))
+}
+
+/// Returns the node that was the last to begin to lead by the time `at`.
+fn leader_at(run: &RecordedRun, at: Micros) -> Option<&NodeId> {
+    let mut events = run.events.iter();
+    match events.rfind(|timed| timed.at <= at && matches!(timed.event, Event::Leader { .. })) {
+        Some(elected) => elected.node.as_ref(),
+        None => run.first_leader.as_ref(),
+    }
 }

@@ -11,11 +11,11 @@
 //!
 //! A judge repeats a doubted run with private networks if it can. Otherwise the verdict is unknown.
 
-use crate::base::event::Event;
 use crate::base::event::event_text::{Lang, say};
 use crate::check::history::Completion;
 use crate::model::wire::store::StoreInfo;
 use crate::trials::chaos::reach::affects_links;
+use crate::trials::chaos::run_facts::has_crash;
 use crate::trials::chaos::verdict::{BrokenPromise, Judge, Verdict};
 use crate::trials::harness::recorded_run::RecordedRun;
 
@@ -23,10 +23,7 @@ impl Judge<'_> {
     /// Whether connections of a user's nodes opened during a cut, and may explain a failure of `run`.
     pub(crate) fn has_doubtful_openings(&self, run: &RecordedRun) -> bool {
         let has_openings = self.store.is_some_and(|store| store.opened_in_cuts > 0);
-        let mut events = run.events.iter();
-        let has_crash = events.any(|timed| matches!(timed.event, Event::Crashed { .. }));
-
-        has_openings && self.subject().is_users_program() && !has_crash
+        has_openings && self.subject().is_users_program() && !has_crash(run)
     }
 
     /// Returns a violation that such connections cannot explain. `verdict` is that of the whole run.
@@ -48,7 +45,8 @@ impl Judge<'_> {
             return Some(two_leaders);
         }
 
-        match self.check_history(&promise, &before_link_faults(run)?)? {
+        let before_faults = before_link_faults(run)?;
+        match self.check_history(&promise, &before_faults)? {
             Verdict::Broken(early) => Some(early),
             Verdict::Kept | Verdict::Unknown(_) => None,
         }
@@ -61,7 +59,9 @@ fn before_link_faults(run: &RecordedRun) -> Option<RecordedRun> {
     let first_fault = faults.map(|fault| fault.from).min()?;
 
     let mut early = run.clone();
-    early.operations.retain(|it| it.invoked_at < first_fault);
+    early
+        .operations
+        .retain(|operation| operation.invoked_at < first_fault);
     for operation in &mut early.operations {
         if operation.returned_at >= first_fault {
             operation.end = Completion::Unknown;
@@ -75,8 +75,10 @@ fn before_link_faults(run: &RecordedRun) -> Option<RecordedRun> {
 pub(crate) fn describe_doubt(store: &StoreInfo, lang: Lang) -> String {
     let cause = say!(
         lang,
-        "a correct node can fail in this way here, because connect() succeeded during a cut, which a real network does not allow",
-        "un nœud correct peut échouer ainsi ici, car connect() a réussi pendant une coupure, ce qu'un vrai réseau ne permet pas"
+        "a correct node can fail in this way here, because connect() succeeded during a cut, \
+        which a real network does not allow",
+        "un nœud correct peut échouer ainsi ici, car connect() a réussi pendant une coupure, ce \
+        qu'un vrai réseau ne permet pas"
     );
 
     match store.network() {
@@ -87,8 +89,10 @@ pub(crate) fn describe_doubt(store: &StoreInfo, lang: Lang) -> String {
         ),
         None => say!(
             lang,
-            "{cause}; for a verdict, list the nodes in a Compose file, and use --compose . --network private (only on Linux)",
-            "{cause} ; pour un verdict, décrivez les nœuds dans un fichier Compose, et utilisez --compose . --network private (seulement sous Linux)"
+            "{cause}; for a verdict, list the nodes in a Compose file, and use --compose . \
+            --network private (only on Linux)",
+            "{cause} ; pour un verdict, décrivez les nœuds dans un fichier Compose, et utilisez \
+            --compose . --network private (seulement sous Linux)"
         ),
     }
 }

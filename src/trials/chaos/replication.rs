@@ -36,7 +36,7 @@ use crate::trials::harness::live::LiveDriver;
 use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::harness::settle::settle;
 
-/// It begins as the keys of the trial of the routes do.
+/// The key that the probe writes. It has the prefix of the keys with which `cluster` tries a user's routes.
 const KEY: &str = "trialprobe";
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -69,8 +69,13 @@ impl Doubt {
         };
         say!(
             lang,
-            "the run shows no replication: {seen}. The nodes may share a file or a server, or use UDP. Keep the files of each node in its own DATA_DIR, and send each write to its peers; or run a Compose file with --network private",
-            "l'essai ne montre aucune réplication : {seen}. Les nœuds partagent peut-être un fichier ou un serveur, ou utilisent UDP. Gardez les fichiers de chaque nœud dans son propre DATA_DIR, et envoyez chaque écriture à ses pairs ; ou lancez un fichier Compose avec --network private"
+            "the run shows no replication: {seen}. The nodes may share a file or a server, or \
+            use UDP. Keep the files of each node in its own DATA_DIR, and send each write to its \
+            peers; or run a Compose file with --network private",
+            "l'essai ne montre aucune réplication : {seen}. Les nœuds partagent peut-être un \
+            fichier ou un serveur, ou utilisent UDP. Gardez les fichiers de chaque nœud dans son \
+            propre DATA_DIR, et envoyez chaque écriture à ses pairs ; ou lancez un fichier \
+            Compose avec --network private"
         )
     }
 }
@@ -96,7 +101,7 @@ pub(crate) async fn find_doubt(
         return None;
     }
 
-    let first_write = run.operations.iter().find(|one| one.is_acknowledged());
+    let first_write = run.operations.iter().find(|write| write.is_acknowledged());
     let since = run.started_at + first_write.map_or(0, |write| write.invoked_at);
     if carried.last_at < since {
         return Some(Doubt::Silence);

@@ -16,6 +16,13 @@ pub(super) fn has_lost_disks(run: &RecordedRun) -> bool {
     run.events.iter().any(|timed| timed.event == Event::Wiped)
 }
 
+/// Whether the process of a node ended by itself.
+pub(super) fn has_crash(run: &RecordedRun) -> bool {
+    run.events
+        .iter()
+        .any(|timed| matches!(timed.event, Event::Crashed { .. }))
+}
+
 /// Describes a write, with its log entry if that is known.
 pub(super) fn describe_write(run: &RecordedRun, write: &RecordedOperation) -> String {
     let key = &run.keys[write.key];
