@@ -1,5 +1,9 @@
 //! Tells how an engine lost its writes: which node acknowledged them, during which fault, and which node took over.
 //! Leaders come from probes, so their times are late, and no verdict depends on them.
+//!
+//! ```text
+//! 3 lost: node-1 acknowledged them from 1.200 s to 1.450 s, during fault 2 (node-1: isolated); node-3 took over
+//! ```
 
 use std::fmt;
 
@@ -10,8 +14,8 @@ use crate::base::types::NodeId;
 use crate::model::faults::Fault;
 use crate::model::plan::Micros;
 use crate::trials::chaos::losses::Losses;
-use crate::trials::chaos::node_states::{ObservedState, StateSpan, spans};
-use crate::trials::chaos::run_facts::describe_write;
+use crate::trials::chaos::node_states::{ObservedState, spans};
+use crate::trials::chaos::run_facts::{describe_write, effective_faults};
 use crate::trials::harness::recorded_run::{
     RecordedAction, RecordedFault, RecordedOperation, RecordedRun,
 };
@@ -48,24 +52,50 @@ struct Cause {
 struct NearFault {
     number: u32,
     what: String,
-    /// Whether the writes came `before`, `during` or `after` it.
-    when: &'static str,
+    when: Timing,
 }
 
-type Leader<'a> = (&'a NodeId, StateSpan);
+/// When the writes came, relative to a fault.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
+#[serde(into = "&str")]
+enum Timing {
+    Before,
+    During,
+    After,
+}
 
+impl From<Timing> for &str {
+    fn from(timing: Timing) -> &'static str {
+        match timing {
+            Timing::Before => "before",
+            Timing::During => "during",
+            Timing::After => "after",
+        }
+    }
+}
+
+/// A period in which one node led.
+struct LeaderSpan<'a> {
+    node: &'a NodeId,
+    from: Micros,
+    until: Micros,
+}
+
+/// Groups the lost writes by their causes, in the order of time.
 pub(crate) fn explain_losses(run: &RecordedRun, losses: &Losses) -> Vec<LossGroup> {
-    let leaders = leaders(run);
-    let mut lost: Vec<_> = losses.lost.iter().map(|n| &run.operations[*n]).collect();
+    let leaders = leader_spans(run);
+    let mut lost = Vec::from_iter(losses.lost.iter().map(|index| &run.operations[*index]));
     lost.order_by_key(|write| write.returned_at);
+
     let mut groups: Vec<LossGroup> = Vec::new();
     for write in lost {
-        let cause = cause(run, &leaders, write);
+        let cause = find_cause(run, &leaders, write);
         let write = LostWrite {
             key: run.keys[write.key].clone(),
             what: describe_write(run, write),
             acknowledged_ms: write.returned_at as f64 / 1e3,
         };
+
         match groups.iter_mut().find(|group| group.cause == cause) {
             Some(group) => group.writes.push(write),
             None => groups.push(LossGroup {
@@ -78,82 +108,126 @@ pub(crate) fn explain_losses(run: &RecordedRun, losses: &Losses) -> Vec<LossGrou
 }
 
 /// Returns the periods in which nodes led, by their start.
-fn leaders(run: &RecordedRun) -> Vec<Leader<'_>> {
-    let of_node = |node| {
-        spans(run, node, Micros::MAX)
-            .into_iter()
-            .map(move |span| (node, span))
-    };
-    let mut leaders: Vec<Leader> = run.nodes.iter().flat_map(of_node).collect();
-    leaders.retain(|(_, span)| matches!(span.state, ObservedState::Leading(_)));
-    leaders.order_by_key(|(_, span)| span.from);
+fn leader_spans(run: &RecordedRun) -> Vec<LeaderSpan<'_>> {
+    let mut leaders = Vec::new();
+    for node in &run.nodes {
+        for span in spans(run, node, Micros::MAX) {
+            if matches!(span.state, ObservedState::Leading(_)) {
+                leaders.push(LeaderSpan {
+                    node,
+                    from: span.from,
+                    until: span.until,
+                });
+            }
+        }
+    }
+
+    leaders.order_by_key(|leader| leader.from);
     leaders
 }
 
-fn cause(run: &RecordedRun, leaders: &[Leader], write: &RecordedOperation) -> Cause {
-    let (node, at) = (write.answered_by(), write.returned_at);
-    let own = leaders
-        .iter()
-        .find(|(leader, span)| Some(*leader) == node && write.invoked_at < span.until);
-    let (from, until) = own.map_or((at, Micros::MAX), |(_, span)| (span.from, span.until));
-    let next = leaders
-        .iter()
-        .find(|(_, span)| span.from > from || span.until > until);
-    let before = own.or(leaders.iter().rfind(|(_, span)| span.from <= at));
-    let is_same_leader = before.map(|(leader, _)| leader) == next.map(|(leader, _)| leader);
-    let restart = next.filter(|_| is_same_leader);
-    let kill = restart.and_then(|(leader, _)| next_kill(run, leader, at));
+fn find_cause(run: &RecordedRun, leaders: &[LeaderSpan], write: &RecordedOperation) -> Cause {
+    let at = write.returned_at;
+    let Succession { old, next } = Succession::around(write, leaders);
+    let is_same_leader = old.map(|leader| leader.node) == next.map(|leader| leader.node);
+
+    // A leader that keeps its role forgets writes when it restarts. The fault that happened to be active during a write
+    // would lead the reader to the wrong cause.
+    let restart = match next {
+        Some(leader) if is_same_leader => next_kill(run, leader.node, at),
+        _ => None,
+    };
+    let fault = restart.or_else(|| near_fault(run, write, next));
+
     Cause {
+        acknowledged_by: write.answered_by().cloned(),
+        fault: fault.map(|fault| NearFault::new(fault, at)),
+        next_leader: next.map(|leader| leader.node.clone()),
         is_same_leader,
-        acknowledged_by: node.cloned(),
-        fault: kill
-            .or_else(|| near_fault(run, node, at, next.map(|(_, span)| span.from)))
-            .map(|fault| NearFault::new(fault, at)),
-        next_leader: next.map(|(leader, _)| (*leader).clone()),
     }
 }
 
-/// A leader that keeps its role forgets writes when it restarts. The fault that happened to be active during a write
-/// would lead the reader to the wrong cause.
-fn next_kill<'a>(run: &'a RecordedRun, leader: &NodeId, at: Micros) -> Option<&'a RecordedFault> {
-    run.faults.iter().find(|fault| {
+/// The leader at the time of a write, and the one after it.
+struct Succession<'a> {
+    old: Option<&'a LeaderSpan<'a>>,
+    next: Option<&'a LeaderSpan<'a>>,
+}
+
+impl<'a> Succession<'a> {
+    fn around(write: &RecordedOperation, leaders: &'a [LeaderSpan<'a>]) -> Succession<'a> {
+        // Probes see a new leader late, so its span may begin after the write.
+        let acknowledging = leaders.iter().find(|leader| {
+            Some(leader.node) == write.answered_by() && write.invoked_at < leader.until
+        });
+
+        match acknowledging {
+            // During a partition, the successor may have begun earlier. It then lasts longer.
+            Some(old) => Succession {
+                old: Some(old),
+                next: leaders
+                    .iter()
+                    .find(|other| other.from > old.from || other.until > old.until),
+            },
+            // A follower has acknowledged the write.
+            None => Succession {
+                old: leaders
+                    .iter()
+                    .rfind(|leader| leader.from <= write.returned_at),
+                next: leaders
+                    .iter()
+                    .find(|leader| leader.from > write.returned_at),
+            },
+        }
+    }
+}
+
+fn next_kill<'a>(run: &'a RecordedRun, node: &NodeId, after: Micros) -> Option<&'a RecordedFault> {
+    effective_faults(run).find(|fault| {
         let kills = matches!(fault.action, RecordedAction::Fault(Fault::Kill { .. }));
-        kills && fault.skip_reason.is_none() && fault.nodes.contains(leader) && at < fault.from
+        kills && fault.nodes.contains(node) && after < fault.from
     })
 }
 
-/// Returns the fault on `node` that was active at `at`, or else its last one before the takeover.
+/// Returns the fault that affected the node of `write` when it answered, or else its last one before `next` took over.
 fn near_fault<'a>(
     run: &'a RecordedRun,
-    node: Option<&NodeId>,
-    at: Micros,
-    takeover: Option<Micros>,
+    write: &RecordedOperation,
+    next: Option<&LeaderSpan>,
 ) -> Option<&'a RecordedFault> {
-    let affects = |fault: &&RecordedFault| {
-        let is_target =
-            fault.nodes.is_empty() || node.is_none_or(|node| fault.nodes.contains(node));
-        is_target && fault.skip_reason.is_none()
+    // A fault of links names no nodes, and may affect any.
+    let affects_node = |fault: &&RecordedFault| match write.answered_by() {
+        Some(node) => fault.nodes.is_empty() || fault.nodes.contains(node),
+        None => true,
     };
-    let faults = || run.faults.iter().filter(affects);
-    // A fault that names the node comes before one of some links.
+    let faults = || effective_faults(run).filter(affects_node);
+
+    // A fault that names the node comes before one of links, and then the later one counts.
     let rank = |fault: &&RecordedFault| (!fault.nodes.is_empty(), fault.from);
-    let active = faults().filter(|fault| fault.is_active(at));
-    let earlier = faults().filter(|fault| Some(fault.from) <= takeover);
-    active.max_by_key(rank).or(earlier.max_by_key(rank))
+    let active = faults().filter(|fault| fault.is_active(write.returned_at));
+    if let Some(fault) = active.max_by_key(rank) {
+        return Some(fault);
+    }
+
+    let takeover = next?.from;
+    faults()
+        .filter(|fault| fault.from <= takeover)
+        .max_by_key(rank)
 }
 
 impl NearFault {
     fn new(fault: &RecordedFault, written_at: Micros) -> NearFault {
+        let when = if fault.is_active(written_at) {
+            Timing::During
+        } else if written_at < fault.from {
+            Timing::Before
+        } else {
+            Timing::After
+        };
+
         NearFault {
             number: fault.number,
             what: fault.description.clone(),
-            when: if fault.is_active(written_at) {
-                "during"
-            } else if written_at < fault.from {
-                "before"
-            } else {
-                "after"
-            },
+            when,
         }
     }
 }
@@ -166,6 +240,7 @@ impl fmt::Display for LossGroup {
             next_leader,
             is_same_leader,
         } = &self.cause;
+
         let seconds = |write: &LostWrite| write.acknowledged_ms / 1e3;
         let node = acknowledged_by.as_ref().map_or("a node", NodeId::as_str);
         write!(f, "{} lost: {node} acknowledged", self.writes.len())?;
@@ -179,9 +254,12 @@ impl fmt::Display for LossGroup {
                 seconds(last)
             )?,
         }
+
         if let Some(NearFault { number, what, when }) = fault {
+            let when = <&str>::from(*when);
             write!(f, ", {when} fault {number} ({what})")?;
         }
+
         match next_leader {
             Some(next) if *is_same_leader => write!(f, "; afterwards {next} was still the leader"),
             Some(next) => write!(f, "; {next} took over"),

@@ -1,4 +1,4 @@
-//! Tells the story of one key whose write is lost, or on which the nodes differ.
+//! Writes the timeline of one key whose write is lost, or on which the nodes differ.
 //!
 //! ```text
 //! for example, key once-7:
@@ -8,7 +8,7 @@
 //! ```
 //!
 //! It takes the lost write that the violation cites, or else the last of all such writes, which is usually the nearest to
-//! the fault that removed it. No verdict depends on the story.
+//! the fault that removed it. No verdict depends on this example.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,11 +18,27 @@ use crate::check::history::Completion;
 use crate::model::plan::Micros;
 use crate::model::wire::data::Consistency;
 use crate::trials::chaos::losses::Losses;
-use crate::trials::chaos::run_facts::describe_write;
+use crate::trials::chaos::run_facts::{describe_write, effective_faults, seconds};
 use crate::trials::chaos::verdict::{Judge, Verdict};
 use crate::trials::harness::final_reads::strongest_read;
 use crate::trials::harness::recorded_run::{RecordedFault, RecordedOperation, RecordedRun};
 use crate::trials::harness::settle::describe_value;
+
+/// The key that the timeline is about.
+struct Example<'a> {
+    key: usize,
+    /// Its lost write, or else its last acknowledged one.
+    write: Option<&'a RecordedOperation>,
+}
+
+/// A final read that got a value.
+struct FinalRead<'a> {
+    key: usize,
+    node: Option<&'a NodeId>,
+    value: &'a str,
+    /// The nodes differ on this key, so the read shows only what its own node holds.
+    is_of_one_node: bool,
+}
 
 impl Judge<'_> {
     /// Returns no lines for our own nodes, which report the causes of their losses themselves. `asked` has the nodes
@@ -34,14 +50,13 @@ impl Judge<'_> {
         verdict: &Verdict,
         asked: &BTreeMap<usize, NodeId>,
     ) -> Vec<String> {
-        let cited = match verdict {
-            Verdict::Broken(broken) => broken.events.iter().copied().collect(),
-            Verdict::Kept | Verdict::Unknown(_) => BTreeSet::new(),
-        };
-        let chosen = choose(run, losses, &cited).filter(|_| !self.subject().is_in_process());
-        let Some((key, write)) = chosen else {
+        if self.subject().is_in_process() {
+            return Vec::new();
+        }
+        let Some(Example { key, write }) = choose_example(run, losses, verdict) else {
             return Vec::new();
         };
+
         let mut lines = vec![format!("for example, key {}:", run.keys[key])];
         match write {
             Some(write) => lines.extend(timeline(run, write, asked.get(&write.invoked))),
@@ -52,76 +67,98 @@ impl Judge<'_> {
     }
 
     fn final_values(&self, run: &RecordedRun, key: usize) -> String {
-        let reads = || final_reads(run).filter(|(read, _)| read.key == key);
-        let has = |node: &str, value| format!("{node} has {}", describe_value(value));
-        let of_node = |node: &NodeId| {
-            let own = reads().rfind(|(read, _)| read.answered_by() == Some(node));
-            own.map_or_else(
-                || format!("{node} gives no answer"),
-                |(_, value)| has(node.as_str(), value),
-            )
+        let reads = Vec::from_iter(final_reads(run).filter(|read| read.key == key));
+        let Some(first) = reads.first() else {
+            return "it was not read".to_owned();
         };
-        // If all local reads are equal, the final read stands for them.
-        let are_equal = strongest_read(self.store, self.plan.mode) == Consistency::Local;
-        match reads().next() {
-            Some(_) if reads().any(|(read, _)| read.is_rejected) => {
-                join(run.nodes.iter().map(of_node), ", ")
-            }
-            Some((_, value)) if are_equal => {
-                join(run.nodes.iter().map(|node| has(node.as_str(), value)), ", ")
-            }
-            Some((read, value)) => has(node_of(read), value),
-            None => "it was not read".to_owned(),
+
+        if reads.iter().any(|read| read.is_of_one_node) {
+            return join(run.nodes.iter().map(|node| own_value(node, &reads)), ", ");
         }
+
+        // If a store has only local reads and all are equal, the final read stands for them.
+        if strongest_read(self.store, self.plan.mode) == Consistency::Local {
+            let values = run.nodes.iter().map(|node| holds(Some(node), first.value));
+            return join(values, ", ");
+        }
+        holds(first.node, first.value)
     }
 }
 
-/// Returns the key, with its write that is lost or its last acknowledged one.
-fn choose<'a>(
+/// Prefers a lost write to a key on which the nodes differ.
+fn choose_example<'a>(
     run: &'a RecordedRun,
     losses: &Losses,
-    cited: &BTreeSet<usize>,
-) -> Option<(usize, Option<&'a RecordedOperation>)> {
-    let own_values = final_reads(run).filter(|(read, _)| read.is_rejected);
-    let differing: BTreeSet<usize> = own_values.map(|(read, _)| read.key).collect();
-    let lost = losses.lost.iter().map(|number| &run.operations[*number]);
-    let of_differing = run.operations.iter();
-    let of_differing =
-        of_differing.filter(|it| it.is_acknowledged() && differing.contains(&it.key));
-    let write = lost.max_by_key(|write| (cited.contains(&write.invoked), write.returned));
-    let write = write.or(of_differing.max_by_key(|write| write.returned));
-    let key = write.map(|write| write.key).or(differing.first().copied());
-    key.map(|key| (key, write))
+    verdict: &Verdict,
+) -> Option<Example<'a>> {
+    let cited = match verdict {
+        Verdict::Broken(broken) => broken.events.iter().copied().collect(),
+        Verdict::Kept | Verdict::Unknown(_) => BTreeSet::new(),
+    };
+    let lost = losses.lost.iter().map(|index| &run.operations[*index]);
+    let last_lost = lost.max_by_key(|write| (cited.contains(&write.invoked), write.returned));
+
+    let differing_keys: BTreeSet<usize> = final_reads(run)
+        .filter(|read| read.is_of_one_node)
+        .map(|read| read.key)
+        .collect();
+    let last_differing = run
+        .operations
+        .iter()
+        .filter(|write| write.is_acknowledged() && differing_keys.contains(&write.key))
+        .max_by_key(|write| write.returned);
+
+    let write = last_lost.or(last_differing);
+    let key = match write {
+        Some(write) => write.key,
+        None => *differing_keys.first()?,
+    };
+    Some(Example { key, write })
 }
 
-/// Returns the final reads that got a value. The rejected ones are those of nodes that differ.
-fn final_reads(run: &RecordedRun) -> impl DoubleEndedIterator<Item = (&RecordedOperation, &str)> {
+fn final_reads(run: &RecordedRun) -> impl Iterator<Item = FinalRead<'_>> {
     run.operations.iter().filter_map(|read| match &read.end {
-        Completion::Ok(Some(value)) if read.is_final => Some((read, &**value)),
+        Completion::Ok(Some(value)) if read.is_final => Some(FinalRead {
+            key: read.key,
+            node: read.answered_by(),
+            value,
+            // The harness marks such reads as rejected, which keeps them out of the history.
+            is_of_one_node: read.is_rejected,
+        }),
         _ => None,
     })
 }
 
+fn own_value(node: &NodeId, reads: &[FinalRead]) -> String {
+    match reads.iter().rfind(|read| read.node == Some(node)) {
+        Some(read) => holds(read.node, read.value),
+        None => format!("{node} gives no answer"),
+    }
+}
+
+fn holds(node: Option<&NodeId>, value: &str) -> String {
+    format!("{} has {}", node_name(node), describe_value(value))
+}
+
 /// Lists the faults that were active during `write`, the write, and the next fault.
 fn timeline(run: &RecordedRun, write: &RecordedOperation, asked: Option<&NodeId>) -> Vec<String> {
-    let faults = run.faults.iter().filter(|it| it.skip_reason.is_none());
-    let (earlier, later): (Vec<_>, Vec<_>) = faults.partition(|it| it.from <= write.returned_at);
-    let was_active = |it: &&RecordedFault| it.until.is_none_or(|end| end > write.invoked_at);
-    let active = earlier.into_iter().filter(was_active);
-    // Without the start of the write, it would seem that a killed node has answered.
-    let start = match active.clone().any(|it| it.from >= write.invoked_at) {
-        true => format!(" (the write began at {})", seconds(write.invoked_at)),
-        false => String::new(),
+    let overlaps_write = |fault: &&RecordedFault| {
+        fault.from <= write.returned_at && fault.until.is_none_or(|end| end > write.invoked_at)
     };
-    let mut lines: Vec<String> = active.map(fault_line).collect();
-    let what = format!(
-        "{} acknowledged {}{start}",
-        asked.map_or(node_of(write), NodeId::as_str),
-        describe_write(run, write)
-    );
-    lines.push(line(&seconds(write.returned_at), &what));
-    lines.extend(later.first().copied().map(fault_line));
-    if lines.len() == 1 {
+    let active = Vec::from_iter(effective_faults(run).filter(overlaps_write));
+    let next = effective_faults(run).find(|fault| fault.from > write.returned_at);
+
+    let node = node_name(asked.or(write.answered_by()));
+    let mut acknowledgement = format!("{node} acknowledged {}", describe_write(run, write));
+    // Without the start of the write, it would seem that a killed node has answered.
+    if active.iter().any(|fault| fault.from >= write.invoked_at) {
+        acknowledgement += &format!(" (the write began at {})", time(write.invoked_at));
+    }
+
+    let mut lines = Vec::from_iter(active.iter().copied().map(fault_line));
+    lines.push(line(&time(write.returned_at), &acknowledgement));
+    lines.extend(next.map(fault_line));
+    if active.is_empty() && next.is_none() {
         lines.push(line(
             "",
             "no fault of this run was active then, and none followed",
@@ -131,19 +168,21 @@ fn timeline(run: &RecordedRun, write: &RecordedOperation, asked: Option<&NodeId>
 }
 
 fn fault_line(fault: &RecordedFault) -> String {
-    let end = fault.until.map(|end| format!(" (until {})", seconds(end)));
-    let what = format!("fault: {}{}", fault.description, end.unwrap_or_default());
-    line(&seconds(fault.from), &what)
+    let mut what = format!("fault: {}", fault.description);
+    if let Some(end) = fault.until {
+        what += &format!(" (until {})", time(end));
+    }
+    line(&time(fault.from), &what)
 }
 
-fn node_of(operation: &RecordedOperation) -> &str {
-    operation.answered_by().map_or("a node", NodeId::as_str)
+fn node_name(node: Option<&NodeId>) -> &str {
+    node.map_or("a node", NodeId::as_str)
 }
 
 fn line(when: &str, what: &str) -> String {
     format!("{when:>12}  {what}")
 }
 
-fn seconds(at: Micros) -> String {
-    format!("{:.3} s", at as f64 / 1e6)
+fn time(at: Micros) -> String {
+    format!("{:.3} s", seconds(at))
 }
