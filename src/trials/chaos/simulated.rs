@@ -28,33 +28,15 @@ pub struct SimulatedRun {
 
 /// Plays `plan` in virtual time.
 pub fn play(plan: &Arc<Plan>) -> SimulatedRun {
-    let recorder = Arc::new(Mutex::new(SimulatedRecorder {
-        recorder: OperationRecorder::new(RecordedRun {
-            nodes: (0..plan.nodes as NodeIndex).map(node_id).collect(),
-            schedule_end: plan.until,
-            ..RecordedRun::default()
-        }),
-        clients: plan.clients,
-        planned: plan.steps.iter().filter_map(planned_fault).collect_map(),
-        ..SimulatedRecorder::default()
-    }));
+    let recorder = Arc::new(Mutex::new(SimulatedRecorder::new(plan)));
     let sink = recorder.clone();
-    let outcome = run(
-        plan,
-        Some(Box::new(move |event| {
-            let mut recorder = sink.lock();
-            recorder.record(event);
-        })),
-    );
-    let mut recorder = std::mem::take(&mut *recorder.lock());
-    recorder.keys_in_order(&outcome.history);
-    let mut run = recorder.recorder.run;
-    run.keys = outcome.history.keys.clone();
-    run.messages = Some(recorder.messages);
+    let outcome = run(plan, Some(Box::new(move |event| sink.lock().record(event))));
+
+    let recorder = std::mem::take(&mut *recorder.lock());
     SimulatedRun {
+        run: recorder.into_run(&outcome.history),
         is_undecided: outcome.stats.undecided > 0,
         violation: outcome.violation,
-        run,
     }
 }
 
@@ -69,20 +51,40 @@ fn planned_fault(timed: &TimedStep) -> Option<(u32, String)> {
 #[derive(Default)]
 struct SimulatedRecorder {
     recorder: OperationRecorder,
+    /// The index of each key, in the order of first use.
     keys: BTreeMap<String, usize>,
+    /// The number of clients of the plan. Those with higher numbers perform the final reads.
     clients: usize,
     /// The faults of the plan in words, by their numbers.
     planned: BTreeMap<u32, String>,
     /// The messages before the end of the schedule.
     messages: MessageCounts,
+    /// Whether the schedule has ended.
     is_over: bool,
 }
 
 impl SimulatedRecorder {
+    fn new(plan: &Plan) -> SimulatedRecorder {
+        let run = RecordedRun {
+            nodes: (0..plan.nodes as NodeIndex).map(node_id).collect(),
+            schedule_end: plan.until,
+            ..RecordedRun::default()
+        };
+
+        SimulatedRecorder {
+            recorder: OperationRecorder::new(run),
+            clients: plan.clients,
+            planned: plan.steps.iter().filter_map(planned_fault).collect_map(),
+            ..SimulatedRecorder::default()
+        }
+    }
+
     fn record(&mut self, trace_event: TraceEvent) {
+        // The simulator counts nanoseconds.
         let at = trace_event.at / 1000;
         let run = &mut self.recorder.run;
         run.events.extend(TimedEvent::from_trace(&trace_event));
+
         match trace_event.what {
             TraceEventKind::Sent { message, .. } if !self.is_over => {
                 self.messages.add(message.kind());
@@ -119,6 +121,7 @@ impl SimulatedRecorder {
             TraceEventKind::Completed { operation, end, .. } => {
                 self.recorder.complete(operation, end, at);
             }
+            // Higher numbers belong to the checks after the schedule, not to the plan.
             TraceEventKind::FaultInjected { number, fault, .. } if number < FOR_EVER => {
                 let description = fault_text::describe(&fault, run.nodes.len());
                 let planned = self.planned.get(&number);
@@ -151,14 +154,19 @@ impl SimulatedRecorder {
         }
     }
 
-    /// Renumbers the keys in the order of the simulator's history.
-    fn keys_in_order(&mut self, history: &History) {
-        let names = self.keys.iter().map(|(k, n)| (*n, k)).collect_map();
-        for operation in &mut self.recorder.run.operations {
-            let index = names
-                .get(&operation.key)
-                .and_then(|name| history.keys.iter().position(|key| key == *name));
-            operation.key = index.unwrap_or(0);
+    /// Returns the run, with its keys in the order of the simulator's `history`.
+    fn into_run(self, history: &History) -> RecordedRun {
+        let mut new_indexes = vec![0; self.keys.len()];
+        for (name, index) in &self.keys {
+            new_indexes[*index] = history.keys.iter().position(|key| key == name).unwrap_or(0);
         }
+
+        let mut run = self.recorder.run;
+        for operation in &mut run.operations {
+            operation.key = new_indexes[operation.key];
+        }
+        run.keys.clone_from(&history.keys);
+        run.messages = Some(self.messages);
+        run
     }
 }

@@ -4,7 +4,6 @@
 //! recording, and needs no cluster any more. The store's promise counts first, then the exit code of the command, and
 //! last `--min-availability`.
 
-use std::convert::Infallible;
 use std::process::ExitStatus;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,13 +12,15 @@ use futures_util::future::OptionFuture;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::Lang;
+use crate::client::control::ControlClient;
 use crate::model::plan::Plan;
 use crate::model::wire::data::Consistency;
+use crate::model::wire::messages::Traffic;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
 use crate::os::process::describe_exit;
 use crate::trials::chaos::duplicates::{self, Duplicates};
-use crate::trials::chaos::evidence::CommandEvidence;
+use crate::trials::chaos::evidence::{CommandEvidence, TrafficSamples};
 use crate::trials::chaos::live::LiveRun;
 use crate::trials::chaos::losses::Losses;
 use crate::trials::chaos::measures::{Measures, measure};
@@ -27,11 +28,12 @@ use crate::trials::chaos::not_checked::{Check, NotChecked};
 use crate::trials::chaos::openings::describe_doubt;
 use crate::trials::chaos::reach::store_after;
 use crate::trials::chaos::replication;
+use crate::trials::chaos::run_facts::effective_faults;
 use crate::trials::chaos::simulated;
 use crate::trials::chaos::store_plan::LeftOut;
 use crate::trials::chaos::verdict::{BrokenPromise, Judge, Verdict};
 use crate::trials::harness::observer::describe_error;
-use crate::trials::harness::recorded_run::{RecordedAction, RecordedFault, RecordedRun};
+use crate::trials::harness::recorded_run::{RecordedAction, RecordedOperation, RecordedRun};
 
 pub(crate) struct PlannedRun {
     pub(crate) plan: Arc<Plan>,
@@ -101,59 +103,85 @@ impl PlannedRun {
         live: &LiveRun,
         command: Option<impl Future<Output = Result<ExitStatus, E>>>,
     ) -> Result<PlayedRun, E> {
-        let (control, ended) = (&live.control, CancellationToken::new());
-        let traffic_before = control
-            .traffic()
-            .await
-            .map_err(|it| PlayError(describe_error(it)))?;
-        let mut traffic_at_first_fault = None;
+        let control = &live.control;
+        let before = control.traffic().await;
+        let mut traffic = TrafficSamples {
+            before: before.map_err(|error| PlayError(describe_error(error)))?,
+            at_first_fault: None,
+        };
+
+        // The run may end before its first fault, and must not wait for the sample then.
         let sampling = async {
-            let first = self.plan.steps.first().map_or(0, |step| step.at);
-            tokio::time::sleep(Duration::from_micros(first)).await;
-            traffic_at_first_fault = control.traffic().await.ok().flatten();
-            std::future::pending::<Infallible>().await
+            traffic.at_first_fault = self.traffic_at_first_step(control).await;
+            std::future::pending().await
         };
-        let playing = live.play_under(command.is_some().then_some(&ended), self.duplicates);
-        let running = async {
-            let _ended = ended.drop_guard_ref();
-            OptionFuture::from(command).await.transpose()
-        };
-        let (run, command_status) = tokio::select! {
-            both = async { tokio::join!(playing, running) } => both,
-            never = sampling => match never {},
-        };
-        let mut played = PlayedRun {
-            run: run.map_err(|error| PlayError(error.to_string()))?,
-            command_status: command_status?,
-            gaps: Vec::new(),
-        };
-        let run = &mut played.run;
+        let mut played = tokio::select! {
+            played = self.play_beside(live, command) => played,
+            never = sampling => never,
+        }?;
+
         if played.command_status.is_some() {
             let evidence = CommandEvidence {
                 control,
                 planned: self,
-                traffic_before,
-                traffic_at_first_fault,
+                traffic,
             };
-            played.gaps = evidence.collect(run).await;
+            played.gaps = evidence.collect(&mut played.run).await;
         }
-        if let Some(store) = &mut self.store {
-            // The proxy sees bytes, and counts no messages.
-            run.messages = None;
-            // The cuts of the run may have revealed bypasses.
-            match store_after(control, run, Lang::En).await {
-                Ok(Some(latest)) => *store = latest,
-                _ => {
-                    let why = "the control server does not answer".to_owned();
-                    run.final_state.not_observed.get_or_insert(why);
-                }
-            }
-            // A run of clients without a write is unknown for a plainer reason.
-            if !self.has_clients || run.operations.iter().any(|one| one.is_acknowledged()) {
-                replication::examine(control, store, run).await;
-            }
-        }
+        self.examine_store(control, &mut played.run).await;
         Ok(played)
+    }
+
+    /// Without clients of our own, the first step is a fault.
+    async fn traffic_at_first_step(&self, control: &ControlClient) -> Option<Traffic> {
+        let first = self.plan.steps.first().map_or(0, |step| step.at);
+        tokio::time::sleep(Duration::from_micros(first)).await;
+        control.traffic().await.ok().flatten()
+    }
+
+    async fn play_beside<E: From<PlayError>>(
+        &self,
+        live: &LiveRun,
+        command: Option<impl Future<Output = Result<ExitStatus, E>>>,
+    ) -> Result<PlayedRun, E> {
+        let command_ended = CancellationToken::new();
+        let playing = live.play_under(command.is_some().then_some(&command_ended), self.duplicates);
+        let running = async {
+            let _cancel_at_end = command_ended.drop_guard_ref();
+            OptionFuture::from(command).await.transpose()
+        };
+
+        let (run, command_status) = tokio::join!(playing, running);
+        Ok(PlayedRun {
+            run: run.map_err(|error| PlayError(error.to_string()))?,
+            command_status: command_status?,
+            gaps: Vec::new(),
+        })
+    }
+
+    /// Adds to the description of an engine what the run has revealed: bypasses, and a doubt about its replication.
+    async fn examine_store(&mut self, control: &ControlClient, run: &mut RecordedRun) {
+        let Some(store) = &mut self.store else {
+            return;
+        };
+        // The proxy sees bytes, and counts no messages.
+        run.messages = None;
+
+        if let Ok(Some(latest)) = store_after(control, run, Lang::En).await {
+            *store = latest;
+        } else {
+            let why = "the control server does not answer".to_owned();
+            run.final_state.not_observed.get_or_insert(why);
+        }
+
+        // A run of clients without a write is unknown for a plainer reason.
+        let has_write = run
+            .operations
+            .iter()
+            .any(RecordedOperation::is_acknowledged);
+        if has_write || !self.has_clients {
+            replication::examine(control, store, run).await;
+        }
     }
 
     /// Plays the plan in virtual time, and judges it.
@@ -163,6 +191,8 @@ impl PlannedRun {
             run: simulated.run,
             ..PlayedRun::default()
         });
+
+        // The simulator also checks the invariants inside the nodes.
         match (simulated.violation, &result.verdict) {
             // If the operations of the clients also show a violation, it comes with an explanation.
             (Some(_), Verdict::Broken(broken)) if broken.explanation.is_some() => {}
@@ -177,19 +207,25 @@ impl PlannedRun {
         result
     }
 
+    /// Judges a run that has ended.
     pub(crate) fn conclude(&self, played: PlayedRun) -> ChaosResult {
         let PlayedRun {
             run,
             command_status,
             gaps,
         } = played;
-        let (began, judge) = (Instant::now(), self.judge());
-        let (losses, measures) = (judge.losses(&run), measure(&run));
-        let of_store = match self.has_clients {
-            true => judge.verdict(&run, &losses, &measures),
-            false => judge.convergence(&run),
+        let began = Instant::now();
+        let judge = self.judge();
+        let losses = judge.losses(&run);
+        let measures = measure(&run);
+
+        let of_store = if self.has_clients {
+            judge.verdict(&run, &losses, &measures)
+        } else {
+            judge.convergence(&run)
         };
         let verdict = self.with_command(of_store, &run, command_status);
+
         let mut result = ChaosResult {
             verdict,
             is_doubted: false,
@@ -203,7 +239,7 @@ impl PlannedRun {
         };
 
         self.doubt_openings(&mut result);
-        result.verdict = self.with_doubt(result.verdict, &result.run);
+        self.doubt_duplicates(&mut result);
         result
     }
 
@@ -233,22 +269,45 @@ impl PlannedRun {
         result.is_doubted = true;
     }
 
+    /// Adds to a violation that a repeated request may be its cause, if the run had such a fault.
+    fn doubt_duplicates(&self, result: &mut ChaosResult) {
+        let has_duplicates = effective_faults(&result.run).any(|recorded| match &recorded.action {
+            RecordedAction::Fault(fault) => fault.duplicates(),
+            RecordedAction::Operation(_) => false,
+        });
+
+        if let Verdict::Broken(broken) = &mut result.verdict
+            && self.duplicates == Duplicates::AnyRequest
+            && has_duplicates
+        {
+            let doubt = duplicates::doubt(Lang::En);
+            broken.description +=
+                &format!("; {doubt}; to rule that out, leave duplicate out of --faults");
+        }
+    }
+
+    /// Combines the verdict on the store with the exit status of the user's command.
     fn with_command(
         &self,
         of_store: Verdict,
         run: &RecordedRun,
         status: Option<ExitStatus>,
     ) -> Verdict {
-        // A fault that reaches only a part of a node may be why the command failed.
-        let Some(failed) = status.filter(|it| !it.success() && self.judge().bypass().is_none())
-        else {
+        let Some(failed) = status.filter(|status| !status.success()) else {
             return of_store;
         };
+        // A fault that reaches only a part of a node may be why the command failed.
+        if self.judge().bypass().is_some() {
+            return of_store;
+        }
+
         if self.subject().is_judged_by_command() && run.faults.is_empty() {
-            let why = "the command failed before the first fault; first make it pass: cluster up … -- COMMAND";
+            let why = "the command failed before the first fault; \
+                first make it pass: cluster up … -- COMMAND";
             return Verdict::Unknown(why.to_owned());
         }
-        // A broken promise of the store comes first, because it may be why the command failed.
+
+        // A broken promise of the store comes first, because it may be why the command failed. So may Ctrl-C.
         if matches!(of_store, Verdict::Broken(_)) || run.final_state.is_interrupted {
             return of_store;
         }
@@ -256,42 +315,32 @@ impl PlannedRun {
         Verdict::Broken(BrokenPromise::new("the command must succeed", what))
     }
 
-    /// Adds to a violation that a repeated request may be its cause, if `run` had such a fault.
-    fn with_doubt(&self, mut verdict: Verdict, run: &RecordedRun) -> Verdict {
-        let duplicated = |recorded: &RecordedFault| {
-            matches!(&recorded.action, RecordedAction::Fault(fault) if fault.duplicates())
-                && recorded.skip_reason.is_none()
-        };
-        if let Verdict::Broken(broken) = &mut verdict
-            && self.duplicates == Duplicates::AnyRequest
-            && run.faults.iter().any(duplicated)
-        {
-            let doubt = duplicates::doubt(Lang::En);
-            broken.description +=
-                &format!("; {doubt}; to rule that out, leave duplicate out of --faults");
-        }
-        verdict
-    }
-
     fn is_below_min_availability(&self, run: &RecordedRun, measures: &Measures) -> bool {
-        self.min_availability
-            .is_some_and(|least| measures.availability < least)
-            && measures.operations + measures.skipped > 0
-            && self.judge().bypass().is_none()
-            && self.judge().why_client_is_suspect(run).is_none()
-            && run.final_state.not_observed.is_none()
+        let Some(least) = self.min_availability else {
+            return false;
+        };
+
+        // Missing answers count against the store only if nothing was wrong on our side.
+        let judge = self.judge();
+        let is_reliable = judge.bypass().is_none()
+            && judge.why_client_is_suspect(run).is_none()
+            && run.final_state.not_observed.is_none();
+        let due = measures.operations + measures.skipped;
+
+        is_reliable && due > 0 && measures.availability < least
     }
 
     fn not_checked(&self, run: &RecordedRun) -> Vec<NotChecked> {
         if self.subject().is_judged_by_command() {
             return Vec::new();
         }
-        let mut all = self.judge().not_checked(run);
+
+        let mut gaps = self.judge().not_checked(run);
         // Without clients, only convergence is judged.
-        all.retain(|one| {
-            self.has_clients || matches!(one.what, Check::Convergence | Check::Connecting)
-        });
-        all.extend(self.judge().untested_faults(run));
-        all
+        if !self.has_clients {
+            gaps.retain(|gap| matches!(gap.what, Check::Convergence | Check::Connecting));
+        }
+        gaps.extend(self.judge().untested_faults(run));
+        gaps
     }
 }
