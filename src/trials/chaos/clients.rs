@@ -1,7 +1,12 @@
 //! The clients of a live run. Each performs the operations that the plan assigns to it, one at a
 //! time, and records them in the shared history.
+//!
+//! A client follows the hints of nodes to the leader, and retries until its timeout. It never repeats a write that may
+//! have happened, unless the write has an idempotency key ([`Attempts`]). The history gets one operation for all
+//! attempts.
+//!
+//! Clients address nodes by an index that wraps around, so adding 1 means "the next node".
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,10 +17,11 @@ use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::model::faults::target::Target;
 use crate::model::faults::{Fault, of_nodes};
-use crate::model::plan::client::{Attempts, MAX_WAITING, Session};
+use crate::model::plan::client::{Attempts, Session};
 use crate::model::plan::{ClientCall, Micros, NodeIndex, PROCESS_STEP, ReadConsistency};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::outcome::Outcome;
+use crate::trials::chaos::client_schedule::{ClientSchedule, DueOperation};
 use crate::trials::harness::cluster_driver::{
     ClusterDriver, OperationKind, OperationResult, Precondition, Version,
 };
@@ -67,10 +73,11 @@ impl Workload {
 
     fn are_separated(&self, a: &NodeId, b: &NodeId) -> bool {
         let faults = &self.recorder.lock().run.faults;
-        let mut active = faults.iter().filter(|fault| fault.until.is_none());
-        active.any(
-            |fault| matches!(&fault.action, RecordedAction::Fault(fault) if separates(fault, a, b)),
-        )
+        let mut active = faults.iter().filter(|recorded| recorded.until.is_none());
+        active.any(|recorded| match &recorded.action {
+            RecordedAction::Fault(fault) => separates(fault, a, b),
+            RecordedAction::Operation(_) => false,
+        })
     }
 }
 
@@ -95,13 +102,28 @@ struct Client {
     /// Clients do not share connections.
     driver: LiveDriver,
     session: Session<Version>,
-    hint: usize,
+    /// The index of the node that this client takes for the leader.
+    leader_hint: usize,
     /// The index of the node that got the latest request.
     asked: usize,
     /// See [`Workload::first_home`].
     home: Option<NodeId>,
-    /// The index of a node that did not respond to a read, and the time until which it is avoided.
-    avoided_node: Option<(usize, Micros)>,
+    avoided_node: Option<AvoidedNode>,
+}
+
+/// A node that did not respond to a read.
+struct AvoidedNode {
+    index: usize,
+    until: Micros,
+}
+
+/// What a client sends in each attempt of an operation.
+enum Request {
+    Read(ReadConsistency),
+    Write {
+        operation: OperationKind,
+        idempotency_key: Option<String>,
+    },
 }
 
 /// Performs one client's operations, until `stop`.
@@ -117,18 +139,20 @@ pub(super) async fn play(
         .and_then(|first| driver.observer.node(first + client));
     let mut client = Client {
         session: Session::new(client, workload.keys + 1),
-        hint: client,
+        leader_hint: client,
         asked: client,
         home: home.map(|node| node.id),
         avoided_node: None,
         workload: workload.clone(),
         driver,
     };
+
     tokio::select! {
         () = client.run(&mut schedule) => {}
         // The operation in progress stays open: its outcome is unknown.
         () = stop.cancelled() => {}
     }
+
     let skipped = schedule.into_skipped(client.driver.now());
     workload.recorder.lock().run.skipped.extend(skipped);
 }
@@ -144,13 +168,7 @@ impl Client {
         }
     }
 
-    fn idempotency_key(&self, due: DueOperation) -> Option<String> {
-        let prefix = &self.workload.prefix;
-        due.call
-            .has_idempotency_key()
-            .then(|| format!("{prefix}chaos-{}", due.number))
-    }
-
+    /// Whether no partition separates this client from the node at `index`.
     fn reaches(&self, index: usize) -> bool {
         let Some(home) = &self.home else { return true };
         let node = self.driver.observer.node(index);
@@ -163,54 +181,133 @@ impl Client {
         indexes.find(|index| self.reaches(*index)).unwrap_or(index)
     }
 
-    /// Performs an operation. Follows hints to the leader, and retries as long as the write cannot
-    /// be applied twice.
+    /// Performs an operation, and records it.
     async fn execute(&mut self, due: DueOperation) {
         let (call, version) = self.session.prepare(due.call, due.number);
-        let (write, reading) = (write_of(due, version), due.call.reading());
-        let idempotency_key = self.idempotency_key(due);
-        let ((key, name), now) = (self.workload.key(due.call), self.driver.now());
-        let number = self.workload.recorder.lock().invoke(RecordedOperation {
+        let request = self.request(due, version);
+        let (key_index, key) = self.workload.key(due.call);
+
+        let now = self.driver.now();
+        let invocation = RecordedOperation {
             due_at: due.at,
-            ..RecordedOperation::new(self.session.process, key, call, reading, now)
-        });
+            ..RecordedOperation::new(
+                self.session.process,
+                key_index,
+                call,
+                due.call.reading(),
+                now,
+            )
+        };
+        let number = self.workload.recorder.lock().invoke(invocation);
+
         let end = now + self.workload.operation_timeout().as_micros() as Micros;
         let mut attempts = Attempts::begin(due.call, u32::MAX, end);
-        let mut last = loop {
-            self.hint = self.on_own_side(self.hint);
-            self.asked = self.hint;
-            let result = match reading {
-                Some(reading) => self.read(&name, reading, attempts.count as usize - 1).await,
-                None => self.write(&name, &write, idempotency_key.clone()).await,
-            };
-            match &result {
+        let mut result = self.send_with_retries(&key, &request, &mut attempts).await;
+
+        // Only an acknowledgement resolves an unknown outcome.
+        if attempts.may_have_happened && result.outcome() != Outcome::Done {
+            self.session.continue_as_new_process();
+            result = unknown_outcome();
+        }
+        self.remember(due, &result);
+        self.record_completion(number, &result);
+    }
+
+    /// `version` is the one on which a swap depends.
+    fn request(&self, due: DueOperation, version: Option<Version>) -> Request {
+        // No two operations write the same value.
+        let value = Value::stored(&due.number.to_string()).expect("a number is JSON");
+        let operation = match due.call {
+            ClientCall::Read { consistency, .. } => return Request::Read(consistency),
+            ClientCall::Delete { .. } => OperationKind::Delete,
+            ClientCall::Put { .. } => OperationKind::Put(value, None),
+            ClientCall::Swap { .. } => {
+                let precondition = version.map_or(Precondition::Absent, Precondition::Version);
+                OperationKind::Put(value, Some(precondition))
+            }
+        };
+
+        let mut idempotency_key = None;
+        if due.call.has_idempotency_key() {
+            idempotency_key = Some(format!("{}chaos-{}", self.workload.prefix, due.number));
+        }
+        Request::Write {
+            operation,
+            idempotency_key,
+        }
+    }
+
+    /// Returns the first answer, or the failure of the last attempt.
+    async fn send_with_retries(
+        &mut self,
+        key: &Key,
+        request: &Request,
+        attempts: &mut Attempts,
+    ) -> OperationResult {
+        loop {
+            let retries = attempts.count as usize - 1;
+            let result = self.send(key, request, retries).await;
+
+            match result {
+                OperationResult::Value(_)
+                | OperationResult::Applied(_)
+                | OperationResult::NotFound
+                | OperationResult::PreconditionFailed => return result,
                 OperationResult::NotLeader(_)
                 | OperationResult::Refused(_)
                 | OperationResult::Rejected(_)
                 | OperationResult::Unreachable => self.find_leader(&result).await,
-                OperationResult::Unknown(_) => self.hint += 1,
-                _ => break result,
+                OperationResult::Unknown(_) => self.leader_hint += 1,
             }
-            // The history then has each attempt, so the judge can tell whether a verdict rests on `not-done`.
-            let is_trusted = reading.is_none()
-                && matches!(
-                    result,
-                    OperationResult::Refused(_) | OperationResult::Rejected(_)
-                )
-                && self
-                    .driver
-                    .store()
-                    .is_some_and(|store| store.not_done().is_some());
-            if is_trusted || !attempts.retry(result.outcome(), self.driver.now()) {
-                break result;
+
+            if self.rests_on_not_done(request, &result)
+                || !attempts.retry(result.outcome(), self.driver.now())
+            {
+                return result;
             }
-        };
-        // Only an acknowledgement resolves an unknown outcome.
-        if attempts.may_have_happened && last.outcome() != Outcome::Done {
-            self.session.continue_as_new_process();
-            last = unknown_outcome();
         }
-        self.complete(number, due, &last);
+    }
+
+    /// Whether only the user's list `not-done` says that this write had no effect. Such a write is not retried: it must
+    /// be in the history by itself, so that the judge can tell whether a verdict rests on that list.
+    fn rests_on_not_done(&self, request: &Request, result: &OperationResult) -> bool {
+        let is_write = matches!(request, Request::Write { .. });
+        let is_refused = matches!(
+            result,
+            OperationResult::Refused(_) | OperationResult::Rejected(_)
+        );
+        let has_list = self
+            .driver
+            .store()
+            .is_some_and(|store| store.not_done().is_some());
+
+        is_write && is_refused && has_list
+    }
+
+    /// Makes one attempt.
+    async fn send(&mut self, key: &Key, request: &Request, retries: usize) -> OperationResult {
+        self.leader_hint = self.on_own_side(self.leader_hint);
+        self.asked = match *request {
+            Request::Read(ReadConsistency::Local(node) | ReadConsistency::Linearizable(node)) => {
+                self.node_for_read(node, retries)
+            }
+            Request::Read(ReadConsistency::Leader) | Request::Write { .. } => self.leader_hint,
+        };
+        let Some(node) = self.driver.observer.node(self.asked) else {
+            return OperationResult::Unreachable;
+        };
+
+        match request {
+            Request::Read(reading) => self.read(&node.id, key, *reading, retries).await,
+            Request::Write {
+                operation,
+                idempotency_key,
+            } => {
+                self.driver
+                    .execute_idempotent(&node.id, key, operation, idempotency_key.clone())
+                    .await
+            }
+        }
     }
 
     /// Turns to the leader that a node named, or after a pause to the next node.
@@ -220,83 +317,83 @@ impl Client {
             OperationResult::NotLeader(Some(leader)) => observer.index_of(leader.as_str()),
             _ => None,
         };
-        let asked = observer.node(self.hint);
-        let asked = asked.and_then(|node| observer.index_of(node.id.as_str()));
         let named = named.filter(|leader| self.reaches(*leader));
 
-        self.hint = leader_search::after_refusal(asked.unwrap_or(self.hint), named).await;
+        // The hint may lie beyond the last node. The search compares indexes, so it needs the node's own.
+        let asked = observer.node(self.leader_hint);
+        let asked = asked.and_then(|node| observer.index_of(node.id.as_str()));
+        self.leader_hint =
+            leader_search::after_refusal(asked.unwrap_or(self.leader_hint), named).await;
     }
 
     /// Returns the index of the node to read from: another one for each retry, and not the node
     /// that recently did not respond.
-    fn choose_node(&self, index: u8, tries: usize) -> usize {
-        let index = usize::from(index) + tries;
-        let now = self.driver.now();
-        let is_avoided = |(avoided, until): (usize, Micros)| avoided == index && now < until;
-        self.on_own_side(index + usize::from(self.avoided_node.is_some_and(is_avoided)))
-    }
-
-    /// Reads a key. The first attempts have a short timeout, because a read can safely be sent to
-    /// another node.
-    async fn read(&mut self, key: &Key, reading: ReadConsistency, tries: usize) -> OperationResult {
-        let (index, consistency) = match reading {
-            ReadConsistency::Local(index) => (self.choose_node(index, tries), Consistency::Local),
-            ReadConsistency::Leader => (self.hint, Consistency::Leader),
-            ReadConsistency::Linearizable(index) => {
-                (self.choose_node(index, tries), Consistency::Linearizable)
-            }
-        };
-        self.asked = index;
-        let Some(node) = self.driver.observer.node(index) else {
-            return OperationResult::Unreachable;
-        };
-        let operation = OperationKind::Read(consistency);
-        let read = self.driver.execute(&node.id, key, &operation);
-        let response_timeout = self.workload.response_timeout / [4, 2, 1][tries.min(2)];
-        match timeout(response_timeout, read).await {
-            Ok(result) => result,
-            Err(_) => {
-                let until = self.driver.now() + AVOID_TIME.as_micros() as Micros;
-                self.avoided_node = Some((index, until));
-                unknown_outcome()
-            }
+    fn node_for_read(&self, planned: NodeIndex, retries: usize) -> usize {
+        let mut index = usize::from(planned) + retries;
+        if let Some(avoided) = &self.avoided_node
+            && avoided.index == index
+            && self.driver.now() < avoided.until
+        {
+            index += 1;
         }
+        self.on_own_side(index)
     }
 
-    async fn write(
-        &self,
+    async fn read(
+        &mut self,
+        node: &NodeId,
         key: &Key,
-        operation: &OperationKind,
-        idempotency_key: Option<String>,
+        reading: ReadConsistency,
+        retries: usize,
     ) -> OperationResult {
-        let Some(node) = self.driver.observer.node(self.hint) else {
-            return OperationResult::Unreachable;
+        let operation = OperationKind::Read(match reading {
+            ReadConsistency::Local(_) => Consistency::Local,
+            ReadConsistency::Leader => Consistency::Leader,
+            ReadConsistency::Linearizable(_) => Consistency::Linearizable,
+        });
+
+        // The first attempts give up early, because a read can safely be sent to another node.
+        let limit = match retries {
+            0 => self.workload.response_timeout / 4,
+            1 => self.workload.response_timeout / 2,
+            _ => self.workload.response_timeout,
         };
-        self.driver
-            .execute_idempotent(&node.id, key, operation, idempotency_key)
-            .await
+        if let Ok(result) = timeout(limit, self.driver.execute(node, key, &operation)).await {
+            return result;
+        }
+
+        self.avoided_node = Some(AvoidedNode {
+            index: self.asked,
+            until: self.driver.now() + AVOID_TIME.as_micros() as Micros,
+        });
+        unknown_outcome()
     }
 
-    /// Records the result of an operation.
-    fn complete(&mut self, number: usize, due: DueOperation, result: &OperationResult) {
-        let key = due.call.key();
-        match result {
+    /// Notes the value and the version of the key, on which this client's next swap depends.
+    fn remember(&mut self, due: DueOperation, result: &OperationResult) {
+        let is_delete = matches!(due.call, ClientCall::Delete { .. });
+        let seen = match result {
             OperationResult::Value(Some((value, Some(version)))) => {
-                let seen = (value.as_str().into(), version.clone());
-                self.session.remember(key, Some(seen));
+                Some((value.as_str().into(), version.clone()))
             }
-            OperationResult::Applied(Some(version)) if due.call != (ClientCall::Delete { key }) => {
-                let written = (due.number.to_string().into(), version.clone());
-                self.session.remember(key, Some(written));
+            OperationResult::Applied(Some(version)) if !is_delete => {
+                Some((due.number.to_string().into(), version.clone()))
             }
             OperationResult::Value(_) | OperationResult::Applied(_) | OperationResult::NotFound => {
-                self.session.remember(key, None)
+                None
             }
-            _ => {}
-        }
+            // The client has learned nothing.
+            _ => return,
+        };
+        self.session.remember(due.call.key(), seen);
+    }
+
+    fn record_completion(&self, number: usize, result: &OperationResult) {
         let now = self.driver.now();
         let mut recorder = self.workload.recorder.lock();
         recorder.complete_with(number, result, now);
+
+        // Only the responses of the built-in store name a node themselves.
         if !self.driver.subject().shows_logs()
             && let Some(node) = self.driver.observer.node(self.asked)
         {
@@ -307,111 +404,4 @@ impl Client {
 
 fn unknown_outcome() -> OperationResult {
     OperationResult::Unknown("no answer came in time".to_owned())
-}
-
-/// Returns the request of an operation, if it writes. No two operations write the same value.
-fn write_of(due: DueOperation, version: Option<Version>) -> OperationKind {
-    let value = Value::stored(&due.number.to_string()).expect("a number is JSON");
-    let precondition = version.map_or(Precondition::Absent, Precondition::Version);
-    match due.call {
-        ClientCall::Delete { .. } => OperationKind::Delete,
-        ClientCall::Swap { .. } => OperationKind::Put(value, Some(precondition)),
-        _ => OperationKind::Put(value, None),
-    }
-}
-
-/// An operation of the plan. `number` is unique in the plan.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct DueOperation {
-    pub(super) at: Micros,
-    pub(super) number: usize,
-    pub(super) call: ClientCall,
-}
-
-/// The operations that the plan assigns to one client. They become due whether or not the client is
-/// free.
-#[derive(Debug, Default)]
-pub(super) struct ClientSchedule {
-    upcoming: VecDeque<DueOperation>,
-    waiting: VecDeque<DueOperation>,
-    skipped: Vec<Micros>,
-}
-
-impl ClientSchedule {
-    pub(super) fn new(upcoming: Vec<DueOperation>) -> ClientSchedule {
-        ClientSchedule {
-            upcoming: upcoming.into(),
-            ..ClientSchedule::default()
-        }
-    }
-
-    /// Returns the next operation that is due, if there is one.
-    pub(super) fn next(&mut self, now: Micros) -> Option<DueOperation> {
-        self.move_due(now);
-        self.waiting.pop_front()
-    }
-
-    /// Returns when the next operation becomes due.
-    pub(super) fn next_at(&self) -> Option<Micros> {
-        self.upcoming.front().map(|due| due.at)
-    }
-
-    fn move_due(&mut self, now: Micros) {
-        while self.next_at().is_some_and(|at| at <= now)
-            && let Some(due) = self.upcoming.pop_front()
-        {
-            match self.waiting.len() < MAX_WAITING {
-                true => self.waiting.push_back(due),
-                false => self.skipped.push(due.at),
-            }
-        }
-    }
-
-    /// Returns the due times of the operations that were due by `now`, the end of the run, but
-    /// never invoked.
-    pub(super) fn into_skipped(mut self, now: Micros) -> Vec<Micros> {
-        self.move_due(now);
-        let mut skipped = self.skipped;
-        skipped.extend(self.waiting.iter().map(|due| due.at));
-        skipped
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn schedule(count: u64) -> ClientSchedule {
-        let due = |number: u64| DueOperation {
-            at: number * 10,
-            number: number as usize,
-            call: ClientCall::Delete { key: 0 },
-        };
-        ClientSchedule::new((0..count).map(due).collect())
-    }
-
-    #[test]
-    fn due_operations_are_returned_in_order_and_not_early() {
-        let mut schedule = schedule(3);
-        let mut next = |now| schedule.next(now).map(|due| due.number);
-        assert_eq!(
-            [next(0), next(5), next(20), next(20), next(30)],
-            [Some(0), None, Some(1), Some(2), None]
-        );
-        assert_eq!(schedule.next_at(), None);
-        assert!(schedule.into_skipped(1000).is_empty());
-    }
-
-    #[test]
-    fn operations_that_wait_beyond_the_limit_or_at_the_end_are_skipped() {
-        let mut schedule = schedule(20);
-        assert!(schedule.next(0).is_some());
-        // Operation 0 completes when 1 to 12 are due. Eight of them wait; the first of these is
-        // invoked and never completes.
-        assert!(schedule.next(120).is_some());
-        let mut skipped = schedule.into_skipped(145);
-        skipped.sort_unstable();
-        let expected: Vec<u64> = (2..=14).map(|number| number * 10).collect();
-        assert_eq!(skipped, expected);
-    }
 }

@@ -1,4 +1,7 @@
 //! Plays a plan on a running cluster.
+//!
+//! The clients and the nemesis run side by side until the schedule ends. The run then heals all faults, waits until the
+//! cluster settles, reads every key, and deletes its keys again.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,9 +19,8 @@ use crate::client::control::ControlClient;
 use crate::model::plan::history_check::FINAL_READER;
 use crate::model::plan::{Expect, Micros, Plan, PlanStep, TimedStep};
 use crate::model::wire::store::StoreInfo;
-use crate::trials::chaos::clients::{
-    self, ClientSchedule, DueOperation, RESPONSE_TIMEOUT, Workload,
-};
+use crate::trials::chaos::client_schedule::ClientSchedule;
+use crate::trials::chaos::clients::{self, RESPONSE_TIMEOUT, Workload};
 use crate::trials::chaos::duplicates::Duplicates;
 use crate::trials::chaos::nemesis::Nemesis;
 use crate::trials::harness::cluster_driver::{ClusterDriver, OperationKind, OperationResult};
@@ -105,7 +107,7 @@ impl LiveRun {
     /// Returns the keys that the run writes and reads back.
     fn keys(&self, has_command: bool) -> Vec<String> {
         // Without operations there is nothing to read back, and all traffic of clients is then the command's.
-        let has_only_faults = self.plan.steps.iter().all(|timed| is_fault(&timed));
+        let has_only_faults = self.plan.steps.iter().all(is_fault);
         if has_only_faults && has_command {
             return Vec::new();
         }
@@ -198,12 +200,13 @@ impl LiveRun {
         run
     }
 
-    /// Deletes the keys of the run. Gives up once no node has deleted one of them within `patience`.
-    async fn remove_keys(&self, driver: &LiveDriver, keys: &[String], patience: Duration) {
+    /// Deletes the keys of the run. Gives up once no node has deleted one of them within `limit`.
+    async fn remove_keys(&self, driver: &LiveDriver, keys: &[String], limit: Duration) {
         let keys = stream::iter(keys.to_vec()).map(Ok);
         let removed = keys.try_for_each_concurrent(CONCURRENT_DELETES, |key| {
-            remove_key(driver, Key::new(&key), patience)
+            remove_key(driver, Key::new(&key), limit)
         });
+
         if removed.await.is_err() && !self.prefix.is_empty() {
             let prefix = &self.prefix;
             (self.log)(&format!(
@@ -221,37 +224,18 @@ impl LiveRun {
         load_ended: Option<&CancellationToken>,
     ) -> Result<(), LiveError> {
         let stop = self.interrupted.child_token();
-        let mut clients = JoinSet::new();
-        for (client, operations) in client_schedules(&self.plan).into_iter().enumerate() {
-            clients.spawn(clients::play(
-                workload.clone(),
-                driver.for_another_client(workload.response_timeout)?,
-                client,
-                ClientSchedule::new(operations),
-                stop.clone(),
-            ));
-        }
-        let faults: Vec<TimedStep> = self.plan.steps.iter().filter(is_fault).cloned().collect();
-        let nemesis = task::spawn(nemesis.clone().play(faults, stop.clone()));
-        // An operation that is in progress at the end may take as long as any other.
-        let end = Duration::from_micros(self.plan.until)
-            + workload.operation_timeout()
-            + workload.response_timeout;
-        let all_clients = timeout(end, async {
-            loop {
-                match timeout(PROGRESS_INTERVAL, clients.join_next()).await {
-                    Ok(Some(_)) => {}
-                    Ok(None) => return,
-                    Err(_) => {
-                        let (invoked, answered) = counts(&workload.recorder);
-                        (self.progress)(invoked, answered);
-                    }
-                }
-            }
-        });
+        let mut clients = self.spawn_clients(driver, workload, &stop)?;
+        let faults = self.plan.steps.iter().filter(|timed| is_fault(timed));
+        let nemesis = task::spawn(
+            nemesis
+                .clone()
+                .play(faults.cloned().collect(), stop.clone()),
+        );
+
         let schedule = async {
-            let _ = all_clients.await;
-            // There may be no clients of our own.
+            self.await_clients(&mut clients, workload).await;
+
+            // Beside a command, there may be no clients of our own to fill the time.
             if load_ended.is_some() {
                 let rest = self.plan.until.saturating_sub(driver.now());
                 stop.run_until_cancelled(driver.advance(rest)).await;
@@ -262,11 +246,54 @@ impl LiveRun {
             Some(()) = OptionFuture::from(load_ended.map(CancellationToken::cancelled)) => {}
             () = driver.observer.gone.cancelled() => {}
         }
+
         stop.cancel();
         // Stopped clients still record which operations they skipped.
         while clients.join_next().await.is_some() {}
         nemesis.await.or_log("end the faults");
         Ok(())
+    }
+
+    fn spawn_clients(
+        &self,
+        driver: &LiveDriver,
+        workload: &Arc<Workload>,
+        stop: &CancellationToken,
+    ) -> Result<JoinSet<()>, LiveError> {
+        let mut clients = JoinSet::new();
+        for (client, schedule) in ClientSchedule::all_of(&self.plan).into_iter().enumerate() {
+            let driver = driver.for_another_client(workload.response_timeout)?;
+            clients.spawn(clients::play(
+                workload.clone(),
+                driver,
+                client,
+                schedule,
+                stop.clone(),
+            ));
+        }
+        Ok(clients)
+    }
+
+    /// Waits until all clients are done or their time is over, and reports the progress meanwhile.
+    async fn await_clients(&self, clients: &mut JoinSet<()>, workload: &Workload) {
+        // An operation that is in progress at the end may take as long as any other.
+        let limit = Duration::from_micros(self.plan.until)
+            + workload.operation_timeout()
+            + workload.response_timeout;
+
+        let all_done = async {
+            while !clients.is_empty() {
+                if timeout(PROGRESS_INTERVAL, clients.join_next())
+                    .await
+                    .is_err()
+                {
+                    let (invoked, answered) = counts(&workload.recorder);
+                    (self.progress)(invoked, answered);
+                }
+            }
+        };
+        // The caller stops the clients that are still busy.
+        let _ = timeout(limit, all_done).await;
     }
 }
 
@@ -283,19 +310,23 @@ fn leader_index(driver: &LiveDriver) -> usize {
     index.unwrap_or(0)
 }
 
+/// No node deleted a key in time.
+struct NotDeleted;
+
 /// Deletes a key at the leader, or else at the other nodes in turn.
-async fn remove_key(driver: &LiveDriver, key: Key, patience: Duration) -> Result<(), ()> {
-    let end = driver.now() + patience.as_micros() as Micros;
+async fn remove_key(driver: &LiveDriver, key: Key, limit: Duration) -> Result<(), NotDeleted> {
+    let end = driver.now() + limit.as_micros() as Micros;
     let mut index = leader_index(driver);
+
     while driver.now() < end && !driver.is_gone() {
-        let node = driver.observer.node(index).ok_or(())?;
+        let node = driver.observer.node(index).ok_or(NotDeleted)?;
         match driver.execute(&node.id, &key, &OperationKind::Delete).await {
             OperationResult::Applied(_) | OperationResult::NotFound => return Ok(()),
             _ => index += 1,
         }
         tokio::time::sleep(leader_search::RETRY_PAUSE).await;
     }
-    Err(())
+    Err(NotDeleted)
 }
 
 /// Returns how many operations were invoked, and how many completed with a known outcome.
@@ -308,19 +339,6 @@ fn counts(recorder: &SharedRecorder) -> (usize, u64) {
     (operations.len(), answered.count() as u64)
 }
 
-fn is_fault(timed: &&TimedStep) -> bool {
+fn is_fault(timed: &TimedStep) -> bool {
     !matches!(timed.step, PlanStep::Invoke { .. })
-}
-
-/// Returns the operations of each client.
-fn client_schedules(plan: &Plan) -> Vec<Vec<DueOperation>> {
-    let mut schedules = vec![Vec::new(); plan.clients];
-    let operations = plan.steps.iter().filter_map(|timed| match timed.step {
-        PlanStep::Invoke { client, call } => Some((timed.at, client, call)),
-        _ => None,
-    });
-    for (number, (at, client, call)) in operations.enumerate() {
-        schedules[usize::from(client)].push(DueOperation { at, number, call });
-    }
-    schedules
 }

@@ -23,6 +23,7 @@
 //!   caused.
 
 mod availability;
+mod client_schedule;
 pub mod clients;
 pub(crate) mod duplicates;
 #[cfg(test)]

@@ -1,5 +1,8 @@
 //! The nemesis: injects the plan's faults into a live cluster and heals them, through the control
 //! API.
+//!
+//! A plan names roles, such as the leader. The nemesis resolves them when a fault begins, and records the fault with its
+//! nodes. A fault that cannot be injected is recorded too, with the reason, and the run goes on.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,22 +17,26 @@ use crate::base::sync::Mutex;
 use crate::base::task::join_few;
 use crate::base::types::NodeId;
 use crate::model::faults::target::Target;
-use crate::model::faults::{DiskDamage, Fault, fault_text, of_links};
+use crate::model::faults::{DiskDamage, Fault, of_links};
 use crate::model::plan::{AdminOperation, Micros, Plan, PlanStep, TimedStep};
 use crate::trials::chaos::duplicates::Duplicates;
 use crate::trials::chaos::live::LogFn;
-use crate::trials::chaos::store_plan::extras_of;
+use crate::trials::chaos::run_facts::seconds;
+use crate::trials::chaos::store_plan::{describe_fault, extras_of};
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::live::LiveDriver;
 use crate::trials::harness::recorded_run::RecordedFault;
 use crate::trials::harness::recorder::SharedRecorder;
 use crate::trials::harness::settle::restart;
 
+/// The cluster heals a fault by itself this much later than planned, in case this process dies.
+const EXTRA_DURATION: Micros = 30_000_000;
+
 /// A fault that is active, with node names in place of roles.
 #[derive(Debug, Clone)]
 struct InjectedFault {
     fault: Fault,
-    /// The names by which the cluster can heal it. None if it happened once.
+    /// The names by which the cluster can heal it. A kill has none: its nodes are revived.
     names: Vec<String>,
 }
 
@@ -76,11 +83,13 @@ impl Nemesis {
         let mut operators = JoinSet::new();
         // A revived process may wait for nodes that a later step revives.
         let mut healers = JoinSet::new();
+
         for timed in steps {
             tokio::select! {
                 () = self.driver.observer.clock.until(timed.at) => {}
                 () = stop.cancelled() => break,
             }
+
             match timed.step {
                 PlanStep::Fault {
                     number,
@@ -106,6 +115,7 @@ impl Nemesis {
                 PlanStep::Invoke { .. } => {}
             }
         }
+
         // Healing first lets a pending membership change find a leader. The run then waits for it,
         // so that no node joins after the end.
         self.heal_all().await;
@@ -113,14 +123,14 @@ impl Nemesis {
         operators.join_all().await;
     }
 
+    /// Injects a fault of the plan, and records it. `seed` decides which nodes its roles select.
     async fn inject(&self, number: u32, planned: Fault, seed: u64) {
         let from = self.driver.now();
-        let total = self.driver.observer.nodes().len();
-        let describe = |fault: &Fault| {
-            extras_of(self.driver.subject(), self.duplicates, fault)
-                .describe(fault, &fault_text::describe(fault, total))
-        };
+        let nodes = self.driver.observer.nodes().len();
+        let describe =
+            |fault: &Fault| describe_fault(self.driver.subject(), self.duplicates, fault, nodes);
         let description_of_plan = describe(&planned);
+
         let resolved = self.driver.observer.resolver(seed).fault(planned.clone());
         let (fault, result) = match resolved {
             Ok((fault, _)) => {
@@ -129,50 +139,55 @@ impl Nemesis {
             }
             Err(error) => (planned, Err(error.to_string())),
         };
-        let description = describe(&fault);
-        let skip_reason = result.as_ref().err().cloned();
-        (self.log)(&match &skip_reason {
-            None => format!("{:7.3} s  {description}", seconds(from)),
-            Some(why) => format!("{:7.3} s  {description}: no effect, {why}", seconds(from)),
-        });
-        if let Ok(names) = result {
-            let fault = fault.clone();
-            self.active
-                .lock()
-                .insert(number, InjectedFault { fault, names });
-        }
-        self.recorder.lock().run.faults.push(RecordedFault {
+
+        let mut recorded = RecordedFault {
             planned: description_of_plan,
-            until: skip_reason.is_some().then_some(from),
-            skip_reason,
-            ..RecordedFault::new(number, fault, description, from)
-        });
+            ..RecordedFault::new(number, fault.clone(), describe(&fault), from)
+        };
+        match result {
+            Ok(names) => {
+                self.log_at(from, &recorded.description);
+                self.active
+                    .lock()
+                    .insert(number, InjectedFault { fault, names });
+            }
+            Err(why) => {
+                self.log_at(from, &format!("{}: no effect, {why}", recorded.description));
+                recorded.until = Some(from);
+                recorded.skip_reason = Some(why);
+            }
+        }
+        self.recorder.lock().run.faults.push(recorded);
     }
 
     /// Injects a fault with node names in place of roles. Returns the names by which it can be healed.
     async fn request_fault(&self, number: u32, fault: &Fault) -> Result<Vec<String>, SkipReason> {
         if let Fault::Kill { disk, .. } = fault {
-            return self.kill(&fault.node_ids(), *disk).await;
+            self.kill(&fault.node_ids(), *disk).await?;
+            return Ok(Vec::new());
         }
+
         let end = self.ends.get(&number).copied().unwrap_or_default();
         let duration = end.saturating_sub(self.driver.now()) + EXTRA_DURATION;
         let seed = mix(self.seed ^ mix(u64::from(number)));
         let extras = extras_of(self.driver.subject(), self.duplicates, fault);
-        match (
-            self.driver
-                .inject_with(fault, &extras, seed, Some(duration))
-                .await,
-            fault,
-        ) {
-            (Ok(injected), _) => {
+
+        match self
+            .driver
+            .inject_with(fault, &extras, seed, Some(duration))
+            .await
+        {
+            Ok(injected) => {
                 self.set_paused(fault, true);
                 Ok(injected.names)
             }
             // A node that keeps its data in memory has no log that could be torn: kill it instead.
-            (Err(_), Fault::CorruptTail { .. }) => {
-                self.kill(&fault.node_ids(), DiskDamage::LoseUnsynced).await
+            Err(_) if matches!(fault, Fault::CorruptTail { .. }) => {
+                self.kill(&fault.node_ids(), DiskDamage::LoseUnsynced)
+                    .await?;
+                Ok(Vec::new())
             }
-            (Err(why), _) => Err(why),
+            Err(why) => Err(why),
         }
     }
 
@@ -185,72 +200,88 @@ impl Nemesis {
         }
     }
 
-    /// Kills nodes. Fails if none of them was alive.
-    async fn kill(&self, nodes: &[NodeId], damage: DiskDamage) -> Result<Vec<String>, SkipReason> {
-        let observer = &self.driver.observer;
-        let mut result = Err("the node is already dead".to_owned());
+    /// Kills nodes. Fails if it killed none of them.
+    async fn kill(&self, nodes: &[NodeId], damage: DiskDamage) -> Result<(), SkipReason> {
+        let mut has_killed = false;
+        let mut why_not = "the node is already dead".to_owned();
+
         for node in nodes {
-            let damage = match damage {
-                DiskDamage::Wipe if !observer.reserve_wipe(node) => DiskDamage::LoseUnsynced,
-                damage => damage,
-            };
-            match self.driver.kill(node, damage).await {
-                Ok(true) => result = Ok(Vec::new()),
-                failed => {
-                    observer.cancel_wipe(node);
-                    if let Err(why) = failed {
-                        result = result.map_err(|_| why);
-                    }
-                }
+            match self.kill_node(node, damage).await {
+                Ok(was_alive) => has_killed |= was_alive,
+                Err(why) => why_not = why,
             }
+        }
+        if has_killed { Ok(()) } else { Err(why_not) }
+    }
+
+    /// Returns whether the node was alive.
+    async fn kill_node(&self, node: &NodeId, mut damage: DiskDamage) -> Result<bool, SkipReason> {
+        // A cluster survives the loss of only a minority of its disks.
+        let observer = &self.driver.observer;
+        if damage == DiskDamage::Wipe && !observer.reserve_wipe(node) {
+            damage = DiskDamage::LoseUnsynced;
+        }
+
+        let result = self.driver.kill(node, damage).await;
+        if result != Ok(true) {
+            observer.cancel_wipe(node);
         }
         result
     }
 
+    /// Ends a fault if it is active, and records when.
     async fn heal_fault(&self, number: u32) {
-        let injected = self.active.lock().remove(&number);
-        let Some(injected) = injected else {
+        let Some(injected) = self.active.lock().remove(&number) else {
             return;
         };
         let result = self.end(&injected).await;
+
         let now = self.driver.now();
-        let mut recorder = self.recorder.lock();
-        let mut faults = recorder.run.faults.iter_mut();
-        if let Some(fault) = faults.find(|fault| fault.number == number) {
-            fault.until = Some(now);
-            if matches!(injected.fault, Fault::ClockJump { .. }) {
-                return;
-            }
-            let suffix = result.map_or_else(|why| format!(", but {why}"), |()| String::new());
-            (self.log)(&format!(
-                "{:7.3} s  over: {}{suffix}",
-                seconds(now),
-                fault.description
-            ));
+        let faults = &mut self.recorder.lock().run.faults;
+        let Some(recorded) = faults.iter_mut().find(|fault| fault.number == number) else {
+            return;
+        };
+        recorded.until = Some(now);
+
+        // A clock that has jumped does not jump back.
+        if matches!(injected.fault, Fault::ClockJump { .. }) {
+            return;
+        }
+        let description = &recorded.description;
+        match result {
+            Ok(()) => self.log_at(now, &format!("over: {description}")),
+            Err(why) => self.log_at(now, &format!("over: {description}, but {why}")),
         }
     }
 
+    /// Heals a fault, and starts the nodes that it has stopped. Returns the first error.
     async fn end(&self, injected: &InjectedFault) -> Result<(), String> {
         self.set_paused(&injected.fault, false);
         let healed = self.driver.heal(&injected.names).await;
+
+        // The processes of one node may wait for those of another, so all start at once.
         let nodes = injected.fault.node_ids();
-        // The processes of one node may wait for those of another.
-        let revived = join_few(nodes.iter().map(|node| async move {
-            match injected.fault {
-                Fault::Kill { .. } | Fault::CorruptTail { .. } => {
-                    self.driver.revive(node, false).await
-                }
-                Fault::FailSync { .. } => self.restart_if_failed(node).await,
-                Fault::Client { .. }
-                | Fault::Pause { .. }
-                | Fault::ClockSkew { .. }
-                | Fault::ClockJump { .. }
-                | Fault::SlowDisk { .. }
-                | Fault::FullDisk { .. }
-                | of_links!() => Ok(()),
-            }
-        }));
-        revived.await.into_iter().fold(healed, Result::and)
+        let revived = join_few(
+            nodes
+                .iter()
+                .map(|node| self.revive_after(&injected.fault, node)),
+        )
+        .await;
+        revived.into_iter().fold(healed, Result::and)
+    }
+
+    async fn revive_after(&self, fault: &Fault, node: &NodeId) -> Result<(), String> {
+        match fault {
+            Fault::Kill { .. } | Fault::CorruptTail { .. } => self.driver.revive(node, false).await,
+            Fault::FailSync { .. } => self.restart_if_failed(node).await,
+            Fault::Client { .. }
+            | Fault::Pause { .. }
+            | Fault::ClockSkew { .. }
+            | Fault::ClockJump { .. }
+            | Fault::SlowDisk { .. }
+            | Fault::FullDisk { .. }
+            | of_links!() => Ok(()),
+        }
     }
 
     /// The events may lag behind, so this asks the cluster whether the node has already restarted.
@@ -273,10 +304,12 @@ impl Nemesis {
                 self.heal_fault(number).await;
             }
         }
+
         // Also heals faults that the cluster still has although healing them one by one failed.
         self.driver.heal_all().await.or_log("heal the faults");
     }
 
+    /// Requests a change of members or of the leader, and records it like a fault.
     async fn operate(&self, operation: AdminOperation, target: Option<Target>, seed: u64) {
         let from = self.driver.now();
         let resolve = |target: &Target| self.driver.observer.resolver(seed).node(target).ok();
@@ -284,27 +317,28 @@ impl Nemesis {
         if operation == AdminOperation::Remove && node.is_none() {
             return;
         }
+
         let result = self.driver.operate(operation, node.as_ref()).await;
-        let skip_reason = result.as_ref().err().cloned();
-        let suffix = skip_reason
-            .as_ref()
-            .map_or(String::new(), |why| format!(": {why}"));
-        let recorded = RecordedFault {
+        let mut recorded = RecordedFault {
             planned: operation.describe(target.as_ref().map(Target::as_str)),
-            nodes: result.ok().flatten().into_iter().collect(),
+            nodes: Vec::new(),
             until: Some(self.driver.now()),
-            skip_reason,
             ..RecordedFault::operation(operation, node, from)
         };
-        let description = &recorded.description;
-        (self.log)(&format!("{:7.3} s  {description}{suffix}", seconds(from)));
+        match result {
+            Ok(affected) => {
+                self.log_at(from, &recorded.description);
+                recorded.nodes.extend(affected);
+            }
+            Err(why) => {
+                self.log_at(from, &format!("{}: {why}", recorded.description));
+                recorded.skip_reason = Some(why);
+            }
+        }
         self.recorder.lock().run.faults.push(recorded);
     }
-}
 
-fn seconds(at: u64) -> f64 {
-    at as f64 / 1e6
+    fn log_at(&self, at: Micros, text: &str) {
+        (self.log)(&format!("{:7.3} s  {text}", seconds(at)));
+    }
 }
-
-/// The cluster heals a fault by itself this much later than planned, in case this process dies.
-const EXTRA_DURATION: Micros = 30_000_000;
