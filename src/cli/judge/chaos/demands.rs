@@ -7,6 +7,13 @@ use crate::model::plan::Expect;
 use crate::model::wire::store::Promise;
 use crate::trials::chaos::not_checked::Check;
 
+#[derive(Clone, Copy)]
+enum Tense {
+    Present,
+    Past,
+}
+
+/// One thing that a run demands. [`Demand::words`] says what each means.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Demand {
     Agreement,
@@ -56,12 +63,12 @@ impl Demand {
         )
     }
 
-    fn words(self, is_past: bool) -> String {
-        let [is, are, agree, fit, succeed, succeeds] = if is_past {
-            ["was", "were", "agreed", "fitted", "succeeded", "succeeded"]
-        } else {
-            ["is", "are", "agree", "fit", "succeed", "succeeds"]
+    fn words(self, tense: Tense) -> String {
+        let [is, are, agree, fit, succeed, succeeds] = match tense {
+            Tense::Present => ["is", "are", "agree", "fit", "succeed", "succeeds"],
+            Tense::Past => ["was", "were", "agreed", "fitted", "succeeded", "succeeded"],
         };
+
         match self {
             Demand::Agreement => format!("the nodes {agree} at the end"),
             Demand::NoLoss => format!("no acknowledged write {is} lost"),
@@ -87,32 +94,38 @@ impl Demand {
 
 /// Describes the demands of a run that has not met them, or may not have.
 pub(super) fn describe_open(demands: &[Demand]) -> String {
-    let words: Vec<String> = demands.iter().map(|it| it.words(false)).collect();
-    if words.is_empty() {
+    if demands.is_empty() {
         return "nothing was demanded".to_owned();
     }
+
+    let words = Vec::from_iter(demands.iter().map(|demand| demand.words(Tense::Present)));
     format!("the demand was that {}", join_names(&words))
 }
 
 /// Describes the demands of a run that has met them, apart from its `gaps`.
 pub(super) fn describe_met(demands: &[Demand], gaps: &[Check]) -> String {
     let is_checked = |demand: &&Demand| !gaps.iter().any(|gap| demand.needs(*gap));
-    let met = demands.iter().filter(is_checked);
-    let met: Vec<String> = met.map(|it| it.words(true)).collect();
-    let usual = [
-        (Demand::NoLoss, "lost writes"),
-        (Demand::FreshReads, "stale reads"),
-    ];
-    let others = usual.into_iter().filter(|(it, _)| !demands.contains(it));
-    let others: Vec<String> = others.map(|(_, name)| name.to_owned()).collect();
-    let met = match &met[..] {
-        [] => "no violation was found".to_owned(),
-        met => join_names(met),
+    let checked = demands.iter().filter(is_checked);
+    let met = Vec::from_iter(checked.map(|demand| demand.words(Tense::Past)));
+    let text = if met.is_empty() {
+        "no violation was found".to_owned()
+    } else {
+        join_names(&met)
     };
-    match &others[..] {
-        [] => met,
-        others => format!("{met}; {} were not demanded", join_names(others)),
+
+    // A reader would take these two for granted.
+    let mut omitted = Vec::new();
+    if !demands.contains(&Demand::NoLoss) {
+        omitted.push("lost writes".to_owned());
     }
+    if !demands.contains(&Demand::FreshReads) {
+        omitted.push("stale reads".to_owned());
+    }
+
+    if omitted.is_empty() {
+        return text;
+    }
+    format!("{text}; {} were not demanded", join_names(&omitted))
 }
 
 #[cfg(test)]
@@ -129,7 +142,9 @@ mod tests {
             describe_met(&Demand::of(Expect::Promised, &promise), &[]),
             "the nodes agreed at the end; lost writes and stale reads were not demanded"
         );
-        (promise.linearizable, promise.one_leader_per_term) = (true, true);
+
+        promise.linearizable = true;
+        promise.one_leader_per_term = true;
         let gaps = [Check::LinearizableReads, Check::OneLeader];
         assert_eq!(
             describe_met(&Demand::of(Expect::Promised, &promise), &gaps),

@@ -1,33 +1,33 @@
-//! `chaos --hunt`: describes the cluster of `--up` as a scenario would, lets the hunt play on it, and reports.
+//! `chaos --hunt`: describes the cluster of `--up` as a scenario would, and lets the [`Hunt`] play on it.
+//!
+//! Each schedule gets a new cluster. One that breaks the promise is shrunk, saved as a scenario file, and replayed.
+//! `hunt_report` presents the result.
 
 use std::cell::{Cell, OnceCell};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use futures_util::FutureExt;
 use serde_json::json;
 
 use crate::base::event::event_text::Lang;
-use crate::base::text::{clean, format_count};
+use crate::base::text::clean;
 use crate::cli::judge::chaos::Chaos;
+use crate::cli::judge::chaos::hunt_report::HuntReport;
 use crate::cli::shared::args::seed_or_random;
-use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
-use crate::cli::shared::ending::{Ending, Summary, Verdict};
-use crate::cli::shared::report::{broken_promise, repeat_line, to_sentence, verdict_reason};
+use crate::cli::shared::command_line::{format_duration, name_of};
+use crate::cli::shared::ending::{Ending, Summary};
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::subject_args::StoreArgs;
 use crate::cli::shared::up_args::Up;
-use crate::cli::shared::{CliError, GlobalArgs, out, report, temporary_cluster, up_option};
+use crate::cli::shared::{CliError, GlobalArgs, out, temporary_cluster, up_option};
 use crate::external::launch::{Launch, Nodes};
 use crate::external::processes::EngineSpec;
-use crate::front::views::chaos::RunPage;
-use crate::front::views::intervals;
-use crate::front::views::page::Tone;
 use crate::model::plan::Expect;
-use crate::trials::harness::temporary_cluster::TemporaryCluster;
+use crate::trials::harness::temporary_cluster::{Booting, TemporaryCluster};
 use crate::trials::hunt::shapes::{SHAPES, Schedule};
-use crate::trials::hunt::shrink::{ROUNDS, Violation};
-use crate::trials::hunt::{Hunt, Run, Search, Tally};
+use crate::trials::hunt::shrink::ROUNDS;
+use crate::trials::hunt::{Hunt, Run, Search};
 use crate::trials::scenario::Setup;
 
 /// The most nodes of a scenario.
@@ -48,46 +48,68 @@ pub(super) async fn run(
     check_cluster(&launch, nodes)?;
     check_files(args)?;
 
-    let private = OnceCell::new();
-    let has_tried_private = Cell::new(false);
-    let try_private = async || {
-        if has_tried_private.replace(true) {
-            return false;
-        }
-        let Some(nodes) = temporary_cluster::in_private_networks(&launch.nodes, global).await
-        else {
-            return false;
-        };
-
-        let launch = temporary_cluster::launch(nodes, None, global);
-        ending.name_network(launch.store().as_ref(), Lang::En);
-        private.set(launch.nodes).is_ok()
-    };
-    let boot = |setup: &Setup| {
-        let nodes = private.get().unwrap_or(&launch.nodes);
-        let mut launch = temporary_cluster::launch(nodes.clone(), Some(setup), global);
-        launch.options.recorder = temporary_cluster::recorder(&launch.options, true);
-        TemporaryCluster::boot(launch).boxed_local()
+    let clusters = Clusters {
+        launch: &launch,
+        global,
+        ending,
+        has_tried_private: Cell::new(false),
+        private: OnceCell::new(),
     };
     let hunt = Hunt {
-        head: head(args.expect, &up.subject.store, &launch, nodes),
+        head: scenario_head(args.expect, &up.subject.store, &launch, nodes),
         failover: launch.failover().max(MIN_FAILOVER),
         store: launch.engine().map(EngineSpec::store),
         nodes,
         seed: seed_or_random(args.seed)?,
-        boot: &boot,
-        leave_shared_network: &|| try_private().boxed_local(),
+        boot: &|setup| clusters.boot(setup),
+        leave_shared_network: &|| clusters.leave_shared_network().boxed_local(),
         progress: &|line| out::note(global, &clean(line)),
         log: &|line| out::detail(global, &clean(line.trim_start_matches('\n'))),
         stop: &ShutdownSignal::new()?.into_token(),
     };
 
-    let report = HuntReport::new(args, &up.subject.store, &launch, &hunt, &private).await;
+    let report = HuntReport::new(args, &up.subject.store, &launch, &hunt, &clusters.private).await;
     check_some_shape_is_possible(&report)?;
 
     let summary = search(&report, global).await;
     ending.report(summary);
     Ok(())
+}
+
+/// Boots the cluster of each schedule.
+struct Clusters<'a, 'e> {
+    launch: &'a Launch,
+    global: &'a GlobalArgs,
+    ending: &'a Ending<'e>,
+    has_tried_private: Cell<bool>,
+    /// The nodes, once the hunt has left the shared network.
+    private: OnceCell<Nodes>,
+}
+
+impl Clusters<'_, '_> {
+    fn boot(&self, setup: &Setup) -> Booting<'_> {
+        let nodes = self.private.get().unwrap_or(&self.launch.nodes);
+        let mut launch = temporary_cluster::launch(nodes.clone(), Some(setup), self.global);
+        launch.options.recorder = temporary_cluster::recorder(&launch.options, true);
+
+        TemporaryCluster::boot(launch).boxed_local()
+    }
+
+    /// Gives all later clusters private networks. Returns `false` if that is impossible, or was tried before.
+    async fn leave_shared_network(&self) -> bool {
+        if self.has_tried_private.replace(true) {
+            return false;
+        }
+        let Some(nodes) =
+            temporary_cluster::in_private_networks(&self.launch.nodes, self.global).await
+        else {
+            return false;
+        };
+
+        let launch = temporary_cluster::launch(nodes, None, self.global);
+        self.ending.name_network(launch.store().as_ref(), Lang::En);
+        self.private.set(launch.nodes).is_ok()
+    }
 }
 
 fn parse_up(args: &Chaos) -> Result<Up, CliError> {
@@ -100,7 +122,8 @@ fn parse_up(args: &Chaos) -> Result<Up, CliError> {
 
 fn check_expectation(expect: Expect) -> Result<(), CliError> {
     if expect == Expect::Available {
-        let message = "the hunt cannot judge availability: each of its clients asks one node, which may be cut off";
+        let message = "the hunt cannot judge availability: each of its clients asks one node, \
+            which may be cut off";
         return Err(CliError::usage(message).hint("leave out --hunt"));
     }
     Ok(())
@@ -150,7 +173,8 @@ fn check_cluster(launch: &Launch, nodes: usize) -> Result<(), CliError> {
         || nodes > MAX_NODES
     {
         let message = format!(
-            "the hunt needs a cluster with one leader and at most {MAX_NODES} nodes, without --data-dir or --snapshot-every"
+            "the hunt needs a cluster with one leader and at most {MAX_NODES} nodes, without \
+            --data-dir or --snapshot-every"
         );
         return Err(CliError::usage(message).hint("change --up, or leave out --hunt"));
     }
@@ -177,7 +201,7 @@ fn check_some_shape_is_possible(report: &HuntReport) -> Result<(), CliError> {
         return Ok(());
     }
 
-    let (_, why) = &report.left_out[SHAPES.len() - 1];
+    let why = &report.left_out[SHAPES.len() - 1].why;
     let message = format!("no schedule is possible here: {why}");
     Err(CliError::usage(message).hint("leave out --hunt"))
 }
@@ -219,36 +243,38 @@ async fn shrink_and_save(
     report.write_violation(search, &found, &file, written)
 }
 
-/// Returns the keys of a scenario for this promise and this cluster.
-fn head(expect: Expect, flags: &StoreArgs, launch: &Launch, nodes: usize) -> String {
+/// Returns the beginning of a scenario file, which names the promise and describes the cluster.
+fn scenario_head(expect: Expect, flags: &StoreArgs, launch: &Launch, nodes: usize) -> String {
+    let mut cluster = vec![("nodes", json!(nodes))];
+    if let Some(engine) = &flags.engine {
+        cluster.push(("engine", json!(engine)));
+    }
+    if !flags.settings.is_empty() {
+        cluster.push(("settings", json!(flags.settings)));
+    }
+    if launch.engine().is_none() {
+        let options = &launch.options;
+        let time = |duration| json!(format_duration(duration));
+        cluster.extend([
+            ("election", json!(name_of(options.mode.election))),
+            ("replication", json!(name_of(options.mode.replication))),
+            ("heartbeat", time(options.heartbeat)),
+            ("election-timeout", time(options.election_timeout)),
+            ("write-timeout", time(options.write_timeout)),
+            ("fixed-timeout", json!(!options.raft.random_timeout)),
+            ("pre-vote", json!(options.raft.pre_vote)),
+            ("check-quorum", json!(options.raft.check_quorum)),
+        ]);
+    }
+
     let mut text = match expect {
         Expect::Promised => String::new(),
         expect => format!("promise = \"{}\"\n", name_of(expect)),
     };
-    text += &format!("\n[cluster]\nnodes = {nodes}\n");
-    // A string in JSON is also one in TOML.
-    let mut add = |key: &str, value: serde_json::Value| text += &format!("{key} = {value}\n");
-    if let Some(engine) = &flags.engine {
-        add("engine", json!(engine));
-    }
-    if !flags.settings.is_empty() {
-        add("settings", json!(flags.settings));
-    }
-    if let (None, options) = (launch.engine(), &launch.options) {
-        add("election", json!(name_of(options.mode.election)));
-        add("replication", json!(name_of(options.mode.replication)));
-        add("heartbeat", json!(format_duration(options.heartbeat)));
-        add(
-            "election-timeout",
-            json!(format_duration(options.election_timeout)),
-        );
-        add(
-            "write-timeout",
-            json!(format_duration(options.write_timeout)),
-        );
-        add("fixed-timeout", json!(!options.raft.random_timeout));
-        add("pre-vote", json!(options.raft.pre_vote));
-        add("check-quorum", json!(options.raft.check_quorum));
+    text += "\n[cluster]\n";
+    // These values are written in TOML as they are in JSON.
+    for (key, value) in cluster {
+        text += &format!("{key} = {value}\n");
     }
     text
 }
@@ -263,312 +289,4 @@ fn new_file(seed: u64) -> PathBuf {
         .map(name)
         .find(|file| file.symlink_metadata().is_err())
         .unwrap_or_default()
-}
-
-struct HuntReport<'a> {
-    args: &'a Chaos,
-    flags: &'a StoreArgs,
-    hunt: &'a Hunt<'a>,
-    /// The nodes, once the hunt has left the shared network.
-    private: &'a OnceCell<Nodes>,
-    /// The name of the engine, or the mode.
-    store: String,
-    version: Option<String>,
-    /// The shapes that this cluster cannot have, each with the reason.
-    left_out: Vec<(&'static str, String)>,
-}
-
-impl<'a> HuntReport<'a> {
-    async fn new(
-        args: &'a Chaos,
-        flags: &'a StoreArgs,
-        launch: &Launch,
-        hunt: &'a Hunt<'a>,
-        private: &'a OnceCell<Nodes>,
-    ) -> HuntReport<'a> {
-        let version = match launch.engine() {
-            Some(engine) => engine.version().await,
-            None => Some(format!("cluster {}", env!("CARGO_PKG_VERSION"))),
-        };
-        let store = match &hunt.store {
-            Some(store) => store.engine.clone(),
-            None => launch.options.mode.to_string(),
-        };
-        let left_out = SHAPES
-            .iter()
-            .filter_map(|shape| Some((shape.name, hunt.refusal(shape)?)))
-            .collect();
-
-        HuntReport {
-            args,
-            flags,
-            hunt,
-            private,
-            store,
-            version,
-            left_out,
-        }
-    }
-
-    fn name(&self) -> String {
-        report::run_name(&self.store, self.hunt.nodes, self.hunt.seed, false)
-    }
-
-    /// Has no seed, because a CI service follows a test case by its name.
-    fn case_name(&self) -> String {
-        format!("hunt on {}", self.store)
-    }
-
-    fn hunt_command(&self) -> String {
-        let command = CommandLine::new("chaos")
-            .flag("hunt", true)
-            .option("seed", self.hunt.seed);
-        let command = command.option("for", format_duration(self.args.time));
-        let command = command.option_unless_default(
-            "expect",
-            name_of(self.args.expect),
-            name_of(Expect::Promised),
-        );
-        let up = self.args.up.as_deref();
-        self.args.subject.repeat(up, command).to_string()
-    }
-
-    /// A file names no program of the user, and it may lie in another directory than a recipe.
-    fn run_command(&self, file: &Path) -> String {
-        let mut options = self.flags.given();
-        options.retain(|(name, value)| {
-            *name != "set" && (*name != "engine" || value.contains(['/', '.']))
-        });
-        if self.private.get().is_some() {
-            options.push(("network", "private".to_owned()));
-        }
-
-        CommandLine::new("run")
-            .path(file)
-            .options(options)
-            .to_string()
-    }
-
-    fn scenario(&self, file: &Path, text: &str) -> String {
-        let store = self
-            .version
-            .as_ref()
-            .filter(|_| self.flags.engine.is_some())
-            .unwrap_or(&self.store);
-        let comments = [
-            format!("This schedule violated the guarantee ({store}). To run it:"),
-            format!("    {}", self.run_command(file)),
-            format!(
-                "Timing differs from run to run, so the schedule repeats until the guarantee is violated, at most {ROUNDS} times."
-            ),
-        ];
-        comments
-            .map(|line| format!("# {}\n", clean(&line)))
-            .concat()
-            + "\n"
-            + text
-    }
-
-    fn version_line(&self) -> Option<String> {
-        self.version
-            .as_ref()
-            .map(|version| format!("  version: {}", clean(version)))
-    }
-
-    fn summary(&self, verdict: &str, search: &Search) -> serde_json::Value {
-        let left_out: Vec<_> = self
-            .left_out
-            .iter()
-            .map(|(shape, why)| json!({"shape": shape, "why": why}))
-            .collect();
-        json!({
-            "verdict": verdict,
-            "expect": name_of(self.args.expect),
-            "store": self.store,
-            "version": self.version,
-            "nodes": self.hunt.nodes,
-            "seed": self.hunt.seed,
-            "interrupted": self.hunt.stop.is_cancelled(),
-            "shapes": search.tallies,
-            "shapesLeftOut": left_out,
-            "notChecked": search.not_checked.as_deref().unwrap_or_default(),
-            "unknown": null,
-            "broken": null,
-            "again": self.hunt_command(),
-        })
-    }
-
-    fn without_violation(&self, search: &Search) -> Summary {
-        let unknown = search.why_unknown(self.hunt.expects_failover());
-        let is_interrupted = self.hunt.stop.is_cancelled();
-        let (word, verdict) = match is_interrupted || unknown.is_some() {
-            true => ("unknown", Verdict::Unknown),
-            false => ("kept", Verdict::Passed),
-        };
-        let promise = match (self.args.expect, &self.hunt.store) {
-            (Expect::Promised, Some(store)) => store.promise.text.clone(),
-            (Expect::Promised, None) => format!("what {} promises", self.store),
-            (expect, _) => name_of(expect),
-        };
-        let played = format_count(search.total(|it| it.played), "schedule", "schedules");
-        let mut lines = vec![match &unknown {
-            _ if is_interrupted => format!(
-                "{}: INTERRUPTED after {played} without a violation",
-                self.name()
-            ),
-            Some(why) => format!("{}: UNKNOWN: {why}", self.name()),
-            None => format!("{}: KEPT in {played}: {promise}", self.name()),
-        }];
-        lines.push(format!(
-            "  {:24}     run    happened  a new leader acknowledged a write",
-            "pattern"
-        ));
-        for (
-            shape,
-            Tally {
-                played,
-                came_about,
-                failovers,
-                ..
-            },
-        ) in &search.tallies
-        {
-            lines.push(format!(
-                "  {shape:24}  {played:6}  {came_about:10}  {failovers:6}"
-            ));
-        }
-        if search.tallies.values().any(|it| it.played < 2) {
-            lines.push(
-                "  this hunt was short: give a longer --for to run each pattern more than once"
-                    .to_owned(),
-            );
-        }
-        for (shape, Tally { unknown, .. }) in &search.tallies {
-            lines.extend(
-                unknown
-                    .first()
-                    .map(|why| format!("  no verdict: {} of {shape}: {why}", unknown.len())),
-            );
-        }
-        lines.extend(
-            self.left_out
-                .iter()
-                .map(|(shape, why)| format!("  left out: {shape}: {why}")),
-        );
-        lines.extend(
-            search
-                .not_checked
-                .iter()
-                .flatten()
-                .map(|it| format!("  {it}")),
-        );
-        lines.extend(self.version_line());
-        lines.push(repeat_line(&self.hunt_command()));
-        let mut summary = self.summary(word, search);
-        summary["unknown"] = json!(unknown);
-        let text: Vec<String> = lines.iter().map(|line| clean(line)).collect();
-        Summary {
-            name: self.case_name(),
-            not_tried: report::no_power_failure(self.hunt.store.as_ref(), self.args.expect),
-            ..Summary::new(verdict, is_interrupted, text.join("\n"), &summary)
-        }
-    }
-
-    fn write_violation(
-        &self,
-        search: &Search,
-        found: &Violation,
-        file: &Path,
-        written: Result<(), CliError>,
-    ) -> Summary {
-        let (run, again) = (&found.run, self.run_command(file));
-        let why = clean(&verdict_reason(&run.outcome.verdict).unwrap_or_default());
-        let steps = format_count(found.schedule.steps.len(), "step", "steps");
-        let replays = format!(
-            "it showed a violation in {} of {} replays",
-            found.shown, found.replays
-        );
-        let html = self.page(found, &why, &replays, &again);
-        let page = match &self.args.html {
-            Some(page) => out::write(page, &html).map(|()| page.display().to_string()),
-            None => out::write_new_page(None, "hunt", &html),
-        };
-        let history = self
-            .args
-            .history
-            .as_ref()
-            .map(|file| out::write(file, &run.played.run.to_json_lines()));
-        let mut lines = vec![format!("{}: BROKEN: {why}", self.name())];
-        lines.extend(report::operations(
-            &run.outcome.verdict,
-            &run.played.run,
-            &run.findings.asked,
-        ));
-        lines.push(format!(
-            "  schedule {} (pattern {}) violated the guarantee; the file has {steps} (unneeded steps removed: {})",
-            search.total(|it| it.played),
-            found.schedule.shape.name,
-            found.removed_steps
-        ));
-        lines.push(format!("  scenario: {}; {replays}", file.display()));
-        lines.extend(page.iter().map(|page| format!("  page: {page}")));
-        lines.extend(self.version_line());
-        lines.push(repeat_line(&again));
-        let broken = broken_promise(&run.outcome.verdict);
-        let cited = run
-            .played
-            .run
-            .history_of(|it| broken.is_some_and(|broken| broken.events.contains(&it.invoked)));
-        let operations = cited.operations.iter().map(|it| {
-            json!({"client": it.process, "node": run.findings.asked.get(&it.invoked), "what": intervals::describe_with_key(&cited, it)})
-        });
-        let mut summary = self.summary("broken", search);
-        summary["broken"] = json!({
-            "invariant": broken.map(|it| &it.invariant),
-            "what": broken.map(|it| &it.description),
-            "operations": operations.collect::<Vec<_>>(),
-            "shape": found.schedule.shape.name,
-            "scenario": file.display().to_string(),
-            "removedSteps": found.removed_steps,
-            "replays": found.replays,
-            "shown": found.shown,
-            "page": page.as_ref().ok(),
-            "again": again,
-        });
-        let files = [written, page.map(drop)].into_iter().chain(history);
-        Summary {
-            name: self.case_name(),
-            errors: files.filter_map(Result::err).collect(),
-            ..Summary::new(Verdict::Failed, false, lines.join("\n"), &summary)
-        }
-    }
-
-    fn page(&self, found: &Violation, why: &str, replays: &str, again: &str) -> String {
-        let (run, broken) = (&found.run, broken_promise(&found.run.outcome.verdict));
-        let steps = run
-            .played
-            .steps
-            .iter()
-            .map(|step| format!("{:7.3} s  {}\n", step.at_ms as f64 / 1e3, step.what));
-        let page = RunPage {
-            name: &format!("{}: {}", self.name(), found.schedule.shape.name),
-            verdict: "broken",
-            tone: Tone::Bad,
-            facts: report::write_facts(&run.outcome.measures, &run.outcome.losses)
-                .into_iter()
-                .chain(self.version.clone())
-                .collect(),
-            why: vec![
-                to_sentence(why),
-                to_sentence(&format!("The scenario runs this schedule again; {replays}")),
-            ],
-            explanation: broken.and_then(|broken| broken.explanation.as_ref()),
-            broken,
-            lost: &run.outcome.losses.lost,
-            run: &run.played.run,
-            measured: steps.collect(),
-            repeat_command: again,
-        };
-        page.saved(run.recording.clone().unwrap_or_default())
-    }
 }

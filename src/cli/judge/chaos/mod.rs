@@ -3,6 +3,7 @@
 mod announcement;
 mod demands;
 mod hunt;
+mod hunt_report;
 mod planning;
 mod report;
 mod report_headline;
