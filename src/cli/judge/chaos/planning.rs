@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::base::text::clean;
-use crate::cli::judge::chaos::{Chaos, FAULTS, announcement};
+use crate::cli::judge::chaos::announcement;
+use crate::cli::judge::chaos::args::{Chaos, FAULTS};
 use crate::cli::judge::sim::search_config::format_kinds;
 use crate::cli::shared::args::seed_or_random;
 use crate::cli::shared::report::run_name;

@@ -16,7 +16,7 @@ use crate::base::text::{clean, clean_lines};
 use crate::base::types::NodeId;
 use crate::check::History;
 use crate::check::history::Operation;
-use crate::cli::judge::chaos::{Chaos, DEFAULT_CLIENTS, DEFAULT_KEYS, FAULTS, TARGETS};
+use crate::cli::judge::chaos::args::{Chaos, DEFAULT_CLIENTS, DEFAULT_KEYS, FAULTS, TARGETS};
 use crate::cli::judge::sim::search_config::format_kinds;
 use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
 use crate::cli::shared::ending::{self, Summary};
