@@ -1,4 +1,4 @@
-//! Verdicts on runs that a healthy engine does not produce on demand.
+//! Tests the verdicts on an engine with runs that are built by hand, because a healthy engine does not produce them.
 
 use crate::base::event::Event;
 use crate::base::types::{EntryId, Mode, NodeId};
@@ -95,11 +95,11 @@ fn assert_verdict(
         Verdict::Unknown(why) => format!("unknown: {why}"),
     };
     assert!(verdict.starts_with(expected), "{verdict}");
-    judge.not_checked(run).iter().map(|one| one.what).collect()
+    judge.not_checked(run).iter().map(|gap| gap.what).collect()
 }
 
 #[test]
-fn stale_local_read_convicts_only_on_request() {
+fn stale_local_read_is_a_violation_only_on_request() {
     let gaps = assert_verdict(&store(), Expect::Promised, &run("1"), "kept");
     assert_eq!(gaps, [Check::LinearizableReads, Check::OneLeader]);
     assert_verdict(
@@ -111,14 +111,18 @@ fn stale_local_read_convicts_only_on_request() {
 }
 
 #[test]
-fn lost_write_convicts_only_if_promised_or_expected() {
-    let (mut store, run) = (store(), run("null"));
+fn lost_write_is_a_violation_only_if_promised_or_expected() {
+    let mut store = store();
+    let run = run("null");
     store.promise.linearizable = false;
     assert_verdict(&store, Expect::Promised, &run, "broken: no acknowledged");
+
     store.promise.no_lost_acks = false;
     assert_verdict(&store, Expect::Promised, &run, "kept");
     assert_verdict(&store, Expect::NoLostAcks, &run, "broken: no acknowledged");
-    (store.promise.converges, store.promise.one_leader_per_term) = (false, false);
+
+    store.promise.converges = false;
+    store.promise.one_leader_per_term = false;
     assert_verdict(
         &store,
         Expect::Promised,
@@ -142,7 +146,7 @@ fn bypass_allows_no_verdict() {
 }
 
 #[test]
-fn leaders_without_terms_neither_convict_nor_acquit() {
+fn leaders_without_terms_prove_nothing() {
     let mut run = run("1");
     run.events = vec![leads(1, 0), leads(2, 1)];
     assert_verdict(&store(), Expect::Promised, &run, "kept");
@@ -155,10 +159,12 @@ fn leaders_without_terms_neither_convict_nor_acquit() {
 }
 
 #[test]
-fn second_leader_of_a_term_convicts_unless_a_disk_was_lost() {
-    let (mut store, mut run) = (store(), run("1"));
+fn second_leader_of_a_term_is_a_violation_unless_a_disk_was_lost() {
+    let mut store = store();
+    let mut run = run("1");
     let client = store.capabilities.client.as_mut().unwrap();
-    (client.leaders, client.terms) = (true, true);
+    client.leaders = true;
+    client.terms = true;
     run.nodes = vec![NodeId::nth(1), NodeId::nth(2)];
     assert_verdict(
         &store,
@@ -166,13 +172,16 @@ fn second_leader_of_a_term_convicts_unless_a_disk_was_lost() {
         &run,
         "unknown: not checked: one leader: no probe",
     );
+
     run.events = vec![leads(1, 0)];
     assert_verdict(&store, Expect::OneLeader, &run, "kept");
     assert!(!assert_verdict(&store, Expect::Promised, &run, "kept").contains(&Check::OneLeader));
+
     run.events.push(leads(2, 1));
     for expect in [Expect::Promised, Expect::OneLeader] {
         assert_verdict(&store, expect, &run, "broken: election safety");
     }
+
     run.events.push(TimedEvent {
         event: Event::Wiped,
         ..leads(2, 2)
@@ -182,7 +191,9 @@ fn second_leader_of_a_term_convicts_unless_a_disk_was_lost() {
 
 #[test]
 fn leader_that_no_node_replaces_is_named_as_an_untested_failover() {
-    let (store, plan, mut run) = (store(), plan(), run("1"));
+    let store = store();
+    let plan = plan();
+    let mut run = run("1");
     let nodes = vec![NodeId::nth(1).into()];
     run.faults = vec![RecordedFault::new(
         1,
@@ -190,7 +201,8 @@ fn leader_that_no_node_replaces_is_named_as_an_untested_failover() {
         String::new(),
         10,
     )];
-    (run.nodes, run.schedule_end) = ((1..=3).map(NodeId::nth).collect(), 5_000);
+    run.nodes = (1..=3).map(NodeId::nth).collect();
+    run.schedule_end = 5_000;
     let untested = |run: &RecordedRun| {
         Judge::new(&plan, Some(&store))
             .untested_faults(run)
@@ -198,6 +210,7 @@ fn leader_that_no_node_replaces_is_named_as_an_untested_failover() {
     };
     run.events = vec![leads(1, 0)];
     assert_eq!(untested(&run), Some(Check::Failover));
+
     run.events.push(leads(2, 2_000));
     assert_eq!(untested(&run), None);
 }
@@ -227,6 +240,7 @@ fn unread_key_or_few_answers_prove_nothing() {
         &run,
         "unknown: 2 of 21 operations",
     );
+
     run.operations.pop();
     assert_verdict(
         &store(),
@@ -238,9 +252,11 @@ fn unread_key_or_few_answers_prove_nothing() {
 
 #[test]
 fn attached_cluster_needs_neither_a_fault_nor_all_members() {
-    let (mut store, mut run) = (store(), run("1"));
+    let mut store = store();
+    let mut run = run("1");
     run.faults.clear();
     assert_verdict(&store, Expect::Promised, &run, "unknown: no fault");
+
     run.final_state.not_converged = Some("node-2 differs".to_owned());
     assert_verdict(&store, Expect::Promised, &run, "broken: convergence");
     assert_verdict(
@@ -249,6 +265,7 @@ fn attached_cluster_needs_neither_a_fault_nor_all_members() {
         &run,
         "unknown: after all faults",
     );
+
     store.capabilities.attached = true;
     let gaps = assert_verdict(&store, Expect::Promised, &run, "kept");
     assert!(gaps.contains(&Check::Convergence));
@@ -277,7 +294,8 @@ fn loss_among_three_leaders_names_the_successor_of_its_own() {
 
 #[test]
 fn loss_at_a_fixed_leader_names_its_kill_and_not_the_fault_during_the_write() {
-    let (mut run, leader) = (run("null"), NodeId::nth(1));
+    let mut run = run("null");
+    let leader = NodeId::nth(1);
     run.nodes = vec![leader.clone()];
     let killed = TimedEvent {
         event: Event::Killed,
@@ -294,6 +312,7 @@ fn loss_at_a_fixed_leader_names_its_kill_and_not_the_fault_during_the_write() {
     let losses = Judge::new(&plan(), Some(&store())).losses(&run);
     assert_eq!(
         explain_losses(&run, &losses)[0].to_string(),
-        "1 lost: node-1 acknowledged it at 1.000 s, before fault 2 (kill); afterwards node-1 was still the leader"
+        "1 lost: node-1 acknowledged it at 1.000 s, before fault 2 (kill); afterwards node-1 was \
+        still the leader"
     );
 }

@@ -179,8 +179,9 @@ mod tests {
         assert_eq!(
             why.as_deref(),
             Some(
-                "while no fault was active, 10 of 21 operations were answered (11 were never invoked, because their client was still waiting): \
-             too few to prove anything"
+                "while no fault was active, 10 of 21 operations were answered \
+                (11 were never invoked, because their client was still waiting): \
+                too few to prove anything"
             )
         );
     }

@@ -6,12 +6,12 @@
 //!    operations, and the `nemesis` injects the faults through the control API. [`simulated`] plays
 //!    it in virtual time. At the end both heal all faults, wait until the cluster settles, and read
 //!    every key.
-//! 3. Both return a [`RecordedRun`](crate::trials::harness::recorded_run::RecordedRun). [`measures`] and [`losses`] evaluate it,
-//!    and [`verdict`] judges it with the code that also judges simulated runs. `trial` joins these steps, and adds
-//!    the exit code of a user's command.
+//! 3. Both return a [`RecordedRun`](crate::trials::harness::recorded_run::RecordedRun). [`measures`] and [`losses`]
+//!    evaluate it, and [`verdict`] judges it with the code that also judges simulated runs. Its comment lists the checks
+//!    in their order, with their modules. `trial` joins these steps, and adds the exit code of a user's command.
 //!
-//! A client that gets no response to a read soon tries another node and avoids the silent one for a
-//! while. Otherwise a single paused node would block all clients.
+//! `explanation`, `loss_causes` and `witness` only describe what went wrong, and decide no verdict. `openings` and
+//! `duplicates` say when a violation may be an effect of our own faults.
 //!
 //! # Caveats
 //!
