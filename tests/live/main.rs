@@ -44,6 +44,7 @@ mod node_data;
 mod node_numbers;
 mod open;
 mod output;
+mod own_engine;
 mod platform;
 mod recorded_messages;
 mod replay;
