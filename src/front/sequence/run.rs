@@ -180,7 +180,8 @@ struct View {
 
 #[derive(Deserialize)]
 struct TimedFact {
-    at: u64,
+    /// Absent for a fact of the simulator, which has no place in the causal order.
+    at: Option<u64>,
     #[serde(flatten)]
     fact: Fact,
 }
@@ -256,8 +257,10 @@ impl Run {
         }
         if let Some(View { node, facts }) = line.view {
             for TimedFact { at, fact } in facts {
-                let node = node.clone();
-                self.facts.push(NodeFact { node, at, fact });
+                if let Some(at) = at {
+                    let node = node.clone();
+                    self.facts.push(NodeFact { node, at, fact });
+                }
             }
         }
         if let Some(LeftOut {
