@@ -1,5 +1,5 @@
-//! Kills, stops and starts the services of a Compose project. These are the steps of `faults/kill.rs`, with what a
-//! service needs besides: an image before its first start, the order of `depends_on`, and notes about its volumes.
+//! Kills, stops and starts the services of a Compose project. These are the steps of `cli/faults/kill.rs`, with what
+//! a service needs besides: an image before its first start, the order of `depends_on`, and notes about its volumes.
 
 use crate::base::types::NodeId;
 use crate::cli::docker::compose;
