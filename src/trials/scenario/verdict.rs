@@ -74,7 +74,7 @@ impl ScenarioOutcome {
     }
 
     /// Returns whether the failure may come from connections that opened during a cut, which a real network would not
-    /// allow (see `chaos/openings.rs`). If the run also has a violation that cannot come from them, that one becomes
+    /// allow (see `trials/chaos/openings.rs`). If the run also has a violation that cannot come from them, that one becomes
     /// the verdict, and the failure stands.
     pub(crate) fn weigh_openings(
         &mut self,
