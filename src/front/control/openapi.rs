@@ -518,7 +518,10 @@ fn control_document() -> String {
     .rules("The page and the board switch that traffic.")
     .ok::<LoadState>();
     api.control("switchLoad", "POST /api/load", "Start or stop that traffic")
-        .rules("It is the traffic of `cluster load` without options. A cluster that cannot have it answers 409.")
+        .rules(
+            "It is the traffic of `cluster load` without options. \
+            A cluster that cannot have it answers 409.",
+        )
         .body::<LoadRequest>()
         .ok::<LoadState>();
     api.control(
@@ -563,8 +566,9 @@ fn control_document() -> String {
     .ok::<Tip>();
     api.control("keep", "POST /api/keep", "Let the data outlive the cluster")
         .rules(
-            "Send this before `/api/down`. Nodes with data in memory are killed, and their data goes into a new \
-             directory. If that fails, they start again. The caller must remove the directory.",
+            "Send this before `/api/down`. Nodes with data in memory are killed, \
+            and their data goes into a new directory. If that fails, they start again. \
+            The caller must remove the directory.",
         )
         .ok::<KeptData>();
     api.control("down", "POST /api/down", "Stop the cluster")
@@ -582,29 +586,60 @@ fn control_document() -> String {
 }
 
 fn service_routes(api: &mut Document) {
-    api.control("services", "GET /api/services", "List the services of a Compose project")
-        .rules("Faults, and the routes that kill, stop, revive, pause and resume a node, take the `id` of any service.")
-        .ok::<ServiceList>();
+    api.control(
+        "services",
+        "GET /api/services",
+        "List the services of a Compose project",
+    )
+    .rules(
+        "Faults, and the routes that kill, stop, revive, pause and resume a node, \
+        take the `id` of any service.",
+    )
+    .ok::<ServiceList>();
     api.control(
         "exits",
         "GET /api/services/exits",
         "List the latest exits of the services",
     )
-    .rules("The cluster keeps 1,000 exits, also those that `restart` has undone, but none of a replaced container.")
+    .rules(
+        "The cluster keeps 1,000 exits, also those that `restart` has undone, \
+        but none of a replaced container.",
+    )
     .number("from", "Leave out the exits up to this number")
     .number("timeoutMs", "Wait so long for an exit, if there is none")
     .ok::<ExitList>();
-    api.control("replaceServices", "POST /api/services/replace", "Stop services, and remove their files")
-        .rules("This needs a project that `cluster compose up` has started. It builds nothing, and starts nothing.")
-        .body::<Replacement>()
-        .ok::<Replaced>();
-    api.control("entrance", "POST /api/services/{id}/entrance", "Prepare a command inside a service")
-        .rules("Only `cluster compose exec` can use the answer. The service must run in a private network.")
-        .ok::<Entrance>();
-    api.control("signal", "POST /api/services/{id}/signal", "Send a signal to the main process of a service")
-        .rules("The answer has the states before the signal. It cancels `restart` and a pause, unless the service has another stop signal.")
-        .body::<SignalRequest>()
-        .ok::<ServiceList>();
+    api.control(
+        "replaceServices",
+        "POST /api/services/replace",
+        "Stop services, and remove their files",
+    )
+    .rules(
+        "This needs a project that `cluster compose up` has started. \
+        It builds nothing, and starts nothing.",
+    )
+    .body::<Replacement>()
+    .ok::<Replaced>();
+    api.control(
+        "entrance",
+        "POST /api/services/{id}/entrance",
+        "Prepare a command inside a service",
+    )
+    .rules(
+        "Only `cluster compose exec` can use the answer. \
+        The service must run in a private network.",
+    )
+    .ok::<Entrance>();
+    api.control(
+        "signal",
+        "POST /api/services/{id}/signal",
+        "Send a signal to the main process of a service",
+    )
+    .rules(
+        "The answer has the states before the signal. \
+        It cancels `restart` and a pause, unless the service has another stop signal.",
+    )
+    .body::<SignalRequest>()
+    .ok::<ServiceList>();
 }
 
 fn fault_routes(api: &mut Document) {
@@ -910,7 +945,8 @@ fn engine_routes(api: &mut Document) {
     .number("from", "Only lines with a higher number")
     .number(
         "follower",
-        "Any number that names the caller. A cluster that stops then waits up to 2 s until the caller has its last line",
+        "Any number that names the caller. A cluster that stops then waits up to 2 s until the \
+        caller has its last line",
     )
     .ok::<Vec<OutputLine>>();
     api.control(

@@ -192,7 +192,9 @@ impl Project {
         if !orphans.is_empty() {
             let line = self.command_line().args("rm -s").operands(&orphans);
             self.note(&format!(
-                "the files of {} stay, because this file does not start them; to remove them: {line}", join(&orphans, ", ")
+                "the files of {} stay, because this file does not start them; \
+                to remove them: {line}",
+                join(&orphans, ", ")
             ));
         }
     }

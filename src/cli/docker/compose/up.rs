@@ -258,7 +258,8 @@ impl Project {
 
         let name = self.name();
         Err(CliError::new(ErrorCode::NameTaken, other).hint(format!(
-            "stop that one: cluster stop {name}; or give this one another name: export COMPOSE_PROJECT_NAME={name}-2"
+            "stop that one: cluster stop {name}; or give this one another name: \
+            export COMPOSE_PROJECT_NAME={name}-2"
         )))
     }
 
