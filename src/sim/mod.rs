@@ -48,6 +48,7 @@ mod clients;
 mod compound_faults;
 mod coverage;
 mod disk;
+mod distributions;
 mod generate;
 mod hasher;
 mod heal;
@@ -63,6 +64,7 @@ mod node_invariants;
 #[cfg(test)]
 mod prediction_tests;
 mod queue;
+mod random_scale;
 pub mod recording;
 mod reference_log;
 mod rejoin_invariants;
@@ -78,6 +80,7 @@ pub mod trace;
 pub mod trace_lines;
 mod verdict;
 pub mod words;
+mod workload;
 mod world;
 
 pub use crate::model::plan::{self, Expect, FaultKind, Plan, history_check};
