@@ -102,8 +102,8 @@ impl InvariantChecker {
         }
     }
 
-    pub(super) fn has_changed_members(&self) -> bool {
-        self.has_changed_members
+    pub(super) fn record(&self, node_index: NodeIndex) -> &NodeRecord {
+        &self.nodes[usize::from(node_index)]
     }
 
     pub(super) fn add_node(&mut self) {
@@ -171,12 +171,7 @@ impl World {
             installed: std::mem::take(&mut record.installed),
             ..NodeRecord::default()
         };
-        let operations = self.clients.operations.iter().enumerate();
-        let acknowledged = operations.filter_map(|(number, op)| Some((number, op.entry.as_ref()?)));
-        let open = self.clients.all.iter();
-        let open = open.filter_map(|client| client.open.as_ref());
-        let under_way = open.filter_map(|open| Some((open.operation, open.promised.as_ref()?)));
-        for (operation, entry) in acknowledged.chain(under_way) {
+        for (operation, entry) in self.clients.acknowledged_writes() {
             let holds =
                 |other: NodeIndex| other != node_index && self.replica(other).disk.holds(entry);
             if self.replica(node_index).disk.holds(entry) && !self.node_indices().any(holds) {
@@ -345,7 +340,7 @@ impl World {
 
     /// Remembers which writes a node reported lost.
     pub(super) fn record_loss(&mut self, loss: &Loss) {
-        let now = self.clients.order;
+        let now = self.clients.logical_time;
         for write in &loss.writes {
             let index = write.entry.as_ref().map_or(Index::MAX, |entry| entry.index);
             let reported = self.checker.lost.entry(write.key.clone()).or_default();
@@ -453,8 +448,12 @@ impl World {
         }
     }
 
+    pub(super) fn check_final_state(&mut self) {
+        self.check_everything(true);
+    }
+
     /// Repeats the checks on the whole state.
-    pub(super) fn check_everything(&mut self, is_last: bool) {
+    fn check_everything(&mut self, is_last: bool) {
         let mut broken = None;
         // Comparing stores is slow: each time some nodes have their turn, and at the end all of them.
         let full_checks = self.checker.events_checked / FULL_CHECK_INTERVAL;
@@ -510,8 +509,9 @@ impl World {
         let differs = |node: &Node| {
             node.log().last() == leader.log().last() && node.log().history() != history
         };
-        let other = self.live_members(leader).find(|(_, node)| differs(node));
-        if let Some((id, _)) = other {
+        let other = self.live_members(leader).find(|node| differs(node));
+        if let Some(other) = other {
+            let id = &other.config().id;
             let what = format!("{id} remembers other leaders of the same log");
             self.fail("log matching", what);
         }

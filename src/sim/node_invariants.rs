@@ -13,13 +13,8 @@ use crate::sim::reference_log::{EntryKey, node_id};
 use crate::sim::rejoin_invariants::is_from_recovering;
 use crate::sim::replica::PendingRequest;
 use crate::sim::safety::{Invariant, check_copies, promised_copies};
+use crate::sim::time_limits::MEMBER_CHANGE_LIMIT;
 use crate::sim::world::{World, node_index_of};
-
-/// A leader is expected to stay leader after so many election timeouts in which nodes at most crashed and came back.
-pub(super) const STABLE_AFTER: u64 = 4;
-
-/// How long a change of members takes at most: a new member may take a minute to catch up.
-pub(super) const LONGEST_CHANGE: Nanos = 61_000_000_000;
 
 /// The state of a node before it handled a request for its vote.
 #[derive(Debug)]
@@ -367,7 +362,7 @@ impl World {
             Election::Raft => guards.pre_vote && guards.check_quorum && !self.changes_members(),
             Election::Bully => false,
         };
-        let span = 1000 * STABLE_AFTER * self.plan.scale.election_timeout;
+        let span = self.settling_time();
         let Some(then) = self.now.checked_sub(span).filter(|_| is_promised) else {
             return;
         };
@@ -458,7 +453,7 @@ impl World {
         else {
             return;
         };
-        if self.now - since > LONGEST_CHANGE + timeouts + 20 * self.slowest() {
+        if self.now - since > MEMBER_CHANGE_LIMIT + timeouts + self.disk_allowance() {
             let what = format!("{} never answers {requester:?}", node_id(node_index));
             self.fail("every request must be answered", what);
         }
@@ -690,7 +685,7 @@ impl World {
             Election::Bully => *other > node_index,
             Election::Raft => false,
         };
-        let span = 1000 * STABLE_AFTER * self.plan.scale.election_timeout;
+        let span = self.settling_time();
         let Some(then) = self.now.checked_sub(span) else {
             return;
         };

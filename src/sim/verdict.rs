@@ -114,7 +114,7 @@ fn history_of(world: &World, strongest_only: bool) -> History {
         process: op.process.to_string(),
         key: op.key as usize,
         call: op.call.clone(),
-        completion: op.end.clone(),
+        completion: op.completion.clone(),
         invoked: op.invoked,
         returned: op.returned,
         invoked_at: Some(op.invoked_at),
