@@ -1,18 +1,22 @@
 //! A record of every entry that was ever written. Invariants about logs compare one log with it, instead of all logs
 //! with each other.
+//!
+//! Each entry of the [`ReferenceLog`] points to its predecessor, so the logs of all nodes are paths in one tree. Two logs
+//! match if no entry ever appears with another predecessor or command. Replaying a path gives the store that a node
+//! must have. A [`ShadowLog`] is the path that one node has written to its disk.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::Hasher;
 
 use crate::base::types::{EntryId, Incarnation, Index, NodeId, Term, index_of};
-use crate::model::plan::NodeIndex;
+use crate::model::plan::{NodeIndex, Plan};
 use crate::replica::kv::{Command, Store};
 use crate::replica::protocol::log::{Log, is_in};
-use crate::replica::protocol::{Entry, Snapshot, WalOp};
+use crate::replica::protocol::{Entry, Snapshot};
 use crate::sim::hasher::NumberHasherBuilder;
 use crate::sim::queue::Nanos;
 
-/// The id of an entry as plain numbers.
+/// An [`EntryId`] as plain numbers, which are cheap to copy and to hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct EntryKey {
     pub(super) index: Index,
@@ -47,97 +51,103 @@ impl std::hash::Hash for EntryKey {
     }
 }
 
-pub(super) type Map<V> = HashMap<EntryKey, V, NumberHasherBuilder>;
+type EntryMap<V> = HashMap<EntryKey, V, NumberHasherBuilder>;
 
 #[derive(Debug)]
 struct ReferenceEntry {
     id: EntryId,
-    before: Option<EntryKey>,
+    previous: Option<EntryKey>,
     command: Command,
+    /// When the first node began to write it.
+    written_at: Nanos,
     /// The nodes whose disks ever held it, one bit each. Only recorded in modes where committed entries can be lost.
-    held: u16,
+    holders: u16,
     /// When the last node's disk received it.
     complete_at: Option<Nanos>,
-    written_at: Nanos,
 }
 
-/// The store is kept after every so many entries, to compare with. The others are computed when needed.
-const STORE_INTERVAL: u64 = 16;
+/// The store after every so many entries is kept as a checkpoint. Other stores are computed from the one before them.
+const CHECKPOINT_INTERVAL: u64 = 16;
 
-/// The most stores that are kept.
-const STORES: usize = 500;
+const MOST_CHECKPOINTS: usize = 500;
+
+/// The most entries that are replayed to compute a store.
+const LONGEST_REPLAY: usize = 2 * CHECKPOINT_INTERVAL as usize;
 
 /// Every entry that was ever written, and the stores that result from them.
 #[derive(Debug, Default)]
 pub(super) struct ReferenceLog {
-    entries: Map<ReferenceEntry>,
-    stores: Map<Store>,
-    /// See [`Limits`](crate::base::types::Limits).
+    entries: EntryMap<ReferenceEntry>,
+    checkpoints: EntryMap<Store>,
+    /// The keys of `checkpoints`, the oldest first.
+    checkpoint_order: VecDeque<EntryKey>,
+    /// How many idempotency keys a store remembers.
     idempotency_keys: usize,
-    oldest: VecDeque<EntryKey>,
+    /// The size of the cluster. It never changes in the modes that record holders.
+    nodes: usize,
 }
 
 impl ReferenceLog {
-    /// `idempotency_keys`: how many outcomes a store remembers.
-    pub(super) fn of(idempotency_keys: usize) -> ReferenceLog {
+    pub(super) fn new(plan: &Plan) -> ReferenceLog {
         ReferenceLog {
-            idempotency_keys,
+            idempotency_keys: plan.scale.limits.idempotency_keys,
+            nodes: plan.nodes,
             ..ReferenceLog::default()
         }
     }
 
-    /// Records an entry. Entries with equal ids must have equal content and equal predecessors (log matching).
+    /// Records an entry. Entries with equal ids must have equal content and equal predecessors (log matching). An
+    /// error says how they differ.
     pub(super) fn write(
         &mut self,
-        before: Option<EntryKey>,
+        previous: Option<EntryKey>,
         entry: &Entry,
         now: Nanos,
     ) -> Result<(), String> {
         let key = EntryKey::of(&entry.id);
         let known = self.entries.entry(key).or_insert_with(|| ReferenceEntry {
             id: entry.id.clone(),
-            before,
+            previous,
             command: entry.command.clone(),
-            held: 0,
-            complete_at: None,
             written_at: now,
+            holders: 0,
+            complete_at: None,
         });
-        if known.before != before {
+
+        if known.previous != previous {
             return Err(format!(
                 "{:?} follows {:?} in one log and {:?} in another",
                 entry.id,
-                before.map(|b| b.id()),
-                known.before.map(|b| b.id())
+                previous.as_ref().map(EntryKey::id),
+                known.previous.as_ref().map(EntryKey::id)
             ));
         }
-        match known.command == entry.command {
-            true => Ok(()),
-            false => Err(format!("{:?} has different content in two logs", entry.id)),
+        if known.command != entry.command {
+            return Err(format!("{:?} has different content in two logs", entry.id));
+        }
+        Ok(())
+    }
+
+    /// Records that an entry has reached a node's disk.
+    pub(super) fn record_holder(&mut self, key: EntryKey, node_index: NodeIndex, now: Nanos) {
+        let Some(entry) = self.entries.get_mut(&key) else {
+            return;
+        };
+
+        entry.holders |= 1 << node_index;
+        if entry.holders.count_ones() as usize == self.nodes {
+            entry.complete_at.get_or_insert(now);
         }
     }
 
-    /// Records that a node's disk holds an entry. There are `all` nodes.
-    pub(super) fn record_holder(
-        &mut self,
-        key: EntryKey,
-        node_index: NodeIndex,
-        (all, now): (usize, Nanos),
-    ) {
-        if let Some(entry) = self.entries.get_mut(&key) {
-            entry.held |= 1 << node_index;
-            if entry.held.count_ones() as usize == all {
-                entry.complete_at = entry.complete_at.or(Some(now));
-            }
-        }
-    }
-
+    /// Returns when the entry had reached all disks.
     pub(super) fn complete_at(&self, key: &EntryKey) -> Option<Nanos> {
         self.entries.get(key)?.complete_at
     }
 
     pub(super) fn was_held_by(&self, key: &EntryKey, node_index: NodeIndex) -> bool {
         let entry = self.entries.get(key);
-        entry.is_some_and(|entry| entry.held & (1 << node_index) != 0)
+        entry.is_some_and(|entry| entry.holders & (1 << node_index) != 0)
     }
 
     pub(super) fn written_at(&self, key: &EntryKey) -> Option<Nanos> {
@@ -152,49 +162,48 @@ impl ReferenceLog {
     /// Removes an entry that no disk ever held.
     pub(super) fn forget(&mut self, key: EntryKey) {
         self.entries.remove(&key);
-        self.stores.remove(&key);
+        self.checkpoints.remove(&key);
     }
 
-    /// Keeps the store that results from an entry, if one is due.
-    pub(super) fn apply(&mut self, key: EntryKey) {
-        if !key.index.is_multiple_of(STORE_INTERVAL) || self.stores.contains_key(&key) {
+    /// Keeps the store after an entry that a node has applied, if a checkpoint is due there.
+    pub(super) fn checkpoint(&mut self, key: EntryKey) {
+        if !key.index.is_multiple_of(CHECKPOINT_INTERVAL) || self.checkpoints.contains_key(&key) {
             return;
         }
-        let Some(store) = self.store(Some(key)) else {
+        let Some(store) = self.store_after(key) else {
             return;
         };
-        self.stores.insert(key, store);
-        self.oldest.push_back(key);
-        if self.oldest.len() > STORES
-            && let Some(oldest) = self.oldest.pop_front()
+
+        self.checkpoints.insert(key, store);
+        self.checkpoint_order.push_back(key);
+        if self.checkpoint_order.len() > MOST_CHECKPOINTS
+            && let Some(oldest) = self.checkpoint_order.pop_front()
         {
-            self.stores.remove(&oldest);
+            self.checkpoints.remove(&oldest);
         }
     }
 
-    /// Returns the store after an entry, if enough of the entries before it are known.
-    pub(super) fn store(&self, key: Option<EntryKey>) -> Option<Store> {
-        let mut commands = Vec::new();
-        let mut at = key?;
+    /// Returns the store after an entry, or `None` if no checkpoint is near enough.
+    pub(super) fn store_after(&self, last: EntryKey) -> Option<Store> {
+        // Go back to a checkpoint, or to the start of the log.
+        let mut replayed = Vec::new();
+        let mut key = last;
         let mut store = loop {
-            if let Some(store) = self.stores.get(&at) {
-                break store.clone();
+            if let Some(checkpoint) = self.checkpoints.get(&key) {
+                break checkpoint.clone();
             }
-            let ReferenceEntry {
-                id,
-                before,
-                command,
-                ..
-            } = self.entries.get(&at)?;
-            commands.push((id, command));
-            match before {
+            let entry = self.entries.get(&key)?;
+            replayed.push(entry);
+
+            match entry.previous {
                 None => break Store::with_idempotency_keys(self.idempotency_keys),
-                Some(_) if commands.len() as u64 > 2 * STORE_INTERVAL => return None,
-                Some(before) => at = *before,
+                Some(_) if replayed.len() > LONGEST_REPLAY => return None,
+                Some(previous) => key = previous,
             }
         };
-        for (id, command) in commands.into_iter().rev() {
-            store.apply(id, command);
+
+        for entry in replayed.into_iter().rev() {
+            store.apply(&entry.id, &entry.command);
         }
         Some(store)
     }
@@ -203,7 +212,9 @@ impl ReferenceLog {
 /// A node's log, derived from what the node wrote to its disk.
 #[derive(Debug, Default)]
 pub(super) struct ShadowLog {
+    /// The last entry that was compacted.
     base: Option<EntryKey>,
+    /// The entries after `base`.
     keys: VecDeque<EntryKey>,
 }
 
@@ -226,13 +237,12 @@ impl ShadowLog {
     /// Returns the id of the entry at `index`. The last compacted one is included.
     pub(super) fn at(&self, index: Index) -> Option<EntryKey> {
         match index.checked_sub(self.base_index() + 1) {
-            Some(at) => self.keys.get(at as usize).copied(),
+            Some(offset) => self.keys.get(offset as usize).copied(),
             None => self.base.filter(|base| base.index == index),
         }
     }
 
-    /// Removes the entries from `first` on.
-    pub(super) fn cut(&mut self, first: Index) {
+    pub(super) fn truncate_from(&mut self, first: Index) {
         let kept = first.saturating_sub(self.base_index() + 1);
         self.keys.truncate(kept as usize);
     }
@@ -241,28 +251,19 @@ impl ShadowLog {
         self.keys.push_back(key);
     }
 
-    /// Applies an operation that does not append entries.
-    pub(super) fn follow(&mut self, record: &WalOp) {
-        match record {
-            WalOp::Compact { compacted, .. } => {
-                while self.base_index() < compacted.index
-                    && let Some(key) = self.keys.pop_front()
-                {
-                    self.base = Some(key);
-                }
-            }
-            WalOp::InstallSnapshot(snapshot) => {
-                *self = ShadowLog {
-                    base: snapshot.last.as_ref().map(EntryKey::of),
-                    keys: VecDeque::new(),
-                };
-            }
-            WalOp::Append(_)
-            | WalOp::HardState(_)
-            | WalOp::Commit { .. }
-            | WalOp::Recovering(_)
-            | WalOp::Cluster(_) => {}
+    /// Drops the entries up to `last`.
+    pub(super) fn compact(&mut self, last: Index) {
+        while self.base_index() < last
+            && let Some(key) = self.keys.pop_front()
+        {
+            self.base = Some(key);
         }
+    }
+
+    /// Replaces all entries by a snapshot.
+    pub(super) fn install(&mut self, snapshot: &Snapshot) {
+        self.base = snapshot.last.as_ref().map(EntryKey::of);
+        self.keys.clear();
     }
 
     /// Whether `snapshot` contradicts its entries.
@@ -274,16 +275,7 @@ impl ShadowLog {
 
     /// Whether it agrees with the node's own log.
     pub(super) fn matches(&self, log: &Log) -> bool {
-        self.base == log.compacted().map(EntryKey::of)
-            && self.keys.len() == log.len()
-            && self
-                .keys
-                .iter()
-                .zip(log.iter())
-                .all(|(key, entry)| *key == EntryKey::of(&entry.id))
+        let keys = log.iter().map(|entry| EntryKey::of(&entry.id));
+        self.base == log.compacted().map(EntryKey::of) && keys.eq(self.keys.iter().copied())
     }
-}
-
-pub(super) fn node_id(node_index: NodeIndex) -> NodeId {
-    NodeId::nth(usize::from(node_index) + 1)
 }

@@ -10,9 +10,9 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use crate::base::types::{Election, EntryId, Index, Mode, Replication, Term};
-use crate::model::plan::NodeIndex;
+use crate::model::plan::{NodeIndex, node_id};
 use crate::replica::protocol::{HardState, WalOp};
-use crate::sim::reference_log::{EntryKey, node_id};
+use crate::sim::reference_log::EntryKey;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 pub enum Invariant {
@@ -97,10 +97,12 @@ impl BrokenInvariant {
 
 pub(super) type Check = Result<(), BrokenInvariant>;
 
+/// Fails with `why` unless the invariant `holds`.
 fn check(invariant: Invariant, holds: bool, why: impl FnOnce() -> String) -> Check {
-    match holds {
-        true => Ok(()),
-        false => Err(BrokenInvariant::new(invariant, why())),
+    if holds {
+        Ok(())
+    } else {
+        Err(BrokenInvariant::new(invariant, why()))
     }
 }
 
@@ -120,17 +122,23 @@ impl SafetyHistory {
         term: Term,
         may_have_led: impl Fn(NodeIndex) -> bool,
     ) -> Check {
-        let earlier = self.leaders.range((term, 0)..=(term, NodeIndex::MAX));
-        let mut earlier = earlier.map(|(_, earlier)| *earlier);
-        let other = earlier.find(|other| !may_have_led(*other));
+        let rival = self
+            .leaders
+            .range((term, 0)..=(term, NodeIndex::MAX))
+            .map(|&(_, earlier)| earlier)
+            .find(|&earlier| !may_have_led(earlier));
         self.leaders.insert((term, leader));
-        check(Invariant::ElectionSafety, other.is_none(), || {
-            let leader = node_id(leader);
-            match other.map(node_id).filter(|other| *other != leader) {
-                Some(other) => format!("{other} and {leader} both led term {term}"),
-                None => format!("{leader} led term {term} twice"),
-            }
-        })
+
+        let why = match rival {
+            None => return Ok(()),
+            Some(rival) if rival == leader => format!("{} led term {term} twice", node_id(leader)),
+            Some(rival) => format!(
+                "{} and {} both led term {term}",
+                node_id(rival),
+                node_id(leader)
+            ),
+        };
+        Err(BrokenInvariant::new(Invariant::ElectionSafety, why))
     }
 
     /// Checks that the log of a leader holds what was committed in earlier terms. The last of these entries is enough,
@@ -141,19 +149,23 @@ impl SafetyHistory {
         term: Term,
         holds: impl Fn(&EntryId) -> bool,
     ) -> Check {
-        let mut latest = self.committed.iter().rev();
-        let Some((key, committed)) = latest.find(|(_, committed)| *committed < term) else {
+        let mut newest_first = self.committed.iter().rev();
+        let Some((key, commit_term)) = newest_first.find(|(_, commit_term)| *commit_term < term)
+        else {
             return Ok(());
         };
-        let (leader, id) = (node_id(leader), key.id());
+
+        let id = key.id();
         check(Invariant::LeaderCompleteness, holds(&id), || {
             format!(
-                "{leader} leads term {term} without entry {id:?}, which was committed in term {committed}"
+                "{} leads term {term} without entry {id:?}, which was committed in term \
+                {commit_term}",
+                node_id(leader)
             )
         })
     }
 
-    /// Adds an entry that a node committed in `term`.
+    /// Checks an entry that a node committed in `term`, and adds it if no node has committed its index before.
     pub(super) fn commit(&mut self, node: NodeIndex, key: EntryKey, term: Term) -> Check {
         if self.committed.len() as Index == key.index - 1 {
             self.committed.push((key, term));
@@ -161,14 +173,30 @@ impl SafetyHistory {
         self.check_committed(node, key)
     }
 
+    /// Takes back an entry and all after it, if it is committed.
+    pub(super) fn uncommit(&mut self, key: EntryKey) {
+        if self.committed_at(key.index) == Some(key) {
+            self.committed.truncate(key.index as usize - 1);
+        }
+    }
+
+    fn committed_at(&self, index: Index) -> Option<EntryKey> {
+        let (key, _) = self.committed.get(index as usize - 1)?;
+        Some(*key)
+    }
+
     /// Checks that no node committed another entry at the same index.
     pub(super) fn check_committed(&self, node: NodeIndex, key: EntryKey) -> Check {
-        let Some((other, _)) = self.committed.get(key.index as usize - 1) else {
+        let Some(first) = self.committed_at(key.index) else {
             return Ok(());
         };
-        check(Invariant::StateMachineSafety, *other == key, || {
-            let (node, id, other) = (node_id(node), key.id(), other.id());
-            format!("{node} commits {id:?}, and {other:?} was committed there")
+        check(Invariant::StateMachineSafety, first == key, || {
+            format!(
+                "{} commits {:?}, and {:?} was committed there",
+                node_id(node),
+                key.id(),
+                first.id()
+            )
         })
     }
 }

@@ -3,136 +3,129 @@
 
 use std::time::{Duration, Instant};
 
-use crate::base::types::Index;
+use crate::base::types::{EntryId, Index};
 use crate::check::Budget;
-use crate::check::history::{self, History, Operation};
-use crate::model::plan::ReadConsistency;
-use crate::model::plan::history_check::{self, HistoryVerdict};
+use crate::check::history::{Call, History, Operation};
+use crate::model::plan::history_check::{HistoryVerdict, check_history};
+use crate::replica::protocol::Node;
 use crate::sim::clients::ClientOperation;
+use crate::sim::invariants::LossReport;
 use crate::sim::world::World;
 
 /// The limit of the history checker. It counts steps, since the verdict must not depend on the speed of the machine.
 pub(super) const STEPS: u64 = 1_000_000;
 
+/// The checker also needs a deadline. The limit on steps ends its search long before.
+const UNREACHED_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
+
 impl World {
-    /// Checks what clients saw in at most `steps` steps.
+    /// Checks the whole `history` of the run in at most `steps` steps, and then looks for lost writes.
     pub(super) fn judge(&mut self, history: &History, steps: u64) {
         let requirement = self.plan.expect.requirement(self.plan.mode);
-        // The limit on steps ends the search long before.
-        let never = Instant::now() + Duration::from_secs(24 * 3600);
         let strongest = self.history(true);
-        match history_check::check_history(
-            requirement,
-            &strongest,
-            history,
-            Budget::steps(steps),
-            never,
-        ) {
+        let budget = Budget::steps(steps);
+        let deadline = Instant::now() + UNREACHED_TIMEOUT;
+
+        match check_history(requirement, &strongest, history, budget, deadline) {
             HistoryVerdict::Kept => {}
             HistoryVerdict::Broken(violation) => self.fail(violation.invariant, violation.what),
             HistoryVerdict::Undecided(_) => self.stats.undecided += 1,
         }
-        if self.violation.is_none() && self.plan.finale.is_some() {
-            self.acknowledged_is_there();
-        }
-    }
 
-    /// Returns the history. `strongest_only`: without reads that are weaker than the strongest ones that the mode
-    /// offers.
-    pub(super) fn history(&self, strongest_only: bool) -> History {
-        history_of(self, strongest_only)
-    }
-
-    /// Checks that every acknowledged write is there at the end, or was reported lost where the mode allows that.
-    fn acknowledged_is_there(&mut self) {
-        let Some(leader) = self.leader() else {
-            return;
-        };
-        let Some(node) = &self.replica(leader).node else {
-            return;
-        };
-        let may_lose = (self.plan.expect).may_lose(self.plan.mode, self.checker.has_lost_disks);
-        let broken = self
-            .clients
-            .operations
-            .iter()
-            .enumerate()
-            .find_map(|(number, op)| {
-                let entry = op.entry.as_ref()?;
-                let is_excused =
-                    self.checker.excused.contains(&number) && !self.plan.mode.is_linearizable();
-                if node.log().contains(Some(entry)) || is_excused {
-                    return None;
-                }
-                let key = self.clients.key(op.key);
-                let mut reported = self.checker.lost.get(key).into_iter().flatten();
-                // Reports from before the write, and those of earlier entries, are about other writes.
-                let is_this_write =
-                    |(at, last): &(usize, Index)| *at >= op.invoked && *last >= entry.index;
-                let is_reported = reported.any(is_this_write) || self.is_deleted_after(number);
-                let is_delete = op.call == history::Call::Delete;
-                let is_allowed = may_lose && (is_reported || is_delete);
-                (!is_allowed).then(|| {
-                    let reported = if is_reported {
-                        ""
-                    } else {
-                        ", and no node reported the loss"
-                    };
-                    format!(
-                        "{entry:?} of {} was acknowledged and is gone{reported}",
-                        key.as_str()
-                    )
-                })
-            });
-        if let Some(what) = broken {
+        // Only after the finale must the leader have every write.
+        let has_converged = self.violation.is_none() && self.plan.finale.is_some();
+        if has_converged && let Some(what) = self.first_forbidden_loss() {
             self.fail("no acknowledged write may be lost", what);
         }
     }
 
-    /// Whether the key may have been deleted after the write. Then the write may be missing.
-    fn is_deleted_after(&self, number: usize) -> bool {
-        let written = &self.clients.operations[number];
-        self.clients.operations.iter().any(|op| {
-            let deletes = op.call == history::Call::Delete && !op.had_no_effect;
-            deletes && op.key == written.key && op.returned.unwrap_or(usize::MAX) > written.invoked
+    /// Returns the operations that may have had an effect or returned a value. `strongest_only`: without reads that
+    /// are weaker than the strongest ones that the mode offers.
+    pub(super) fn history(&self, strongest_only: bool) -> History {
+        let is_linearizable = self.plan.mode.is_linearizable();
+        let is_included = |operation: &&ClientOperation| {
+            let is_weak_read = operation
+                .reading
+                .is_some_and(|consistency| !consistency.is_strongest(is_linearizable));
+            let is_left_out = operation.had_no_effect || (strongest_only && is_weak_read);
+            !is_left_out
+        };
+
+        let keys = self.clients.keys().iter();
+        let operations = self.clients.operations.iter().filter(is_included);
+        History {
+            keys: keys.map(|key| key.as_str().to_owned()).collect(),
+            operations: operations.map(history_operation).collect(),
+        }
+    }
+
+    /// Describes the first acknowledged write that is gone, unless that is allowed.
+    fn first_forbidden_loss(&self) -> Option<String> {
+        let leader = self.leader_node()?;
+        (0..self.clients.operations.len()).find_map(|number| self.forbidden_loss(leader, number))
+    }
+
+    fn forbidden_loss(&self, leader: &Node, number: usize) -> Option<String> {
+        let write = &self.clients.operations[number];
+        let entry = write.entry.as_ref()?;
+        if leader.log().contains(Some(entry)) {
+            return None;
+        }
+
+        // Only the linearizable modes promise that a write survives the loss of any one disk.
+        let mode = self.plan.mode;
+        if !mode.is_linearizable() && self.checker.excused.contains(&number) {
+            return None;
+        }
+
+        // A mode that may lose writes must report them. A lost delete leaves no value to report.
+        let may_lose = self.plan.expect.may_lose(mode, self.checker.has_lost_disks);
+        let is_accounted_for = self.is_reported(write, entry) || self.may_be_deleted(write);
+        if may_lose && (is_accounted_for || write.call == Call::Delete) {
+            return None;
+        }
+
+        let key = self.clients.key(write.key).as_str();
+        let mut what = format!("{entry:?} of {key} was acknowledged and is gone");
+        if !is_accounted_for {
+            what.push_str(", and no node reported the loss");
+        }
+        Some(what)
+    }
+
+    fn is_reported(&self, write: &ClientOperation, entry: &EntryId) -> bool {
+        let reports = self.checker.lost.get(self.clients.key(write.key));
+        reports
+            .into_iter()
+            .flatten()
+            .any(|report| covers(report, write.invoked, entry.index))
+    }
+
+    /// Whether the key may have been deleted after the write. Then no node has the lost value to report it.
+    fn may_be_deleted(&self, write: &ClientOperation) -> bool {
+        self.clients.operations.iter().any(|other| {
+            let deletes_key = other.call == Call::Delete && other.key == write.key;
+            let may_be_later = other.returned.is_none_or(|at| at > write.invoked);
+            deletes_key && may_be_later && !other.had_no_effect
         })
     }
 }
 
-fn history_of(world: &World, strongest_only: bool) -> History {
-    let mode = world.plan.mode;
-    let is_judged = |op: &&ClientOperation| {
-        let is_strongest = match op.reading {
-            None => true,
-            Some(ReadConsistency::Linearizable(_)) => true,
-            Some(ReadConsistency::Leader) => !mode.is_linearizable(),
-            Some(ReadConsistency::Local(_)) => false,
-        };
-        !op.had_no_effect && (is_strongest || !strongest_only)
-    };
-    let operation = |op: &ClientOperation| Operation {
-        process: op.process.to_string(),
-        key: op.key as usize,
-        call: op.call.clone(),
-        completion: op.completion.clone(),
-        invoked: op.invoked,
-        returned: op.returned,
-        invoked_at: Some(op.invoked_at),
-        returned_at: op.returned.map(|_| op.returned_at),
-    };
-    let keys = world
-        .clients
-        .keys()
-        .iter()
-        .map(|key| key.as_str().to_owned());
-    History {
-        keys: keys.collect(),
-        operations: world
-            .clients
-            .operations
-            .iter()
-            .filter(is_judged)
-            .map(operation)
-            .collect(),
+/// Whether a report can be about the write that was `invoked` then and has this index. Reports from before the write,
+/// and those of earlier entries, are about other writes.
+fn covers(report: &LossReport, invoked: usize, index: Index) -> bool {
+    report.at >= invoked && report.last_index.is_none_or(|last| last >= index)
+}
+
+fn history_operation(operation: &ClientOperation) -> Operation {
+    Operation {
+        process: operation.process.to_string(),
+        key: usize::from(operation.key),
+        call: operation.call.clone(),
+        completion: operation.completion.clone(),
+        invoked: operation.invoked,
+        returned: operation.returned,
+        invoked_at: Some(operation.invoked_at),
+        returned_at: operation.returned.and(Some(operation.returned_at)),
     }
 }
