@@ -2,7 +2,7 @@
 //! time from the queue. The effects of an event are new events.
 //!
 //! This file has the state and the main loop. The other files of `sim` add methods to [`World`], each for one subject:
-//! `network.rs` sends messages, `replica.rs` steps nodes, `nemesis.rs` performs the steps of the plan, and so on.
+//! `network.rs` sends messages, `replica.rs` steps nodes, `nemesis` performs the steps of the plan, and so on.
 
 use std::collections::HashMap;
 use std::sync::Arc;
