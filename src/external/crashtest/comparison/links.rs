@@ -10,7 +10,7 @@ use super::values::Token;
 use crate::external::stores::contents::{NULL, Reference, Rows, Table};
 use crate::model::wire::triggers::Likeness;
 
-/// A value in more columns than this names a run, and not a row.
+/// A long value in more columns than this names a run, and not a row.
 const MAX_OWNERS: usize = 8;
 
 /// The position of a table in the state, and that of a row in it. The numbers are narrow, because there may be millions.
@@ -39,9 +39,9 @@ impl RowId {
 
 pub(super) struct Link {
     pub(super) from: RowId,
-    /// The hash of the column.
+    /// Tells the links of one row apart: the hash of the columns of a foreign key, or of a [`Pair`].
     pub(super) name: u64,
-    /// `None` if the link leads to no row.
+    /// `None` if the key is null, or if no row has it.
     pub(super) to: Option<RowId>,
 }
 
@@ -73,17 +73,21 @@ pub(super) type NewColumns = BTreeMap<ColumnId, NewValues>;
 
 impl NewValues {
     /// Returns the tokens that can name a row of `target`. Small numbers are ids only if a sequence has made them.
-    fn ids_of(&self, target: &NewValues) -> impl Iterator<Item = &NewToken> {
+    fn tokens_that_can_name(&self, target: &NewValues) -> impl Iterator<Item = &NewToken> {
         let takes_short = target.is_serial;
         self.tokens
             .iter()
             .filter(move |token| takes_short || !token.is_short)
     }
 
+    fn own_ids(&self) -> impl Iterator<Item = &NewToken> {
+        self.tokens_that_can_name(self)
+    }
+
     /// Returns the hashes of its own ids, unless one of them is there twice and so cannot name a row.
     fn unique_ids(&self) -> Option<HashSet<u64>> {
         let mut ids = HashSet::new();
-        for token in self.ids_of(self) {
+        for token in self.own_ids() {
             if !ids.insert(token.hash) {
                 return None;
             }
@@ -186,14 +190,24 @@ pub(super) fn pairs(columns: &NewColumns) -> BTreeSet<Pair> {
     let mut pairs = BTreeSet::new();
     for (&source, values) in sources {
         for (target, count) in count_matches(values, &owners) {
-            // If a column holds the numbers of several tables, one of them could match by chance.
-            let may_be_chance = columns[&target].is_serial && count != values.tokens.len();
-            if target != source && !may_be_chance {
+            if target != source && !may_match_by_chance(values, &columns[&target], count) {
                 pairs.insert(Pair { source, target });
             }
         }
     }
     pairs
+}
+
+/// Every sequence makes the same small numbers, so a column with the ids of several tables matches each of them in part.
+/// A serial `target` therefore counts only if it has all tokens of `source`.
+fn may_match_by_chance(source: &NewValues, target: &NewValues, matches: usize) -> bool {
+    target.is_serial && matches != source.tokens.len()
+}
+
+/// Whether `token` stands in so many columns that it must be something like the id of the run. A small number is
+/// exempt, because every sequence begins with the same ones.
+fn names_a_run(token: &NewToken, owners: &[ColumnId]) -> bool {
+    !token.is_short && owners.len() > MAX_OWNERS
 }
 
 fn owners(columns: &NewColumns) -> Owners {
@@ -213,7 +227,7 @@ fn count_matches(source: &NewValues, owners: &Owners) -> HashMap<ColumnId, usize
         let Some(targets) = owners.get(&token.hash) else {
             continue;
         };
-        if !token.is_short && targets.len() > MAX_OWNERS {
+        if names_a_run(token, targets) {
             continue;
         }
 
@@ -224,6 +238,7 @@ fn count_matches(source: &NewValues, owners: &Owners) -> HashMap<ColumnId, usize
     counts
 }
 
+/// Returns one link for each token in the source of a pair. If several rows have its id, it leads to the last one.
 pub(super) fn of_pairs(pairs: &BTreeSet<Pair>, columns: &NewColumns) -> Vec<Link> {
     let no_values = NewValues::default();
     let mut links = Vec::new();
@@ -231,11 +246,11 @@ pub(super) fn of_pairs(pairs: &BTreeSet<Pair>, columns: &NewColumns) -> Vec<Link
     for pair in pairs {
         let source = columns.get(&pair.source).unwrap_or(&no_values);
         let target = columns.get(&pair.target).unwrap_or(&no_values);
-        let ids = target.ids_of(target).map(|token| (token.hash, token.row));
+        let ids = target.own_ids().map(|token| (token.hash, token.row));
         let rows_by_id = HashMap::<u64, RowId>::from_iter(ids);
 
         let name = Likeness::hash(pair);
-        links.extend(source.ids_of(target).map(|token| Link {
+        links.extend(source.tokens_that_can_name(target).map(|token| Link {
             from: token.row,
             name,
             to: rows_by_id.get(&token.hash).copied(),
