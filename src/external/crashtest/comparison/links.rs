@@ -273,8 +273,15 @@ pub(super) fn of_foreign_key(
         }
     }
 
-    let first_column = &tables[source].columns[reference.columns[0]];
-    let name = Likeness::hash(&first_column.name);
+    // `(tenant, sender)` and `(tenant, receiver)` are different keys, so the name covers all columns.
+    let names = reference
+        .columns
+        .iter()
+        .map(|&column| &tables[source].columns[column].name);
+    let name = names
+        .map(Likeness::hash)
+        .reduce(|earlier, next| Likeness::hash((earlier, next)))
+        .expect("a foreign key has a column");
 
     let mut links = Vec::with_capacity(tables[source].rows.len());
     for (index, row) in tables[source].rows.iter().enumerate() {
@@ -288,7 +295,8 @@ pub(super) fn of_foreign_key(
     links
 }
 
-/// Returns `None` if a cell is null, because such a key leads nowhere.
+/// Returns `None` if a cell is null, because such a key leads nowhere. Its other cells are not compared then: they may
+/// hold ids, which differ between correct runs.
 fn hash_of_key(row: &str, columns: &[usize]) -> Option<u64> {
     let mut hash = 0u64;
     for &column in columns {

@@ -460,6 +460,27 @@ fn id_in_the_name_of_a_key_is_noise_although_another_key_has_that_number() {
 }
 
 #[test]
+fn foreign_keys_with_the_same_first_column_are_told_apart() {
+    let with_transfer = |row: &str| {
+        let mut transfer = table(&format!("transfer tenant sender receiver: {row}"));
+        for column in [1, 2] {
+            transfer.references.push(Reference {
+                columns: vec![0, column],
+                table: "account".to_owned(),
+                targets: vec![0, 1],
+            });
+        }
+        of_tables(vec![table("account tenant name: t ann, t bob"), transfer])
+    };
+    let filter = Filter::new(&[], &[]);
+    let clean = [with_transfer("t ann bob"), with_transfer("t ann bob")];
+    let comparison = comparison(&filter, state(&[]), clean);
+
+    assert_eq!(sentences(&comparison, &with_transfer("t ann bob")), [""; 0]);
+    assert_eq!(sentences(&comparison, &with_transfer("t bob ann")).len(), 1);
+}
+
+#[test]
 fn null_foreign_key_leads_to_no_row() {
     let child = "child @parent: \u{1e}";
     let parents = [
