@@ -27,7 +27,7 @@ impl Comparison<'_> {
         }
 
         let digests = self.view(&state).digests();
-        if self.is_known(&digests) {
+        if self.matches_a_clean_run(&digests) {
             return false;
         }
 

@@ -135,7 +135,15 @@ impl<'a> Comparison<'a> {
 
     /// Returns what one run without faults leaves. This is what we expect after a fault.
     fn first(&self) -> &CleanState {
-        &self.clean[0]
+        self.clean
+            .first()
+            .expect("`accept` takes a state before any is judged")
+    }
+
+    fn first_shapes(&self) -> &Shapes {
+        self.shapes
+            .first()
+            .expect("a measure exists only after `learn`")
     }
 
     /// Returns the earliest state in which further runs without faults have changed the data.
@@ -189,7 +197,7 @@ impl<'a> Comparison<'a> {
     }
 
     fn explaining_repeat(&self, views: Views, found: &Digests) -> Option<Repeat> {
-        if self.is_known(found) {
+        if self.matches_a_clean_run(found) {
             return Some(Repeat::Again);
         }
 
@@ -203,7 +211,7 @@ impl<'a> Comparison<'a> {
     }
 
     /// Whether some number of runs without faults leaves this data.
-    fn is_known(&self, digests: &Digests) -> bool {
+    fn matches_a_clean_run(&self, digests: &Digests) -> bool {
         self.clean.iter().any(|clean| clean.digests == *digests)
     }
 
@@ -219,7 +227,7 @@ impl<'a> Comparison<'a> {
 
     pub(super) fn second_run_resizes(&self, measure: &Measure) -> bool {
         let mut later = self.shapes.iter().skip(1);
-        later.any(|shapes| self.shapes[0].changes_in(shapes, measure))
+        later.any(|shapes| self.first_shapes().changes_in(shapes, measure))
     }
 
     /// Like [`differences`](Comparison::differences), for measures that [`resized`](Comparison::resized) has returned.
@@ -229,10 +237,7 @@ impl<'a> Comparison<'a> {
         measures: &BTreeSet<Measure>,
     ) -> (Vec<Difference>, Option<Repeat>) {
         let found = Shapes::of(&self.view(state));
-        let describe = |measure| self.shapes[0].describe(&found, measure);
-        let mut differences = Vec::from_iter(measures.iter().filter_map(describe));
-        // A value with more elements is also longer.
-        differences.dedup_by(|one, other| one.pattern == other.pattern);
+        let differences = self.first_shapes().describe_all(&found, measures);
 
         let is_repeat = measures
             .iter()

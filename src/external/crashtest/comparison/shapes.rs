@@ -141,7 +141,23 @@ impl Shapes {
         count(self) != count(later) || self.mismatch(later, measure).is_some()
     }
 
-    pub(super) fn describe(&self, found: &Shapes, measure: &Measure) -> Option<Difference> {
+    /// Describes each path at which `found` has another size.
+    pub(super) fn describe_all(
+        &self,
+        found: &Shapes,
+        measures: &BTreeSet<Measure>,
+    ) -> Vec<Difference> {
+        let mut differing = Vec::from_iter(measures);
+        differing.retain(|measure| self.mismatch(found, measure).is_some());
+
+        // A value with more elements is also longer, so only the first unit of a path is reported.
+        differing.dedup_by(|one, other| one.group == other.group && one.path == other.path);
+
+        let describe = |measure| self.describe(found, measure);
+        differing.into_iter().filter_map(describe).collect()
+    }
+
+    fn describe(&self, found: &Shapes, measure: &Measure) -> Option<Difference> {
         let (expected, found) = self.mismatch(found, measure)?;
         let size = match measure.unit {
             Unit::Words => "the number of elements in a value",
@@ -179,5 +195,44 @@ impl Measure {
             TableKind::Key | TableKind::Expiry => without_numbers(name),
             TableKind::Lines => String::new(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Two paths of one JSON column, each with one value of this many words.
+    fn with_words(words: usize) -> Shapes {
+        let mut shapes = Shapes::default();
+
+        for path in ["doc.a", "doc.b"] {
+            for (unit, size) in [(Unit::Words, words), (Unit::Length, 10 * words)] {
+                let measure = Measure {
+                    group: GroupName::new(TableKind::Table, "t".to_owned()),
+                    column: "doc".to_owned(),
+                    path: path.to_owned(),
+                    unit,
+                };
+                shapes.0.insert(measure, vec![size]);
+            }
+        }
+        shapes
+    }
+
+    #[test]
+    fn each_path_of_a_column_gets_one_difference() {
+        let expected = with_words(1);
+        let found = with_words(2);
+
+        let differences = expected.describe_all(&found, &expected.differing(&found));
+
+        assert_eq!(
+            Vec::from_iter(differences.iter().map(|difference| &difference.what)),
+            [
+                "t.doc.a: the number of elements in a value is 2, and 1 without faults",
+                "t.doc.b: the number of elements in a value is 2, and 1 without faults",
+            ]
+        );
     }
 }
