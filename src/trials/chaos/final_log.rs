@@ -9,13 +9,14 @@
 //! node-2, term 2         ●  ●  ●  ●  ◀─ the last entry
 //! ```
 //!
-//! In case of doubt the store is right: the longest sequence that fits into one log counts as kept.
+//! In case of doubt the store is right: the longest sequence that fits into one log counts as kept. If the
+//! last entry does not decide between two sequences, at least that many writes are lost, but they may be the others.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use crate::base::order::Sort;
-use crate::base::types::{EntryId, LeaderTerm};
+use crate::base::types::{EntryId, Index, LeaderTerm};
 
 /// An acknowledged write whose response named its log entry.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -53,8 +54,7 @@ fn fitting_before<'a>(last: &EntryId, writes: &'a [LoggedWrite]) -> Vec<&'a Logg
     let of_last_leader = entries.filter(|entry| last.same_origin(entry));
     let takeover = of_last_leader
         .map(|entry| entry.index)
-        .min()
-        .unwrap_or(last.index);
+        .fold(last.index, Index::min);
 
     let fits = |entry: &EntryId| {
         if last.same_origin(entry) {
@@ -138,6 +138,7 @@ mod tests {
     fn entries_after_or_beside_the_last_entry_are_lost() {
         assert_eq!(lost(&[(1, 1, 1), (7, 1, 1)], (6, 2, 2)), [1]);
         assert_eq!(lost(&[(6, 1, 1)], (6, 2, 2)), [0]);
+        assert_eq!(lost(&[(6, 1, 1), (8, 2, 2)], (6, 2, 2)), [0, 1]);
     }
 
     #[test]
