@@ -183,22 +183,24 @@ impl Call {
 
     async fn read(&self, query: Option<&str>) -> Result<Response, RequestError> {
         let offered = self.client.capabilities().reads;
-        let wanted = query::encoded(query, "consistency").unwrap_or("local");
+        let wanted = query::word(query, "consistency").unwrap_or("local".into());
         // A stronger read keeps the promise of a weaker one.
         let strongest = match offered.last() {
             Some(Consistency::Linearizable) => Consistency::Linearizable,
             _ => Consistency::Leader,
         };
-        let level = Consistency::of_query(wanted, strongest)
+        let level = Consistency::of_query(&wanted, strongest)
             .ok()
             .and_then(|wanted| offered.iter().find(|level| **level as u8 >= wanted as u8));
         let Some(level) = level else {
             if self.has_sites && wanted == Consistency::Linearizable.as_str() {
                 return Ok(not_offered(&self.key, NO_LINEARIZABLE_READS));
             }
+
+            let sent = query::encoded(query, "consistency").unwrap_or("local");
             return Ok(not_offered(
                 &self.key,
-                &format!("this store offers no {wanted} reads"),
+                &format!("this store offers no {sent} reads"),
             ));
         };
         let (values, version) = self

@@ -352,7 +352,8 @@ pub(super) async fn stream(State(shared): Shared, RawQuery(query): RawQuery) -> 
         lines.unwrap_or_default(),
     ];
     let present = stream::iter(present).map(Bytes::from);
-    let is_followed = !query::says_no(query, "follow");
+    let mut parameters = query::parameters(query.unwrap_or_default());
+    let is_followed = !parameters.any(|parameter| parameter.text == "follow=no");
     let stop = shared.stop.clone();
     let later = stream::unfold(updates, |mut updates| async move {
         // A page that is too slow, or the end of the cluster, ends the stream.
