@@ -119,10 +119,9 @@ pub(crate) struct EngineHost<E> {
 
 impl<E: Engine> EngineHost<E> {
     pub(crate) fn new(engine: Arc<E>) -> Arc<EngineHost<E>> {
-        let name = engine.info().name;
-
         Arc::new_cyclic(|host: &Weak<EngineHost<E>>| {
-            let core = ClusterCore::new(&name, host.clone(), None, Rng::new(0));
+            // Nothing shows the name or draws a seed of an empty core.
+            let core = ClusterCore::new("", host.clone(), None, Rng::new(0));
             EngineHost { engine, core }
         })
     }
