@@ -7,6 +7,7 @@ use crate::cli::faults::kill::{ChangeRequest, NodeChange, NodeChanger};
 use crate::cli::run::down::END_OF_PROCESSES;
 use crate::cli::shared::target::{self, RunningCluster};
 use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::client::registry;
 use crate::model::faults::DiskDamage;
 use crate::model::wire::control::NodeChanged;
 use crate::model::wire::services::start_order;
@@ -21,7 +22,11 @@ pub(in crate::cli) async fn is_project(global: &GlobalArgs) -> Result<bool, CliE
         return Ok(false);
     };
 
-    Ok(target::runs_compose(&running.state) || has_start_order(&running).await?)
+    // A request would delay the errors of wrong arguments, so only a cluster that has stored no options gets one.
+    if registry::start_options(&running.state).is_some() {
+        return Ok(target::runs_compose(&running.state));
+    }
+    has_start_order(&running).await
 }
 
 /// This also works for other nodes than services, because Docker's commands accept those too.
