@@ -16,6 +16,10 @@ use super::rules::{REACH, TABLE};
 
 /// Only an error that says nothing itself, such as `fetch failed`, is judged by the lines `below` it.
 pub(super) fn is_connection_error(text: &str, below: &[Line<'_>]) -> bool {
+    if states_a_check(text) {
+        return false;
+    }
+
     let mut below = below.iter().take(REACH);
     if TABLE.wrapper.matches(text)
         && let Some(cause) = below.find(|line| TABLE.declared_cause.matches(line.text))
@@ -23,12 +27,17 @@ pub(super) fn is_connection_error(text: &str, below: &[Line<'_>]) -> bool {
         return is_connection_error(cause.text, &[]);
     }
 
-    // The phrases of libraries may contain a word of a check, so they go first.
+    is_from_connection(text.trim())
+}
+
+fn states_a_check(text: &str) -> bool {
+    // The phrases of libraries may contain a word of a check, as `connection lost` does, so they are removed first.
     let own_words = Words::of(text)
         .without(&TABLE.harmless)
         .without(&TABLE.connection)
         .without(&TABLE.fragment);
-    !own_words.has_any(&TABLE.check) && is_from_connection(text.trim())
+
+    own_words.has_any(&TABLE.check)
 }
 
 fn is_from_connection(text: &str) -> bool {
@@ -50,7 +59,8 @@ fn is_from_connection(text: &str) -> bool {
             .is_empty()
 }
 
-/// A line as the phrases spell it: `Errno 104: Reset` becomes ` errno 0 reset $ `. Each word has a space on both sides.
+/// A line as the phrases spell it: `Errno 104: Reset` becomes ` errno 0 reset $ `. Each word has a space on both sides,
+/// and `$` marks the end of the line. `filler` lists `$`, so a line of nothing but filler becomes empty.
 struct Words(String);
 
 impl Words {

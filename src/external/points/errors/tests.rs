@@ -145,6 +145,7 @@ fn line_that_only_quotes_or_resembles_a_connection_error_is_never_folded() {
         "django.db.utils.OperationalError: canceling statement due to lock timeout",
         "Error: timeout exceeded when trying to connect",
         "TypeError: fetch failed\n  [cause]: Error: redirect count exceeded",
+        "Error: payment lost, expected 1 order: fetch failed\n  [cause]: Error: read ECONNRESET",
         "wrong\nException ignored in: <function close>\nConnectionResetError: Connection reset by peer",
         "--- FAIL: TestPay (0.00s)\n    pay_test.go:7: got 2, want 1: unexpected EOF\nFAIL\nFAIL shop 0.1s",
     ] {
