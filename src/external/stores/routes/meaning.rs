@@ -3,7 +3,8 @@
 //!
 //! An absent key needs extra care. Under faults, a store may answer `404 leader not found`, which fits `absent = [404]`
 //! as well as `404 key not found` does. So the trial records the [`Wording`] of answers for keys that are known to be
-//! absent, and afterwards only such a wording counts.
+//! absent, and afterwards only such a wording counts. An answer without any words, such as `{"value":null}`, gives no
+//! other reason, so `absent` alone decides on it.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -29,8 +30,10 @@ const SIGNS_OF_FAILURE: [(&str, &str); 5] = [
 ];
 /// What programs put at `/error` if there is none.
 const NO_ERROR: [&str; 4] = ["null", "false", "\"\"", "0"];
-/// Where JSON explains a failure.
-const EXPLANATIONS: [&str; 4] = ["/error", "/message", "/detail", "/reason"];
+/// Where JSON explains a failure. Other fields, such as the name of a node, differ between two true absences.
+const EXPLANATIONS: [&str; 8] = [
+    "/error", "/errors", "/err", "/message", "/msg", "/detail", "/reason", "/title",
+];
 
 /// These statuses alone mark an absent key well enough.
 const ABSENCE_STATUSES: [u16; 3] = [204, 404, 410];
@@ -98,7 +101,8 @@ impl Routes {
         self.extract_value(answer, key).map(Some)
     }
 
-    /// `not-done` also applies to reads, except for a bare 404. That means a follower that has no route for writes.
+    /// `not-done` also applies to reads, except for a bare 404. A user lists that for a follower without a route for
+    /// writes, but for a read it means an absent key.
     fn refuses_read(&self, answer: &Answer, key: &Key) -> bool {
         let mut patterns = self.not_done.iter().flat_map(|list| &list.patterns);
         patterns.any(|pattern| {
@@ -116,14 +120,16 @@ impl Routes {
             .filter(|json| json.as_str() != "null")
             .ok_or_else(|| failed_read(answer, &format!(", with nothing at {}", pointer.path)))?;
 
-        // A store that gets the number 7 inside a text returns the string "7". One that gets JSON returns the same
-        // JSON.
-        let stores_json =
-            self.values == Values::Json && self.around.is_none() && self.put.sends_json();
         match serde_json::from_str::<String>(json.as_str()) {
-            Ok(text) if !stores_json => self.decode_text(&text, answer, key),
+            Ok(text) if !self.stores_json() => self.decode_text(&text, answer, key),
             _ => Ok(json),
         }
+    }
+
+    /// Whether the store gets each value as JSON, and so returns the same JSON. One that gets the number 7 inside a text
+    /// returns the string "7".
+    fn stores_json(&self) -> bool {
+        self.values == Values::Json && self.around.is_none() && self.put.sends_json()
     }
 
     /// Undoes `around` and `values` in a `text` of the answer.

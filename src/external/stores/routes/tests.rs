@@ -160,6 +160,20 @@ fn failure_that_only_looks_like_an_absent_key_is_none() {
 }
 
 #[test]
+fn failure_is_told_from_an_absent_key_under_each_usual_field() {
+    for field in ["errors", "err", "message", "msg", "title"] {
+        let routes = parse(&format!("{PUT}{GET}"));
+        let saying = |text: &str| answer(404, &format!(r#"{{"{field}":"{text}"}}"#));
+        routes.learn_absence(&saying("key not found"));
+        routes.is_tried.store(true, Ordering::Relaxed);
+
+        let read = |text| routes.value(&saying(text), &Key::new("a")).ok();
+        assert_eq!(read("key not found"), Some(None), "{field}");
+        assert_eq!(read("leader not found"), None, "{field}");
+    }
+}
+
+#[test]
 fn mistake_in_the_file_is_named_with_its_line() {
     for (text, why) in [
         (
