@@ -16,6 +16,13 @@ use crate::external::stores::contents::TableKind;
 /// A key that expires is compared if it has at least this time left, besides the times that a point waits.
 const LASTING: Duration = Duration::from_secs(100);
 
+/// Positions among the accepted states.
+const AFTER_ONE_RUN: usize = 0;
+const AFTER_TWO_RUNS: usize = 1;
+
+/// A point runs the command again after its fault, and on a busy machine. This many runs must fit before a key expires.
+const RUNS_OF_A_POINT: u32 = 4;
+
 impl Comparison<'_> {
     /// Takes the state after one more run without faults on the same data. Returns whether that run has changed it.
     pub(crate) fn accept(&mut self, state: State) -> bool {
@@ -38,12 +45,12 @@ impl Comparison<'_> {
     /// Returns how much time a key must have left, so that it cannot expire during a point.
     fn horizon(&self, first: &State) -> Duration {
         let took = first.period.ended.duration_since(first.period.began);
-        LASTING + self.waits + 4 * took.unwrap_or_default()
+        LASTING + self.waits + RUNS_OF_A_POINT * took.unwrap_or_default()
     }
 
     /// Takes the state after another first run without faults, and reduces all that differs in it.
     pub(crate) fn learn(&mut self, other: &State) {
-        self.learn_beside(0, other);
+        self.learn_beside(AFTER_ONE_RUN, other);
 
         let reordered = self.reordered(other);
         self.unordered.extend(reordered);
@@ -52,10 +59,12 @@ impl Comparison<'_> {
         self.unsteady.extend(resized);
     }
 
-    /// Like [`learn`](Comparison::learn), for the state after a second run of a command that is not idempotent.
+    /// Like [`learn`](Comparison::learn), for the state after a second run of a command that is not idempotent. So
+    /// [`accept`](Comparison::accept) must have taken two states.
     pub(crate) fn learn_from_second_run(&mut self, other: &State) {
+        // If this second run has changed nothing, it differs from the accepted one by work, and not by noise.
         if self.first().digests != self.view(other).digests() {
-            self.learn_beside(1, other);
+            self.learn_beside(AFTER_TWO_RUNS, other);
         }
     }
 
@@ -65,11 +74,8 @@ impl Comparison<'_> {
             self.learn_noise(position, other);
         }
 
-        if self.clean.len() > 1 {
-            // A time first gets the chance to count as the present. If it was null after one run, it cannot count, and
-            // the second call leaves it out.
-            self.reduce_stamps();
-            self.reduce_stamps();
+        if self.clean.len() > AFTER_TWO_RUNS {
+            self.learn_stamps();
         }
 
         self.apply_rules_to_clean_states();
@@ -80,7 +86,7 @@ impl Comparison<'_> {
         self.rules.learn_names(states);
 
         // The keys that last are known by their general names, which may just have changed.
-        let first = &self.clean[0].state;
+        let first = &self.clean[AFTER_ONE_RUN].state;
         let horizon = self.horizon(first);
         self.rules
             .choose_lasting(self.start.state(), first, horizon);
@@ -88,10 +94,24 @@ impl Comparison<'_> {
         self.rules.learn(self.start.shared(), states);
     }
 
-    /// Reduces the columns, such as `updated_at`, in which a second run writes nothing but the present time.
-    fn reduce_stamps(&mut self) {
-        let first = &self.clean[0].state;
-        let second = &self.clean[1].state;
+    /// A stamp is a column, such as `updated_at`, in which a second run writes nothing but the present time.
+    ///
+    /// | `updated_at` after one run | after two | rule |
+    /// |---|---|---|
+    /// | 10:00:01 | 10:00:05 | compared by its distance from the run, which makes the two equal |
+    /// | null | 10:00:05 | left out, because the two still differ by that rule |
+    fn learn_stamps(&mut self) {
+        // Compare each stamp by its distance. One whose noise has already led to that rule is left out at once.
+        self.weaken_differing_stamps();
+
+        // Leave out the stamps that still differ.
+        self.weaken_differing_stamps();
+    }
+
+    /// Finds the stamps that differ under the present rules, and gives each the next weaker rule.
+    fn weaken_differing_stamps(&mut self) {
+        let first = &self.clean[AFTER_ONE_RUN].state;
+        let second = &self.clean[AFTER_TWO_RUNS].state;
         let stamps = repeats::stamps(&self.view(first), &self.view(second));
         self.rules
             .reduce_stamps(&stamps, self.start.shared(), [first, second]);
