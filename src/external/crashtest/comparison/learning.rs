@@ -143,10 +143,10 @@ impl Comparison<'_> {
     }
 
     /// Returns the numbers of rows without the keys of Redis, the definitions and the lines.
-    fn rows_of_tables(&self, state: &State) -> Vec<usize> {
+    fn rows_of_tables(&self, state: &State) -> BTreeMap<GroupName, usize> {
         let mut counts = self.row_counts(state);
         counts.retain(|name, _| name.kind == TableKind::Table);
-        counts.into_values().collect()
+        counts
     }
 
     /// Counts the rows of each group. Groups whose names differ only in numbers count together.

@@ -481,6 +481,16 @@ fn foreign_keys_with_the_same_first_column_are_told_apart() {
 }
 
 #[test]
+fn row_in_another_table_is_not_the_same_count() {
+    let filter = Filter::new(&[], &[]);
+    let order = || state(&["orders item: book"]);
+    let comparison = comparison(&filter, state(&[]), [order(), order()]);
+
+    assert!(comparison.has_same_counts(&state(&["orders item: pen"])));
+    assert!(!comparison.has_same_counts(&state(&["failed_orders item: book"])));
+}
+
+#[test]
 fn null_foreign_key_leads_to_no_row() {
     let child = "child @parent: \u{1e}";
     let parents = [
