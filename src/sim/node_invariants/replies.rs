@@ -2,6 +2,13 @@
 //! linearizable read comes from a leader that a majority has confirmed, and from a store that is up to date.
 //!
 //! The history checker finds such a bug only if a later fault exposes it. These checks find it at once.
+//!
+//! A lost disk or a change of members weakens the check of a write for the rest of the run:
+//!
+//! | after | what is no longer checked |
+//! |---|---|
+//! | a lost disk | the copies of a retried write, and the confirmation of a `sync` leader |
+//! | a change of members | more copies than a majority of the smallest configuration, also with `sync` |
 
 use crate::base::types::{Election, EntryId, NodeId, Replication};
 use crate::model::plan::{AdminOperation, NodeIndex, node_id};
@@ -56,17 +63,31 @@ impl World {
 
     /// Checks the acknowledgement of `entry`, whose request came at `since`.
     fn check_write(&mut self, node_index: NodeIndex, entry: &EntryId, since: Nanos) {
+        let written_at = self.checker.reference_log.written_at(&EntryKey::of(entry));
+        let is_retry = written_at.is_none_or(|at| at < since);
+        let has_lost_disks = self.checker.has_lost_disks;
+
+        // A retried write may have been acknowledged long ago, on disks that are lost now.
+        if !(is_retry && has_lost_disks) {
+            self.check_copies_of_write(node_index, entry, written_at);
+        }
+
+        // The first reply to a retried write has had its confirmation. After a lost disk, "all nodes hold the entry" may
+        // name a moment that no longer counts.
+        if !is_retry && !has_lost_disks && self.needs_confirmation(node_index) {
+            self.check_confirmation(node_index, entry);
+        }
+    }
+
+    fn check_copies_of_write(
+        &mut self,
+        node_index: NodeIndex,
+        entry: &EntryId,
+        written_at: Option<Nanos>,
+    ) {
         let Some(node) = self.running_node(node_index) else {
             return;
         };
-
-        // A retried write may have been acknowledged long ago, on disks that are lost now.
-        let written_at = self.checker.reference_log.written_at(&EntryKey::of(entry));
-        let is_new = written_at.is_some_and(|at| at >= since);
-        let has_lost_disks = self.checker.has_lost_disks;
-        if !is_new && has_lost_disks {
-            return;
-        }
 
         let has_copy = |holder| self.has_copy_for(node, holder, entry, written_at);
         let copies = match self.plan.mode.replication {
@@ -75,14 +96,16 @@ impl World {
                 recent_voters(node).filter(|&voter| has_copy(voter)).count()
             }
         };
-        let check = safety::check_copies(entry, copies, self.required_copies(node));
 
-        let must_be_confirmed =
-            self.is_sync_leader(node) && self.plan.mode.election != Election::Raft;
-        self.require(check);
-        if must_be_confirmed && is_new && !has_lost_disks {
-            self.check_confirmation(node_index, entry);
-        }
+        let required = self.required_copies(node);
+        self.require(safety::check_copies(entry, copies, required));
+    }
+
+    fn needs_confirmation(&self, node_index: NodeIndex) -> bool {
+        let node = self.running_node(node_index);
+
+        self.plan.mode.election != Election::Raft
+            && node.is_some_and(|node| self.is_sync_leader(node))
     }
 
     /// Whether `node` may rely on the disk of `holder` when it acknowledges an entry.
@@ -120,7 +143,8 @@ impl World {
         let voters = node.members().voters.len();
         let promised = safety::promised_copies(self.plan.mode.replication, voters);
 
-        // After a change of members, a smaller configuration may have committed the entry.
+        // After a change of members, a smaller configuration may have committed the entry. We do not track which one, so
+        // we demand only what safety needs in each mode.
         if self.checker.has_changed_members {
             promised.min(self.checker.fewest_voters / 2 + 1)
         } else {
