@@ -27,7 +27,7 @@ use crate::trials::scenario::script::Step;
 use crate::trials::scenario::{PlayedScenario, Scenario, StepFailure};
 
 /// The line of a failure that belongs to no step.
-const END_OF_RUN: usize = 0;
+pub(super) const END_OF_RUN: usize = 0;
 const LOWER_BOUND: &str = "cluster sees only some losses while an external store runs";
 
 #[derive(Debug)]

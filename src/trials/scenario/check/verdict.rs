@@ -1,11 +1,12 @@
 //! Decides the verdict of a check. The first rule that applies counts:
 //!
 //! 1. Traffic went past the proxy, or the run was interrupted: unknown.
-//! 2. A step failed: missed if the nodes were not in its `given` state, unknown if the player was at fault, and
-//!    otherwise failed. The player's fault does not hide a wrong history.
-//! 3. The history counts, and is wrong or cannot be judged: failed, or unknown.
-//! 4. A schedule did not come about: missed.
-//! 5. Otherwise the check has passed.
+//! 2. The player was at fault in a step, after clients had seen a violation: failed, with that violation.
+//! 3. A step failed: missed if the nodes were not in its `given` state, unknown if the player was at fault, and
+//!    otherwise failed. After such a violation the failure is final, so no busy machine excuses it.
+//! 4. The history counts, and is wrong or cannot be judged: failed, or unknown.
+//! 5. A schedule did not come about: missed. A hunt needs only half of its schedules.
+//! 6. Otherwise the check has passed.
 
 use crate::base::event::event_text::{Lang, say};
 use crate::model::wire::store::StoreInfo;
@@ -17,7 +18,7 @@ use crate::trials::scenario::extras::Script;
 use crate::trials::scenario::failure::{Concern, Failure, Mismatch};
 use crate::trials::scenario::findings::{Findings, ScheduleOutcome};
 use crate::trials::scenario::narration::Narration;
-use crate::trials::scenario::verdict::ScenarioOutcome;
+use crate::trials::scenario::verdict::{END_OF_RUN, ScenarioOutcome};
 use crate::trials::scenario::{PlayedScenario, StepFailure};
 
 pub(crate) enum CheckVerdict {
@@ -47,14 +48,8 @@ impl Evidence<'_> {
             return CheckVerdict::Unknown(self.outcome.undecided.clone().unwrap_or_default());
         }
 
-        if let Some(failure) = self.failure_of_step() {
-            return if failure.mismatch.is_missed {
-                CheckVerdict::Missed(failure.mismatch.what)
-            } else if failure.mismatch.concern == Concern::Harness {
-                CheckVerdict::Unknown(failure.mismatch.summary(lang))
-            } else {
-                self.failed(failure)
-            };
+        if let Some(failure) = &self.findings.failure {
+            return self.verdict_of_failed_step(failure.clone(), lang);
         }
 
         if self.script.is_judged() {
@@ -72,20 +67,33 @@ impl Evidence<'_> {
         }
     }
 
-    fn failure_of_step(&self) -> Option<Failure> {
-        let mut failure = self.findings.failure.clone()?;
+    /// Rules 2 and 3.
+    fn verdict_of_failed_step(&self, mut failure: Failure, lang: Lang) -> CheckVerdict {
+        let is_players_fault = failure.mismatch.concern == Concern::Harness;
+        let has_violation = self.have_clients_seen_a_violation();
 
-        // Whatever stopped the step, no busy machine excuses what the clients saw before.
-        let cites_operations = self
-            .violation()
-            .is_some_and(|broken| !broken.events.is_empty());
-        if self.script.is_judged() && cites_operations {
-            if failure.mismatch.concern == Concern::Harness {
-                return None;
-            }
-            failure.is_final = true;
+        if is_players_fault
+            && has_violation
+            && let Some(failed) = &self.outcome.failed
+        {
+            return self.failed(self.failure_of_history(failed));
         }
-        Some(failure)
+        if failure.mismatch.is_missed {
+            return CheckVerdict::Missed(failure.mismatch.what);
+        }
+        if is_players_fault {
+            return CheckVerdict::Unknown(failure.mismatch.summary(lang));
+        }
+
+        failure.is_final |= has_violation;
+        self.failed(failure)
+    }
+
+    /// Whether the history counts, and operations in it show a violation.
+    fn have_clients_seen_a_violation(&self) -> bool {
+        let violation = self.violation();
+
+        self.script.is_judged() && violation.is_some_and(|broken| !broken.events.is_empty())
     }
 
     fn failure_of_history(&self, failed: &StepFailure) -> Failure {
@@ -98,7 +106,7 @@ impl Evidence<'_> {
             .end_of_violating_section()
             .unwrap_or(self.script.steps.len());
         Failure {
-            line: 0,
+            line: END_OF_RUN,
             done: self.script.said_before(steps_played),
             hint: self.script.check.as_ref().and_then(CheckTable::hint),
             is_final: !mismatch.is_timeout,
