@@ -1,7 +1,8 @@
 //! The step `always`: a condition that must hold at each poll, for a duration or until the last step.
 //!
-//! A node that cannot be seen neither breaks such a condition nor fulfils it. If that hides the condition for too long,
-//! the run shows nothing about it, and the verdict is unknown.
+//! A poll that cannot see a node of the condition does not fulfil it; `observe` says when such a poll still breaks it.
+//! If the condition stays hidden for the second half of its time, the run shows nothing about it, and the verdict is
+//! unknown.
 
 use crate::base::event::event_text::say;
 use crate::model::plan::Micros;
@@ -134,16 +135,25 @@ impl<D: ClusterDriver> Player<'_, D> {
     }
 
     async fn sample(&self, condition: &ConditionTable, observed: &ClusterObservation) -> Sample {
-        if !self.excuses_late_status(condition, observed)
-            && let Some(unmet) = self.find_unmet(condition, observed).await
-        {
-            return if unmet.is_unobserved {
-                Sample::Hidden(Narration::new(|lang| unmet.summary(lang)))
-            } else {
-                Sample::Broken(Box::new(unmet))
-            };
+        if self.excuses_late_status(condition, observed) {
+            return self.holds_unless_silent(condition, observed);
         }
 
+        match self.find_unmet(condition, observed).await {
+            Some(unmet) if unmet.is_unobserved => {
+                Sample::Hidden(Narration::new(|lang| unmet.summary(lang)))
+            }
+            Some(unmet) => Sample::Broken(Box::new(unmet)),
+            None => self.holds_unless_silent(condition, observed),
+        }
+    }
+
+    /// A silent node must not fulfil a condition such as `not-leading` merely because it shows no role.
+    fn holds_unless_silent(
+        &self,
+        condition: &ConditionTable,
+        observed: &ClusterObservation,
+    ) -> Sample {
         match self.silent_node(condition, observed) {
             Some(node) => Sample::Hidden(Narration::new(|lang| {
                 say!(
@@ -157,6 +167,9 @@ impl<D: ClusterDriver> Player<'_, D> {
     }
 
     /// In a check, a leader whose status is late has not stopped leading, unless the term has risen.
+    ///
+    /// The excuse is wider than this reason: any silent node triggers it, and no entry of the condition is evaluated.
+    /// So if the condition is not about that node, the poll counts as one at which it holds.
     fn excuses_late_status(
         &self,
         condition: &ConditionTable,

@@ -3,7 +3,13 @@
 //! Each observation also updates what the player knows about leaders. So any step can fail because a term has a second
 //! leader, or because the program of a check has crashed.
 //!
-//! A *silent* node runs but gives no status. A condition that depends on it is then unobserved: neither true nor false.
+//! A *silent* node runs but gives no status. In an observation it is not up, does not lead, and has term 0. If a
+//! condition is about such a node:
+//!
+//! - `settled` and `equal` are unobserved: neither true nor false.
+//! - Any other condition that fails is unobserved if silence may explain that, except in a check.
+//! - Any other condition that holds counts as true here, even `not-leading` for a silent leader. `always` looks for
+//!   silent nodes itself, but `after` and `eventually` do not.
 
 use crate::base::event::event_text::say;
 use crate::base::types::{NodeId, Term};
@@ -73,6 +79,8 @@ impl Leadership {
         }
     }
 
+    /// Fails if a step has demanded one leader per term, and a term has a second one. Nodes that report no terms are
+    /// exempt, because their terms are the player's own numbers.
     fn check_safety(&mut self, observed: &ClusterObservation) -> Result<(), StepError> {
         if !observed.lacks_terms
             && let Some(safety) = &mut self.safety
@@ -193,7 +201,8 @@ impl<D: ClusterDriver> Player<'_, D> {
         Some(unmet)
     }
 
-    /// Returns a silent node that the condition is about.
+    /// Returns a silent node that the condition is about: one of its targets, or any node if it has no target or is
+    /// about all nodes.
     pub(super) fn silent_node<'a>(
         &self,
         condition: &ConditionTable,
@@ -212,6 +221,8 @@ impl<D: ClusterDriver> Player<'_, D> {
     }
 }
 
+/// `term` is not among these entries, although it is the highest term of any node. So beside `leads`, `not-leading` or
+/// `node`, it ignores the silence of other nodes.
 fn is_about_all_nodes(condition: &ConditionTable) -> bool {
     condition.settled
         || condition.equal
@@ -220,7 +231,11 @@ fn is_about_all_nodes(condition: &ConditionTable) -> bool {
         || condition.up.is_some()
 }
 
-/// Silence can hide a leader, but not invent one. So it does not explain why `max-leaders` or `not-leading` fails.
+/// Returns whether silence can make any entry of `condition` fail. Silence can hide a leader, but not invent one, so
+/// `max-leaders` and `not-leading` are not among them.
+///
+/// This does not ask which entry has failed, or how. So it also excuses two visible leaders under `leaders = 1`, and a
+/// wrong value that another node has returned.
 fn may_fail_by_silence(condition: &ConditionTable) -> bool {
     condition.leads.is_some()
         || condition.key.is_some()
