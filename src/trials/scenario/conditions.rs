@@ -168,7 +168,8 @@ fn unmet_count(condition: &ConditionTable, observed: &ClusterObservation) -> Opt
     }))
 }
 
-/// An engine shows no logs, so its nodes must return equal values instead.
+/// Checks `equal`: the running nodes must agree on a leader, and have equal logs. An engine shows no logs, so its nodes
+/// must return equal values of `keys` instead.
 async fn find_difference<D: ClusterDriver>(
     observed: &ClusterObservation,
     driver: &D,
@@ -206,6 +207,10 @@ fn unequal_data(difference: &SettleError) -> Mismatch {
     }
 }
 
+/// Reads `key` at each node of `node`, or else at the leader. The first node that fails is the result.
+///
+/// A follower that refuses the read is left out. So the condition also holds if it names only such followers, although
+/// no node has shown the value.
 async fn find_unmet_key<D: ClusterDriver>(
     condition: &ConditionTable,
     observed: &ClusterObservation,
@@ -216,6 +221,7 @@ async fn find_unmet_key<D: ClusterDriver>(
     let expected = condition.value.as_ref().map(ToString::to_string);
     let expected = expected.as_deref();
 
+    // If followers answer no read, the leader stands in for the nodes that the condition names.
     let targets = match &condition.node {
         Some(names) if !reads_only_at_leader(driver) => names.0.as_slice(),
         _ => &[Target::Leader],
@@ -266,7 +272,9 @@ async fn read(
     if !observed.up().any(|running| running.id == *node) {
         return Read::NodeDown;
     }
-    if !reads_only_at_leader(driver) && !has_linearizable_reads_only(driver) {
+
+    let has_local_reads = !reads_only_at_leader(driver) && !has_linearizable_reads_only(driver);
+    if has_local_reads {
         return driver
             .read_local(node, key)
             .await
@@ -296,6 +304,7 @@ pub(super) fn reads_only_at_leader(driver: &impl ClusterDriver) -> bool {
     driver.subject().is_users_program() && weakest == Some(&Consistency::Leader)
 }
 
+/// In a check, this holds for each store that has linearizable reads, because the driver then offers no other level.
 pub(super) fn has_linearizable_reads_only(driver: &impl ClusterDriver) -> bool {
     driver
         .store()

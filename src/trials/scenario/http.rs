@@ -190,6 +190,7 @@ impl<'a> ExpectedField<'a> {
         match written.as_str() {
             Some("$any") => ExpectedField::Any,
             Some("$node") => ExpectedField::Id(node.as_str()),
+            // A built-in node that knows no leader also answers "Unknown".
             Some("$leader") => ExpectedField::Id(leader.map_or("Unknown", NodeId::as_str)),
             _ => ExpectedField::Value(written),
         }
