@@ -2,7 +2,8 @@
 //!
 //! Correct nodes may evade that, for example because another one wins an election. So a step that does not go as
 //! written ends only the attempt, and never counts against the nodes. Only what clients saw, two leaders of one term,
-//! a crash, or a cluster that does not recover can do that.
+//! a crash, an answer that breaks the contract, or a cluster that does not recover can do that. Even an `always` from
+//! before the schedule ends only the attempt if it breaks during one.
 //!
 //! After each attempt the player judges the history, and lets the cluster recover. [`Tally`] decides whether another
 //! attempt follows, and what the schedule has achieved.
@@ -82,7 +83,8 @@ impl Tally {
 }
 
 impl<D: ClusterDriver> Player<'_, D> {
-    /// Returns `Break` once the history violates the guarantee, because no later step can change the verdict.
+    /// Returns `Break` once the history violates the guarantee, because no later step can undo that. It does so even if
+    /// the script expects a violation, or its history does not count.
     pub(super) async fn play_schedule(
         &mut self,
         script: &Script,
@@ -153,6 +155,7 @@ impl<D: ClusterDriver> Player<'_, D> {
 
         let earlier_conditions = self.always.len();
         let mut played = self.play_steps(script, steps.clone()).await;
+        // The conditions of the attempt end with it, whether or not a poll has shown them.
         self.always.truncate(earlier_conditions);
         if played.is_ok() {
             let fired = self.check_triggers().await;

@@ -1,8 +1,9 @@
 //! Plays the sections of a scenario, and decides what a failed step means.
 //!
 //! A section is played `rounds` times. A round often assumes that the remembered leader stays, but a correct cluster
-//! may elect another one at any time. So after such a change a failed round begins again, up to `attempts` times. Any
-//! other failure ends the run. A section with `schedule = true` follows the rules of `schedules` instead.
+//! may elect another one at any time. So after such a change, or if a `given` does not hold, a failed round begins
+//! again, up to `attempts` times in all. A final error, such as a crash, and any other failure end the run. A section
+//! with `schedule = true` follows the rules of `schedules` instead.
 
 use std::ops::Range;
 

@@ -219,6 +219,8 @@ impl<D: ClusterDriver> Player<'_, D> {
     }
 
     /// Fails if a trigger still waits or has failed, because the run then lacked a fault that the file names.
+    ///
+    /// `heal = true` removes the waiting triggers from the cluster, so this misses one that had not fired by then.
     pub(super) async fn check_triggers(&self) -> Result<(), StepError> {
         if self.triggers.is_empty() {
             return Ok(());
