@@ -17,7 +17,7 @@ use crate::trials::chaos::losses::Losses;
 use crate::trials::chaos::measures::{Measures, measure};
 use crate::trials::chaos::not_checked::{Check, NotChecked};
 use crate::trials::chaos::openings::describe_doubt;
-use crate::trials::chaos::verdict::{Judge, Verdict};
+use crate::trials::chaos::verdict::{BrokenPromise, Judge, Verdict};
 use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::scenario::extras::Script;
 use crate::trials::scenario::failure::Failure;
@@ -90,23 +90,28 @@ impl ScenarioOutcome {
         if self.failed.is_none() || is_final || !judge.has_doubtful_openings(run) {
             return false;
         }
-        if !script.is_judged() || script.verdict != ExpectedVerdict::Kept {
-            return true;
-        }
 
-        let Some(sure) = judge.sure_violation(run, &self.verdict) else {
-            return true;
-        };
+        // A violation upholds the failure only if it would fail the script by itself.
+        let forbids_violations = script.is_judged() && script.verdict == ExpectedVerdict::Kept;
+        if forbids_violations && let Some(sure) = judge.sure_violation(run, &self.verdict) {
+            self.replace_violation(sure);
+            return false;
+        }
+        true
+    }
+
+    /// Makes `sure` the verdict of a scenario that expects `Kept`. A failed step keeps its own text.
+    fn replace_violation(&mut self, sure: BrokenPromise) {
         self.verdict = Verdict::Broken(sure);
+
         if let Some(failed) = self
             .failed
             .as_mut()
             .filter(|failed| failed.line == END_OF_RUN)
         {
-            let what = early_mismatch(script.verdict, &self.verdict);
-            failed.what = what.expect("the scenario expects the promise to be kept");
+            let what = early_mismatch(ExpectedVerdict::Kept, &self.verdict);
+            failed.what = what.expect("a violation contradicts a kept promise");
         }
-        false
     }
 
     /// Takes back a failure that [`weigh_openings`](Self::weigh_openings) doubts.
@@ -239,10 +244,12 @@ fn why_failure_is_unproven(
         return awaits_losses(step).then(|| format!("line {line}: {what}; {LOWER_BOUND}"));
     }
 
-    // All steps went as written, so the verdict is not the expected one.
+    // All steps went as written, so the failure is that of `final_mismatch`. It does not count beside an unknown
+    // verdict: for example, the nodes did not converge, but the store does not promise that they do.
     if let Verdict::Unknown(why) = &outcome.verdict {
         return Some(why.clone());
     }
+
     let expects_losses = scenario.verdict == ExpectedVerdict::Lost
         || (scenario.verdict == ExpectedVerdict::Broken && scenario.promise == Expect::NoLostAcks);
     let may_hide_losses = not_checked.iter().any(|gap| gap.what == Check::LostWrites);
@@ -304,6 +311,7 @@ fn final_mismatch(
     verdict: &Verdict,
     losses: &Losses,
 ) -> Option<String> {
+    // This fails whatever verdict is expected. On an engine, `why_failure_is_unproven` may take it back.
     let end = &run.final_state;
     if let Some(why) = &end.not_converged {
         return Some(format!("after all faults were healed: {why}"));
@@ -327,6 +335,7 @@ fn undecided(
         return Some("it was ended before its time".to_owned());
     }
 
+    // Only `Lost` needs a look at `not_observed`: the judge never calls a run `Kept` whose end it did not see.
     match (expected, verdict) {
         (ExpectedVerdict::Lost, _) if losses.lost.is_empty() => {
             run.final_state.not_observed.clone()
@@ -348,7 +357,9 @@ fn early_mismatch(expected: ExpectedVerdict, verdict: &Verdict) -> Option<String
     }
 }
 
-/// Returns how the verdict differs from the expected one.
+/// Returns how the verdict differs from the expected one. An unknown verdict is left to [`undecided`].
+///
+/// `Lost` looks only at the losses, so it accepts other violations beside them. `Broken` accepts any violation.
 fn mismatch(expected: ExpectedVerdict, verdict: &Verdict, losses: &Losses) -> Option<String> {
     match (expected, verdict) {
         (ExpectedVerdict::Lost, _) => losses
