@@ -13,6 +13,10 @@
 //! | 9 | too little happened (`inconclusive`) | unknown |
 //!
 //! Without a finding, the promise is kept.
+//!
+//! The findings 2, 4, 5 and 7 count only as far as the run demands them. By default it demands the store's promise, and
+//! another expectation takes the place of that. So `--expect one-leader` can pass although writes are lost. Only the
+//! built-in store must always converge, and keep a promise of one leader in each term.
 
 use std::cmp::Reverse;
 use std::time::{Duration, Instant};
@@ -317,16 +321,19 @@ impl<'a> Judge<'a> {
         }
     }
 
+    /// Returns what the history must satisfy. Even `Nothing` demands that each value that was read was written.
     fn requirement(&self, promise: &Promise) -> Requirement {
-        let expect = self.plan.expect;
-        // The nodes of an engine are compared while the cluster settles, not through the history.
-        let is_compared = expect == Expect::Eventual && !self.subject().shows_logs();
-
-        if is_compared || promise.siblings {
-            Requirement::Nothing
-        } else {
-            expect.requirement_under(promise)
+        // The checkers cannot order reads of siblings. If the user expects an order, finding 6 prevents a pass.
+        if promise.siblings {
+            return Requirement::Nothing;
         }
+
+        // The nodes of an engine are compared while the cluster settles, not through the history.
+        let expect = self.plan.expect;
+        if expect == Expect::Eventual && !self.subject().shows_logs() {
+            return Requirement::Nothing;
+        }
+        expect.requirement_under(promise)
     }
 
     /// Returns `None` if the history meets the requirement.
@@ -348,6 +355,7 @@ impl<'a> Judge<'a> {
             HistoryVerdict::Kept => None,
             HistoryVerdict::Undecided(why) => Some(Verdict::Unknown(why)),
             HistoryVerdict::Broken(violation) => {
+                // The violation cites operations by their indexes in the history that its check has read.
                 let checked = match requirement {
                     Requirement::Linearizable | Requirement::Sequential => &covered,
                     Requirement::Nothing | Requirement::Has(_) => &whole,
@@ -377,11 +385,15 @@ impl<'a> Judge<'a> {
             let broken = BrokenPromise::new("convergence", description);
             Some(Verdict::Broken(broken))
         } else {
+            // It is no violation, but no pass either: a write that only some nodes have may be lost or kept.
             Some(Verdict::Unknown(description))
         }
     }
 
     /// Checks that no write is lost. Where that is allowed, built-in nodes must have reported it.
+    ///
+    /// Only the promise and `no-lost-acks` forbid a loss as such. Under another expectation, a loss counts only if it makes
+    /// the history fail, in which the final reads take part.
     fn check_losses(
         &self,
         promise: &Promise,
