@@ -3,6 +3,14 @@
 //! An election takes time, so the promise is broken only by a long outage, during which the faults have left a healthy
 //! majority for just as long. If the faults do not show whether there was one, as with lost messages, the verdict is
 //! unknown.
+//!
+//! # Caveats
+//!
+//! - A scenario sends each write to one node, so it never has an outage, and cannot break this promise. It can only be
+//!   unknown, by [`may_need_all_nodes`], which ignores partitions into groups.
+//! - An outage includes the time between its writes in which no client tried one. At a low rate, a single write that is
+//!   not acknowledged can therefore begin a long outage.
+//! - The majority is one of the nodes at the start. A removed node still counts as healthy, and an added one never counts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -77,7 +85,8 @@ fn describe_outage(outage: &Range<Micros>) -> String {
     )
 }
 
-/// Whether clients tried to write while a minority was down, and never succeeded.
+/// Whether clients tried to write while a minority was down, and never succeeded. A store that needs all nodes would
+/// otherwise pass each run whose faults are shorter than the allowed outage.
 fn may_need_all_nodes(plan: &Plan, run: &RecordedRun, writes: &[&RecordedOperation]) -> bool {
     let has_failed = writes.iter().any(|write| {
         let at = write.invoked_at;

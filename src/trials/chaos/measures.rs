@@ -159,8 +159,8 @@ fn outages(run: &RecordedRun) -> Vec<Outage> {
     periods.iter().map(outage).collect()
 }
 
-/// Returns the periods until `end`, longer than `min_length`, in which clients waited for `writes`
-/// and none was acknowledged.
+/// Returns the periods until `end`, longer than `min_length`, in which clients tried `writes`
+/// and none was acknowledged. See [`waiting_period`] for their bounds.
 pub(super) fn periods_without_writes(
     writes: &[&RecordedOperation],
     end: Micros,
@@ -186,8 +186,8 @@ pub(super) fn periods_without_writes(
     periods
 }
 
-/// Returns the part of a `gap` between acknowledgements during which a client waited for a write. A client that waits
-/// for a read shows nothing about writes.
+/// Returns the part of a `gap` between acknowledgements from the first to the last moment at which a client waited for a
+/// write, even if none waited in between. A client that waits for a read shows nothing about writes.
 fn waiting_period(writes: &[&RecordedOperation], gap: Range<Micros>) -> Option<Range<Micros>> {
     // A client still waits for an operation that was never completed.
     let returned_at = |write: &RecordedOperation| match write.returned {
