@@ -157,11 +157,19 @@ impl TrafficSamples {
             return Some(SERVER_UNUSED);
         }
 
-        let at_first_fault = self.at_first_fault.as_ref()?;
-        if subject.is_judged_by_command() && at_first_fault.of_clients == after.of_clients {
+        // Only a command that is the sole judge must meet a fault. For another store, any contact is enough.
+        if subject.is_judged_by_command() && self.was_silent_since_first_fault(after) {
             return Some(ENDED_EARLY);
         }
         None
+    }
+
+    /// Returns false without a sample. Then the request for it has failed, or the run has ended before its first fault, for
+    /// which `why_no_fault` makes the verdict unknown.
+    fn was_silent_since_first_fault(&self, after: &Traffic) -> bool {
+        self.at_first_fault
+            .as_ref()
+            .is_some_and(|sample| sample.of_clients == after.of_clients)
     }
 }
 

@@ -80,6 +80,7 @@ impl ChaosResult {
         matches!(self.verdict, Verdict::Broken(_)) || self.is_below_min_availability
     }
 
+    /// An interrupted run can be kept, too. The caller must not let it pass.
     pub(crate) fn is_kept(&self) -> bool {
         matches!(self.verdict, Verdict::Kept) && !self.is_below_min_availability
     }
@@ -199,6 +200,7 @@ impl PlannedRun {
             (Some(found), _) => {
                 result.verdict = Verdict::Broken(BrokenPromise::new(found.invariant, found.what));
             }
+            // This also replaces a violation that only `conclude` has found.
             (None, _) if simulated.is_undecided => {
                 result.verdict = Verdict::Unknown("not decided in time".to_owned());
             }
@@ -257,6 +259,7 @@ impl PlannedRun {
             return;
         }
 
+        // Without a violation, the run is broken only by `--min-availability`.
         let seen = match &result.verdict {
             Verdict::Broken(broken) => format!("{}: {}", broken.invariant, broken.description),
             Verdict::Kept | Verdict::Unknown(_) => "too few operations got an answer".to_owned(),
@@ -286,7 +289,8 @@ impl PlannedRun {
         }
     }
 
-    /// Combines the verdict on the store with the exit status of the user's command.
+    /// Combines the verdict on the store with the exit status of the user's command. Apart from the cases below, a failed
+    /// command breaks the run, even if the verdict on the store is unknown.
     fn with_command(
         &self,
         of_store: Verdict,
@@ -297,10 +301,11 @@ impl PlannedRun {
             return of_store;
         };
         // A fault that reaches only a part of a node may be why the command failed.
-        if self.judge().bypass().is_some() {
-            return of_store;
+        if let Some(why) = self.judge().bypass() {
+            return Verdict::Unknown(why);
         }
 
+        // This covers only a command that is the sole judge, and even a fault that took no effect counts as the first.
         if self.subject().is_judged_by_command() && run.faults.is_empty() {
             let why = "the command failed before the first fault; \
                 first make it pass: cluster up … -- COMMAND";
