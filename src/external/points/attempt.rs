@@ -138,14 +138,24 @@ impl Runner<'_> {
             Err(error) => return Some(Err(Miss::Error(error))),
         };
 
-        // On a machine that is always busy, stalls excuse only the first attempt. Otherwise no point could fail. The
-        // user's servers have no elections that a stall could spoil.
-        let stalls_excuse =
-            (misses.is_empty() || !accepts_stalls()) && self.data() == RunData::Fresh;
-        if !run.ending.is_success() && stalled >= HEAVY_STALLS && stalls_excuse {
+        if !run.ending.is_success() && self.is_too_busy(stalled, misses) {
             return Some(Err(Miss::Busy(run.ending)));
         }
         Some(assess(point, run, &baseline.run.requests))
+    }
+
+    /// Whether a failure proves nothing, because this process has stalled for the share `stalled` of the run.
+    ///
+    /// This excuses any failure, even an assertion. So a bug that does not show again in the next attempt goes unreported.
+    fn is_too_busy(&self, stalled: f64, misses: &[Miss]) -> bool {
+        // The user's servers have no elections that a stall could spoil.
+        let has_own_nodes = self.data() == RunData::Fresh;
+
+        // A user who raises `CLUSTER_MAX_LOAD` has a machine that is always busy. Stalls then excuse only the first
+        // attempt, or no point could fail.
+        let may_excuse = misses.is_empty() || !accepts_stalls();
+
+        stalled >= HEAVY_STALLS && has_own_nodes && may_excuse
     }
 }
 

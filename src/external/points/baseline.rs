@@ -24,7 +24,7 @@ const ATTEMPTS_AFTER_FAILURE: usize = 2;
 /// The run without faults, and the times that follow from it.
 pub(crate) struct Baseline {
     pub(crate) run: Run,
-    /// Whether two runs took the same turns. True without turns.
+    /// False if [`ATTEMPTS_WITH_TURNS`] runs gave no two with the same turns. True if the budget has ended first.
     pub(crate) is_repeatable: bool,
     /// How long a fault lasts.
     pub(crate) absence: Duration,
@@ -62,14 +62,16 @@ impl Runner<'_> {
             let whole_run = began.elapsed();
 
             let count = earlier.len() + 1;
-            let needs_no_match = count <= min_runs && !has_turns(&run.requests);
-            let matches = |other: &Run| confirm_turns(&other.requests, &mut run.requests);
-            let is_confirmed = needs_no_match || earlier.iter().any(matches);
 
-            // Without time, no point follows, so the turns raise no doubt of their own.
+            // A run beyond `min_runs` follows one with unconfirmed turns, so it needs a match even if it has no turns.
+            let needs_match = has_turns(&run.requests) || count > min_runs;
+            let is_confirmed = !needs_match || confirm_with_earlier(&mut run, &earlier);
+            let is_done = (is_confirmed && count >= min_runs) || count >= ATTEMPTS_WITH_TURNS;
+
+            // The schedule has the same budget, and starts no point after its end. The sweep then cannot pass, so the
+            // turns need no doubt of their own.
             let is_out_of_time = self.setup.budget.is_spent();
-            if is_out_of_time || (is_confirmed && count >= min_runs) || count >= ATTEMPTS_WITH_TURNS
-            {
+            if is_done || is_out_of_time {
                 let absence = self.absence();
                 return Ok(Some(Baseline {
                     is_repeatable: is_confirmed || is_out_of_time,
@@ -134,4 +136,11 @@ impl Runner<'_> {
         }
         why
     }
+}
+
+/// Returns whether an `earlier` run took the same turns as `run`. If so, erases from `run` the sizes in which they differ.
+fn confirm_with_earlier(run: &mut Run, earlier: &[Run]) -> bool {
+    earlier
+        .iter()
+        .any(|other| confirm_turns(&other.requests, &mut run.requests))
 }
