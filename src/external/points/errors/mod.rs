@@ -6,6 +6,13 @@
 //!
 //! A sweep may let `Cause::Connection` pass, so every doubt makes the cause `Unrecognized` instead: a section without a
 //! known error, fewer sections than the runner has counted, an alarm, or unknown text at the end of the output.
+//!
+//! Some failures raise no doubt, so a connection error can hide them:
+//!
+//! - one before the end of a report but in none of its sections, unless it is an alarm;
+//! - one that a bare program states in words that no rule knows, before it ends with a connection error;
+//! - one that follows a connection error and looks like a trailer, such as an indented `expected: 1`;
+//! - the only one that a runner has counted, if it has no section and no rule for bare programs knows it.
 
 mod connection;
 mod failure;
@@ -113,7 +120,7 @@ struct Findings<'a> {
 }
 
 impl<'a> Findings<'a> {
-    /// Reads the report of each test runner that has run. Returns the position after the last report.
+    /// Reads the report of each test runner that has run. Returns the position after the last report with a section.
     fn read_reports(&mut self, lines: &'a [Line<'a>]) -> usize {
         let mut end = 0;
 
@@ -122,8 +129,10 @@ impl<'a> Findings<'a> {
             .iter()
             .filter_map(|runner| runner.read_report(lines))
         {
-            // Without sections, one failure may still be a crash that reads like that of a bare program.
-            self.has_doubt |= report.counted_failures > report.shown_failures.max(1);
+            // One failure without a section may be a crash that reads like that of a bare program. So a report without
+            // sections does not move `end`, and `read_bare_output` must find that failure.
+            let is_lone_crash = report.counted_failures == 1 && report.shown_failures == 0;
+            self.has_doubt |= report.counted_failures > report.shown_failures && !is_lone_crash;
             if report.shown_failures > 0 {
                 end = end.max(report.end);
             }
