@@ -120,6 +120,12 @@ impl Sweep<'_> {
         }
         self.progress.summarize(self.summary_line());
 
+        if let Some(shared) = &self.shared
+            && matches!(ending, Some(Ending::TimedOut(_)))
+        {
+            shared.count_hang(point, self.baseline);
+        }
+
         if let Some(why) = self.why_servers_are_spoiled(point, ending).await {
             self.result.borrow_mut().stop(why);
             return Break(());
@@ -154,7 +160,7 @@ impl Sweep<'_> {
         }
     }
 
-    /// Checks the shared servers after `point`, if another point follows.
+    /// Checks the shared servers after `point`, if another point follows. `ending` is `None` after a miss.
     async fn why_servers_are_spoiled(
         &self,
         point: Point,
@@ -165,9 +171,7 @@ impl Sweep<'_> {
             return None;
         }
 
-        if let Some(Ending::TimedOut(_)) = ending {
-            shared.count_hang(point, self.baseline);
-        }
+        // A run that succeeds may leave bad data too. That shows only once a later point fails because of it.
         if ending.is_some_and(Ending::is_success) {
             return None;
         }
