@@ -119,6 +119,9 @@ impl Servers {
     }
 
     /// Returns the variables besides those `named` by `--env` that lead to one of the servers, and so bypass the proxy.
+    ///
+    /// Finds only a whole address on this machine that the proxy could serve. It misses a pair such as `PGHOST` and
+    /// `PGPORT`, a Unix socket, a list of hosts, and a remote server.
     pub(crate) fn bypassing_variables(
         &self,
         named: &[String],

@@ -1,6 +1,6 @@
 //! Finds what the points of a sweep leave untried, so that its result can say so.
 //!
-//! A gap that could hide a bug of the client is a *doubt*, and turns a pass into "unknown". Any other gap is a *note*.
+//! A *doubt* turns a pass into "unknown". A *note* does not, although its gap may hide a bug of the client too.
 
 use serde::Serialize;
 
@@ -66,6 +66,7 @@ impl Limits {
             }
         }
 
+        // We cannot see whether the command reads such a variable. If it does, those requests meet no fault.
         for name in servers.bypassing_variables(&launch.variables, &launch.environment) {
             self.notes.push(format!(
                 "{name} leads to the same server without the proxy; \

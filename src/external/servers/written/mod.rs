@@ -60,7 +60,7 @@ pub(super) struct Endpoint {
 }
 
 impl Endpoint {
-    /// Returns the host in lower case, and `localhost` for every name of this machine, even for a Unix socket.
+    /// Returns the host in lower case, and `localhost` for a loopback or unspecified address, and for a Unix socket.
     fn canonical_host(&self) -> String {
         let host = self.host.trim_matches(['[', ']']).to_ascii_lowercase();
         // libpq takes its socket if there is no host. In a URL, the path of a socket begins with `%2F`.
