@@ -110,6 +110,8 @@ async fn run_chaos(
         }
     };
 
+    // A failure after connections opened during a cut may be an artifact of the shared network, so its verdict is
+    // unknown. A run with private networks has no such doubt. It replaces the first run, even if it passes.
     if let Some(launch) = launch
         && judged.result.is_doubted
         && !judged.result.run.final_state.is_interrupted

@@ -32,7 +32,7 @@ const MAX_SIMULATED_NODES: usize = 9;
 /// The configuration of the cluster under test.
 pub(super) struct ClusterConfig {
     nodes: usize,
-    /// Only its mode and its timers count.
+    /// Only its mode, its timers, `raft` and `snapshot_every` count.
     options: ClusterOptions,
     /// `None`: the built-in store.
     pub(super) store: Option<StoreInfo>,
@@ -49,11 +49,12 @@ impl ClusterConfig {
         })
     }
 
+    /// The control API reports neither `write_timeout`, `raft` nor `snapshot_every`, so they get their defaults. With other
+    /// values, `--expect available` allows an outage of the wrong length, and `--sim` simulates another cluster.
     pub(super) async fn fetch(control: &ControlClient) -> Result<ClusterConfig, ControlError> {
         let info = control.info().await?;
         Ok(ClusterConfig {
             nodes: info.nodes.len(),
-            // The control API reports no further options.
             options: ClusterOptions {
                 mode: info.mode.mode(),
                 heartbeat: Duration::from_millis(info.heartbeat_ms),

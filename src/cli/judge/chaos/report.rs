@@ -93,7 +93,7 @@ impl ChaosReport<'_> {
         Ok(())
     }
 
-    /// An interrupted run can fail, but it cannot pass.
+    /// An interrupted run can fail, but it cannot pass. Its headline and its JSON may still say `kept`.
     fn outcome(&self) -> ending::Verdict {
         if self.result.is_broken() {
             ending::Verdict::Failed

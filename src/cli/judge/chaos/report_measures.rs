@@ -1,6 +1,6 @@
 //! Writes the measurements of a chaos report: lost writes, counts, outages, latencies and messages.
 //!
-//! A count that the run could not check is `None` here, so that no report shows it as 0.
+//! The counts of lost writes and of leader changes are `None` if the run could not check them, and not 0.
 
 use crate::base::order::Sort;
 use crate::base::text::{format_count, join};
