@@ -40,7 +40,7 @@ pub(crate) struct Seen {
     chosen: BTreeSet<String>,
     /// The signs of libraries that have matched.
     signs: BTreeSet<String>,
-    /// The rules must not change once a state has been accepted.
+    /// Whether the search for signs has ended. The rules must not change once a state has been accepted.
     has_all_signs: bool,
     /// The patterns of each library that have matched.
     pub(crate) libraries: BTreeMap<String, BTreeSet<String>>,
@@ -107,7 +107,10 @@ impl Filter {
         }
     }
 
-    /// Decides whether a table is read.
+    /// Decides by `--only` and `--ignore` whether a table is read, and notes the patterns of `--only` that have chosen it.
+    ///
+    /// This is also the only place that notes the signs of libraries, so it must see each table, even an ignored one. A
+    /// sign may come after the records of its library. So those are read, and left out only in the comparison.
     pub(crate) fn wants(&self, table: &Table) -> bool {
         self.note_signs(table);
 
@@ -142,6 +145,7 @@ impl Filter {
         self.seen.borrow_mut().has_all_signs = true;
     }
 
+    /// Whether a library leaves out this whole table. If so, this notes the pattern for the report.
     pub(super) fn is_record_of_library(&self, table: &Table) -> bool {
         self.is_record(table, |pattern| selects(pattern, table))
     }
@@ -150,6 +154,7 @@ impl Filter {
         self.seen.borrow_mut().expiring.insert(without_numbers(key));
     }
 
+    /// Whether a column is compared. If a library leaves it out, this notes the pattern for the report.
     pub(super) fn wants_column(&self, table: &Table, column: &str) -> bool {
         let names_column = |pattern: &str| selects_column(pattern, table, column);
         let chooses = |pattern: &String| selects(pattern, table) || names_column(pattern);

@@ -24,8 +24,9 @@ pub(super) struct Rules<'a> {
     names: Names,
     noise: BTreeMap<GroupName, Noise>,
     pub(super) pairs: BTreeSet<Pair>,
-    has_learned: bool,
-    /// The keys that expire, and that are compared.
+    /// Tells an empty `pairs` that the runs have shown from one before any search.
+    has_learned_pairs: bool,
+    /// The general names of the keys that expire, and that are compared.
     lasting: HashSet<String>,
 }
 
@@ -59,7 +60,7 @@ impl<'a> Rules<'a> {
             names: Names::default(),
             noise: BTreeMap::new(),
             pairs: BTreeSet::new(),
-            has_learned: false,
+            has_learned_pairs: false,
             lasting: HashSet::new(),
         }
     }
@@ -100,6 +101,9 @@ impl<'a> Rules<'a> {
 
     /// A key that expires counts if the data has it before or after a run without faults, for longer than `horizon`.
     /// A lock that only a crash leaves behind is in neither state.
+    ///
+    /// Any other key that expires does not count, however long it lasts. That includes `invoice:2` in place of
+    /// `invoice:1`, until [`learn_names`](Rules::learn_names) has given the two one general name.
     pub(super) fn choose_lasting(&mut self, start: &State, end: &State, horizon: Duration) {
         let mut lasting = HashSet::new();
         for expiry in expiries(start).chain(expiries(end)) {
@@ -108,6 +112,8 @@ impl<'a> Rules<'a> {
             }
         }
 
+        // A key that the run leaves with little time may expire during a point. All keys of its general name are compared
+        // as one table, so none of them counts.
         for expiry in expiries(end) {
             if expiry.left <= horizon {
                 lasting.remove(&self.names.general(&expiry.key));
@@ -258,24 +264,27 @@ impl<'a> Rules<'a> {
         });
         let shown = &one & &other;
 
-        self.pairs = if self.has_learned {
+        self.pairs = if self.has_learned_pairs {
             &self.pairs & &shown
         } else {
             shown
         };
-        self.has_learned = true;
+        self.has_learned_pairs = true;
     }
 
-    /// Our own pairs go first, and then the foreign keys of the tables that still differ.
+    /// Stops following the links that differ between the two states. Their own cells must already be equal.
     fn drop_unsteady_links(&mut self, start: Option<&State>, states: [&State; 2]) {
         if self.unequal_groups(states).is_empty() {
             return;
         }
 
+        // The pairs are only our guess. A group that also differs without them does so by its foreign keys.
         let pairs = std::mem::take(&mut self.pairs);
         for name in self.unequal_groups(states) {
             self.noise.entry(name).or_default().has_unsteady_links = true;
         }
+
+        // Those foreign keys are own cells now, and may differ as such: null in one state, and set in the other.
         self.raise_until_equal(start, states);
 
         self.restore_steady_pairs(pairs, states);
@@ -283,7 +292,7 @@ impl<'a> Rules<'a> {
 
     /// Takes back each pair with which the two states stay equal.
     fn restore_steady_pairs(&mut self, pairs: BTreeSet<Pair>, states: [&State; 2]) {
-        // Each attempt reads all data, so their number has a limit.
+        // Each attempt reads all data, so their number has a limit. The further pairs stay dropped, even steady ones.
         for pair in pairs.into_iter().take(MAX_RETRIED_PAIRS) {
             self.pairs.insert(pair);
             if !self.unequal_groups(states).is_empty() {
@@ -292,7 +301,8 @@ impl<'a> Rules<'a> {
         }
     }
 
-    /// Names the groups of the first state that have another digest in the second.
+    /// Names the groups of the first state that have another digest in the second. After
+    /// [`raise_until_equal`](Rules::raise_until_equal), the second has no other groups.
     fn unequal_groups(&self, states: [&State; 2]) -> Vec<GroupName> {
         let [mut one, other] = states.map(|state| self.view(state).digests());
         one.retain(|name, digest| other.get(name) != Some(&*digest));
@@ -350,6 +360,7 @@ fn varying_paths(one: &Group, other: &Group, noise: &Noise) -> BTreeSet<String> 
         return paths;
     }
 
+    // Each column has the same values, but in other rows. Unless one path explains that, all of them count as varying.
     match shuffled_path(one, other) {
         Some(path) => BTreeSet::from([path]),
         None => one.digest.leaves.keys().cloned().collect(),
@@ -372,7 +383,7 @@ fn paths_with_other_values(one: &Group, other: &Group, noise: &Noise) -> BTreeSe
     paths
 }
 
-/// Each column has the same values, but in other rows. Returns a path without which the groups are equal.
+/// Returns a path of the first row without which the groups are equal. Both must have rows.
 fn shuffled_path(one: &Group, other: &Group) -> Option<String> {
     let member = &one.members[0];
     let first_row = member.table.rows.iter().next()?;
