@@ -1,7 +1,7 @@
 //! Recognizes data that differs because the command ran twice, and not because of the fault.
 //!
 //! A fault comes with a rerun or a second copy. If a second run without faults changes the data too, we cannot know
-//! whether the user wants that. Such a point is unknown.
+//! whether the user wants that. Such a point is unknown, except that `--allow-repeats` lets [`Repeat::Again`] pass.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -16,7 +16,8 @@ use super::view::{View, Views};
 pub(crate) enum Repeat {
     /// The data equals that of several runs in a row, or has a part of the next work that a second run does.
     Again,
-    /// The command does its work once, and the data differs only where each run leaves a record.
+    /// The command does some work only once, and the data differs only in groups that a second run changes too. Those may
+    /// be a record of the runs, so how they differ plays no part.
     Recorded,
     /// The rows of the rerun have the next number, such as that of a batch.
     Numbered,
@@ -67,7 +68,10 @@ fn is_recent_time(value: &str, period: Period) -> bool {
     }
 }
 
-/// Says whether the data differs from that after one run only as `second`, the data after two runs, does.
+/// Says whether the data differs from that after one run only in groups in which `second`, the data after two runs, does.
+///
+/// This looks at each group alone, and only at its own cells. So it also explains a part of the next work that shows in
+/// one table and is missing in another, and it overlooks a wrong link beside such a part.
 pub(super) fn in_part(views: Views, second: &View) -> Option<Repeat> {
     let wrong = differing_groups(views.expected, views.found);
     let repeated = differing_groups(views.expected, second);
@@ -82,9 +86,11 @@ pub(super) fn in_part(views: Views, second: &View) -> Option<Repeat> {
         return Some(Repeat::Again);
     }
 
+    // If a second run changes each group that the first has changed, those groups are the work itself, and no record.
+    // Half a transfer between two accounts is then a finding.
     let changed_by_first_run = differing_groups(views.start, views.expected);
-    let has_other_work = !changed_by_first_run.is_subset(&repeated);
-    has_other_work.then_some(Repeat::Recorded)
+    let does_some_work_once = !changed_by_first_run.is_subset(&repeated);
+    does_some_work_once.then_some(Repeat::Recorded)
 }
 
 /// Whether the group looks as if each run did the next part of the work, and left the earlier parts alone.
@@ -92,6 +98,7 @@ fn has_part_of_next_work(name: &GroupName, views: Views, second: &View) -> bool 
     let missing = rows_only_in(views.expected, views.found, name);
     let extra = rows_only_in(views.found, views.expected, name);
 
+    // Only a row that the first run has not touched may be gone, and no row that it has left may come once more.
     let untouched = hashes(rows(views.start, name, Basis::OwnCells));
     let done = hashes(rows(views.expected, name, Basis::OwnCells));
     let leaves_earlier_work_alone = missing.iter().all(|row| untouched.contains(&row.hash))
@@ -100,6 +107,7 @@ fn has_part_of_next_work(name: &GroupName, views: Views, second: &View) -> bool 
         return false;
     }
 
+    // A second run without faults must make each of these changes too, and may make more.
     let removed_by_second_run = rows_only_in(views.expected, second, name);
     let added_by_second_run = rows_only_in(second, views.expected, name);
     surplus(missing, removed_by_second_run).is_empty()
@@ -127,7 +135,8 @@ fn is_group_numbered(name: &GroupName, views: Views) -> bool {
         return false;
     };
 
-    // A counter that was raised twice looks the same, but its row has been updated.
+    // A counter that was raised twice looks the same, but its row has been updated. Only PostgreSQL tells us that, so
+    // keys and lines are never numbered.
     if !found
         .members
         .iter()
@@ -136,6 +145,7 @@ fn is_group_numbered(name: &GroupName, views: Views) -> bool {
         return false;
     }
 
+    // The first changed path suffices, because the last condition fails if there is another one.
     let Some(path) = changed_paths(expected, found).next() else {
         return false;
     };
@@ -172,6 +182,9 @@ impl Numbers {
     }
 
     /// Whether one run gives all its rows the next number, and the found rows have that number or the one after it.
+    ///
+    /// For example, `start` is `[1]`, `expected` is `[1, 2, 2]`, and `found` is `[1, 2, 3]`. With `[1, 3, 3]`, no row is
+    /// from the first run, so a rerun does not explain the number.
     fn are_of_two_runs(&self) -> bool {
         let highest = self.start.iter().max().unwrap_or(&0);
         let Some(next) = highest.checked_add(1) else {
