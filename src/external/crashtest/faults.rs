@@ -4,8 +4,9 @@
 //! start ─▶ hold ─▶ kill, overlap or cancel ─▶ rerun, if a copy was killed or has failed ─▶ read the data
 //! ```
 //!
-//! A crash is only a kill. The other two faults have modules of their own, `overlap` and `cancel`. This module decides
-//! nothing about the command: it returns the [`Story`] of the copies, and the data that they have left.
+//! A crash is only a kill. The other two faults have modules of their own, `overlap` and `cancel`. `--settle` and
+//! `--stop-when-idle` can each add a rerun, and only the last run counts. This module gives no verdict: it returns the
+//! [`Story`] of the copies, and the data that they have left.
 
 use std::time::Duration;
 
@@ -182,7 +183,8 @@ async fn answers_until_quiet(passages: &mut Passages) -> Vec<Passage> {
     answers
 }
 
-/// Gives the command each chance to finish its work that it would have in production, and then reads the data.
+/// Runs the command again so that it can finish its work, and then reads the data. Returns `None` if a copy has hung
+/// during the fault, or if the last run has failed.
 async fn recover(
     runner: CommandRunner<'_, '_>,
     action: Action<'_>,
@@ -195,18 +197,22 @@ async fn recover(
         return Ok(None);
     }
 
+    // A supervisor restarts a copy that was killed or has failed.
     if matches!(action, Action::Crash) || !story.earlier_failures.is_empty() {
         rerun(runner, story).await?;
     }
 
-    // `--settle` lets the leases and the locks of a dead copy expire.
+    // `--settle` lets the leases and the locks of a dead copy expire. So this rerun also excuses one that has just failed
+    // or hung.
     if let Some(time) = setup.settle {
         sleep(time).await;
         rerun(runner, story).await?;
     }
 
-    // On a busy machine, our SIGTERM may have come before the worker was done. A real one would still be running.
     let reading = read_unless_failed(runner, story).await?;
+
+    // On a busy machine, our SIGTERM may have come before the worker was done. A real one would still be running.
+    // We can only start it anew, so work that it resumes only at its start counts as done too.
     if setup.idle.is_some()
         && let Some(reading) = &reading
         && is_wrong(runner, reading)
@@ -217,6 +223,7 @@ async fn recover(
     Ok(reading)
 }
 
+/// Runs the command once more. The failure of the run before it no longer counts as that of the story.
 async fn rerun(runner: CommandRunner<'_, '_>, story: &mut Story) -> Result<(), RunError> {
     story.earlier_failures.extend(story.failure.take());
     story.failure = runner.run().await?;
@@ -242,6 +249,7 @@ fn is_wrong(runner: CommandRunner<'_, '_>, reading: &Reading) -> bool {
             !differences.is_empty() && repeat.is_none()
         }
         Reading::CheckFailed(_) => true,
+        // This shows nothing about the data.
         Reading::StateFailed(_) => false,
     }
 }
