@@ -18,7 +18,8 @@ use super::trace::{Counter, Trace};
 use super::tracer::traced_run;
 use crate::external::points::run::RunError;
 
-/// Each counter costs a run, so only the first few get one.
+/// Each counter costs a run, so only the first few by subject and name get one. If a fault leaves a gap in another
+/// counter, the keys that it numbers count as wrong data.
 const MAX_COUNTERS: usize = 4;
 
 /// Where a run without faults finds a gap in the ids.
@@ -133,6 +134,9 @@ impl Learner<'_, '_> {
     }
 
     /// Gives counters of Redis a gap, one in each run, to learn which keys they number.
+    ///
+    /// This learns nothing from a counter that numbers keys which expire. Under its new name, such a key is not compared,
+    /// so the run seems to lack it.
     pub(super) async fn learn_counters(&self, first: &Trace) {
         let setup = self.pool.setup;
         if setup.check.is_some() || setup.state.is_some() {

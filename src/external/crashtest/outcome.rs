@@ -1,7 +1,8 @@
 //! What one point has shown.
 //!
-//! A point passes only if its fault came about and the data was right, and fails only if the fault is the cause. All
-//! other cases are unknown. Each of those has a sentence here, which tells the user how to get a verdict.
+//! A point passes if its fault came about and the data was right, or if `--accept` covers its finding. It fails if further
+//! runs show no other cause than the fault. All other cases are unknown. The sentences here tell the user how to get a
+//! verdict then.
 
 use std::collections::BTreeSet;
 

@@ -23,7 +23,7 @@ const MAX_STATE_BYTES: u64 = 64 << 20;
 pub(super) enum Reading {
     /// It has no tables if the command of `--check` has succeeded.
     Data(State),
-    /// The command of `--state` has failed.
+    /// The command of `--state` has failed, has printed too much, or could not be started.
     StateFailed(RunError),
     /// The command of `--check` has failed.
     CheckFailed(RunError),
@@ -90,6 +90,7 @@ async fn read_data(
     Ok(Reading::Data(servers.state(tables)))
 }
 
+/// Each subject must have a database, or the positions would not match. The command line asks for `--state` otherwise.
 async fn read_databases(
     pool: &ServerPool<'_>,
     servers: &ServerSet,

@@ -42,6 +42,7 @@ impl Suspicion {
             }
             Some(Reading::CheckFailed(error)) => Finding::CheckFails(error.to_string()),
             Some(Reading::StateFailed(error)) => Finding::Unreadable(error.to_string()),
+            // A run lacks its reading only if its story has a failure, so this `?` lets no run pass.
             None if story.failure.as_ref()?.has_hung() => Finding::Hangs,
             None => Finding::RerunFails,
         };
