@@ -108,6 +108,9 @@ impl<'a, 'b> Trial<'a, 'b> {
     }
 
     /// Returns what is still wrong with a run after the comparison has learned from further runs without faults.
+    ///
+    /// Fails if the command fails in such a run, so that the point is unknown. A new kind of finding always gets one
+    /// run. Only a changed value gets more, so a random flag of a slow command can still become a finding.
     async fn rule_out_chance(
         &self,
         fault: CommandFault,
@@ -132,7 +135,7 @@ impl<'a, 'b> Trial<'a, 'b> {
         Ok(suspicion)
     }
 
-    /// Whether an overlap also goes wrong without the second copy.
+    /// Whether an overlap also goes wrong without the second copy, in the same way or in any other.
     async fn is_caused_by_hold(
         &self,
         point: Point,
@@ -144,13 +147,17 @@ impl<'a, 'b> Trial<'a, 'b> {
             return Ok(false);
         }
 
-        // An equal finding at another point vouches for this one, unless the first copy has exited during this hold.
+        // An equal finding at another point vouches for this one. But if the first copy has exited during this hold,
+        // the hold has probably outlasted a timeout of the client.
         if !self.is_new(finding, fault, story) && !story.gave_up_waiting {
             return Ok(false);
         }
 
-        let alone = self.reach(point, Action::Wait(story.held)).await?;
-        Ok(alone.is_some_and(|played| self.judge(fault, &played).is_some()))
+        // If no attempt reaches the point again, the hold stays untested, and the finding stands.
+        let Some(alone) = self.reach(point, Action::Wait(story.held)).await? else {
+            return Ok(false);
+        };
+        Ok(self.judge(fault, &alone).is_some())
     }
 
     fn is_new(&self, finding: &Finding, fault: CommandFault, story: &Story) -> bool {
