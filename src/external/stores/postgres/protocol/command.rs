@@ -1,7 +1,10 @@
 //! Examines one command of SQL: what it is called, and whether it can write.
 //!
-//! This is no parser. It looks for key words and for short patterns of tokens. In doubt, a command may write, and it
-//! does not merely overwrite, so that a report never calls a repetition harmless by mistake.
+//! This is no parser. It looks for key words and for short patterns of tokens. A sweep does not warn of a repeated
+//! command that only reads or overwrites. So an unknown function may write, and only a few forms count as overwriting.
+//!
+//! The text does not show what a trigger or a view does. A verb that this file does not name, such as `REFRESH`, is no
+//! write here; `tag` counts its change when the server answers.
 
 use std::fmt;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -120,6 +123,7 @@ impl<'a> Command<'a> {
         let contains_write = || ROW_WRITES.iter().any(|verb| self.has(verb));
 
         match self.verb() {
+            // `FUNCTION` stands for a FunctionCall message, and `EXECUTE` also for a portal that is not remembered.
             "CALL" | "DO" | "EXECUTE" | "FUNCTION" => true,
             // `SELECT … INTO` creates a table.
             "SELECT" | "VALUES" | "WITH" => self.calls_function || self.has("INTO"),
@@ -142,7 +146,8 @@ impl<'a> Command<'a> {
             _ => return false,
         };
 
-        // A second run could read other data than the first.
+        // A second run could read other data than the first. We assume that any other `WHERE` selects no new rows the
+        // second time, which is wrong for `WHERE random() < 0.5`.
         let depends_on_data = self.hides_writes() || self.has("SELECT") || self.has("FROM");
         targets_same_rows && !depends_on_data && sets_only_values(self.tokens)
     }
@@ -218,10 +223,12 @@ fn is_unknown_call(tokens: &[Token], position: usize) -> bool {
         _ => (tokens[position - 1], None),
     };
 
-    // After these, the bracket holds the columns of a table, as in `INTO t (a)`, or a size, as in `::numeric(3)`.
-    if matches!(previous, Sign(b':' | b')'))
-        || previous.is_any(&["INTO", "COPY", "AS", "WITH", "RECURSIVE"])
-    {
+    // The bracket holds a size in `::numeric(3)`, and columns in `INTO t (a)` or in the alias of `unnest($1) u(n)`. The
+    // rule for such an alias also hides the call in `DISTINCT ON (a) pay(a)`.
+    let is_type = previous == Sign(b':');
+    let is_table = previous.is_any(&["INTO", "COPY", "AS", "WITH", "RECURSIVE"]);
+    let is_alias = previous == Sign(b')');
+    if is_type || is_table || is_alias {
         return false;
     }
 
@@ -237,6 +244,9 @@ fn is_unknown_call(tokens: &[Token], position: usize) -> bool {
 
 /// Whether an `INSERT` gives a value of the request to each column of its `ON CONFLICT`. Otherwise the server makes a
 /// new key each time.
+///
+/// Only `DEFAULT` and a call count as generated. A key that is `CURRENT_TIMESTAMP` or `NULL` passes, although a second
+/// run adds a row.
 fn carries_its_key(tokens: &[Token]) -> bool {
     // INSERT INTO t (columns) VALUES (values) ON CONFLICT (key) DO …
     let clauses = Vec::from_iter(tokens.split(|token| token.is_any(&["VALUES", "CONFLICT", "DO"])));

@@ -2,6 +2,10 @@
 //!
 //! The text may have several commands. `lexer` splits it into tokens, `command` examines each command, and this file
 //! combines them. The names are for people and for grouping; the server's answers decide what took effect.
+//!
+//! The tokens may lack the end of the text: `framing` keeps only its beginning, and `lexer` stops at a string such as
+//! `'C:\'`. The fields describe the part before that. So `UPDATE t SET doc = '…', n = n + 1` counts as overwriting if
+//! `doc` gets 16 KiB.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -15,12 +19,15 @@ pub(crate) const SYNC: &str = "SYNC";
 
 /// [`Statement::text`] ends with the first token that reaches this length.
 const MAX_TEXT_BYTES: usize = 200;
-/// The server gets more of a text of this length than the proxy has kept.
+/// A text of this length may be cut off: `framing` keeps 16 KiB of a message, which may begin with a statement's name.
 const MAY_BE_CUT_BYTES: usize = 16_000;
 
+/// Of several commands, `verb`, `name`, `table`, `has_uncounted_writes`, `has_steps` and `is_conditional` describe only
+/// the main one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Statement {
-    /// The command in capitals. Synonyms have one name, such as `COMMIT` for `END`.
+    /// The command in capitals. Synonyms have one name, such as `COMMIT` for `END`. It is also `COMMIT` for a text with
+    /// both a write and a commit.
     pub(crate) verb: String,
     /// Such as `INSERT INTO payment`.
     pub(crate) name: String,
@@ -108,7 +115,7 @@ impl Statement {
         statement
     }
 
-    /// Fills the fields that describe only the main command.
+    /// Fills the fields that come from the main command.
     fn of_command(command: &Command) -> Statement {
         let name = command.name();
 
