@@ -58,7 +58,13 @@ const OBSTRUCT: [&str; 2] = [
      end; end loop; end $$",
 ];
 
-/// Returns the fields of [`Work`]. The polls of a worker write nothing, and differ at most in their numbers.
+/// Returns the fields of [`Work`] for each session of the command that has been in one of these states for over 0.1 s:
+///
+/// - Its transaction has written, and so has a `backend_xid`. The kind is a time, so each statement is new work.
+/// - It runs a statement, and has not written. The kind is the text without digits, because the polls of a worker write
+///   nothing, and differ at most in their numbers.
+///
+/// A session that waits for a lock is left out. So a worker that does nothing else counts as idle.
 const WORK: &str = "select \
     case when backend_xid is null then regexp_replace(query, '\\d', '', 'g') else query_start::text end, \
     query_start, state = 'active' from pg_stat_activity \
