@@ -20,6 +20,7 @@ const COUNTER_GAP: u32 = 1000;
 
 pub(crate) struct Redis {
     address: SocketAddr,
+    /// Its connections stay in database 0, because one that gets a `SELECT` is never released.
     pool: Pool,
 }
 
@@ -103,6 +104,8 @@ impl Contents for Redis {
         })
     }
 
+    /// Advances the key in database 0 only. A counter in another database gets no gap, so the crash test does not learn
+    /// which keys it numbers.
     fn advance_counter<'a>(&'a self, key: &'a str) -> LocalBoxFuture<'a, ContentsResult<()>> {
         boxed_local(async move {
             let advance = command("INCRBY", (key, COUNTER_GAP));

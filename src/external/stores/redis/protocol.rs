@@ -106,7 +106,9 @@ fn without_comments(script: &str) -> String {
     words.join(" ")
 }
 
-/// Reads the `reply` to a command of this `kind`. Returns `None` for a reply that is known to follow no effect.
+/// Reads the `reply` to a command of this `kind`. Returns `None` if the server has only queued it in a transaction.
+///
+/// An error counts as no effect. That is wrong for a script that fails after a write, which Redis does not undo.
 pub(crate) fn answer(kind: &str, access: Access, reply: &[u8]) -> Option<Answer> {
     if kind == IN_TRANSACTION && begins_with(reply, &["+QUEUED"]) {
         return None;
