@@ -144,10 +144,14 @@ impl Response {
                 role: Role::Follower.to_string(),
                 leader: self.leader.flatten().map(|id| id.to_string()),
             },
-            _ => WriteOutcome::Applied {
-                body: String::new(),
-                version: self.into_ok()?.version,
-            },
+            _ => {
+                // Any other `fail`, and each `info`, ends here as an error.
+                let acknowledged = self.into_ok()?;
+                WriteOutcome::Applied {
+                    body: String::new(),
+                    version: acknowledged.version,
+                }
+            }
         })
     }
 }
