@@ -67,7 +67,10 @@ impl World {
         }
     }
 
-    /// Handles the loss of a disk. Writes that no other disk holds are excused: no node is left that could report them.
+    /// Handles the loss of a disk. Writes that only this disk holds are excused: no node is left that could report
+    /// them. The verdict accepts that excuse only in modes that are not linearizable.
+    ///
+    /// The caller must empty the disk afterwards, not before, because this function looks at what it holds.
     pub(in crate::sim) fn record_wipe(&mut self, node_index: NodeIndex) {
         self.checker.has_lost_disks = true;
 

@@ -1,7 +1,7 @@
 //! Checks that look at whole logs and stores. They are too slow for every event, so they run at intervals and at the
 //! end. They find a node whose state changes without a disk write, which the checks of single writes cannot see.
 
-use crate::model::plan::{Expect, NodeIndex, node_id};
+use crate::model::plan::{Expect, MAX_NODES, NodeIndex, node_id};
 use crate::replica::protocol::Node;
 use crate::sim::node_invariants::BOUNDED_MEMORY;
 use crate::sim::safety::Invariant;
@@ -12,6 +12,9 @@ const FULL_CHECK_INTERVAL: u64 = 1000;
 
 /// Comparing a store is the slowest check, so the nodes take turns. Each has one in so many full checks.
 const STORE_CHECK_ROTATION: u64 = 16;
+
+// The turn of a node is its index, so a node beyond the rotation would never have one.
+const _: () = assert!(STORE_CHECK_ROTATION >= MAX_NODES as u64);
 
 /// The events between two checks for [`Expect::OneLeader`].
 const LEADER_CHECK_INTERVAL: u64 = 16;
@@ -85,7 +88,7 @@ impl World {
         }
     }
 
-    /// Checks that logs with the same last entry remember the same history of leaders.
+    /// Checks that each member whose log ends like the leader's remembers the same history of leaders.
     fn check_histories(&mut self) {
         let Some(leader) = self.leader_node() else {
             return;

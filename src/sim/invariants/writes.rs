@@ -6,7 +6,7 @@ use crate::model::plan::{NodeIndex, node_id};
 use crate::replica::kv::Command;
 use crate::replica::protocol::message::AppendOutcome;
 use crate::replica::protocol::{Body, Entry, HardState, Message, Node, Snapshot, WalOp};
-use crate::sim::invariants::{COMMIT_NEVER_GOES_BACK, InvariantChecker};
+use crate::sim::invariants::{COMMIT_NEVER_GOES_BACK, InvariantChecker, NodeRecord};
 use crate::sim::queue::Nanos;
 use crate::sim::reference_log::EntryKey;
 use crate::sim::safety::{BrokenInvariant, Check, Invariant, check_append_only, check_hard_state};
@@ -19,15 +19,9 @@ impl World {
         let Some(node) = self.running_node(node_index) else {
             return;
         };
-        let record = self.checker.record(node_index);
 
-        // A node that has only become leader in this turn may first have been a follower that truncated its log.
-        let was_leader = node.is_leader() && record.led_term == Some(node.term());
-        let append_only = if was_leader || appends_own_entries(node, op) {
-            check_append_only(op, record.shadow.last_index())
-        } else {
-            Ok(())
-        };
+        // This check needs the copy of the log from before `op`, which the match below updates.
+        let append_only = check_leader_only_appends(node, self.checker.record(node_index), op);
 
         match op {
             WalOp::HardState(hard_state) => self.check_term_and_vote(node_index, hard_state),
@@ -61,6 +55,7 @@ impl World {
 
         let log_matching = self.checker.record_entries(node_index, entries, self.now);
 
+        // The rules for a change of members bind the leader that creates it, not a follower that stores it.
         let is_change = |entry: &&Entry| matches!(entry.command, Command::Members(_));
         if let Some(change) = entries.iter().find(is_change)
             && let Some(node) = self.running_node(node_index)
@@ -80,6 +75,7 @@ impl World {
         let record = self.checker.record_mut(node_index);
         let before = std::mem::replace(&mut record.commit_on_disk, index);
 
+        // In the other modes, a new leader may replace committed entries.
         if self.checker.is_linearizable && index < before {
             let what = format!("{}: {index} after {before}", node_id(node_index));
             self.fail(COMMIT_NEVER_GOES_BACK, what);
@@ -115,7 +111,8 @@ impl World {
         }
     }
 
-    /// Checks that the sender's disk holds what a message promises.
+    /// Checks that the sender's disk holds what a message promises: its term, its vote, and a log as long as it
+    /// acknowledges. It does not compare the entries of that log.
     pub(in crate::sim) fn check_promise(
         &mut self,
         from: NodeIndex,
@@ -184,6 +181,18 @@ impl InvariantChecker {
             }
         }
         log_matching
+    }
+}
+
+/// Checks that a leader removes no entry. A record passes if the node may have written it as a follower.
+fn check_leader_only_appends(node: &Node, record: &NodeRecord, op: &WalOp) -> Check {
+    // A node that has only become leader in this turn may first have been a follower that truncated its log.
+    let was_leader = node.is_leader() && record.led_term == Some(node.term());
+
+    if was_leader || appends_own_entries(node, op) {
+        check_append_only(op, record.shadow.last_index())
+    } else {
+        Ok(())
     }
 }
 
