@@ -51,7 +51,11 @@ impl World {
         })
     }
 
-    /// Returns `None` if no majority is expected to work alone.
+    /// Returns `None`, which skips the check, in three cases:
+    ///
+    /// - The mode is `sync`, whose writes need all nodes, and the plan does not expect availability anyway.
+    /// - The members may have changed. A majority of the first members need not be one of the present voters.
+    /// - Too few nodes still have their disks.
     fn choose_majority(&self, rng: &mut Rng) -> Option<Vec<NodeIndex>> {
         let needs_all_nodes = self.plan.mode.replication == Replication::Sync;
         let is_expected = !needs_all_nodes || self.plan.expect == Expect::Available;

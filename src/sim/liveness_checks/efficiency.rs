@@ -196,7 +196,11 @@ impl World {
         }
     }
 
-    /// Returns the total time of several operations, or `None` if the client is still busy with an earlier one.
+    /// Returns the total time of several operations, or `None` if one cannot begin within the limit for an operation,
+    /// because the client is still busy with an earlier one.
+    ///
+    /// Caveat: the outcomes are ignored, and an operation that is still open at that limit counts as taking no time. So
+    /// this finds slow answers, but not missing ones. `requests.rs` checks that operations succeed.
     fn time_operations(&mut self, call: ClientCall) -> Option<Micros> {
         let client = self.clients.checking_client();
         let mut total = 0;
@@ -209,6 +213,7 @@ impl World {
                 world.clients.has_completed_since(client, number)
             });
 
+            // `returned_at` is 0 while the operation is open.
             let operation = self.clients.operations.get(number)?;
             total += operation.returned_at.saturating_sub(operation.invoked_at) / 1000;
         }

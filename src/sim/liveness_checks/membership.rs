@@ -6,6 +6,7 @@ use crate::model::plan::{AdminOperation, MAX_NODES, NodeIndex, node_id};
 use crate::replica::protocol::Reply;
 use crate::sim::distributions::pick;
 use crate::sim::liveness_checks::LivenessCheck;
+use crate::sim::roles::Leader;
 use crate::sim::time_limits::MEMBER_CHANGE_LIMIT;
 use crate::sim::words;
 use crate::sim::world::World;
@@ -38,6 +39,7 @@ impl World {
             self.writes_and_converges()?;
         }
 
+        // No node counts as a voter while none leads or a change is uncommitted. The removal is then not checked.
         let voters = self.nodes_where(|node| self.is_voter(node));
         if voters.is_empty() {
             return self.writes_and_converges();
@@ -45,8 +47,7 @@ impl World {
         self.removes(pick(rng, &voters))
     }
 
-    /// Adds a node that dies at once. The leader must give up in time, keep the node a learner, say so, and accept the
-    /// next change.
+    /// Adds a node that dies at once. The operator must get a truthful reply in time, and the next change must work.
     pub(super) fn change_of_members_times_out(&mut self) -> LivenessCheck {
         let leader = self.leader_among(self.node_indices());
         if self.replicas.len() == MAX_NODES || leader.is_none() {
@@ -62,15 +63,7 @@ impl World {
         self.play_until_holds(end, |world| world.operator_reply.is_some());
 
         let reply = self.operator_reply.as_ref();
-        let is_truthful = match reply {
-            Some(Reply::TimedOut { .. }) => !self.is_voter(new),
-            Some(Reply::Rejected { .. }) => !self.is_member(new),
-            Some(Reply::Unknown { .. } | Reply::NotLeader { .. }) => {
-                self.leader_among(0..new) != leader
-            }
-            _ => false,
-        };
-        if !is_truthful {
+        if !reply.is_some_and(|reply| self.is_truthful(reply, new, leader)) {
             let reply = reply.map_or("none".to_owned(), words::answer);
             return Err(format!(
                 "{} dies while it joins, and the operator's answer is wrong: {reply}",
@@ -80,6 +73,22 @@ impl World {
 
         self.writes_and_converges()?;
         self.removes(new)
+    }
+
+    /// Whether `reply` fits what became of the request to add the dead node `new`, which `asked_leader` has received.
+    fn is_truthful(&self, reply: &Reply, new: NodeIndex, asked_leader: Option<Leader>) -> bool {
+        match reply {
+            // The leader has given up, so the node is at most a learner.
+            Reply::TimedOut { .. } => !self.is_voter(new),
+            // The change has never entered the log.
+            Reply::Rejected { .. } => !self.is_member(new),
+            // A leader replies so only when it steps down, so the leader or the term must differ now.
+            Reply::Unknown { .. } | Reply::NotLeader { .. } => {
+                self.leader_among(0..new) != asked_leader
+            }
+            // Above all, the change cannot have completed: a dead node does not catch up.
+            _ => false,
+        }
     }
 
     /// Asks for the removal of a node until it is committed, and then stops the node.
