@@ -49,7 +49,8 @@ struct Retry {
 
 /// Decides what follows the response to attempt number `attempt` of an open operation.
 fn decide(response: ClientResponse, attempt: u32, attempts: &Attempts, mode: Mode) -> Next {
-    // The response to an earlier attempt matters only if it confirms a write that later attempts cannot apply again.
+    // The response to an earlier attempt matters only if it confirms a write with an idempotency key. Later attempts
+    // cannot apply that write again, unless a failover loses it together with its key.
     if attempt != attempts.count {
         return match response {
             ClientResponse::Done(entry) if attempts.call.has_idempotency_key() => {
@@ -62,6 +63,8 @@ fn decide(response: ClientResponse, attempt: u32, attempts: &Attempts, mode: Mod
     match response {
         ClientResponse::Value(found) => Next::CompleteRead(found),
         ClientResponse::Done(entry) => Next::CompleteWrite(entry),
+        // No earlier attempt can have deleted the key: a delete has no idempotency key, so it is never retried after an
+        // unknown outcome.
         ClientResponse::NoSuchKey => Next::CompleteAsReadOfNothing,
         ClientResponse::IdempotencyKeyReused => Next::ReportReusedKey,
         // An earlier attempt may have succeeded at a leader whose successor lacks it, and its idempotency key too.
@@ -70,6 +73,7 @@ fn decide(response: ClientResponse, attempt: u32, attempts: &Attempts, mode: Mod
         {
             Next::Complete(Completion::Unknown)
         }
+        // Either no earlier attempt had an effect, or the idempotency key gives all attempts the same answer.
         ClientResponse::PreconditionFailed => Next::Complete(Completion::Fail),
         ClientResponse::NotExecuted(leader) => Next::Retry(Retry {
             outcome: Outcome::NotDone,

@@ -6,7 +6,8 @@
 //! write remains.
 //!
 //! A restart reads the bytes that were written, with the code that reads real logs (`synced_files.rs`). In a cluster without
-//! directories it takes them from memory. Either way the result must match what was last synced.
+//! directories it takes them from memory. Either way the result must match what was last synced, except that its commit
+//! index may be lower.
 //!
 //! Caveat: a flipped bit makes the whole disk unreadable. Flips in the very last frame are not simulated, since real
 //! files take such a frame for torn.
@@ -58,7 +59,8 @@ impl LastSynced {
         }
     }
 
-    /// Explains how these values differ from the synced ones, if they do.
+    /// Explains how these values differ from the synced ones, if they do. A lower commit index passes, because a power
+    /// cut may take back one that needed no sync. This check does not tell it from one that did.
     fn differs(
         &self,
         hard_state: &HardState,
@@ -155,6 +157,7 @@ impl SimDisk {
             return Err(what.into());
         }
 
+        // The node continues from the index that it has found, so no later restart may find the higher one again.
         self.last_synced.commit = found.commit;
         Ok(found)
     }

@@ -7,7 +7,8 @@
 //! 2. A dead message does not change its receiver, and every response to it is dead as well.
 //! 3. Its sender does not change if a port refuses it.
 //!
-//! The proof tries every message that occurred on every node state that occurred. The responses are verified like
+//! The proof tries every message that occurred on every state of a running node that occurred. Of states that differ
+//! only in names, one is enough, because each message is tried under all names. The responses are verified like
 //! messages that occurred.
 
 use std::collections::{BTreeMap, HashSet};
@@ -57,6 +58,7 @@ impl Proof<'_> {
                 continue;
             }
 
+            // A response opens no connection, so no port refuses it.
             if !facts.is_answer {
                 let link = (facts.from, facts.to, facts.kind);
                 let since = self.refusals.entry(link).or_insert(NEVER);
