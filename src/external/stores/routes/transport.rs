@@ -145,7 +145,8 @@ impl Transport {
             match response.chunk().await {
                 Ok(Some(chunk)) => body.extend(chunk),
                 Ok(None) => return Ok(body),
-                // A server that refuses a write without reading it resets the connection after its answer.
+                // A server that refuses a write without reading it resets the connection after its answer. Whole
+                // JSON stands for a whole answer here, although a bare number may have lost its last digits.
                 Err(_) if Value::parse(&body).is_ok() => return Ok(body),
                 Err(error) => return Err(no_answer(error, self.lang)),
             }

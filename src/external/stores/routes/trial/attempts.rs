@@ -72,7 +72,7 @@ impl Trial<'_> {
 
         match tried {
             Ok(notices) => Ok(notices),
-            Err(_) if leaders.len() > 1 || self.has_new_writer().await => {
+            Err(_) if leaders.len() > 1 || self.write_shows_new_leader().await => {
                 Err(TrialError::NoSteadyLeader)
             }
             Err(why) => Err(TrialError::Routes(why)),
@@ -92,8 +92,11 @@ impl Trial<'_> {
         }
     }
 
-    /// Whether another node takes writes than at first, or all nodes refuse them for a while.
-    async fn has_new_writer(&self) -> bool {
+    /// Writes once more. Returns whether another node takes it than at first, or all nodes refuse it for a while.
+    ///
+    /// It misses a change if no node takes the write within [`REPLICATION_TIMEOUT`], or if the first writer passes it
+    /// on to the new leader. Unless the status shows that change, the routes then get the blame.
+    async fn write_shows_new_leader(&self) -> bool {
         let Some(first_writer) = self.first_writer.get() else {
             return false;
         };
