@@ -1,5 +1,11 @@
-//! The verdict on a run: whether clients saw what the mode promises, or what `--expect` demands, and whether all
-//! acknowledged writes are still there.
+//! The verdict on a run: whether clients saw what the mode promises, or what `--expect` demands, and whether an
+//! acknowledged write is missing from the leader's log at the end. A write may be missing in two cases:
+//!
+//! 1. The mode is not linearizable, and a disk was lost while no other one held the write. This is allowed even with
+//!    `--expect no-lost-acks`.
+//! 2. Neither the mode nor `--expect` forbids losses, and a node has reported this one, or a delete may hide it.
+//!
+//! A plan without a finale is not checked for missing writes.
 
 use std::time::{Duration, Instant};
 
@@ -22,7 +28,8 @@ impl World {
     /// Checks the whole `history` of the run in at most `steps` steps, and then looks for lost writes.
     pub(super) fn judge(&mut self, history: &History, steps: u64) {
         let requirement = self.plan.expect.requirement(self.plan.mode);
-        let strongest = self.history(true);
+        let strongest_only = true;
+        let strongest = self.history(strongest_only);
         let budget = Budget::steps(steps);
         let deadline = Instant::now() + UNREACHED_TIMEOUT;
 
@@ -61,10 +68,12 @@ impl World {
 
     /// Describes the first acknowledged write that is gone, unless that is allowed.
     fn first_forbidden_loss(&self) -> Option<String> {
+        // The finale has demanded a leader. If no node leads now all the same, nothing is checked.
         let leader = self.leader_node()?;
         (0..self.clients.operations.len()).find_map(|number| self.forbidden_loss(leader, number))
     }
 
+    /// Describes the loss of the operation with this `number`. Only an acknowledged write has an entry to lose.
     fn forbidden_loss(&self, leader: &Node, number: usize) -> Option<String> {
         let write = &self.clients.operations[number];
         let entry = write.entry.as_ref()?;
@@ -74,7 +83,8 @@ impl World {
 
         // Only the linearizable modes promise that a write survives the loss of any one disk.
         let mode = self.plan.mode;
-        if !mode.is_linearizable() && self.checker.excused.contains(&number) {
+        let was_only_on_lost_disk = self.checker.excused.contains(&number);
+        if was_only_on_lost_disk && !mode.is_linearizable() {
             return None;
         }
 
@@ -112,7 +122,7 @@ impl World {
 }
 
 /// Whether a report can be about the write that was `invoked` then and has this index. Reports from before the write,
-/// and those of earlier entries, are about other writes.
+/// and those of earlier entries, are about other writes. A report of a later entry of the key covers this one too.
 fn covers(report: &LossReport, invoked: usize, index: Index) -> bool {
     report.at >= invoked && report.last_index.is_none_or(|last| last >= index)
 }
