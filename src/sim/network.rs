@@ -31,7 +31,7 @@ const POLL_INTERVAL: Nanos = 50_000_000;
 const LONGEST_WAIT: Nanos = 3_600 * 1_000_000_000;
 
 /// A straggler is late by up to this many election timeouts.
-const STRAGGLER_TIMEOUTS: u64 = 10;
+pub(super) const STRAGGLER_TIMEOUTS: u64 = 10;
 
 // The salts of `World::draw`. Their values are arbitrary, but other ones would change the run of every seed.
 const STRAGGLER_SALT: u64 = 0x57a6_0000_0000_0000;

@@ -1,15 +1,16 @@
 //! Checks that a new leader had a reason to take over. A fault can make any node look dead, so these rules apply only
 //! after a calm period: some election timeouts in which nodes at most crashed and came back.
+//!
+//! Only faults and stragglers disturb that period. The recorded deliveries of a shrunk plan do not, so such a plan may
+//! break these rules just because it drops a leader's messages.
 
 use crate::base::types::Election;
 use crate::model::plan::{FaultKind, NodeIndex, node_id};
+use crate::sim::network::STRAGGLER_TIMEOUTS;
 use crate::sim::node_invariants::LEADER_STAYS;
 use crate::sim::queue::Nanos;
 use crate::sim::time_limits::to_nanos;
 use crate::sim::world::World;
-
-/// The network delays a straggler by at most so many election timeouts.
-const STRAGGLER_TIMEOUTS: u64 = 10;
 
 impl World {
     /// Checks that a new leader does not replace one that all nodes can hear (§4.2.3, §9.6). In lowest-id this is the
@@ -44,10 +45,17 @@ impl World {
             // A higher id takes over when it comes back.
             Election::Bully => false,
             Election::Raft => {
+                // Without pre-votes, a node that returns may raise the term. Without check-quorum, a voter may grant
+                // its vote although it hears a leader.
                 let options = self.plan.raft_options;
+                let protects_leader = options.pre_vote && options.check_quorum;
+
+                // An operator replaces working leaders on purpose. Such a plan is exempt for its whole run, not only
+                // after a request.
                 let mut kinds = self.plan.kinds.iter();
                 let has_operator = kinds.any(|(kind, _)| *kind == FaultKind::Membership);
-                options.pre_vote && options.check_quorum && !has_operator
+
+                protects_leader && !has_operator
             }
         }
     }
@@ -63,7 +71,12 @@ impl World {
             .replicas
             .iter()
             .any(|replica| replica.started_at >= calm_since);
-        if has_restarted || self.checker.has_lost_disks {
+        if has_restarted {
+            return;
+        }
+
+        // A recovering node ranks after all nodes with data. The exemption outlasts the recovery: it ends with the run.
+        if self.checker.has_lost_disks {
             return;
         }
 
