@@ -159,7 +159,8 @@ pub(super) struct RejoinCheck {
 }
 
 impl RejoinCheck {
-    /// Checks `node` after a step in which it sent `sent`.
+    /// Checks `node` after a step in which it sent `sent`, and updates the record: a recovery begins when the node must
+    /// have noticed its loss, and ends when the node says so, which the rules must allow.
     pub(super) fn judge(
         &mut self,
         node: &Node,
@@ -201,7 +202,9 @@ impl RejoinCheck {
         let Some(follower) = node_index_of(from) else {
             return Ok(());
         };
-        if header.term != node.term() || header.leader.as_ref() != Some(&node.config().id) {
+        let is_for_this_leader =
+            header.term == node.term() && header.leader.as_ref() == Some(&node.config().id);
+        if !is_for_this_leader {
             return Ok(());
         }
 
@@ -266,7 +269,8 @@ impl RejoinCheck {
             "ends its recovery on a message to a former incarnation",
         )?;
 
-        // The leader may name too early an entry, so the simulator's own goal counts as well.
+        // The leader may name too early an entry, so the simulator's own goal counts as well. The goal is a position in
+        // the log of one leader, and is not checked under another.
         let misses_goal = self.goal.as_ref().is_some_and(|goal| {
             let is_same_leader = header.leader_term().as_ref() == Some(&goal.leader);
             is_same_leader && node.log().last_index() < goal.commit
@@ -288,6 +292,7 @@ impl RejoinCheck {
 /// Checks a node that ends its recovery itself. Outside raft it may, if it leads and all members have responded: one
 /// with data would have made it step down, so there is no data to copy.
 fn judge_recovery_without_leader(node: &Node) -> Rule {
+    // Only a leader has known copies, so with other members this also checks that the node leads.
     let has_responded = |id: &NodeId| *id == node.config().id || node.known_copy(id).is_some();
     forbid(
         is_raft(node) || !node.members().iter().all(has_responded),
@@ -362,6 +367,9 @@ impl World {
         if self.checker.has_changed_members {
             return;
         }
+
+        // The responses of `to` do not count while it recovers: `record_acknowledgement` leaves them out. The protocol
+        // demands responses since `to` has caught up, but any since its start pass here.
         let confirming = self
             .node_indices()
             .filter(|&node| self.has_acknowledged(from, node, replica.started_at));

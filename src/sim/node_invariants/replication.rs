@@ -142,13 +142,15 @@ impl World {
 
     /// Whether a leader may count a follower towards the majority for an entry.
     fn counts_as_copy(&self, follower: NodeIndex, entry: &EntryId) -> bool {
+        // In raft, a recovering node counts towards no majority. Raft gets here only in its linearizable modes.
         let is_excluded =
             self.checker.is_linearizable && self.replica(follower).rejoin_check.must_recover;
         if !is_excluded && self.has_held(follower, entry) {
             return true;
         }
 
-        // The follower may have confirmed the entry before it lost its disk.
+        // The follower may have confirmed the entry before it lost its disk. Every entry that existed by then counts,
+        // whether or not that disk held it.
         let Some(loss) = self.checker.record(follower).disk_loss else {
             return false;
         };
