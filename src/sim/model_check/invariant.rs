@@ -116,6 +116,7 @@ fn next_history(
     }
 
     if has_committed {
+        // This reports a violation of state-machine safety even if only leader completeness was asked for.
         let view = tables.views.get(after.view);
         for id in view.ids.iter().take(view.commit as usize) {
             history.commit(at as NodeIndex, EntryKey::of(id), after.term)?;

@@ -79,7 +79,8 @@
 //!   of the node, and accepts responses from before the restart.
 //! - Turns with several inputs. Here a leader does what is due after each input, so the entries of two writes share a
 //!   message only if two messages are in flight already.
-//! - Torn disk writes, except those that a message or a client caused; and crashes that keep an unsynced commit index.
+//! - Torn disk writes, except those that a message or a client caused and that leave at most three records; and crashes
+//!   that keep an unsynced commit index.
 //! - Timeouts of writes and reads.
 //! - That a new leader lacks an entry of an earlier term, unless it still leads when that entry is committed.
 

@@ -34,11 +34,10 @@ pub type Count<'a> = &'a dyn Fn(&NodeId, u64) -> u64;
 impl Node {
     /// Adds all that determines what this node will do from `now` on, except its configuration.
     pub fn sketch(&self, now: Time, count: Count<'_>, sketch: &mut Sketch<'_>) {
-        // Not included: the random generator, the backoff of elections, and values that only hosts use. Nor is the
-        // identity of the cluster, which no message carries here.
         let Node {
             config,
             incarnation,
+            // No message carries the identity of the cluster here.
             cluster: _,
             has_all_voters: _,
             must_copy_data,
@@ -52,17 +51,22 @@ impl Node {
             store,
             commit,
             applied,
+            // Only hosts use these two.
             snapshot_at: _,
             store_epoch: _,
             members,
             leader,
+            // It enters as `hears_leader` and `is_cut_off_from`.
             last_contact: _,
+            // It only makes timeouts longer.
             backoff: _,
             deference,
+            // Only for handovers, as `LeaderState::stall`.
             handovers: _,
             state,
             partial_snapshot,
             forwarded_reads,
+            // Only hosts use these three.
             out: _,
             notes: _,
             without_effect: _,
@@ -125,6 +129,7 @@ impl Node {
         sketch: &mut Sketch<'_>,
     ) {
         let LeaderState {
+            // `bully` asks whether the node led for many election timeouts. Heartbeat intervals never add up to one.
             began: _,
             last_seq: seq,
             first_index,
@@ -221,7 +226,9 @@ impl Node {
             sent_commit,
             send_commit_at,
             last_acked_seq,
+            // It enters as `is_cut_off_from`. In raft, a leader's timeout makes all followers silent at once.
             last_contact: _,
+            // It is set only when a leader notices a pause, which is no step here.
             is_silence_excused: _,
             counts_for_quorum,
             recovery,
