@@ -165,7 +165,8 @@ impl SafetyHistory {
         })
     }
 
-    /// Checks an entry that a node committed in `term`, and adds it if no node has committed its index before.
+    /// Checks an entry that a node committed in `term`, and adds it if no node has committed its index before. Entries
+    /// must come in order: one after a gap is neither checked nor added.
     pub(super) fn commit(&mut self, node: NodeIndex, key: EntryKey, term: Term) -> Check {
         if self.committed.len() as Index == key.index - 1 {
             self.committed.push((key, term));

@@ -201,7 +201,7 @@ impl Stepper {
         self.world.heal(number);
     }
 
-    /// Ends all faults. Dead nodes stay dead.
+    /// Ends all faults. [`Stepper::kill`] injects none, so its nodes stay dead.
     pub fn heal(&mut self) {
         self.ends.clear();
         for number in 1..=self.last_fault {
