@@ -236,6 +236,11 @@ fn no_output_replaces_a_file_that_the_judge_reads() {
             "--junit",
             "in",
         ),
+        (
+            "sweep --engine redis --env R --before 'sh in' -- true",
+            "--junit",
+            "in",
+        ),
         ("crashtest --engine redis --env R -- sh in", "--junit", "in"),
     ] {
         let words = shlex::split(line).unwrap();

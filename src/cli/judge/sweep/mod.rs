@@ -148,6 +148,7 @@ pub(crate) fn run(args: &Sweep, global: &GlobalArgs) -> Result<(), CliError> {
 fn files(args: &Sweep) -> Files {
     let mut files = Files::default();
     files.starts(args.up.as_deref(), &args.subject);
+    files.runs(&args.before);
     files.runs_command(&args.command);
     files
 }
