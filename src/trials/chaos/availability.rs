@@ -8,14 +8,15 @@
 //!
 //! - A scenario sends each write to one node, so it never has an outage, and cannot break this promise. It can only be
 //!   unknown, by [`may_need_all_nodes`], which ignores partitions into groups.
-//! - An outage includes the time between its writes in which no client tried one. At a low rate, a single write that is
-//!   not acknowledged can therefore begin a long outage.
+//! - An outage includes the time between its writes in which no client tried one. At a low rate, a single write that
+//!   fails can therefore begin a long outage.
 //! - The majority is one of the nodes at the start. A removed node still counts as healthy, and an added one never counts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use crate::base::types::NodeId;
+use crate::check::history::{Call, Completion};
 use crate::model::faults::Fault;
 use crate::model::faults::target::Target;
 use crate::model::plan::{Micros, Plan};
@@ -43,9 +44,9 @@ pub(super) fn judge(plan: &Plan, run: &RecordedRun) -> Verdict {
     let allowed = plan.scale.write_timeout + ALLOWED_ELECTIONS * plan.scale.election_timeout;
     let writes = Vec::from_iter(run.scheduled().filter(|operation| operation.is_write()));
 
-    // A node that rejects a write proves nothing about the others.
+    // A node that rejects a write proves nothing about the others. A store that refuses a swap has done its job.
     let mut retried = writes.clone();
-    retried.retain(|write| !write.asked_one_node);
+    retried.retain(|write| !write.asked_one_node && !is_refused_swap(write));
     let outages = periods_without_writes(&retried, run.schedule_end, allowed);
 
     for outage in &outages {
@@ -75,6 +76,11 @@ pub(super) fn judge(plan: &Plan, run: &RecordedRun) -> Verdict {
         return Verdict::Unknown(why.to_owned());
     }
     Verdict::Kept
+}
+
+/// Whether a compare-and-set has found another value than it expected.
+fn is_refused_swap(write: &RecordedOperation) -> bool {
+    matches!(write.call, Call::Cas(..)) && write.end == Completion::Fail && write.is_answered()
 }
 
 fn describe_outage(outage: &Range<Micros>) -> String {
@@ -214,7 +220,6 @@ fn group_of(node: &NodeId, groups: &[Vec<Target>]) -> Option<usize> {
 mod tests {
     use super::*;
     use crate::base::types::Replication;
-    use crate::check::history::{Call, Completion};
     use crate::model::faults::DiskDamage;
     use crate::trials::chaos::verdict::tests::plan;
     use crate::trials::harness::recorded_run::RecordedFault;
@@ -265,6 +270,24 @@ mod tests {
             let verdict = judge(&plan, &run(kill(&[1, 2]), 8, failing_writes(8)));
             assert!(matches!(verdict, Verdict::Kept), "{verdict:?}");
         }
+    }
+
+    #[test]
+    fn refused_swap_between_sparse_writes_begins_no_outage() {
+        let verdict_with = |end| {
+            let swap = RecordedOperation {
+                call: Call::Cas("2".into(), "3".into()),
+                ..write(3 * SECOND, end)
+            };
+            let [early, late] = [2, 19].map(|at| write(at * SECOND, Completion::Ok(None)));
+            judge(&plan(), &run(kill(&[1]), 20, vec![early, swap, late]))
+        };
+
+        assert!(matches!(verdict_with(Completion::Fail), Verdict::Kept));
+        assert!(matches!(
+            verdict_with(Completion::Unknown),
+            Verdict::Broken(_)
+        ));
     }
 
     #[test]
