@@ -10,7 +10,7 @@
 //!   unknown, by [`may_need_all_nodes`], which ignores partitions into groups.
 //! - An outage includes the time between its writes in which no client tried one. At a low rate, a single write that
 //!   fails can therefore begin a long outage.
-//! - The majority is one of the nodes at the start. A removed node still counts as healthy, and an added one never counts.
+//! - The majority is one of the nodes at the start, so a change of members makes each later outage at worst unknown.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -19,7 +19,7 @@ use crate::base::types::NodeId;
 use crate::check::history::{Call, Completion};
 use crate::model::faults::Fault;
 use crate::model::faults::target::Target;
-use crate::model::plan::{Micros, Plan};
+use crate::model::plan::{AdminOperation, Micros, Plan};
 use crate::trials::chaos::measures::periods_without_writes;
 use crate::trials::chaos::run_facts::{effective_faults, seconds};
 use crate::trials::chaos::verdict::{BrokenPromise, Verdict};
@@ -155,13 +155,25 @@ fn majority_at(run: &RecordedRun, at: Micros) -> Majority {
     let mut healthy = running.clone();
     healthy.retain(|node| !faults.disturbed.contains(node));
 
-    if is_majority(&healthy) && !faults.has_other_link_faults {
+    let is_clear = !faults.has_other_link_faults && !may_have_other_members(run, at);
+    if is_majority(&healthy) && is_clear {
         Majority::Healthy
     } else if is_majority(&running) {
         Majority::Unclear
     } else {
         Majority::Missing
     }
+}
+
+/// The outcome of a change of members may be unknown, so its request already counts.
+fn may_have_other_members(run: &RecordedRun, at: Micros) -> bool {
+    effective_faults(run).any(|fault| {
+        let changes_members = matches!(
+            fault.action,
+            RecordedAction::Operation(AdminOperation::Add | AdminOperation::Remove)
+        );
+        changes_members && fault.from <= at
+    })
 }
 
 /// The faults at one moment, by their effect.
@@ -288,6 +300,19 @@ mod tests {
             verdict_with(Completion::Unknown),
             Verdict::Broken(_)
         ));
+    }
+
+    #[test]
+    fn outage_after_the_removal_of_a_member_is_unknown() {
+        let mut run = run(kill(&[1]), 20, failing_writes(20));
+        let removal = RecordedFault::operation(AdminOperation::Remove, Some(NodeId::nth(3)), 0);
+        run.faults.push(RecordedFault {
+            until: Some(SECOND / 2),
+            ..removal
+        });
+
+        let verdict = judge(&plan(), &run);
+        assert!(matches!(verdict, Verdict::Unknown(_)), "{verdict:?}");
     }
 
     #[test]
