@@ -2,6 +2,11 @@
 //!
 //! Each attempt chooses a node, sends the request, and records it in the history. After an unexpected answer,
 //! `bad_answers` decides whether it breaks the node's contract, and `retry` whether another attempt follows.
+//!
+//! # Caveat
+//!
+//! A `cas` first reads the version of its key. If that read fails or shows another value, no write is sent, and the step
+//! gets the outcome of the read. So `unmet` may come from a stale replica, and `unknown` from a read that has timed out.
 
 use crate::base::event::event_text::say;
 use crate::base::text::{MAX_ERROR_LINE, abridge_lines};
@@ -64,11 +69,13 @@ impl<D: ClusterDriver> Player<'_, D> {
         let policy = self.retry_policy(operation);
         let mut suspicion = Suspicion::of(&operation.call);
         let mut unanswered_before = 0;
+        let mut turn = 0;
 
-        for turn in 0.. {
+        loop {
             let observed = self.observe().await?;
             let node = self.choose_node(&operation.node, policy.routing, turn, &observed)?;
             let is_late = self.now() >= deadline;
+            turn += 1;
 
             let reply = match node {
                 Some(node) => self.ask(&node, operation).await,
@@ -101,7 +108,6 @@ impl<D: ClusterDriver> Player<'_, D> {
             }
             self.poll().await?;
         }
-        unreachable!("a late attempt is the last one")
     }
 
     fn retry_policy(&self, operation: &ExpectedOperation) -> Policy {
