@@ -1,7 +1,8 @@
 //! The condition on a node's log: `log = { key = "color", value = "green", is = "committed" }`.
 //!
 //! The public [`ConditionTable`] can gain no field, and a public scenario must not lose a condition. So the table keeps
-//! `log` in its field `value`, and has no `key`. No other valid condition has that form, and only this module knows it.
+//! `log` in its field `value`, and has no `key`. No other valid condition has that form. So `value` is an expected value
+//! only beside a `key`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
@@ -111,7 +112,7 @@ impl ConditionTable {
     }
 }
 
-/// Returns how the log of the first node differs from what `condition` says, if it has a `log`.
+/// Returns the first mismatch among the logs of the nodes that `condition` names, if it has a `log`.
 pub(super) async fn find_unmet_log(
     condition: &ConditionTable,
     observed: &ClusterObservation,
@@ -168,7 +169,21 @@ impl LogCondition {
             });
             return Some(mismatch(seen).unobserved());
         };
-        let Some(state) = self.state_in(&log) else {
+
+        // The parser refuses a long key, but a retried schedule appends to its keys.
+        let state = self.state_in(&log);
+        if state == Some(EntryState::Absent) && !self.fits_recording() {
+            let seen = Narration::new(|lang| {
+                say!(
+                    lang,
+                    "its key or its value is too long to be found in the log of {node}",
+                    "sa clé ou sa valeur est trop longue pour être trouvée dans le journal de {node}"
+                )
+            });
+            return Some(mismatch(seen).unobserved());
+        }
+
+        let Some(state) = state else {
             let seen = Narration::new(|lang| {
                 say!(
                     lang,
@@ -219,5 +234,30 @@ impl LogCondition {
                 "l'entrée {key} = {value} n'est pas dans le journal de {node}"
             ),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn absence_of_a_key_that_the_recording_would_shorten_is_unobserved() {
+        let compare = |key_length| {
+            let condition = LogCondition {
+                key: "k".repeat(key_length),
+                value: Json::from(1),
+                is: EntryState::Absent,
+            };
+            let log = NodeLog {
+                puts: Vec::new(),
+                commit: 0,
+                is_complete: true,
+            };
+            condition.compare(&NodeId::nth(1), Some(log))
+        };
+
+        assert!(compare(40).is_none());
+        assert!(compare(42).is_some_and(|mismatch| mismatch.is_unobserved));
     }
 }
