@@ -2,14 +2,13 @@
 //!
 //! An election takes time, so the promise is broken only by a long outage, during which the faults have left a healthy
 //! majority for just as long. If the faults do not show whether there was one, as with lost messages, the verdict is
-//! unknown.
+//! unknown. It is also unknown if clients tried too few writes: a write that fails at 3 s and the next one, which succeeds
+//! at 19 s, say nothing about the time between them.
 //!
 //! # Caveats
 //!
 //! - A scenario sends each write to one node, so it never has an outage, and cannot break this promise. It can only be
 //!   unknown, by [`may_need_all_nodes`], which ignores partitions into groups.
-//! - An outage includes the time between its writes in which no client tried one. At a low rate, a single write that
-//!   fails can therefore begin a long outage.
 //! - The majority is one of the nodes at the start, so a change of members makes each later outage at worst unknown.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,14 +43,18 @@ pub(super) fn judge(plan: &Plan, run: &RecordedRun) -> Verdict {
     let allowed = plan.scale.write_timeout + ALLOWED_ELECTIONS * plan.scale.election_timeout;
     let writes = Vec::from_iter(run.scheduled().filter(|operation| operation.is_write()));
 
-    // A node that rejects a write proves nothing about the others. A store that refuses a swap has done its job.
-    let mut retried = writes.clone();
-    retried.retain(|write| !write.asked_one_node && !is_refused_swap(write));
-    let outages = periods_without_writes(&retried, run.schedule_end, allowed);
+    // A node that rejects a write proves nothing about the others. A refused swap is no failure, and it shows no
+    // successful write either, because a leader can refuse it alone.
+    let mut telling = writes.clone();
+    telling.retain(|write| !write.asked_one_node && !is_refused_swap(write));
+    let outages = periods_without_writes(&telling, run.schedule_end, allowed);
 
     for outage in &outages {
         let healthy = longest_time(run, outage, Majority::Healthy);
-        if healthy > allowed {
+        let tried = periods_with_attempts(&telling, outage, allowed / 2);
+        let is_too_long = |period| longest_time(run, period, Majority::Healthy) > allowed;
+
+        if tried.iter().any(is_too_long) {
             let description = format!(
                 "{}, though a majority was available for {:.1} s of them",
                 describe_outage(outage),
@@ -62,6 +65,12 @@ pub(super) fn judge(plan: &Plan, run: &RecordedRun) -> Verdict {
     }
 
     for outage in &outages {
+        if longest_time(run, outage, Majority::Healthy) > allowed {
+            return Verdict::Unknown(format!(
+                "{}, but clients tried too few in that time; use a higher --rate",
+                describe_outage(outage)
+            ));
+        }
         if longest_time(run, outage, Majority::Unclear) > allowed {
             return Verdict::Unknown(format!(
                 "{}, and the faults do not show whether a majority was available",
@@ -81,6 +90,32 @@ pub(super) fn judge(plan: &Plan, run: &RecordedRun) -> Verdict {
 /// Whether a compare-and-set has found another value than it expected.
 fn is_refused_swap(write: &RecordedOperation) -> bool {
     matches!(write.call, Call::Cas(..)) && write.end == Completion::Fail && write.is_answered()
+}
+
+/// Splits an outage wherever no client waited for a write for longer than `max_idle`.
+fn periods_with_attempts(
+    writes: &[&RecordedOperation],
+    outage: &Range<Micros>,
+    max_idle: Micros,
+) -> Vec<Range<Micros>> {
+    let mut waits = Vec::new();
+    for write in writes {
+        // A client still waits for an operation that was never completed.
+        let until = write.returned.map_or(outage.end, |_| write.returned_at);
+        if write.invoked_at < outage.end && until > outage.start {
+            waits.push((write.invoked_at.max(outage.start), until.min(outage.end)));
+        }
+    }
+    waits.sort_unstable();
+
+    let mut periods: Vec<Range<Micros>> = Vec::new();
+    for (from, until) in waits {
+        match periods.last_mut() {
+            Some(last) if from <= last.end + max_idle => last.end = last.end.max(until),
+            _ => periods.push(from..until),
+        }
+    }
+    periods
 }
 
 fn describe_outage(outage: &Range<Micros>) -> String {
@@ -285,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn refused_swap_between_sparse_writes_begins_no_outage() {
+    fn sparse_writes_break_no_promise() {
         let verdict_with = |end| {
             let swap = RecordedOperation {
                 call: Call::Cas("2".into(), "3".into()),
@@ -298,7 +333,7 @@ mod tests {
         assert!(matches!(verdict_with(Completion::Fail), Verdict::Kept));
         assert!(matches!(
             verdict_with(Completion::Unknown),
-            Verdict::Broken(_)
+            Verdict::Unknown(_)
         ));
     }
 
