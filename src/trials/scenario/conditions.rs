@@ -218,7 +218,7 @@ async fn find_unmet_key<D: ClusterDriver>(
     driver: &D,
 ) -> Option<Mismatch> {
     let key = Key::new(condition.key.as_ref()?);
-    let expected = condition.value.as_ref().map(ToString::to_string);
+    let expected = condition.expected_value().map(ToString::to_string);
     let expected = expected.as_deref();
 
     // If followers answer no read, the leader stands in for the nodes that the condition names.

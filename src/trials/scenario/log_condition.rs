@@ -1,8 +1,8 @@
 //! The condition on a node's log: `log = { key = "color", value = "green", is = "committed" }`.
 //!
 //! The public [`ConditionTable`] can gain no field, and a public scenario must not lose a condition. So the table keeps
-//! `log` in its field `value`, and has no `key`. No other valid condition has that form. So `value` is an expected value
-//! only beside a `key`.
+//! `log` in its field `value`, and has no `key`. No other valid condition has that form. Other modules do not read that field:
+//! they ask [`ConditionTable::log`] or [`ConditionTable::expected_value`].
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
@@ -97,6 +97,14 @@ impl ConditionTable {
             return None;
         }
         LogCondition::deserialize(self.value.as_ref()?).ok()
+    }
+
+    /// Returns the value that `key` must have. A condition on the log has none.
+    pub(super) fn expected_value(&self) -> Option<&Json> {
+        if self.log().is_some() {
+            return None;
+        }
+        self.value.as_ref()
     }
 
     /// Returns the key that the condition looks for, in the data or in the log.

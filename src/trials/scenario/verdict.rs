@@ -216,9 +216,10 @@ fn awaits_losses(step: &Step) -> bool {
 pub(crate) fn shows_replication(script: &Script, played: &PlayedScenario) -> bool {
     let run = &played.run;
     let conditions = Vec::from_iter(script.steps.iter().flat_map(Step::conditions));
-    let expects_replica = conditions
-        .iter()
-        .any(|condition| condition.value.is_some() && condition.node.is_some());
+    let expects_replica = conditions.iter().any(|condition| {
+        let expects_write = condition.expected_value().is_some() || condition.log().is_some();
+        expects_write && condition.node.is_some()
+    });
     let has_write = run
         .operations
         .iter()

@@ -196,7 +196,7 @@ pub(super) fn check_free_name(name: &str) -> Result<(), String> {
 }
 
 fn check_key_and_value(condition: &ConditionTable) -> Result<(), &'static str> {
-    let has_value = condition.value.is_some();
+    let has_value = condition.expected_value().is_some();
 
     if condition.key.is_none() {
         if has_value || condition.absent || condition.node.is_some() {
