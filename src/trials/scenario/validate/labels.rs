@@ -2,7 +2,7 @@
 //!
 //! | key | needs the label of |
 //! |---|---|
-//! | `heal` | any fault or trigger |
+//! | `heal` | any fault or trigger; without an earlier `await`, it leaves the fault of a trigger in place |
 //! | `await` | a hold, or a trigger; the label then also names the node at which the trigger has fired |
 //! | `pass`, `release` | a hold that has not ended, or an awaited trigger with `fault = "hold"` |
 
