@@ -132,6 +132,9 @@ fn is_source(write: &RecordedOperation, read: &RecordedOperation) -> bool {
         (Call::Write(written), Completion::Ok(Some(seen))) => {
             write.key == read.key && written == seen
         }
+        (Call::Cas(_, written), Completion::Ok(Some(seen))) => {
+            write.key == read.key && written == seen && write.end != Completion::Fail
+        }
         _ => false,
     }
 }
@@ -184,5 +187,24 @@ fn describe_call(
     match node {
         Some(node) => format!("{call} ({node}, {from:.3}–{to:.3} s)"),
         None => format!("{call} ({from:.3}–{to:.3} s)"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn swap_is_the_source_of_a_read_unless_it_was_refused() {
+        let operation = |call, end| RecordedOperation {
+            end,
+            ..RecordedOperation::new(0, 0, call, None, 0)
+        };
+        let swap = |end| operation(Call::Cas("1".into(), "2".into()), end);
+        let read = operation(Call::Read, Completion::Ok(Some("2".into())));
+
+        assert!(is_source(&swap(Completion::Ok(None)), &read));
+        assert!(is_source(&swap(Completion::Unknown), &read));
+        assert!(!is_source(&swap(Completion::Fail), &read));
     }
 }
