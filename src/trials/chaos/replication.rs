@@ -11,6 +11,9 @@
 //!
 //! A value crosses a cut only outside the network. So the probe never doubts a store that replicates through the proxy,
 //! whatever its protocol is. A probe that cannot write or read shows nothing, and raises no doubt.
+//!
+//! Neither rule applies if the nodes use a service beside them, which no fault reaches. If the cluster does not answer
+//! the first request for its traffic, the run is in doubt; a later failure only ends the probe.
 
 use std::slice;
 use std::time::Duration;
@@ -49,13 +52,25 @@ const FAULT_MICROS: u64 = 120_000_000;
 
 /// Why a run shows no replication.
 pub(crate) enum Doubt {
+    /// The control server has not said what the proxy carried.
+    Unobserved,
     Silence,
-    CrossedCut { writer: NodeId, reader: NodeId },
+    CrossedCut {
+        writer: NodeId,
+        reader: NodeId,
+    },
 }
 
 impl Doubt {
     pub(crate) fn describe(&self, lang: Lang) -> String {
         let seen = match self {
+            Doubt::Unobserved => {
+                return say!(
+                    lang,
+                    "the traffic between the nodes could not be read after the run; try again",
+                    "le trafic entre les nœuds n'a pas pu être lu après l'essai ; réessayez"
+                );
+            }
             Doubt::Silence => say!(
                 lang,
                 "no node sent anything to another one through the proxy after the first write",
@@ -95,8 +110,14 @@ pub(crate) async fn find_doubt(
         return None;
     }
 
+    let Ok(traffic) = control.traffic().await else {
+        return Some(Doubt::Unobserved);
+    };
+
+    // Only a user's programs have this count.
+    let carried = traffic?.carried?;
+
     // No fault reaches a service beside the nodes, so a value may cross a cut through it.
-    let carried = carried(control).await?;
     if carried.uses_services {
         return None;
     }
@@ -123,7 +144,7 @@ pub(crate) async fn examine(control: &ControlClient, store: &mut StoreInfo, run:
     store.replication_doubt = doubt.map(|doubt| doubt.describe(Lang::En));
 }
 
-/// Returns `None` unless the nodes may be a user's programs.
+/// Returns `None` if the request fails.
 async fn carried(control: &ControlClient) -> Option<CarriedTraffic> {
     control.traffic().await.ok()??.carried
 }
