@@ -2,7 +2,7 @@
 //! time, and records them in the shared history.
 //!
 //! A client follows the hints of nodes to the leader, and retries until its timeout. It never repeats a write that may
-//! have happened, unless the write has an idempotency key ([`Attempts`]). The history gets one operation for all
+//! have happened, unless the write has an idempotency key (`Attempts`). The history gets one operation for all
 //! attempts.
 //!
 //! Clients address nodes by an index that wraps around, so adding 1 means "the next node".
