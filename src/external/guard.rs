@@ -16,6 +16,7 @@ use crate::base::debug_log::OrLog;
 use crate::base::error_code::ErrorCode;
 use crate::base::task;
 use crate::external::launch::Launch;
+use crate::external::servers::rewriting::{NewForm, Rewrite};
 use crate::external::servers::ways::Way;
 use crate::external::servers::written::Written;
 use crate::external::servers::{Environment, Names};
@@ -93,7 +94,8 @@ fn replaced_addresses(launches: &[&mut Launch], original: &Environment) -> Vec<R
     let mut replaced = Vec::new();
     for (position, launch) in launches.iter().enumerate() {
         for names in Names::group(&launch.variables) {
-            let addresses = Way::of(names, original).addresses.into_iter();
+            let way = Way::of(names, original);
+            let addresses = way.addresses().iter().cloned();
             replaced.extend(addresses.map(|address| ReplacedAddress {
                 launch: position,
                 address,
@@ -123,9 +125,9 @@ struct Redirection<'a> {
 }
 
 impl Redirection<'_> {
-    fn redirect(&mut self, mut way: Way) -> Result<(), StartError> {
+    fn redirect(&mut self, way: Way) -> Result<(), StartError> {
         let original = self.original;
-        let mut names = Vec::from_iter(way.names.each().into_iter().map(str::to_owned));
+        let mut names = Vec::from_iter(way.names().each().into_iter().map(str::to_owned));
         let is_chosen = self.is_chosen(&names);
         names.retain(|name| original.get(name).is_some());
 
@@ -137,12 +139,12 @@ impl Redirection<'_> {
         let is_unclear =
             is_in_file && !is_chosen && way.is_unclear() && !original.follows(&way, &self.named);
 
-        self.keep_addresses_of_stores(&mut way);
-        if is_unclear && way.addresses.is_empty() {
+        let stores = self.addresses_of_stores(&way);
+        if is_unclear && stores.is_empty() {
             self.unclear.extend(names.first().cloned());
         }
 
-        let has_no_store = way.addresses.is_empty() && !is_without_port;
+        let has_no_store = stores.is_empty() && !is_without_port;
         if is_chosen || has_no_store || original.follows(&way, &self.named) {
             return Ok(());
         }
@@ -151,10 +153,10 @@ impl Redirection<'_> {
             self.warn_of_shell(&names);
         } else if is_without_port {
             self.lead_nowhere(&names);
-        } else if let Some(position) = self.common_server(&way) {
-            self.lead_to_new_server(way, &names, position);
+        } else if let Some(position) = self.common_server(&stores) {
+            self.lead_to_new_server(way, stores, &names, position);
         } else {
-            self.lead_to_guard(&way, names)?;
+            self.lead_to_guard(way, stores, names)?;
         }
         Ok(())
     }
@@ -165,12 +167,12 @@ impl Redirection<'_> {
         is_named || names.iter().any(|name| self.kept.contains(name))
     }
 
-    /// Keeps the addresses of databases, of brokers, and of the servers that we replace.
-    fn keep_addresses_of_stores(&self, way: &mut Way) {
-        let mut addresses = std::mem::take(&mut way.addresses);
+    /// Returns the addresses of databases, of brokers, and of the servers that we replace.
+    fn addresses_of_stores(&self, way: &Way) -> Vec<Written> {
+        let mut addresses = way.addresses().to_vec();
         addresses
             .retain(|address| way.leads_to_store(address) || self.server_of(address).is_some());
-        way.addresses = addresses;
+        addresses
     }
 
     /// Returns the position in `replaced` of an address of the same server. It prefers one with the same database.
@@ -181,9 +183,9 @@ impl Redirection<'_> {
         best.map(|(position, _)| position)
     }
 
-    /// Returns the position in `replaced` that all addresses of `way` share.
-    fn common_server(&self, way: &Way) -> Option<usize> {
-        let mut servers = way.addresses.iter().map(|address| self.server_of(address));
+    /// Returns the position in `replaced` that all `addresses` share.
+    fn common_server(&self, addresses: &[Written]) -> Option<usize> {
+        let mut servers = addresses.iter().map(|address| self.server_of(address));
         let first = servers.next()??;
         servers.all(|other| other == Some(first)).then_some(first)
     }
@@ -207,27 +209,39 @@ impl Redirection<'_> {
     }
 
     /// Makes `way` a second address of the server at `position` in `replaced`.
-    fn lead_to_new_server(&mut self, mut way: Way, names: &[String], position: usize) {
+    fn lead_to_new_server(
+        &mut self,
+        way: Way,
+        stores: Vec<Written>,
+        names: &[String],
+        position: usize,
+    ) {
         let main = &mut self.replaced[position];
-        let second = &way.addresses[0];
+        let second = &stores[0];
         if main.address.database.is_empty() {
             main.address.database = second.database.clone();
         }
 
         // Two databases of the user must not become one.
-        way.keeps_database =
+        let keeps_database =
             !second.database.is_empty() && second.database != main.address.database;
 
         let launch = main.launch;
         if self.launches[launch].protocol().is_sql() {
-            self.warn_of_missing_database(&way, names);
+            self.warn_of_missing_database(keeps_database, names);
         }
-        self.launches[launch].environment.second_ways.push(way);
+
+        let rewrite = Rewrite {
+            way,
+            form: NewForm::UsersForm(stores),
+            keeps_database,
+        };
+        self.launches[launch].environment.second_ways.push(rewrite);
     }
 
-    fn warn_of_missing_database(&self, way: &Way, names: &[String]) {
+    fn warn_of_missing_database(&self, keeps_database: bool, names: &[String]) {
         let listed = names.join(" and ");
-        if way.keeps_database {
+        if keeps_database {
             (self.notify)(format!(
                 "{listed} leads to the new server too, but names another database; if the command uses that database, let --before create it"
             ));
@@ -238,11 +252,21 @@ impl Redirection<'_> {
         }
     }
 
-    fn lead_to_guard(&mut self, way: &Way, names: Vec<String>) -> Result<(), StartError> {
+    fn lead_to_guard(
+        &mut self,
+        way: Way,
+        stores: Vec<Written>,
+        names: Vec<String>,
+    ) -> Result<(), StartError> {
         let port = self.guard.listen(names);
         let port = port.map_err(|error| StartError::system("cannot open a port", &error))?;
 
-        let variables = way.leading_to(&format!("tcp://127.0.0.1:{port}"));
+        let rewrite = Rewrite {
+            way,
+            form: NewForm::UsersForm(stores),
+            keeps_database: false,
+        };
+        let variables = rewrite.apply(&format!("tcp://127.0.0.1:{port}"));
         self.fixed.extend(variables);
         Ok(())
     }
@@ -264,15 +288,16 @@ impl Environment {
     /// Whether a file builds `way` from the variables `named`, so that it leads to their new server by itself.
     fn follows(&self, way: &Way, named: &[String]) -> bool {
         let is_built = |name: &&str| self.added.get(*name).is_some_and(|it| !it.is_empty());
-        if !way.names.each().iter().any(is_built) {
+        if !way.names().each().iter().any(is_built) {
             return false;
         }
         // No server has the port 65535 by chance, because it lies above the ports that Linux gives out.
         let mut changed = self.clone();
-        changed.added = self.added_with(&self.leading_to(named, "tcp://127.0.0.1:65535"));
-        let rebuilt = Way::of(way.names.clone(), &changed);
+        changed.added = self.added_with(&self.rewritten_for(named, "tcp://127.0.0.1:65535"));
+        let rebuilt = Way::of(way.names(), &changed);
         let ours = [("localhost".to_owned(), Some(u16::MAX))];
-        !rebuilt.addresses.is_empty() && rebuilt.addresses.iter().all(|it| it.servers() == ours)
+        let addresses = rebuilt.addresses();
+        !addresses.is_empty() && addresses.iter().all(|it| it.servers() == ours)
     }
 }
 

@@ -95,7 +95,9 @@ impl Launch {
     pub(crate) fn variables(&self, nodes: &[NodeAddress]) -> Vec<(String, String)> {
         match self.servers() {
             Some(servers) => servers.variables(nodes),
-            None => self.environment.leading_to(&self.variables, &nodes[0].url),
+            None => self
+                .environment
+                .rewritten_for(&self.variables, &nodes[0].url),
         }
     }
 

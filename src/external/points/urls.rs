@@ -158,7 +158,9 @@ impl UrlForms {
         for launch in launches {
             forms.has_postgres = true;
             let plain = launch.plain_variables(SAMPLE_URL);
-            let users = launch.environment.leading_to(&launch.variables, SAMPLE_URL);
+            let users = launch
+                .environment
+                .rewritten_for(&launch.variables, SAMPLE_URL);
             own_forms.extend(users.into_iter().filter(|variable| {
                 launch.variables.contains(&variable.0) && !plain.contains(variable)
             }));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use super::parts::Parts;
-use super::ways::Way;
+use super::rewriting::Rewrite;
 use super::{url, written};
 use crate::base::secrets::{Secrets, is_password_name, is_secret_name, is_secret_variable};
 use crate::external::programs::env_file;
@@ -30,7 +30,7 @@ pub(crate) struct Environment {
     /// The values with which `external/guard.rs` overrides variables of the files.
     pub(in crate::external) fixed: Values,
     /// The further variables that lead to the server which we replace.
-    pub(in crate::external) second_ways: Vec<Way>,
+    pub(in crate::external) second_ways: Vec<Rewrite>,
 }
 
 impl Environment {

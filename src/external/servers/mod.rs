@@ -8,7 +8,7 @@
 //! 4. [`host`] opens a *front* for each server: a port of the proxy, which the command gets in place of the real one.
 //!
 //! If we start the servers instead, `external/guard.rs` keeps the command away from those of the user. [`ways`] finds
-//! the variables that lead to them, and [`written`] changes their values.
+//! the variables that lead to them, and [`rewriting`] changes the addresses that [`written`] finds in their values.
 
 mod address;
 mod environment;
@@ -17,6 +17,7 @@ mod keywords;
 mod names;
 mod parts;
 mod protocols;
+pub(super) mod rewriting;
 mod server;
 #[cfg(test)]
 mod tests;

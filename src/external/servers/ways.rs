@@ -12,7 +12,7 @@ use std::os::unix::fs::FileTypeExt;
 use super::keywords::{DATABASE_KEYS, USER_KEYS};
 use super::parts::is_ip_address;
 use super::protocols::{self, UNKNOWN, family};
-use super::written::{self, Endpoint, Form, Target, Written};
+use super::written::{self, Endpoint, Form, Written};
 use super::{Environment, Names, names};
 use crate::base::secrets::is_password_name;
 
@@ -39,36 +39,68 @@ const STORE_WORDS: [&str; 10] = [
 /// A variable whose name ends in one of these words holds free text.
 const TEXT_WORDS: [&str; 5] = ["KEY", "NAME", "PREFIX", "SECRET", "TOKEN"];
 
-/// One variable, or a pair, with the addresses in it.
+/// One variable, or a pair, with all addresses that it holds.
 #[derive(Clone)]
-pub(in crate::external) struct Way {
-    pub(in crate::external) names: Names,
-    /// The value of a single variable. Empty for a pair.
-    text: String,
-    pub(in crate::external) addresses: Vec<Written>,
-    /// Whether it names another database than the variables of `--env`.
-    pub(in crate::external) keeps_database: bool,
+pub(in crate::external) enum Way {
+    Variable {
+        name: String,
+        text: String,
+        addresses: Vec<Written>,
+    },
+    /// `host` and `port` are the names of the variables.
+    Pair {
+        host: String,
+        port: String,
+        address: Option<Written>,
+    },
+}
+
+/// What an address itself tells about its server.
+enum AddressKind {
+    Keywords,
+    General,
+    NeverStore,
+    KnownStore,
+    UnknownScheme,
+}
+
+impl AddressKind {
+    fn of(address: &Written) -> AddressKind {
+        let protocol = &*address.protocol;
+        if matches!(address.form, Form::Keywords(_)) {
+            AddressKind::Keywords
+        } else if GENERAL.contains(&protocol) {
+            AddressKind::General
+        } else if NO_STORES.contains(&protocol) {
+            AddressKind::NeverStore
+        } else if protocols::is_known(protocol) {
+            AddressKind::KnownStore
+        } else {
+            AddressKind::UnknownScheme
+        }
+    }
 }
 
 impl Way {
     pub(in crate::external) fn of(names: Names, environment: &Environment) -> Way {
-        let (text, addresses) = match &names {
+        match names {
             Names::Whole(name) => {
-                let text = environment.trimmed(name).unwrap_or_default();
-                let addresses = addresses_of_variable(name, &text);
-                (text, addresses)
+                let text = environment.trimmed(&name).unwrap_or_default();
+                let addresses = addresses_of_variable(&name, &text);
+                Way::Variable {
+                    name,
+                    text,
+                    addresses,
+                }
             }
             Names::Pair { host, port } => {
-                let address = address_of_pair(host, port, environment);
-                (String::new(), Vec::from_iter(address))
+                let address = address_of_pair(&host, &port, environment);
+                Way::Pair {
+                    host,
+                    port,
+                    address,
+                }
             }
-        };
-
-        Way {
-            names,
-            text,
-            addresses,
-            keeps_database: false,
         }
     }
 
@@ -86,97 +118,86 @@ impl Way {
             .collect()
     }
 
+    pub(in crate::external) fn names(&self) -> Names {
+        match self {
+            Way::Variable { name, .. } => Names::Whole(name.clone()),
+            Way::Pair { host, port, .. } => Names::pair(host, port),
+        }
+    }
+
+    pub(in crate::external) fn addresses(&self) -> &[Written] {
+        match self {
+            Way::Variable { addresses, .. } => addresses.as_slice(),
+            Way::Pair { address, .. } => address.as_slice(),
+        }
+    }
+
+    /// Whether the name of the variable, or that of the pair's host, mentions a store.
+    fn is_named_as_store(&self) -> bool {
+        let (Way::Variable { name, .. } | Way::Pair { host: name, .. }) = self;
+        mentions_store(names::stem(name))
+    }
+
+    /// Guesses whether `address`, one of this way, leads to a store. A wrong "no" can let a command reach the user's data.
     pub(in crate::external) fn leads_to_store(&self, address: &Written) -> bool {
-        let is_named_as_store = mentions_store(names::stem(self.names.each()[0]));
+        let is_named_as_store = self.is_named_as_store();
 
-        if let Form::Keywords(_) = address.form {
-            return is_named_as_store
-                || address.has_setting(&DATABASE_KEYS)
-                || address.has_setting(&USER_KEYS)
-                || address.has_setting(&["port"]);
+        match AddressKind::of(address) {
+            // `host=…` alone may configure anything, so a name or a further setting must suggest a store.
+            AddressKind::Keywords => {
+                is_named_as_store
+                    || address.has_setting(&DATABASE_KEYS)
+                    || address.has_setting(&USER_KEYS)
+                    || address.has_setting(&["port"])
+            }
+            // The protocol tells nothing, so the name or a default port decides.
+            AddressKind::General => {
+                is_named_as_store || address.endpoints.iter().any(has_port_of_store)
+            }
+            // The protocol decides, whatever the name says.
+            AddressKind::NeverStore => false,
+            AddressKind::KnownStore => true,
+            // A scheme without a server, such as `memory://` or `myapp://login`, needs no connection.
+            AddressKind::UnknownScheme => address.endpoints.iter().any(|endpoint| {
+                endpoint.port.is_some() || (is_named_as_store && !endpoint.host.is_empty())
+            }),
         }
-
-        let protocol = &*address.protocol;
-        if GENERAL.contains(&protocol) {
-            return is_named_as_store || address.endpoints.iter().any(has_port_of_store);
-        }
-
-        // An unknown scheme without a server, such as `memory://` or `myapp://login`, needs no connection.
-        let is_server = |endpoint: &Endpoint| {
-            endpoint.port.is_some() || (is_named_as_store && !endpoint.host.is_empty())
-        };
-        may_be_store(protocol)
-            && (protocols::is_known(protocol) || address.endpoints.iter().any(is_server))
     }
 
     /// Whether nothing tells what is behind an address, as with a host and a port.
     pub(in crate::external) fn is_unclear(&self) -> bool {
-        self.addresses
+        self.addresses()
             .iter()
             .any(|address| GENERAL.contains(&&*address.protocol))
     }
 
     /// Whether the variable has only the host of a store, or the path of its socket. It then has no room for a port.
+    ///
+    /// | variable | result | why |
+    /// |---|---|---|
+    /// | `REDIS=localhost` | yes | the value shows a host |
+    /// | `DB_NAME=localhost` | no | the variable holds free text |
+    /// | `DB_HOST=postgres` | yes | the name shows a host |
+    /// | `DB_SERVER_VERSION=16.2` | no | the value does not fit a host |
+    /// | `DB_SOCKET=/run/db.sock` | yes | if that file is a socket |
+    /// | `API_HOST=localhost` | no | the name mentions no store |
     pub(in crate::external) fn is_without_port(&self) -> bool {
-        let Names::Whole(name) = &self.names else {
+        let Way::Variable {
+            name,
+            text,
+            addresses,
+        } = self
+        else {
             return false;
         };
-        if !self.addresses.is_empty() || !mentions_store(names::stem(name)) {
+        if !addresses.is_empty() || !self.is_named_as_store() {
             return false;
         }
 
-        let value = &self.text;
-        (is_surely_host(value) && !holds_free_text(name))
-            || (is_host_variable(name) && may_be_host(name, value))
-            || file_type(value).is_some_and(|file| file.is_socket())
-    }
-
-    /// Returns the variables for the server at `url`, in the user's form if that is known.
-    pub(in crate::external) fn leading_to(&self, url: &str) -> Vec<(String, String)> {
-        if let Names::Whole(name) = &self.names
-            && !self.addresses.is_empty()
-            && let Some(target) = Target::parse(url)
-        {
-            return vec![(name.clone(), self.rewritten_for(target))];
-        }
-
-        let mut variables = self.names.leading_to(url);
-        if self.keeps_database {
-            variables.retain(|(name, _)| name != "PGDATABASE");
-        }
-        variables
-    }
-
-    fn rewritten_for(&self, mut target: Target) -> String {
-        if self.keeps_database {
-            target.database = None;
-        }
-
-        // From right to left, so that the other spans stay valid.
-        let mut text = self.text.clone();
-        for address in self.addresses.iter().rev() {
-            text.replace_range(address.span.clone(), &address.rewritten_for(&target));
-        }
-        text
-    }
-}
-
-impl Environment {
-    /// Returns the variables `named`, and the further addresses of their server, for the node at `url`.
-    pub(crate) fn leading_to(&self, named: &[String], url: &str) -> Vec<(String, String)> {
-        let protocol = written::parse_url(url).unwrap_or_default().protocol;
-        let fits = |address: &Written| address.protocol == protocol || address.protocol == UNKNOWN;
-
-        let mut ways = self.second_ways.clone();
-        for names in Names::group(named) {
-            let mut way = Way::of(names, self);
-            // The form of another protocol would not work, so such a variable gets the plain URL.
-            if !way.addresses.iter().all(fits) {
-                way.addresses.clear();
-            }
-            ways.push(way);
-        }
-        ways.iter().flat_map(|way| way.leading_to(url)).collect()
+        let is_host_by_value = || is_unmistakable_host(text) && !holds_free_text(name);
+        let is_host_by_name = || has_host_word(name) && value_fits_host(name, text);
+        let is_socket = || file_type(text).is_some_and(|file| file.is_socket());
+        is_host_by_value() || is_host_by_name() || is_socket()
     }
 }
 
@@ -250,21 +271,27 @@ fn holds_free_text(name: &str) -> bool {
 }
 
 /// Whether `name` has a word for a host, as `DB_HOST` and `PGHOST` do. In `DB_OWNERSHIP`, the `IP` is no such word.
-fn is_host_variable(name: &str) -> bool {
+fn has_host_word(name: &str) -> bool {
+    // The stem is the text before letters such as `HOST` or `IP`, or the whole name if it has none.
     let stem = names::stem(name);
-    let last_word = stem.rsplit('_').next().unwrap_or(stem);
+    if stem == name {
+        return false;
+    }
 
-    stem != name && (stem.ends_with('_') || mentions_store(last_word))
+    let last_word = stem.rsplit('_').next().unwrap_or(stem);
+    let follows_underscore = stem.ends_with('_');
+    let follows_store = mentions_store(last_word);
+    follows_underscore || follows_store
 }
 
 /// Recognizes `localhost`, an IP address, and the `cache,password=…` of StackExchange.Redis.
-fn is_surely_host(value: &str) -> bool {
+fn is_unmistakable_host(value: &str) -> bool {
     let first = value.split(',').next().unwrap_or_default();
     first == "localhost" || is_ip_address(first) || value.contains(",password=")
 }
 
 /// Tells a host from values such as `POSTGRES_HOST_AUTH_METHOD=trust` and `DB_SERVER_VERSION=16.2`.
-fn may_be_host(name: &str, value: &str) -> bool {
+fn value_fits_host(name: &str, value: &str) -> bool {
     // libpq takes the directory of its socket as a host.
     if value.starts_with('/') {
         return file_type(value).is_some_and(|file| file.is_dir());
