@@ -18,7 +18,7 @@ use crate::external::grade::overload::Overload;
 use crate::model::wire::data::Consistency;
 use crate::trials::scenario::check::CheckTable;
 use crate::trials::scenario::engine::Lack;
-use crate::trials::scenario::extras::Script;
+use crate::trials::scenario::full_script::Script;
 
 pub(crate) struct Check {
     /// The path of a teacher's file, or the name of a built-in one.

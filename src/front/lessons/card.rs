@@ -8,7 +8,7 @@ use std::ops::Range;
 use serde::Serialize;
 
 use crate::front::lessons::period::Recorded;
-use crate::trials::scenario::extras::Script;
+use crate::trials::scenario::full_script::Script;
 use crate::trials::scenario::script::StepAction;
 
 /// The positions of a card's steps in its scenario.

@@ -6,7 +6,7 @@ use crate::front::words::say;
 use crate::replica::multi_leader::Topology;
 use crate::trials::scenario::ParseError;
 use crate::trials::scenario::engine::ScenarioSource;
-use crate::trials::scenario::extras::Script;
+use crate::trials::scenario::full_script::Script;
 
 macro_rules! file_text {
     ($name:literal) => {

@@ -9,7 +9,7 @@ use toml::de::{DeArray, DeTable, DeValue, Deserializer, Error, ValueDeserializer
 
 use crate::replica::multi_leader::Conflicts;
 use crate::trials::scenario::check::CheckTable;
-use crate::trials::scenario::extras::StepExtras;
+use crate::trials::scenario::extras::{KEY_NAMES, KEYS, StepExtras};
 use crate::trials::scenario::format::{ScenarioFile, StepTable};
 use crate::trials::scenario::memory;
 use crate::trials::scenario::parse_error::ParseError;
@@ -81,7 +81,7 @@ fn unlisted_keys(message: &str) -> &'static [&'static str] {
     match message.rsplit(", ").next() {
         Some("`step`") => &["check"],
         Some("`check-quorum`") => &["engine", "settings", "leaders", "conflicts"],
-        Some("`always`") => &StepExtras::KEYS,
+        Some("`always`") => &KEY_NAMES,
         _ => &[],
     }
 }
@@ -120,10 +120,10 @@ fn take_extras(step: &mut Spanned<DeValue>) -> Result<StepExtras, Error> {
     let mut taken = DeTable::new();
     let mut keys = Vec::new();
     if let DeValue::Table(table) = step.get_mut() {
-        for name in StepExtras::KEYS {
-            if let Some((key, value)) = table.remove_entry(name) {
+        for known in KEYS {
+            if let Some((key, value)) = table.remove_entry(known.name) {
                 taken.insert(key, value);
-                keys.push(name);
+                keys.push(known);
             }
         }
     }

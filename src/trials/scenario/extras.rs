@@ -1,53 +1,114 @@
-//! The keys of a step for which the public [`Step`] has no room, and a scenario that has them.
+//! The keys of a step for which the public [`Step`] has no room.
 //!
-//! A new field would break the users of [`Step`] and [`Scenario`], who may construct them. So [`StepExtras`] holds the
-//! further keys of a step, and [`Script`] is a scenario with those. `src/manual/schemas/scenario.json` describes each
-//! key.
+//! A new field would break the users of [`Step`], who may construct it. So [`StepExtras`] holds the further keys, and
+//! [`KEYS`] lists them. `src/manual/schemas/scenario.json` describes each key.
 
 use std::collections::BTreeMap;
-use std::ops::{Deref, Range};
 
 use serde::Deserialize;
 
 use crate::model::faults::target::Target;
 use crate::model::faults::{Fault, Hold, LinkExtras, LinkFault, MessageClass, MessageSelector};
-use crate::model::plan::Expect;
 use crate::model::wire::triggers::{self, Moment, RequestFault, Trigger};
-use crate::trials::scenario::check::{CheckTable, Level};
 use crate::trials::scenario::clients::ClientsTable;
 use crate::trials::scenario::format::{
-    ConditionTable, ExpectedVerdict, FromShorthand, NodeNames, Shorthand, Span, either,
+    ConditionTable, FromShorthand, NodeNames, Shorthand, Span, either,
 };
 use crate::trials::scenario::http::HttpTable;
-use crate::trials::scenario::narration::Narration;
-use crate::trials::scenario::parse_error::ParseError;
 use crate::trials::scenario::question::Question;
-use crate::trials::scenario::script::{Call, Scenario, Step, StepAction};
+use crate::trials::scenario::script::Step;
 use crate::trials::scenario::selectors::BoundRole;
 use crate::trials::scenario::time::TimeAction;
 
-/// The keys of [`StepExtras`] that take the place of the step's action.
-const ACTION_KEYS: [&str; 7] = [
-    "elects", "http", "clients", "trigger", "pass", "release", "time",
+/// One row for each key of [`StepExtras`]. Error messages follow this order.
+pub(super) const KEYS: &[Key] = &[
+    Key::new("hint", Role::Other, Support::Everywhere),
+    Key::new("hint-fr", Role::Other, Support::Everywhere),
+    Key::new("section", Role::Other, Support::LiveOnly),
+    Key::new("bind", Role::Other, Support::LiveOnly),
+    Key::new("measure", Role::Other, Support::LiveOnly),
+    Key::new("scaled", Role::Other, Support::LiveOnly),
+    Key::new("wait", Role::Other, Support::LiveOnly),
+    Key::new("paths", Role::Other, Support::LiveOnly),
+    Key::new("max-terms", Role::Other, Support::LiveOnly),
+    Key::new("one-leader-per-term", Role::Other, Support::LiveOnly),
+    Key::new("elects", Role::Action, Support::LiveOnly),
+    Key::new("http", Role::Action, Support::LiveOnly),
+    Key::new("clients", Role::Action, Support::LiveOnly),
+    Key::new("trigger", Role::Action, Support::LiveOnly),
+    Key::new("grow", Role::Other, Support::LiveOnly),
+    Key::new("spare-leader", Role::Other, Support::LiveOnly),
+    // A hold is a fault of links, so `actions.rs` turns it into an ordinary action.
+    Key::new("hold", Role::Other, Support::LiveOnly),
+    Key::new("pass", Role::Action, Support::LiveOnly),
+    Key::new("release", Role::Action, Support::LiveOnly),
+    Key::new("await", Role::Other, Support::LiveOnly),
+    Key::new("background", Role::Other, Support::LiveOnly),
+    Key::new("given", Role::Other, Support::LiveOnly),
+    Key::new("question", Role::Other, Support::Everywhere),
+    Key::new("time", Role::Action, Support::Commands),
 ];
-/// Those that the simulator and the lessons can play.
-const PORTABLE_KEYS: [&str; 4] = ["hint", "hint-fr", "question", "time"];
 
-/// All that a scenario file says.
-#[derive(Debug, Clone)]
-pub(crate) struct Script {
-    pub(crate) scenario: Scenario,
-    pub(crate) check: Option<CheckTable>,
-    /// One for each step.
-    pub(super) extras: Vec<StepExtras>,
+pub(super) const KEY_NAMES: [&str; KEYS.len()] = {
+    let mut names = [""; KEYS.len()];
+    let mut row = 0;
+    while row < KEYS.len() {
+        names[row] = KEYS[row].name;
+        row += 1;
+    }
+    names
+};
+
+#[derive(Debug)]
+pub(super) struct Key {
+    pub(super) name: &'static str,
+    role: Role,
+    pub(super) support: Support,
+}
+
+impl Key {
+    const fn new(name: &'static str, role: Role, support: Support) -> Key {
+        Key {
+            name,
+            role,
+            support,
+        }
+    }
+}
+
+#[derive(Debug, PartialEq)]
+enum Role {
+    /// The key takes the place of the step's action, as an [`ExtraAction`].
+    Action,
+    Other,
+}
+
+/// Where a scenario may have a key.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) enum Support {
+    Everywhere,
+    /// Also in the simulator and in lessons, but not in the library's scenarios.
+    Commands,
+    LiveOnly,
+}
+
+/// An action for which the public step has no variant.
+pub(super) enum ExtraAction<'a> {
+    Time(&'a TimeAction),
+    Trigger(&'a TriggerTable),
+    Pass(&'a str),
+    Release(&'a str),
+    Elects(&'a NodeNames),
+    Http(&'a HttpTable),
+    Clients(&'a ClientsTable),
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub(super) struct StepExtras {
-    /// Those of [`StepExtras::KEYS`] that the step has.
+    /// The keys that the step has. The fields cannot tell, because `measure = false` equals the default.
     #[serde(skip)]
-    pub(super) keys: Vec<&'static str>,
+    pub(super) keys: Vec<&'static Key>,
     /// What a failure of the step usually means.
     pub(super) hint: Option<String>,
     pub(super) hint_fr: Option<String>,
@@ -198,42 +259,29 @@ impl Default for Section {
 }
 
 impl StepExtras {
-    pub(super) const KEYS: [&str; 24] = [
-        "hint",
-        "hint-fr",
-        "section",
-        "bind",
-        "measure",
-        "scaled",
-        "wait",
-        "paths",
-        "max-terms",
-        "one-leader-per-term",
-        "elects",
-        "http",
-        "clients",
-        "trigger",
-        "grow",
-        "spare-leader",
-        "hold",
-        "pass",
-        "release",
-        "await",
-        "background",
-        "given",
-        "question",
-        "time",
-    ];
-
     /// Returns the keys that take the place of the step's action.
     pub(super) fn actions(&self) -> impl Iterator<Item = &'static str> {
         self.keys
             .iter()
-            .copied()
-            .filter(|key| ACTION_KEYS.contains(key))
+            .filter(|key| key.role == Role::Action)
+            .map(|key| key.name)
     }
 
-    /// Returns whether a key does something before the action.
+    /// Returns the action among these keys. The parser refuses a step with several.
+    pub(super) fn action(&self) -> Option<ExtraAction<'_>> {
+        let actions = [
+            self.time.as_ref().map(ExtraAction::Time),
+            self.trigger.as_ref().map(ExtraAction::Trigger),
+            self.pass.as_deref().map(ExtraAction::Pass),
+            self.release.as_deref().map(ExtraAction::Release),
+            self.elects.as_ref().map(ExtraAction::Elects),
+            self.http.as_ref().map(ExtraAction::Http),
+            self.clients.as_ref().map(ExtraAction::Clients),
+        ];
+        actions.into_iter().flatten().next()
+    }
+
+    /// Returns whether a key does something before the action. That depends on its value: `bind = {}` does nothing.
     pub(super) fn prepares(&self) -> bool {
         self.wait.is_some()
             || !self.bind.is_empty()
@@ -253,162 +301,19 @@ impl StepExtras {
     }
 }
 
-impl Deref for Script {
-    type Target = Scenario;
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-    fn deref(&self) -> &Scenario {
-        &self.scenario
-    }
-}
-
-impl From<&Scenario> for Script {
-    fn from(scenario: &Scenario) -> Script {
-        Script {
-            scenario: scenario.clone(),
-            check: None,
-            extras: vec![StepExtras::default(); scenario.steps.len()],
-        }
-    }
-}
-
-impl Script {
-    /// Turns the steps that send HTTP into steps that do nothing. Returns whether there were any.
-    pub(crate) fn remove_http(&mut self) -> bool {
-        let had_http = self.extras.iter().any(|extras| extras.http.is_some());
-        for extras in &mut self.extras {
-            extras.http = None;
-        }
-        had_http
-    }
-
-    /// Turns the operations on each key that a step deletes into steps that do and say nothing.
-    pub(crate) fn remove_deleted_keys(&mut self) {
-        let mut deleted = Vec::new();
-        for step in &self.steps {
-            if let StepAction::Operation(operation) = &step.action
-                && operation.call == Call::Delete
-            {
-                deleted.push(operation.key.clone());
-            }
-        }
-
-        for step in &mut self.scenario.steps {
-            if let StepAction::Operation(operation) = &step.action
-                && deleted.contains(&operation.key)
-            {
-                step.action = StepAction::Nothing;
-                step.narration = None;
-            }
-        }
-    }
-
-    /// Returns whether a step looks at a log. A live cluster then needs a recording.
-    pub(crate) fn reads_logs(&self) -> bool {
-        let given = self.extras.iter().flat_map(|extras| &extras.given);
-        let mut all = self.steps.iter().flat_map(Step::conditions).chain(given);
-        all.any(|condition| condition.log().is_some())
-    }
-
-    pub(super) fn is_hunt(&self) -> bool {
-        self.check.as_ref().is_some_and(|check| check.hunt)
-    }
-
-    pub(crate) fn question(&self, position: usize) -> Option<&Question> {
-        self.extras[position].question.as_ref()
-    }
-
-    pub(crate) fn time(&self, position: usize) -> Option<&TimeAction> {
-        self.extras[position].time.as_ref()
-    }
-
-    /// Whether a step demands a state of the nodes, which a busy machine can end at any moment.
-    pub(crate) fn has_given(&self) -> bool {
-        self.extras.iter().any(|extras| extras.given.is_some())
-    }
-
-    pub(super) fn steps_with_extras(&self) -> impl Iterator<Item = (&Step, &StepExtras)> {
-        self.steps.iter().zip(&self.extras)
-    }
-
-    /// Whether a step may make the proxy repeat a write that a follower forwards.
-    pub(super) fn may_repeat_forwarded(&self) -> bool {
-        self.steps_with_extras().any(|(step, extras)| {
-            let duplicates = matches!(&step.action, StepAction::Fault(fault) if fault.duplicates());
-            // A check holds copies of the leader's requests, to test late replication.
-            let copies = extras.of_links().hold == Some(Hold::Copies) && self.check.is_none();
-            (duplicates && !extras.spare_leader) || copies
-        })
-    }
-
-    /// Returns the scenario, or the first key that it would lose.
-    pub(crate) fn plain(&self) -> Result<&Scenario, ParseError> {
-        self.refuse_live_keys()?;
-
-        match self
-            .steps_with_extras()
-            .find(|(_, extras)| extras.time.is_some())
-        {
-            Some((step, _)) => Err(ParseError {
-                line: step.line,
-                key: Some("time".to_owned()),
-                message: "only `cluster run` and `cluster exercise` support this key".to_owned(),
-            }),
-            None => Ok(&self.scenario),
-        }
-    }
-
-    /// Fails at the first key that the simulator and the lessons cannot play.
-    pub(crate) fn refuse_live_keys(&self) -> Result<(), ParseError> {
-        for (step, extras) in self.steps_with_extras() {
-            if let Some(key) = extras.keys.iter().find(|key| !PORTABLE_KEYS.contains(key)) {
-                let why = "only `cluster run` without --sim and `cluster grade` support this key";
-                return Err(ParseError {
-                    line: step.line,
-                    key: Some((*key).to_owned()),
-                    message: why.to_owned(),
-                });
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns whether the history counts. Otherwise the run needs no final reads.
-    pub(super) fn is_judged(&self) -> bool {
-        // Below the level `raft`, a program promises nothing about its history.
-        let is_below_raft = self
-            .check
-            .as_ref()
-            .is_some_and(|check| check.level != Level::Raft);
-        let has_own_expectation =
-            self.promise != Expect::Promised || self.verdict != ExpectedVerdict::Kept;
-
-        !is_below_raft || has_own_expectation
-    }
-
-    /// Returns what the steps before the position `end` say, back to the last section that says anything.
-    pub(super) fn said_before(&self, end: usize) -> Vec<Narration> {
-        let said = |steps: Range<usize>| -> Vec<Narration> {
-            let played = &self.steps[steps.start.min(end)..steps.end.min(end)];
-            played
-                .iter()
-                .filter_map(|step| step.narration.clone())
-                .collect()
-        };
-        let sections = self.sections().map(|(_, steps)| said(steps));
-        sections
-            .filter(|said| !said.is_empty())
-            .last()
-            .unwrap_or_default()
-    }
-
-    /// Returns each section with the positions of its steps.
-    pub(super) fn sections(&self) -> impl Iterator<Item = (Section, Range<usize>)> {
-        let mut end = 0;
-        self.extras
-            .chunk_by(|_, next| next.section.is_none())
-            .map(move |steps| {
-                end += steps.len();
-                (steps[0].section.unwrap_or_default(), end - steps.len()..end)
-            })
+    #[test]
+    fn table_of_keys_matches_the_fields() {
+        let printed = format!("{:#?}", StepExtras::default());
+        let fields: Vec<String> = printed
+            .lines()
+            .filter_map(|line| line.trim().split_once(':'))
+            .map(|(field, _)| field.replace("awaits", "await").replace('_', "-"))
+            .filter(|field| field != "keys" && field != "has-within")
+            .collect();
+        assert_eq!(fields, KEY_NAMES);
     }
 }

@@ -15,10 +15,11 @@ mod clients;
 mod conditions;
 mod document;
 pub(crate) mod engine;
-pub(crate) mod extras;
+mod extras;
 pub(crate) mod failure;
 pub(crate) mod findings;
 pub mod format;
+pub(crate) mod full_script;
 mod http;
 mod leaders;
 mod log_condition;
@@ -53,8 +54,8 @@ use crate::model::wire::time::TimePace;
 use crate::stores::StoreClients;
 use crate::trials::harness::live::LiveDriver;
 use crate::trials::harness::simulated::SimulatedDriver;
-use crate::trials::scenario::extras::Script;
 use crate::trials::scenario::findings::Findings;
+use crate::trials::scenario::full_script::Script;
 
 /// A client waits so much longer than a node's own write timeout, to learn the outcome of a write.
 const RESPONSE_MARGIN: Duration = Duration::from_secs(2);

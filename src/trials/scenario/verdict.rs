@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 
 use crate::base::event::event_text::Lang;
 use crate::check::history::{Call, Completion};
+use crate::model::faults::Hold;
 use crate::model::plan::{Expect, Plan};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::StoreInfo;
@@ -19,11 +20,12 @@ use crate::trials::chaos::not_checked::{Check, NotChecked};
 use crate::trials::chaos::openings::describe_doubt;
 use crate::trials::chaos::verdict::{BrokenPromise, Judge, Verdict};
 use crate::trials::harness::recorded_run::RecordedRun;
-use crate::trials::scenario::extras::Script;
+use crate::trials::scenario::check::Level;
 use crate::trials::scenario::failure::Failure;
 use crate::trials::scenario::findings::{Findings, describe_missed};
 use crate::trials::scenario::format::ExpectedVerdict;
-use crate::trials::scenario::script::Step;
+use crate::trials::scenario::full_script::Script;
+use crate::trials::scenario::script::{Step, StepAction};
 use crate::trials::scenario::{PlayedScenario, Scenario, StepFailure};
 
 /// The line of a failure that belongs to no step.
@@ -146,6 +148,31 @@ impl ScenarioOutcome {
         let doubt = duplicates::doubt(Lang::En);
         *text +=
             &format!("; {doubt}; in a step with duplicate, spare-leader = true rules that out");
+    }
+}
+
+impl Script {
+    /// Returns whether the history counts. Otherwise the run needs no final reads.
+    pub(super) fn is_judged(&self) -> bool {
+        let Some(check) = &self.check else {
+            return true;
+        };
+        if check.level == Level::Raft {
+            return true;
+        }
+
+        // Below the level `raft`, a program promises nothing about its history, so only the file's own expectation counts.
+        self.scenario.promise != Expect::Promised || self.scenario.verdict != ExpectedVerdict::Kept
+    }
+
+    /// Whether a step may make the proxy repeat a write that a follower forwards.
+    pub(super) fn may_repeat_forwarded(&self) -> bool {
+        self.steps_with_extras().any(|(step, extras)| {
+            let duplicates = matches!(&step.action, StepAction::Fault(fault) if fault.duplicates());
+            // A check holds copies of the leader's requests, to test late replication.
+            let copies = extras.of_links().hold == Some(Hold::Copies) && self.check.is_none();
+            (duplicates && !extras.spare_leader) || copies
+        })
     }
 }
 

@@ -12,7 +12,7 @@ use crate::external::launch::Nodes;
 use crate::external::processes::EngineSpec;
 use crate::trials::scenario::ParseError;
 use crate::trials::scenario::engine::ScenarioSource;
-use crate::trials::scenario::extras::Script;
+use crate::trials::scenario::full_script::Script;
 
 /// Reads the scenario for the store that the command line or the file chooses.
 pub(super) fn read_scenario(

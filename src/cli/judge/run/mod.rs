@@ -34,8 +34,8 @@ use crate::trials::chaos::reach::store_after;
 use crate::trials::chaos::replication;
 use crate::trials::harness::observer::describe_error;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
-use crate::trials::scenario::extras::Script;
 use crate::trials::scenario::findings::Findings;
+use crate::trials::scenario::full_script::Script;
 use crate::trials::scenario::verdict::{judge, judge_for, judge_on_store, shows_replication};
 use crate::trials::scenario::{self, LogFn, PlayedScenario, Scenario};
 

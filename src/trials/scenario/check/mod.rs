@@ -17,8 +17,8 @@ use crate::trials::chaos::reach::store_after;
 use crate::trials::chaos::replication::find_doubt;
 use crate::trials::harness::observer::describe_error;
 use crate::trials::scenario::check::verdict::Evidence;
-use crate::trials::scenario::extras::Script;
 use crate::trials::scenario::findings::{Candidates, PlayedSchedule};
+use crate::trials::scenario::full_script::Script;
 use crate::trials::scenario::narration::Narration;
 use crate::trials::scenario::verdict::{
     ScenarioOutcome, judge_for, judge_on_store, shows_replication,

@@ -97,8 +97,9 @@ impl Offer<'_> {
         if let Some(key) = step.action.key() {
             self.check_action(&step.action).map_err(refuse(key))?;
         }
-        for &key in &extras.keys {
-            self.check_extra(key, extras).map_err(refuse(key))?;
+        for key in &extras.keys {
+            self.check_extra(key.name, extras)
+                .map_err(refuse(key.name))?;
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Why a step did not go as written. A section decides from these errors whether it begins again, or ends the run.
 
-use crate::trials::scenario::extras::Script;
 use crate::trials::scenario::failure::Mismatch;
+use crate::trials::scenario::full_script::Script;
 
 pub(super) struct StepError {
     /// The line of an earlier step whose demand lasts, such as `always`; `None` for the current step.

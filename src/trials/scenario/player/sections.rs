@@ -9,9 +9,9 @@ use std::ops::Range;
 
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::scenario::check::CheckTable;
-use crate::trials::scenario::extras::Script;
 use crate::trials::scenario::failure::{Concern, Failure, Mismatch};
 use crate::trials::scenario::findings::SectionStart;
+use crate::trials::scenario::full_script::Script;
 use crate::trials::scenario::narration::Narration;
 use crate::trials::scenario::player::error::FailedStep;
 use crate::trials::scenario::player::observe::RememberedLeader;

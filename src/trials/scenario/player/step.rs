@@ -9,7 +9,7 @@ use crate::model::faults::target::Target;
 use crate::model::plan::{AdminOperation, Micros};
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::ClusterObservation;
-use crate::trials::scenario::extras::StepExtras;
+use crate::trials::scenario::extras::{ExtraAction, StepExtras};
 use crate::trials::scenario::failure::{Concern, Mismatch};
 use crate::trials::scenario::format::ConditionTable;
 use crate::trials::scenario::narration::Narration;
@@ -183,24 +183,24 @@ impl<D: ClusterDriver> Player<'_, D> {
         step: &Step,
         extras: &StepExtras,
     ) -> Result<Option<String>, StepError> {
-        let description = if let Some(action) = &extras.time {
-            self.change_time(action).await?
-        } else if let Some(table) = &extras.trigger {
-            self.arm(table, step).await?
-        } else if let Some(label) = &extras.pass {
-            self.let_pass(label).await?
-        } else if let Some(label) = &extras.release {
-            self.release(label, step.timeout).await?
-        } else if let Some(nodes) = &extras.elects {
-            let elected = self.wait_for_election(&nodes.0, extras.max_terms, step.timeout);
-            elected.await?.describe()
-        } else if let Some(http) = &extras.http {
-            self.run_http(http, step.timeout).await?
-        } else if let Some(clients) = &extras.clients {
-            let pause = self.step_time(clients.pause(), extras);
-            self.start_clients(clients, pause, step.timeout).await?
-        } else {
+        let Some(action) = extras.action() else {
             return Ok(None);
+        };
+
+        let description = match action {
+            ExtraAction::Time(change) => self.change_time(change).await?,
+            ExtraAction::Trigger(table) => self.arm(table, step).await?,
+            ExtraAction::Pass(label) => self.let_pass(label).await?,
+            ExtraAction::Release(label) => self.release(label, step.timeout).await?,
+            ExtraAction::Elects(nodes) => {
+                let elected = self.wait_for_election(&nodes.0, extras.max_terms, step.timeout);
+                elected.await?.describe()
+            }
+            ExtraAction::Http(http) => self.run_http(http, step.timeout).await?,
+            ExtraAction::Clients(clients) => {
+                let pause = self.step_time(clients.pause(), extras);
+                self.start_clients(clients, pause, step.timeout).await?
+            }
         };
         Ok(Some(description))
     }
