@@ -351,6 +351,42 @@ impl Fault {
         ids(&nodes).into_iter().map(alone).collect()
     }
 
+    /// Whether a scenario injects the fault for each node separately, so that it can heal one of them.
+    pub(crate) fn heals_by_node(&self) -> bool {
+        match self {
+            Fault::Isolate { .. } | Fault::Pause { .. } => true,
+            Fault::Links { .. }
+            | Fault::Partition { .. }
+            | Fault::Split { .. }
+            | Fault::Bridge { .. }
+            | Fault::Ring
+            | Fault::Client { .. }
+            | Fault::ClockSkew { .. }
+            | Fault::ClockJump { .. }
+            | Fault::SlowDisk { .. }
+            | Fault::FullDisk { .. }
+            | Fault::FailSync { .. }
+            | Fault::Kill { .. }
+            | Fault::CorruptTail { .. } => false,
+        }
+    }
+
+    /// Returns the node of a resolved pause that was split by node.
+    pub(crate) fn paused_node(&self) -> Option<NodeId> {
+        match self {
+            Fault::Pause { .. } => self.node_ids().pop(),
+            Fault::Client { .. }
+            | Fault::ClockSkew { .. }
+            | Fault::ClockJump { .. }
+            | Fault::SlowDisk { .. }
+            | Fault::FullDisk { .. }
+            | Fault::FailSync { .. }
+            | Fault::Kill { .. }
+            | Fault::CorruptTail { .. }
+            | of_links!() => None,
+        }
+    }
+
     /// Whether the nodes die. Reviving them ends the fault.
     pub fn kills(&self) -> bool {
         match self {

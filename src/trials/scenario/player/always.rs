@@ -91,7 +91,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         condition: &ConditionTable,
         step: &Step,
     ) -> Result<Option<String>, StepError> {
-        let began = self.now();
+        let began = self.node_time();
         self.always.push(Always {
             line: step.line,
             condition: condition.clone(),
@@ -107,7 +107,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         self.wait_until(began + duration).await?;
 
         let always = self.always.pop().expect("this step added it");
-        always.end(self.now())?;
+        always.end(self.node_time())?;
         Ok(Some(format!(
             "the condition held for {} s",
             seconds(duration)
@@ -122,7 +122,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         let observed = self.observe().await?;
         for index in 0..self.always.len() {
             let sample = self.sample(&self.always[index].condition, &observed).await;
-            let now = self.now();
+            let now = self.node_time();
             self.always[index].add(sample, now)?;
         }
         Ok(())
@@ -130,7 +130,7 @@ impl<D: ClusterDriver> Player<'_, D> {
 
     /// Ends the conditions that last until the last step.
     pub(super) fn end_always(&mut self) -> Result<(), StepError> {
-        let now = self.now();
+        let now = self.node_time();
         self.always.drain(..).try_for_each(|always| always.end(now))
     }
 

@@ -104,7 +104,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         within: Micros,
     ) -> Result<ClusterObservation, StepError> {
         let mut observed = self.observe().await?;
-        let deadline = self.now() + within;
+        let deadline = self.node_time() + within;
 
         // For a user's program without terms, the player numbers the leaders itself.
         let has_terms = Visible::of(self.driver.store()).terms || observed.lacks_terms;
@@ -121,7 +121,7 @@ impl<D: ClusterDriver> Player<'_, D> {
                 Progress::Won => return Ok(observed),
                 Progress::Lost => break election.no_winner(&observed),
                 Progress::TooManyTerms { max } => break election.too_many_terms(max, &observed),
-                Progress::Open if self.now() >= deadline => {
+                Progress::Open if self.node_time() >= deadline => {
                     break election.no_winner(&observed).after_waiting(within);
                 }
                 Progress::Open => self.poll().await?,

@@ -2,6 +2,8 @@
 //!
 //! Each fault enters the record of the run with its start and its end. The player also keeps the faults that are still
 //! active, so that a later step can heal them by their label: the `name` that the file gives them.
+//!
+//! Durations count [`Player::node_time`], which a step can stop. The record has the time of the driver.
 
 use std::time::{Duration, Instant};
 
@@ -12,7 +14,7 @@ use crate::base::task::join_few;
 use crate::base::text::join;
 use crate::base::types::NodeId;
 use crate::model::faults::target::Target;
-use crate::model::faults::{DiskDamage, Fault, LinkExtras, of_links};
+use crate::model::faults::{DiskDamage, Fault, LinkExtras};
 use crate::model::plan::Micros;
 use crate::model::wire::time::TimePace;
 use crate::model::wire::triggers::TriggerState;
@@ -22,13 +24,13 @@ use crate::trials::harness::recorded_run::RecordedFault;
 use crate::trials::scenario::player::{Player, StepError};
 use crate::trials::scenario::script::Step;
 
-/// The usual limit for the start of a process. A node that needs others does not listen in any time.
+/// The usual limit for the start of a process. A node that waits for dead peers may never listen.
 const START_TIMEOUT: Duration = Duration::from_secs(25);
 const START_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A fault that a step injected and that is still active.
 pub(super) struct StepFault {
-    /// Its name in the file.
+    /// The `name` of its step.
     label: Option<String>,
     /// Its names in the cluster.
     names: Vec<String>,
@@ -41,7 +43,7 @@ pub(super) struct StepFault {
 }
 
 impl<D: ClusterDriver> Player<'_, D> {
-    /// Injects a fault, with the name and duration of the step.
+    /// Injects a fault, with the label and duration of the step.
     pub(super) async fn inject_fault(
         &mut self,
         fault: &Fault,
@@ -52,7 +54,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         let fault = self.selectors.resolve_fault(fault, &observed)?;
 
         let mut descriptions = Vec::new();
-        for part in split_by_node(fault) {
+        for part in healable_parts(fault) {
             descriptions.push(self.inject_resolved(part, step, extras).await?);
         }
         Ok(descriptions.join("; "))
@@ -67,7 +69,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         let number = self.recorder.lock().run.faults.len() as u64;
         let seed = mix(self.seed ^ mix(number));
         let began = self.driver.now();
-        let ends = step.duration.map(|duration| self.now() + duration);
+        let ends = step.duration.map(|duration| self.node_time() + duration);
 
         let injected = match self.driver.live() {
             Some(live) => {
@@ -77,39 +79,53 @@ impl<D: ClusterDriver> Player<'_, D> {
             None => self.driver.inject(&fault, seed, step.duration).await?,
         };
 
-        let paused_node = paused_node(&fault);
-        let record = self.begin_fault(fault, &injected.description, began);
-        self.active_faults.push(StepFault {
-            label: step.name.clone(),
-            names: injected.names,
-            ends,
-            record,
-            paused_node,
-        });
+        let record = self.begin_fault(fault.clone(), &injected.description, began);
+        self.track_fault(&fault, record, step.name.clone(), injected.names, ends);
         Ok(injected.description)
     }
 
     /// Takes over the fault of a trigger that has fired at `node`, so that later steps can heal it.
     pub(super) fn adopt_fault(&mut self, label: &str, state: &TriggerState, node: &NodeId) {
-        let names = state.injected.clone().unwrap_or_default();
+        // A fault has names only once it is in place.
+        let Some(names) = state.injected.clone() else {
+            return;
+        };
+        // A fault that is tracked already must not enter the record twice.
         if self.active_faults.iter().any(|fault| fault.names == names) {
             return;
         }
+        // A trigger that affects at most its request leaves no fault behind.
         let Some(fault) = state.trigger.fault.on(node) else {
             return;
         };
 
         let record = self.begin_fault(fault.clone(), &state.to_string(), self.driver.now());
+        // A kill ends with the revival of its node, not by healing.
         if fault.lasts() {
-            let ends = state.trigger.for_ms.map(|time| self.now() + 1000 * time);
-            self.active_faults.push(StepFault {
-                label: Some(label.to_owned()),
-                names,
-                ends,
-                record,
-                paused_node: paused_node(&fault),
-            });
+            let ends = state
+                .trigger
+                .for_ms
+                .map(|time| self.node_time() + 1000 * time);
+            self.track_fault(&fault, record, Some(label.to_owned()), names, ends);
         }
+    }
+
+    /// Keeps a recorded fault until a step heals it or it expires.
+    fn track_fault(
+        &mut self,
+        fault: &Fault,
+        record: usize,
+        label: Option<String>,
+        names: Vec<String>,
+        ends: Option<Micros>,
+    ) {
+        self.active_faults.push(StepFault {
+            label,
+            names,
+            ends,
+            record,
+            paused_node: fault.paused_node(),
+        });
     }
 
     /// Returns the cluster's name of the active fault that the file calls `label`.
@@ -138,7 +154,7 @@ impl<D: ClusterDriver> Player<'_, D> {
     }
 
     pub(super) async fn heal_expired(&mut self) -> Result<(), StepError> {
-        let now = self.now();
+        let now = self.node_time();
         self.heal_matching(|fault| fault.ends.is_some_and(|end| end <= now))
             .await
     }
@@ -153,14 +169,23 @@ impl<D: ClusterDriver> Player<'_, D> {
         try_join_all(matching.iter().map(|fault| self.driver.heal(&fault.names))).await?;
 
         for fault in matching {
-            // A fault with a duration ended by itself, perhaps while the player was waiting for an operation.
-            let overdue = match fault.ends {
-                Some(end) if self.time.pace == TimePace::Running => self.now().saturating_sub(end),
-                _ => 0,
-            };
-            self.end_fault(fault.record, self.driver.now().saturating_sub(overdue));
+            self.end_fault(fault.record, self.recorded_end(&fault));
         }
         Ok(())
+    }
+
+    /// Returns when a fault that was just healed has ended, in the time of the driver.
+    ///
+    /// A fault with a duration may have ended by itself while the player waited for an operation. Only while the time
+    /// runs do both clocks advance alike, so only then can that delay be subtracted from the driver's time.
+    fn recorded_end(&self, fault: &StepFault) -> Micros {
+        let overdue = match fault.ends {
+            Some(end) if self.time.pace == TimePace::Running => {
+                self.node_time().saturating_sub(end)
+            }
+            _ => 0,
+        };
+        self.driver.now().saturating_sub(overdue)
     }
 
     pub(super) async fn resume(&mut self, targets: &[Target]) -> Result<String, StepError> {
@@ -175,12 +200,12 @@ impl<D: ClusterDriver> Player<'_, D> {
         Ok(format!("{} {verb} resumed", join(&nodes, ", ")))
     }
 
-    pub(super) async fn heal(&mut self, name: Option<&str>) -> Result<String, StepError> {
-        match name {
-            Some(name) => {
-                self.heal_matching(|fault| fault.label.as_deref() == Some(name))
+    pub(super) async fn heal(&mut self, label: Option<&str>) -> Result<String, StepError> {
+        match label {
+            Some(label) => {
+                self.heal_matching(|fault| fault.label.as_deref() == Some(label))
                     .await?;
-                Ok(format!("{name} is healed"))
+                Ok(format!("{label} is healed"))
             }
             None => {
                 self.heal_all().await?;
@@ -228,10 +253,16 @@ impl<D: ClusterDriver> Player<'_, D> {
         Ok(descriptions.join("; "))
     }
 
-    /// While other nodes are away, an engine's node may return from its revival before it listens.
+    /// Waits until `nodes` listen. While other nodes are down, an engine may report a revival before that.
+    ///
+    /// The timeout is no error, because a node may need peers that only a later step revives.
     async fn await_start(&mut self, nodes: &[NodeId]) -> Result<(), StepError> {
+        if !self.driver.subject().is_behind_gateway() {
+            return Ok(());
+        }
+
         let began = Instant::now();
-        while self.driver.subject().is_behind_gateway() && began.elapsed() < START_TIMEOUT {
+        while began.elapsed() < START_TIMEOUT {
             let observed = self.observe().await?;
             let is_starting = |node: &NodeObservation| {
                 node.state == Liveness::Dead
@@ -256,7 +287,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         self.revive_nodes(nodes, &observed, force_voter).await
     }
 
-    /// Takes the ids of nodes, so a name from `bind` cannot hide a node with the same name.
+    /// Takes ids, not targets: a target that is also a name from `bind` would resolve to the bound node.
     pub(super) async fn revive_nodes(
         &mut self,
         nodes: Vec<NodeId>,
@@ -268,12 +299,13 @@ impl<D: ClusterDriver> Player<'_, D> {
             .iter()
             .map(|node| self.driver.revive(node, force_voter));
         let results = join_few(starts).await;
+        // The errors come after the wait, so the other nodes get their time to start even if one revival has failed.
         self.await_start(&nodes).await?;
 
         let mut descriptions = Vec::new();
         for (node, result) in nodes.into_iter().zip(results) {
             result?;
-            self.end_kills(&node);
+            self.end_untracked_faults(&node);
 
             let was_up = observed.up().any(|running| running.id == node);
             if !was_up {
@@ -287,8 +319,9 @@ impl<D: ClusterDriver> Player<'_, D> {
         Ok(descriptions.join("; "))
     }
 
-    /// Records the end of the faults of a revived node. Those that are active, such as a partition, go on.
-    fn end_kills(&self, node: &NodeId) {
+    /// Ends the open records of a revived node that are not among the active faults: its kills, and faults whose healing
+    /// has failed. An active fault, such as an isolation, goes on.
+    fn end_untracked_faults(&self, node: &NodeId) {
         let now = self.driver.now();
         let records = &mut self.recorder.lock().run.faults;
 
@@ -307,40 +340,12 @@ fn targets_of(fault: &Fault) -> Vec<Target> {
     targets.map(|target| target.clone()).collect()
 }
 
-fn paused_node(fault: &Fault) -> Option<NodeId> {
-    match fault {
-        Fault::Pause { .. } => fault.node_ids().pop(),
-        Fault::Client { .. }
-        | Fault::ClockSkew { .. }
-        | Fault::ClockJump { .. }
-        | Fault::SlowDisk { .. }
-        | Fault::FullDisk { .. }
-        | Fault::FailSync { .. }
-        | Fault::Kill { .. }
-        | Fault::CorruptTail { .. }
-        | of_links!() => None,
+/// Returns the parts of a resolved fault that a step can heal separately.
+fn healable_parts(fault: Fault) -> Vec<Fault> {
+    if !fault.heals_by_node() {
+        return vec![fault];
     }
-}
 
-/// Splits faults that can be healed for each node separately.
-fn split_by_node(fault: Fault) -> Vec<Fault> {
-    match fault {
-        Fault::Isolate { .. } | Fault::Pause { .. } => {
-            let split = fault.split_by_node().into_iter();
-            split.map(|(_, fault)| fault).collect()
-        }
-        other @ (Fault::Links { .. }
-        | Fault::Partition { .. }
-        | Fault::Split { .. }
-        | Fault::Bridge { .. }
-        | Fault::Ring
-        | Fault::Client { .. }
-        | Fault::ClockSkew { .. }
-        | Fault::ClockJump { .. }
-        | Fault::SlowDisk { .. }
-        | Fault::FullDisk { .. }
-        | Fault::FailSync { .. }
-        | Fault::Kill { .. }
-        | Fault::CorruptTail { .. }) => vec![other],
-    }
+    let parts = fault.split_by_node().into_iter();
+    parts.map(|(_, part)| part).collect()
 }

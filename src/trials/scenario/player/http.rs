@@ -52,7 +52,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         within: Micros,
     ) -> Result<(), StepError> {
         let url = self.url_of(node, http)?;
-        let deadline = self.now() + within;
+        let deadline = self.node_time() + within;
         let mut unanswered_before = 0;
 
         loop {
@@ -72,7 +72,7 @@ impl<D: ClusterDriver> Player<'_, D> {
                 },
                 Err(_) => FailedRequest::Unanswered { unanswered_before },
             };
-            if !failed.may_retry(http) || self.now() >= deadline {
+            if !failed.may_retry(http) || self.node_time() >= deadline {
                 return Err(mismatch.into());
             }
 

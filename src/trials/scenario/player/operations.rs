@@ -65,7 +65,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         operation: &ExpectedOperation,
         within: Micros,
     ) -> Result<String, StepError> {
-        let deadline = self.now() + within;
+        let deadline = self.node_time() + within;
         let policy = self.retry_policy(operation);
         let mut suspicion = Suspicion::of(&operation.call);
         let mut unanswered_before = 0;
@@ -74,7 +74,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         loop {
             let observed = self.observe().await?;
             let node = self.choose_node(&operation.node, policy.routing, turn, &observed)?;
-            let is_late = self.now() >= deadline;
+            let is_late = self.node_time() >= deadline;
             turn += 1;
 
             let reply = match node {
@@ -99,7 +99,7 @@ impl<D: ClusterDriver> Player<'_, D> {
             };
             match retry::next(attempt, policy) {
                 Retry::GiveUp => return Err(unexpected_reply(operation, &reply, cause).into()),
-                Retry::AfterBackoff => self.wait_until(self.now() + BACKOFF).await?,
+                Retry::AfterBackoff => self.wait_until(self.node_time() + BACKOFF).await?,
                 Retry::AtNextPoll => {}
             }
 

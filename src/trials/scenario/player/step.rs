@@ -37,7 +37,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         }
 
         let began = self.driver.now();
-        self.action_began = self.now();
+        self.action_began = self.node_time();
         if is_fault_or_operation(&step.action) {
             self.acted_at = began;
         }
@@ -47,7 +47,7 @@ impl<D: ClusterDriver> Player<'_, D> {
             self.measure_failover();
         }
         if let Some(at_least) = step.at_least {
-            check_duration(self.now() - self.action_began, at_least)?;
+            check_duration(self.node_time() - self.action_began, at_least)?;
         }
 
         if let Some(what) = description {
@@ -74,7 +74,7 @@ impl<D: ClusterDriver> Player<'_, D> {
             self.await_named(table, step.timeout).await?;
         }
         if let Some(wait) = extras.wait {
-            self.wait_until(self.now() + self.step_time(wait.micros(), extras))
+            self.wait_until(self.node_time() + self.step_time(wait.micros(), extras))
                 .await?;
         }
         let awaited = match &step.after {

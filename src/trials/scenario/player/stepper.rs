@@ -60,7 +60,7 @@ impl<'s> Stepper<'s> {
         let mut step = self.script.steps[position].clone();
         step.timeout = step.timeout.min(limit);
 
-        self.player.action_began = self.player.now();
+        self.player.action_began = self.player.node_time();
         let played = self
             .player
             .play_step(&step, &self.script.extras[position])
@@ -74,7 +74,7 @@ impl<'s> Stepper<'s> {
         PlayedStep {
             description: report.map(|report| report.what),
             reply: self.player.reply.take(),
-            took: self.player.now() - self.player.action_began,
+            took: self.player.node_time() - self.player.action_began,
             mismatch: played.err().map(|error| *error.mismatch),
         }
     }

@@ -1,7 +1,7 @@
 //! The step `time`, and how the other steps wait while the time is stopped.
 //!
 //! A step that waits moves a stopped time itself, as each step does in the simulator. So the durations of a file count
-//! the time of the nodes, which [`Player::now`] returns. The history and the reports keep the time of the driver.
+//! the time of the nodes, which [`Player::node_time`] returns. The history and the reports keep the time of the driver.
 
 use std::cell::Cell;
 use std::pin::pin;
@@ -51,7 +51,7 @@ pub(super) struct PlayerTime {
 /// What the clocks showed at the latest answer of the cluster.
 #[derive(Default, Clone, Copy)]
 struct Reading {
-    /// What [`Player::now`] returned.
+    /// What [`Player::node_time`] returned.
     player: Micros,
     /// The clock of the driver, which never stops on a live cluster.
     driver: Micros,
@@ -61,7 +61,7 @@ struct Reading {
 
 impl<D: ClusterDriver> Player<'_, D> {
     /// Returns how much time has passed for the nodes since the cluster was ready.
-    pub(super) fn now(&self) -> Micros {
+    pub(super) fn node_time(&self) -> Micros {
         let reading = self.time.reading.get();
 
         match reading.cluster {
@@ -75,7 +75,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         let stepped = before.map_or(0, |before| state.now_us.saturating_sub(before));
 
         self.time.reading.set(Reading {
-            player: self.now() + stepped,
+            player: self.node_time() + stepped,
             driver: self.driver.now(),
             cluster: (self.time.pace != TimePace::Running).then_some(state.now_us),
         });
@@ -173,13 +173,13 @@ impl<D: ClusterDriver> Player<'_, D> {
         }
 
         let mut answer = pin!(answer);
-        let began = self.now();
+        let began = self.node_time();
         loop {
             if let Ok(answer) = timeout(ANSWER_TIME, &mut answer).await {
                 return answer;
             }
 
-            let stride = ((self.now() - began) / STRIDE_DIVISOR).clamp(SHORT_STRIDE, STRIDE);
+            let stride = ((self.node_time() - began) / STRIDE_DIVISOR).clamp(SHORT_STRIDE, STRIDE);
             if self.let_time_pass(stride).await.is_err() {
                 // The cluster is gone, and the request will say so.
                 return answer.await;
@@ -192,7 +192,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         self.time.written_pace = action.pace();
         self.set_pace(action.pace()).await?;
 
-        let began = self.now();
+        let began = self.node_time();
         match action {
             TimeAction::Pace(TimePace::Running) => return Ok("the time runs".to_owned()),
             TimeAction::Pace(TimePace::Slow) => return Ok("the time is slow".to_owned()),
@@ -206,7 +206,7 @@ impl<D: ClusterDriver> Player<'_, D> {
             TimeAction::Step(None) => self.step_to_change().await?,
         }
 
-        Ok(format!("+{} ms", (self.now() - began) / 1000))
+        Ok(format!("+{} ms", (self.node_time() - began) / 1000))
     }
 
     async fn expire(&self, node: &NodeId) -> Result<(), StepError> {
@@ -221,9 +221,9 @@ impl<D: ClusterDriver> Player<'_, D> {
             return self.request_time(TimeRequest::quiet_step(None)).await;
         }
 
-        let end = self.now() + (self.setup.election_timeout * HORIZON).as_micros() as Micros;
+        let end = self.node_time() + (self.setup.election_timeout * HORIZON).as_micros() as Micros;
         let before = self.observe().await?;
-        while self.now() < end && self.observe().await? == before {
+        while self.node_time() < end && self.observe().await? == before {
             self.poll_within(SIMULATED_STRIDE).await?;
         }
         Ok(())

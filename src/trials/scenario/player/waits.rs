@@ -53,11 +53,12 @@ impl<D: ClusterDriver> Player<'_, D> {
     }
 
     pub(super) async fn wait_until(&mut self, at: Micros) -> Result<(), StepError> {
-        let is_brief = self.attempt.is_some() && at < self.now() + BRIEF_WAIT;
+        let is_brief = self.attempt.is_some() && at < self.node_time() + BRIEF_WAIT;
         let watches_leaders = self.leadership.demands_one_leader_per_term() && !is_brief;
 
-        while self.now() < at {
-            self.poll_within(at.saturating_sub(self.now())).await?;
+        while self.node_time() < at {
+            self.poll_within(at.saturating_sub(self.node_time()))
+                .await?;
             if watches_leaders {
                 self.observe().await?;
             }
@@ -86,7 +87,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         condition: &ConditionTable,
         within: Micros,
     ) -> Result<ClusterObservation, StepError> {
-        let deadline = self.now() + within;
+        let deadline = self.node_time() + within;
         let mut suspicion = Suspicion::of_read();
 
         loop {
@@ -95,7 +96,7 @@ impl<D: ClusterDriver> Player<'_, D> {
 
             let will_change =
                 self.waits_for_takeover && condition.settled && observed.has_successor;
-            if will_change && self.now() < deadline {
+            if will_change && self.node_time() < deadline {
                 self.poll().await?;
                 continue;
             }
@@ -104,7 +105,7 @@ impl<D: ClusterDriver> Player<'_, D> {
                 return Ok(observed);
             };
             self.check_read_answer(condition, &unmet, &observed, &mut suspicion)?;
-            if self.now() >= deadline {
+            if self.node_time() >= deadline {
                 return Err(unmet.after_waiting(within).into());
             }
             self.poll().await?;

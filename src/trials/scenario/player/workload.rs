@@ -172,10 +172,10 @@ impl<D: ClusterDriver> Player<'_, D> {
 
     /// Waits until each client has sent its operations, and stops those that need longer than `within`.
     async fn finish_clients(&mut self, within: Micros) -> Result<(), StepError> {
-        let deadline = self.now() + within;
+        let deadline = self.node_time() + within;
         let is_running = |client: &Task<Kinds>| !client.handle.is_finished();
 
-        while self.now() < deadline && self.workload.clients.iter().any(is_running) {
+        while self.node_time() < deadline && self.workload.clients.iter().any(is_running) {
             self.poll().await?;
         }
         self.workload.stop_clients().await;
