@@ -1,6 +1,6 @@
 //! Records a simulated run in the format of running clusters, in virtual time.
 //!
-//! A [`RunRecorder`] receives each event of the run's trace, and adds what it means to a [`Recording`]: the view of a
+//! A `RunRecorder` receives each event of the run's trace, and adds what it means to a [`Recording`]: the view of a
 //! node after each of its turns, a message when it arrives or is lost, and the state of the cluster when a node or a
 //! fault changes. Of the facts that a node notes, only its refused votes are recorded, so that the page can tell why.
 
