@@ -10,8 +10,8 @@ use crate::sim::distributions::log_uniform;
 use crate::sim::generate::PlanGenerator;
 
 impl PlanGenerator<'_> {
-    /// Restarts nodes once or twice in a row while their messages are delayed. So an incarnation gets requests that were
-    /// sent to an earlier one, and the responses of up to three incarnations overtake each other.
+    /// Restarts nodes once or twice in a row while their messages are delayed. So an incarnation gets requests that
+    /// were sent to an earlier one, and the responses of up to three incarnations overtake each other.
     pub(super) fn add_restarts_with_late_messages(&mut self, from: Micros, may_lose_disks: bool) {
         let timeout = self.scale.election_timeout;
         let mean_interval = log_uniform(&mut self.rng, 8 * timeout, 64 * timeout);

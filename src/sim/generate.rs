@@ -6,8 +6,8 @@
 //! that are timed to meet, and `workload` the operations of clients.
 //!
 //! Each part of a plan has a random stream of its own, so `--faults` without one kind leaves the other parts as they
-//! are. Within a stream, the order of the draws decides which plan a seed gives. `--clients`, `--rate` and `--nodes` each
-//! replace a draw, so they shift the later settings. That must stay, because users keep commands with their seeds.
+//! are. Within a stream, the order of the draws decides which plan a seed gives. `--clients`, `--rate` and `--nodes`
+//! each replace a draw, so they shift the later settings. That must stay, because users keep commands with their seeds.
 //!
 //! Times are in microseconds, and `chance(600)` is true in 600 of 1,000 cases.
 

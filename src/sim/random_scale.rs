@@ -1,7 +1,7 @@
 //! Draws the [`Scale`] of a plan: how fast its links and disks are, and which timeouts and limits its nodes have.
 //!
-//! Every scale begins as a cluster in one data centre. One in eight then moves to different continents, and one in eight
-//! gets slow disks. The timeouts always fit the speeds, so a cluster without faults keeps its leader.
+//! Every scale begins as a cluster in one data centre. One in eight then moves to different continents, and one in
+//! eight gets slow disks. The timeouts always fit the speeds, so a cluster without faults keeps its leader.
 //!
 //! Times are in microseconds, sizes in bytes, and rates in bytes a second. The order of the draws, which includes the
 //! order of the fields below, decides which plan a seed gives.

@@ -1,9 +1,9 @@
 //! A record of every entry that was ever written. Invariants about logs compare one log with it, instead of all logs
 //! with each other.
 //!
-//! Each entry of the [`ReferenceLog`] points to its predecessor, so the logs of all nodes are paths in one tree. Two logs
-//! match if no entry ever appears with another predecessor or command. Replaying a path gives the store that a node
-//! must have. A [`ShadowLog`] is the path that one node has written to its disk.
+//! Each entry of the [`ReferenceLog`] points to its predecessor, so the logs of all nodes are paths in one tree. Two
+//! logs match if no entry ever appears with another predecessor or command. Replaying a path gives the store that a
+//! node must have. A [`ShadowLog`] is the path that one node has written to its disk.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::Hasher;

@@ -3,8 +3,8 @@
 //! cannot escape these rules by forgetting its loss.
 //!
 //! A node that lost its disk has forgotten its vote, and entries that it had confirmed. So it *recovers* first: it says
-//! so in every message, and in raft it neither votes nor leads, until a leader sends it `VotingRestored`. A leader tells
-//! the responses of a follower before and after a restart apart by their incarnation.
+//! so in every message, and in raft it neither votes nor leads, until a leader sends it `VotingRestored`. A leader
+//! tells the responses of a follower before and after a restart apart by their incarnation.
 
 use crate::base::types::{
     ClusterId, Election, EntryId, Incarnation, Index, LeaderTerm, NodeId, Term, Time, index_of,

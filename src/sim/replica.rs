@@ -602,7 +602,8 @@ impl NodeRequest {
     }
 }
 
-/// Converts an input for the node. A request gets its id, and becomes a [`PendingRequest`] with `since` and `committed`.
+/// Converts an input for the node. A request gets its id, and becomes a [`PendingRequest`] with `since` and
+/// `committed`.
 #[inline]
 fn input_of(
     replica: &mut Replica,

@@ -111,7 +111,7 @@ impl NodeChange {
 
 /// What a command wants done, and to which nodes.
 pub(crate) struct ChangeRequest {
-    /// Names and roles.
+    /// As the user typed them, such as `node-1` or `leader`.
     pub(crate) names: Vec<String>,
     pub(crate) change: NodeChange,
     /// The timeout, if the command waits until the cluster has settled.

@@ -65,8 +65,8 @@ impl Baseline<'_> {
     }
 }
 
-/// Runs the command without faults. If that fails, the form of PostgreSQL's URL may be the cause, so this tries the other
-/// forms in `urls`.
+/// Runs the command without faults. If that fails, the form of PostgreSQL's URL may be the cause, so this tries the
+/// other forms in `urls`.
 pub(crate) async fn baseline<'b>(
     pool: &mut ServerPool<'b>,
     urls: &UrlForms,
@@ -207,7 +207,8 @@ async fn run_in_a_row<'b>(
 
         let usual_limit = Duration::from_secs((MIN_LIMIT + SLOWDOWN * trace.took).as_secs());
         let limit = setup.timeout.unwrap_or(usual_limit);
-        // Nobody waits for the limit if the run with gaps has already failed.
+
+        // This fails only if the run with gaps has already ended, and then it needs no limit.
         let _ = limit_sender.send(limit);
 
         let second_failure = second_and_third_run(CommandRunner { limit, ..runner }).await?;

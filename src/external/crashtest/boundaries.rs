@@ -1,7 +1,8 @@
 //! Finds the pipeline and the transaction to which each request of a trace belongs.
 //!
 //! A *pipeline* consists of the requests that a client sends on one connection without waiting for their answers. Most
-//! requests are a pipeline of their own. A pipeline also counts as part of one transaction, since no crash can split it.
+//! requests are a pipeline of their own. A pipeline also counts as part of one transaction, since no crash can split
+//! it.
 //!
 //! ```text
 //! position   request                  pipeline   transaction begins at

@@ -1,8 +1,8 @@
 //! Single runs without faults, and what the comparison learns from them.
 //!
-//! Two correct runs leave different ids, tokens and times. But two runs from the same start often get equal ids, whereas
-//! a fault leaves a *gap* in a sequence, because it rolls a transaction back. So the [`Learner`] also uses runs that begin
-//! with such gaps, and the comparison learns which values depend on the ids.
+//! Two correct runs leave different ids, tokens and times. But two runs from the same start often get equal ids,
+//! whereas a fault leaves a *gap* in a sequence, because it rolls a transaction back. So the [`Learner`] also uses runs
+//! that begin with such gaps, and the comparison learns which values depend on the ids.
 
 use std::cell::RefCell;
 use std::future::ready;
@@ -77,8 +77,8 @@ async fn clean_run(runner: CommandRunner<'_, '_>) -> Result<CleanRun, RunError> 
     Ok(CleanRun { trace, state })
 }
 
-/// Runs the command without faults on the initial data with `gaps`. The time `limit` is a future, so that the servers can
-/// boot while the first run still measures it.
+/// Runs the command without faults on the initial data with `gaps`. The time `limit` is a future, so that the servers
+/// can boot while the first run still measures it.
 pub(super) async fn clean_start<'b>(
     pool: &ServerPool<'b>,
     comparison: &RefCell<Comparison<'b>>,
@@ -108,8 +108,8 @@ pub(super) struct Learner<'a, 'b> {
 }
 
 impl Learner<'_, '_> {
-    /// Learns from the run with gaps, from a new run without gaps, or from both. Returns the trace of the run from which it
-    /// has learned last.
+    /// Learns from the run with gaps, from a new run without gaps, or from both. Returns the trace of the run from
+    /// which it has learned last.
     pub(super) async fn learn_noise(
         &self,
         first: &Trace,
@@ -135,8 +135,8 @@ impl Learner<'_, '_> {
 
     /// Gives counters of Redis a gap, one in each run, to learn which keys they number.
     ///
-    /// This learns nothing from a counter that numbers keys which expire. Under its new name, such a key is not compared,
-    /// so the run seems to lack it.
+    /// This learns nothing from a counter that numbers keys which expire. Under its new name, such a key is not
+    /// compared, so the run seems to lack it.
     pub(super) async fn learn_counters(&self, first: &Trace) {
         let setup = self.pool.setup;
         if setup.check.is_some() || setup.state.is_some() {

@@ -1,4 +1,5 @@
-//! Plays one point: holds the command at its request, injects the fault, and runs the command again as a supervisor would.
+//! Plays one point: holds the command at its request, injects the fault, and runs the command again as a supervisor
+//! would.
 //!
 //! ```text
 //! start ─▶ hold ─▶ kill, overlap or cancel ─▶ rerun, if a copy was killed or has failed ─▶ read the data
@@ -57,7 +58,8 @@ pub(crate) struct Story {
 }
 
 impl Story {
-    /// Takes the copies that have failed during the fault. A supervisor restarts one that exits, but not one that hangs.
+    /// Takes the copies that have failed during the fault. A supervisor restarts one that exits, but not one that
+    /// hangs.
     pub(super) fn note_failures(&mut self, failures: impl IntoIterator<Item = Failure>) {
         self.earlier_failures.extend(failures);
 
@@ -202,8 +204,8 @@ async fn recover(
         rerun(runner, story).await?;
     }
 
-    // `--settle` lets the leases and the locks of a dead copy expire. So this rerun also excuses one that has just failed
-    // or hung.
+    // `--settle` lets the leases and the locks of a dead copy expire. So this rerun also excuses one that has just
+    // failed or hung.
     if let Some(time) = setup.settle {
         sleep(time).await;
         rerun(runner, story).await?;

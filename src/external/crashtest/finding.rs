@@ -1,7 +1,7 @@
 //! What has gone wrong at a point: its name, its evidence, and its sentence in the report.
 //!
-//! A [`Finding`] holds only what the [`Story`] of its point lacks. The output of a failed copy is in that story, so most
-//! methods take both.
+//! A [`Finding`] holds only what the [`Story`] of its point lacks. The output of a failed copy is in that story, so
+//! most methods take both.
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;

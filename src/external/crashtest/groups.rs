@@ -1,7 +1,8 @@
 //! Groups the findings that have one cause, so that the report shows each bug once.
 //!
-//! Equal findings have one cause. So do findings at the same kind of request that have the same kinds of differences, in
-//! whichever tables. For example, a tool that takes no lock runs each of its migrations twice, each in another table.
+//! Equal findings have one cause. So do findings at the same kind of request that have the same kinds of differences,
+//! in whichever tables. For example, a tool that takes no lock runs each of its migrations twice, each in another
+//! table.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,7 +35,8 @@ enum Cause<'a> {
     },
 }
 
-/// Takes the findings in the order of their points. Groups with wrong data come first, since nobody would notice it.
+/// Groups `findings`, which must be sorted by point. Groups with wrong data come first, because a failed command is
+/// visible in production, and wrong data is not.
 pub(super) fn group<'a>(
     findings: impl Iterator<Item = FoundAt<'a>>,
     trace: &Trace,

@@ -14,8 +14,8 @@ use super::execution::CommandRunner;
 use super::reading::{self, Reading};
 use crate::external::stores::contents::Work;
 
-/// The idle time consists of so many polls. We count them in place of seconds, so that a moment in which our own process
-/// is busy does not use up the time of the worker.
+/// The idle time consists of so many polls. We count them in place of seconds, so that a moment in which our own
+/// process is busy does not use up the time of the worker.
 const IDLE_POLLS: u32 = 8;
 
 /// Returns when the servers of `runner` have shown no activity for `idle_time`.
@@ -84,8 +84,8 @@ impl IdleDetector {
         }
     }
 
-    /// Returns whether a long statement is work. If its kind comes again although the data has not changed, it is only a
-    /// wait for a job, such as `SELECT pg_sleep(1)` in a loop.
+    /// Returns whether a long statement is work. If its kind comes again although the data has not changed, it is only
+    /// a wait for a job, such as `SELECT pg_sleep(1)` in a loop.
     fn note_statement(&mut self, statement: Work) -> bool {
         if let Some(first) = self.first_of_kind.get(&statement.kind) {
             return statement.is_running && statement.began == *first;
@@ -104,8 +104,8 @@ impl IdleDetector {
 mod tests {
     use super::*;
 
-    /// Each character is a poll: `.` sees the same data, `x` cannot read it, and `s` sees `--state` fail. A digit sees the
-    /// same data, and a running statement that began at that time.
+    /// Each character is a poll: `.` sees the same data, `x` cannot read it, and `s` sees `--state` fail. A digit sees
+    /// the same data, and a running statement that began at that time.
     fn quiet_polls_after(polls: &str) -> u32 {
         let mut detector = IdleDetector::default();
         for poll in polls.chars() {

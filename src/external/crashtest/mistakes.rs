@@ -1,7 +1,7 @@
 //! Recognizes a setup with which a crash test could show nothing, and says how to fix it.
 //!
-//! The runs without faults must succeed, use each of our servers, and change the data. Otherwise each point would pass or
-//! fail for a reason that has nothing to do with its fault.
+//! The runs without faults must succeed, use each of our servers, and change the data. Otherwise each point would pass
+//! or fail for a reason that has nothing to do with its fault.
 
 use super::Setup;
 use super::comparison::Comparison;

@@ -4,7 +4,8 @@
 //!
 //! 1. The [`baseline`] runs the command without faults, on [`servers`] that we start. The `tracer` records its `trace`.
 //! 2. The `selection` chooses the [`point`]s from that trace.
-//! 3. [`faults`] plays each point with one or more [`execution`]s of the command, and ends with a `reading` of the data.
+//! 3. [`faults`] plays each point with one or more [`execution`]s of the command, and ends with a `reading` of the
+//!    data.
 //! 4. If the command has failed, or the [`comparison`] sees other data, that is a `suspicion`. The `trial` does further
 //!    runs to rule out other causes than our fault. What remains is a [`finding`].
 //! 5. The [`result`] has the [`outcome`] of each point, the [`limits`] of the test, and the verdict.

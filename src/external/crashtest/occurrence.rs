@@ -1,8 +1,8 @@
 //! Finds a request of one run again in another run.
 //!
-//! Its position in the log does not serve for that, because connections interleave differently in each run. So we name a
-//! request as "the third `INSERT INTO orders` to node-1": by its *shape*, which is the request without its values, and by
-//! its number among the requests of that shape.
+//! Its position in the log does not serve for that, because connections interleave differently in each run. So we name
+//! a request as "the third `INSERT INTO orders` to node-1": by its *shape*, which is the request without its values,
+//! and by its number among the requests of that shape.
 //!
 //! A shape can have a random part, such as a generated name in a key. Another run then lacks that shape. For this case,
 //! each request is also counted by its method alone, as in "the fifth `SET` to node-1".

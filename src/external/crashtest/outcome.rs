@@ -1,8 +1,8 @@
 //! What one point has shown.
 //!
-//! A point passes if its fault came about and the data was right, or if `--accept` covers its finding. It fails if further
-//! runs show no other cause than the fault. All other cases are unknown. The sentences here tell the user how to get a
-//! verdict then.
+//! A point passes if its fault came about and the data was right, or if `--accept` covers its finding. It fails if
+//! further runs show no other cause than the fault. All other cases are unknown. The sentences here tell the user how
+//! to get a verdict then.
 
 use std::collections::BTreeSet;
 
@@ -113,7 +113,8 @@ fn explain_repeat(repeat: Repeat, differences: &[Difference]) -> String {
     let options = BTreeSet::from_iter(patterns.map(|pattern| shell::option("ignore", pattern)));
     let options = join(&options, " ");
 
-    // Only a whole table or key may be a log of the runs. To ignore a changed value could hide work that was done twice.
+    // Only a whole table or key may be a log of the runs. To ignore a changed value could hide work that was done
+    // twice.
     let are_whole = differences.iter().all(|difference| difference.is_whole);
 
     match repeat {

@@ -9,10 +9,11 @@
 //! COMMIT      crash, overlap    durable, but the command does not learn that
 //! ```
 //!
-//! The first request of each shape also gets an overlap, because it may be a check that comes before a lock. A statement
-//! that commits in several steps also gets a cancel.
+//! The first request of each shape also gets an overlap, because it may be a check that comes before a lock. A
+//! statement that commits in several steps also gets a cancel.
 //!
-//! A client sends a pipeline in one piece, and no crash can split it. So only the last request of a pipeline is a point.
+//! A client sends a pipeline in one piece, and no crash can split it. So only the last request of a pipeline is a
+//! point.
 //!
 //! A *position* counts the requests of the first run from 0. The second run only shows which requests come reliably.
 
@@ -121,7 +122,8 @@ impl Requests<'_> {
         for &commit in commits {
             positions.push(commit);
 
-            // Outside of a transaction, a crash before this commit leaves the same data as one after the previous commit.
+            // Outside of a transaction, a crash before this commit leaves the same data as one after the previous
+            // commit.
             let boundaries = self.boundaries[commit];
             if boundaries.transaction_start < boundaries.pipeline_start {
                 positions.extend(self.last_before(boundaries.pipeline_start));
@@ -223,9 +225,9 @@ fn points_of_shard(targets: &Targets, shard: Shard) -> BTreeSet<Point> {
 
 /// Orders the points so that those which fit into the budget cover as much as possible.
 ///
-/// The repetitions of a loop come last. Apart from that, we take the last point, then the one in the middle, then those at
-/// the quarters, and so on. That order results from reversing the bits of each point's distance from the end:
-/// 0, 4, 2, 6, 1, 5, 3, 7.
+/// The repetitions of a loop come last. Apart from that, we take the last point, then the one in the middle, then those
+/// at the quarters, and so on. That order results from reversing the bits of each point's distance from the end: 0, 4,
+/// 2, 6, 1, 5, 3, 7.
 fn order_for_budget(points: &BTreeSet<Point>, targets: &Targets) -> Vec<Point> {
     let mut seen = HashSet::new();
     let mut by_rank = BTreeMap::new();

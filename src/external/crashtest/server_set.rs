@@ -1,7 +1,8 @@
 //! The servers of one run: a temporary cluster for each subject.
 //!
 //! A helper such as `--before` connects to the servers directly. The command under test reaches them through a gate,
-//! which has a port of its own for each node. Both learn the addresses from the [`StateFile`]s that a set makes for them.
+//! which has a port of its own for each node. Both learn the addresses from the [`StateFile`]s that a set makes for
+//! them.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;

@@ -35,7 +35,7 @@ pub(crate) struct UsedStore {
     pub(crate) protocol: Protocol,
     /// Whether we can read and restore its data.
     pub(crate) has_contents: bool,
-    /// The initial data.
+    /// The data that is restored before each run.
     saved: Saved,
 }
 

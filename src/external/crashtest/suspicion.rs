@@ -1,7 +1,7 @@
 //! Decides what is wrong with one played point, if anything.
 //!
-//! A copy may fail during the fault. What counts is that the last run succeeds, and leaves the right data. The answer is
-//! only a [`Suspicion`], because the `trial` must still rule out other causes than our fault.
+//! A copy may fail during the fault. What counts is that the last run succeeds, and leaves the right data. The answer
+//! is only a [`Suspicion`], because the `trial` must still rule out other causes than our fault.
 
 use super::comparison::Comparison;
 use super::comparison::difference::Difference;

@@ -1,7 +1,7 @@
 //! The requests of a run without faults, and what each of them did.
 //!
-//! The `tracer` records a [`Trace`]. It gives the points of the crash test, and shows what is usual for the command: how
-//! long it takes, and how often it sends each request.
+//! The `tracer` records a [`Trace`]. It gives the points of the crash test, and shows what is usual for the command:
+//! how long it takes, and how often it sends each request.
 
 use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
@@ -98,7 +98,8 @@ impl Trace {
             .collect()
     }
 
-    /// Whether the `log` of another run repeats a request more often than this run does, as a loop that polls for a lock.
+    /// Whether the `log` of another run repeats a request more often than this run does, as a loop that polls for a
+    /// lock.
     pub(super) fn shows_polling(&self, log: &[LoggedRequest]) -> bool {
         let mut occurrences = Occurrences::default();
 

@@ -181,8 +181,8 @@ impl Observations {
 
 /// Returns the time from which a worker had nothing to do, if `--stop-when-idle` has stopped it.
 ///
-/// We stop it when its data has not changed for `idle_time`. The first half of that time may still have the last requests
-/// of a job, so only the second half counts.
+/// We stop it when its data has not changed for `idle_time`. The first half of that time may still have the last
+/// requests of a job, so only the second half counts.
 fn idle_from(stopped_after: Option<Duration>, idle_time: Option<Duration>) -> Option<Duration> {
     Some(stopped_after?.saturating_sub(idle_time? / 2))
 }

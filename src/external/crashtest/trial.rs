@@ -2,8 +2,8 @@
 //!
 //! A [`Suspicion`] can have other causes, so each new kind must survive further runs before it is a finding:
 //!
-//! - One more run without faults shows whether the command also fails, or its data also differs, by chance. A value such
-//!   as a random flag often equals that of the first run, so a changed value gets several such runs.
+//! - One more run without faults shows whether the command also fails, or its data also differs, by chance. A value
+//!   such as a random flag often equals that of the first run, so a changed value gets several such runs.
 //! - For an overlap, a run with the same hold and no second copy shows whether the hold alone is the cause.
 //!
 //! A random value that only has another size needs more runs, which `sizes` makes.

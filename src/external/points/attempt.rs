@@ -146,7 +146,8 @@ impl Runner<'_> {
 
     /// Whether a failure proves nothing, because this process has stalled for the share `stalled` of the run.
     ///
-    /// This excuses any failure, even an assertion. So a bug that does not show again in the next attempt goes unreported.
+    /// This excuses any failure, even an assertion. So a bug that does not show again in the next attempt goes
+    /// unreported.
     fn is_too_busy(&self, stalled: f64, misses: &[Miss]) -> bool {
         // The user's servers have no elections that a stall could spoil.
         let has_own_nodes = self.data() == RunData::Fresh;

@@ -138,7 +138,8 @@ impl Runner<'_> {
     }
 }
 
-/// Returns whether an `earlier` run took the same turns as `run`. If so, erases from `run` the sizes in which they differ.
+/// Returns whether an `earlier` run took the same turns as `run`. If so, erases from `run` the sizes in which they
+/// differ.
 fn confirm_with_earlier(run: &mut Run, earlier: &[Run]) -> bool {
     earlier
         .iter()

@@ -1,7 +1,9 @@
-//! Puts the points of a real test suite in order. It sends thousands of requests, so the budget may end before the points.
+//! Puts the points of a real test suite in order. It sends thousands of requests, so the budget may end before the
+//! points.
 //!
-//! A client mostly treats the requests of one [shape](super::shapes) alike, so a [`Sample`] of three of each comes first.
-//! Among those, the points at which a mistake can double or lose a write lead. The set-up of the database comes last.
+//! A client mostly treats the requests of one [shape](super::shapes) alike, so a [`Sample`] of three of each comes
+//! first. Among those, the points at which a mistake can double or lose a write lead. The set-up of the database comes
+//! last.
 
 use std::collections::BTreeMap;
 

@@ -274,8 +274,8 @@ async fn settle(cluster: &TemporaryCluster) -> Result<(), RunError> {
     })
 }
 
-/// Waits until all nodes follow one leader: the first node, if the store can transfer the leadership. A client then takes
-/// the same redirects in each run.
+/// Waits until all nodes follow one leader: the first node, if the store can transfer the leadership. A client then
+/// takes the same redirects in each run.
 async fn let_first_node_lead(cluster: &TemporaryCluster) {
     let first = &cluster.state.nodes[0].id;
     let store = cluster.host().store();

@@ -1,7 +1,8 @@
 //! Classifies the requests of a client.
 //!
-//! Requests have one *shape* if they differ only in their values, like `GET /users/1` and `GET /users/2`. The same code of
-//! the client most likely sends them, so a sweep can let a few stand for all, and can recognize a retry with a new id.
+//! Requests have one *shape* if they differ only in their values, like `GET /users/1` and `GET /users/2`. The same code
+//! of the client most likely sends them, so a sweep can let a few stand for all, and can recognize a retry with a new
+//! id.
 
 use crate::model::wire::triggers::{ClientRequest, Likeness, Protocol};
 

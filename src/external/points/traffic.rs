@@ -1,8 +1,8 @@
 //! What a sweep saw of the command without faults, and whether a later run sent the same.
 //!
 //! In a protocol that the proxy cannot read, such as TLS, it sees only *turns*: the client sends bytes, and the node
-//! responds. A turn has no name but its connection and its number. One further ping shifts all later numbers, and a fault
-//! then hits another turn than planned. The order and the sizes of the turns reveal such a shift.
+//! responds. A turn has no name but its connection and its number. One further ping shifts all later numbers, and a
+//! fault then hits another turn than planned. The order and the sizes of the turns reveal such a shift.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -1,5 +1,5 @@
-//! The variables that a user's command gets: those of this process, and those that `--env-file` adds. As in Compose, the
-//! real environment wins over a file. This module also finds the secrets among them, so that no output shows one.
+//! The variables that a user's command gets: those of this process, and those that `--env-file` adds. As in Compose,
+//! the real environment wins over a file. This module also finds the secrets among them, so that no output shows one.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

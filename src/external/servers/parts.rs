@@ -97,7 +97,8 @@ impl Parts {
         Some(value)
     }
 
-    /// Splits `localhost:5432` or `[::1]:5432` into the host and the port, if there is one. `None` if the host is invalid.
+    /// Splits `localhost:5432` or `[::1]:5432` into the host and the port, if there is one. `None` if the host is
+    /// invalid.
     pub(super) fn split_host(&self) -> Option<(&str, Option<&str>)> {
         let (host, rest) = split_after_host(&self.host);
         let is_host_char = |c: char| c.is_ascii_alphanumeric() || "-._:".contains(c);

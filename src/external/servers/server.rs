@@ -1,7 +1,7 @@
 //! One server of the user, and what the proxy learns about it: where it listens, and whether it needs encryption.
 //!
-//! The proxy can read PostgreSQL's protocol only without encryption. So it declines a client's request for TLS, until the
-//! client or the server refuses to go on like that. Later clusters then pass encrypted connections unread.
+//! The proxy can read PostgreSQL's protocol only without encryption. So it declines a client's request for TLS, until
+//! the client or the server refuses to go on like that. Later clusters then pass encrypted connections unread.
 
 use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};

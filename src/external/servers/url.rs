@@ -47,7 +47,8 @@ pub(super) fn read(text: &str) -> Result<Parts, Refusal> {
     })
 }
 
-/// Returns the protocol of `text`, which begins with `start`, such as `redis://`. That is empty for a plain `HOST:PORT`.
+/// Returns the protocol of `text`, which begins with `start`, such as `redis://`. That is empty for a plain
+/// `HOST:PORT`.
 fn read_scheme(start: &str, text: &str) -> Result<String, Refusal> {
     let scheme = start.trim_end_matches("://").to_ascii_lowercase();
 
@@ -186,7 +187,8 @@ impl<'a> Url<'a> {
         is_ipv6 || is_address
     }
 
-    /// Decodes a host that hides a socket or a list, such as `%2Frun%2Fpostgresql`, so that its refusal names that cause.
+    /// Decodes a host that hides a socket or a list, such as `%2Frun%2Fpostgresql`, so that its refusal names that
+    /// cause.
     fn host_to_check(&self) -> String {
         let decoded = decode(self.host);
         if decoded.contains(['/', '@', ',']) {

@@ -3,8 +3,8 @@
 //! A [`Way`] is one variable, such as `DATABASE_URL`, or one pair, such as `DB_HOST` and `DB_PORT`. The guard in
 //! `external/guard.rs` keeps a command away from the user's stores, and leaves the other ways alone.
 //!
-//! Mostly the value tells what is behind it. A plain host and port, or a URL of HTTP, may be anything, so there the name
-//! of the variable and the default ports help.
+//! Mostly the value tells what is behind it. A plain host and port, or a URL of HTTP, may be anything, so there the
+//! name of the variable and the default ports help.
 
 use std::fs::FileType;
 use std::os::unix::fs::FileTypeExt;
@@ -138,7 +138,8 @@ impl Way {
         mentions_store(names::stem(name))
     }
 
-    /// Guesses whether `address`, one of this way, leads to a store. A wrong "no" can let a command reach the user's data.
+    /// Guesses whether `address`, one of this way, leads to a store. A wrong "no" can let a command reach the user's
+    /// data.
     pub(in crate::external) fn leads_to_store(&self, address: &Written) -> bool {
         let is_named_as_store = self.is_named_as_store();
 
@@ -301,7 +302,8 @@ fn value_fits_host(name: &str, value: &str) -> bool {
     looks_like_domain || (name.ends_with("HOST") && !value.is_empty())
 }
 
-/// Returns `None` if `value` is no path of a file. One character, such as the `/` of a virtual host, is not meant as one.
+/// Returns `None` if `value` is no path of a file. One character, such as the `/` of a virtual host, is not meant as
+/// one.
 fn file_type(value: &str) -> Option<FileType> {
     if value.len() <= 1 {
         return None;

@@ -1,7 +1,7 @@
 //! Decides whether the store, and not the client, may be why a command has failed.
 //!
-//! A correct client fails too if a node crashes, or if the store loses an acknowledged write. The report says so, to keep
-//! the user from searching their own code.
+//! A correct client fails too if a node crashes, or if the store loses an acknowledged write. The report says so, to
+//! keep the user from searching their own code.
 
 use std::fmt;
 
@@ -23,7 +23,8 @@ pub(super) enum Blame {
 }
 
 impl Blame {
-    /// `fault` has hit the request at `position` of `run`. Returns `None` if the command succeeded, or the store is sound.
+    /// `fault` has hit the request at `position` of `run`. Returns `None` if the command succeeded, or the store is
+    /// sound.
     pub(super) fn of(run: &Run, fault: RequestFault, position: usize) -> Option<Blame> {
         if run.ending.is_success() {
             return None;

@@ -1,8 +1,8 @@
 //! Classifies a run in which a fault was injected.
 //!
-//! Three analyses of its log come together here: the client's [`Reaction`] to the fault, a [`Repeat`] of a write, and any
-//! [`Blame`] of the store. With the command's own error, they give the [`FailureKind`], and the [`Signature`] by which
-//! the report groups failures. [`sentence`](super::sentence) puts them into words.
+//! Three analyses of its log come together here: the client's [`Reaction`] to the fault, a [`Repeat`] of a write, and
+//! any [`Blame`] of the store. With the command's own error, they give the [`FailureKind`], and the [`Signature`] by
+//! which the report groups failures. [`sentence`](super::sentence) puts them into words.
 
 use std::ops::RangeInclusive;
 use std::time::{Duration, SystemTime};
@@ -145,7 +145,8 @@ impl FaultedRun {
             return FailureKind::Hung;
         };
 
-        // `--allow-giving-up` lets `GaveUp` pass, so that must not hide a crash of the command or a failure of the store.
+        // `--allow-giving-up` lets `GaveUp` pass, so that must not hide a crash of the command or a failure of the
+        // store.
         let has_crashed = status
             .code()
             .is_none_or(|code| SIGNAL_EXIT_CODES.contains(&code));

@@ -84,9 +84,9 @@ fn is_retried(
         return true;
     }
 
-    // A command that fails early sends fewer requests in all, so only their order can show the retry. That tells nothing
-    // in SQL, where the next test of a suite often begins with the statements of the one that has failed. Nor does it if
-    // the response may have arrived after all.
+    // A command that fails early sends fewer requests in all, so only their order can show the retry. That tells
+    // nothing in SQL, where the next test of a suite often begins with the statements of the one that has failed. Nor
+    // does it if the response may have arrived after all.
     let may_have_response = matches!(point.fault, RequestFault::Pause | RequestFault::Isolate);
     if request.sql.is_some() || may_have_response {
         return false;
@@ -101,7 +101,8 @@ fn is_retried(
     !finished_as_usual && starts_over(&before, &after, request)
 }
 
-/// Whether the requests `after` the fault repeat the last ones `before` it, up to `request`: `GET a, PUT a, GET a, PUT a`.
+/// Whether the requests `after` the fault repeat the last ones `before` it, up to `request`:
+/// `GET a, PUT a, GET a, PUT a`.
 fn starts_over(
     before: &[&ClientRequest],
     after: &[&ClientRequest],

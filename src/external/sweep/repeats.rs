@@ -1,7 +1,7 @@
 //! Finds a write that the client sent again after a fault, although the first attempt had taken effect or may have.
 //!
-//! The next round of a loop, or the next test of a suite, looks like a repeat. So a write counts as repeated only if the
-//! run has more of its kind than the *baseline*, which is the run without faults:
+//! The next round of a loop, or the next test of a suite, looks like a repeat. So a write counts as repeated only if
+//! the run has more of its kind than the *baseline*, which is the run without faults:
 //!
 //! ```text
 //! baseline   INCR a   INCR a
@@ -32,7 +32,8 @@ pub(super) struct Repeat {
 }
 
 impl Repeat {
-    /// Returns the most harmful repeat, and among those the latest. The fault has hit the request at `faulted` in `run`.
+    /// Returns the most harmful repeat, and among those the latest. The fault has hit the request at `faulted` in
+    /// `run`.
     pub(super) fn find(
         run: &[LoggedRequest],
         faulted: usize,

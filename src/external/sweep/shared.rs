@@ -13,8 +13,8 @@ use crate::external::points::point::Point;
 use crate::external::points::runner::Runner;
 use crate::model::wire::triggers::RequestFault;
 
-/// A client without a timeout hangs at every lost response, and each such run lasts until our own timeout. So after this
-/// many hangs, the sweep leaves out that fault at that node.
+/// A client without a timeout hangs at every lost response, and each such run lasts until our own timeout. So after
+/// this many hangs, the sweep leaves out that fault at that node.
 const MAX_HANGS: usize = 2;
 
 #[derive(Default)]
@@ -43,7 +43,8 @@ impl SharedRuns {
         ))
     }
 
-    /// Runs the command without faults, after `point` has failed or was not reached. Returns why the sweep cannot go on.
+    /// Runs the command without faults, after `point` has failed or was not reached. Returns why the sweep cannot go
+    /// on.
     pub(super) async fn why_spoiled(
         &self,
         point: Point,

@@ -1,5 +1,6 @@
-//! Kills, revives and heals for a user. The host makes the change, and a repeatable run adds it to its journal. What the
-//! cluster does by itself, such as a kill by a trigger, goes to the host directly, because a replay causes it again.
+//! Kills, revives and heals for a user. The host makes the change, and a repeatable run adds it to its journal. What
+//! the cluster does by itself, such as a kill by a trigger, goes to the host directly, because a replay causes it
+//! again.
 
 use crate::base::types::NodeId;
 use crate::hosts::cluster::host::NodeHost;

@@ -180,16 +180,16 @@ impl Observers {
         self.report_events_and_facts();
     }
 
-    /// Lets the triggers of watched writes fire, and breaks if one has killed the node. The handler of the request deals
-    /// with an interruption.
+    /// Lets the triggers of watched writes fire, and breaks if one has killed the node. The handler of the request
+    /// deals with an interruption.
     pub(super) async fn after_persist(
         &mut self,
         node: &Node,
         now: Time,
         stop: &CancellationToken,
     ) -> ControlFlow<()> {
-        // A write must be in the cluster's log before a client can read it. Other events wait for the new state, because
-        // their readers look at it.
+        // A write must be in the cluster's log before a client can read it. Other events wait for the new state,
+        // because their readers look at it.
         let is_copy = |event: &Event| matches!(event, Event::Replicated { .. });
         if self.batch.events.iter().all(is_copy) {
             self.report_events_and_facts();

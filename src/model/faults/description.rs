@@ -1,5 +1,5 @@
-//! Describes a fault in English or French: first the nodes or links that it affects, then its effect on them. An example
-//! is `node-1 → node-2: 100ms late, 5 % lost`.
+//! Describes a fault in English or French: first the nodes or links that it affects, then its effect on them. An
+//! example is `node-1 → node-2: 100ms late, 5 % lost`.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! The lines of JSON that a recording writes: a [`Header`], and then one record a line. The types of records borrow what
-//! they write. `reader.rs` has the types that read them.
+//! The lines of JSON that a recording writes: a [`Header`], and then one record a line. The types of records borrow
+//! what they write. `reader.rs` has the types that read them.
 
 use std::collections::BTreeMap;
 

@@ -18,8 +18,8 @@
 //! - `front/page` shows a recording in a browser, and `front/sequence` as a sequence diagram.
 //!   In Rust, [`Record`] reads a line and [`State`] adds the lines up.
 //!
-//! This file defines [`Recording`] and [`Recorder`]. Their methods are in the file of each job: `views.rs`, `events.rs`,
-//! `collection.rs` and `inputs.rs` write, and `records.rs` reads. `lines.rs` has the format.
+//! This file defines [`Recording`] and [`Recorder`]. Their methods are in the file of each job: `views.rs`,
+//! `events.rs`, `collection.rs` and `inputs.rs` write, and `records.rs` reads. `lines.rs` has the format.
 //!
 //! # Space
 //!

@@ -13,8 +13,8 @@ use crate::model::wire::control::{ClusterInfo, RecordingReach};
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::visible::WithStore;
 
-/// Records that were read. It takes time to put messages into words, so this happens when the recording is not locked any
-/// more.
+/// Records that were read. It takes time to put messages into words, so this happens when the recording is not locked
+/// any more.
 #[derive(Debug)]
 pub struct Records {
     lines: Excerpt,

@@ -1,13 +1,13 @@
 //! A simulated disk: the [`Disk`] that real nodes use, with the failures of real disks.
 //!
-//! It keeps and loses what [`files`](crate::replica::disk::files) would. A write consists of frames: one, unless it contains
-//! snapshots, which have files of their own. A power cut leaves the first few frames and a part of the next one.
-//! Records that need no sync stay in memory until one that needs it is written. After a failed sync, nothing of that
-//! write remains.
+//! It keeps and loses what [`files`](crate::replica::disk::files) would. A write consists of frames: one, unless it
+//! contains snapshots, which have files of their own. A power cut leaves the first few frames and a part of the next
+//! one. Records that need no sync stay in memory until one that needs it is written. After a failed sync, nothing of
+//! that write remains.
 //!
-//! A restart reads the bytes that were written, with the code that reads real logs (`synced_files.rs`). In a cluster without
-//! directories it takes them from memory. Either way the result must match what was last synced, except that its commit
-//! index may be lower.
+//! A restart reads the bytes that were written, with the code that reads real logs (`synced_files.rs`). In a cluster
+//! without directories it takes them from memory. Either way the result must match what was last synced, except that
+//! its commit index may be lower.
 //!
 //! Caveat: a flipped bit makes the whole disk unreadable. Flips in the very last frame are not simulated, since real
 //! files take such a frame for torn.

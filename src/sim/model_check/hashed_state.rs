@@ -1,8 +1,9 @@
 //! A state of the cluster together with its fingerprints, which a step updates instead of computing them anew.
 //!
-//! The fingerprint of a state is the wrapping sum of the fingerprints of its parts: each node, each message on the wire,
-//! and the history. So a step subtracts what it removes, and adds what it adds. There is one such sum for each renaming
-//! of the nodes. States that differ only in names have the same sums in another order, and so the same smallest sum.
+//! The fingerprint of a state is the wrapping sum of the fingerprints of its parts: each node, each message on the
+//! wire, and the history. So a step subtracts what it removes, and adds what it adds. There is one such sum for each
+//! renaming of the nodes. States that differ only in names have the same sums in another order, and so the same
+//! smallest sum.
 
 use crate::sim::model_check::state::{ClusterState, Transition};
 use crate::sim::model_check::state_tables::StateTables;

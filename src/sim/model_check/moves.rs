@@ -1,7 +1,7 @@
 //! The steps of the cluster, and their packed form.
 //!
-//! The search keeps one step for each of its states, so it packs a step into 32 bits. The lowest four are its kind, with
-//! its flags. The others are its subject: the number of a message, or of a node.
+//! The search keeps one step for each of its states, so it packs a step into 32 bits. The lowest four are its kind,
+//! with its flags. The others are its subject: the number of a message, or of a node.
 
 use crate::sim::model_check::bounds::MOST_NODES;
 

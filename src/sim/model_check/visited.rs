@@ -3,8 +3,8 @@
 //! A state must be expanded again if a later path reaches it with more of some budget left. One path may have spent a
 //! crash and another a timeout, so a state can have several entries.
 //!
-//! This is most of the memory of a search. So it is a hash table with linear probing in two flat lists: 20 bytes a slot,
-//! and 27 to 53 bytes a state.
+//! This is most of the memory of a search. So it is a hash table with linear probing in two flat lists: 20 bytes a
+//! slot, and 27 to 53 bytes a state.
 
 use crate::sim::model_check::bounds::BudgetUsed;
 

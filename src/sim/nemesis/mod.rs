@@ -1,7 +1,8 @@
 //! Performs the steps of a plan: faults that begin and end, and operations of clients and operators.
 //!
-//! The targets of a fault, such as `leader`, are resolved when it is injected. It then becomes one [`InjectedFault`] for
-//! each node that it affects, or one for all of its links. All of them have the number of the fault, and end together.
+//! The targets of a fault, such as `leader`, are resolved when it is injected. It then becomes one [`InjectedFault`]
+//! for each node that it affects, or one for all of its links. All of them have the number of the fault, and end
+//! together.
 //!
 //! `nodes` and `links` apply the faults, and `operator` changes the members and the leader.
 

@@ -72,8 +72,8 @@ impl World {
             self.check_copies_of_write(node_index, entry, written_at);
         }
 
-        // The first reply to a retried write has had its confirmation. After a lost disk, "all nodes hold the entry" may
-        // name a moment that no longer counts.
+        // The first reply to a retried write has had its confirmation. After a lost disk, "all nodes hold the entry"
+        // may name a moment that no longer counts.
         if !is_retry && !has_lost_disks && self.needs_confirmation(node_index) {
             self.check_confirmation(node_index, entry);
         }
@@ -143,8 +143,8 @@ impl World {
         let voters = node.members().voters.len();
         let promised = safety::promised_copies(self.plan.mode.replication, voters);
 
-        // After a change of members, a smaller configuration may have committed the entry. We do not track which one, so
-        // we demand only what safety needs in each mode.
+        // After a change of members, a smaller configuration may have committed the entry. We do not track which one,
+        // so we demand only what safety needs in each mode.
         if self.checker.has_changed_members {
             promised.min(self.checker.fewest_voters / 2 + 1)
         } else {

@@ -2,8 +2,8 @@
 //!
 //! An election takes time, so the promise is broken only by a long outage, during which the faults have left a healthy
 //! majority for just as long. If the faults do not show whether there was one, as with lost messages, the verdict is
-//! unknown. It is also unknown if clients tried too few writes: a write that fails at 3 s and the next one, which succeeds
-//! at 19 s, say nothing about the time between them.
+//! unknown. It is also unknown if clients tried too few writes: a write that fails at 3 s and the next one, which
+//! succeeds at 19 s, say nothing about the time between them.
 //!
 //! # Caveats
 //!

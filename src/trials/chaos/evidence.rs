@@ -1,8 +1,8 @@
 //! Finds out after `chaos -- COMMAND` whether the command used the cluster, and whether the nodes agree on the keys
 //! that it wrote.
 //!
-//! A command that talks to another store succeeds under any fault, so its success alone proves nothing. The proxy counts
-//! the requests of clients, and these counts must have grown.
+//! A command that talks to another store succeeds under any fault, so its success alone proves nothing. The proxy
+//! counts the requests of clients, and these counts must have grown.
 
 use std::time::{Duration, Instant};
 
@@ -164,8 +164,8 @@ impl TrafficSamples {
         None
     }
 
-    /// Returns false without a sample. Then the request for it has failed, or the run has ended before its first fault, for
-    /// which `why_no_fault` makes the verdict unknown.
+    /// Returns false without a sample. Then the request for it has failed, or the run has ended before its first fault,
+    /// for which `why_no_fault` makes the verdict unknown.
     fn was_silent_since_first_fault(&self, after: &Traffic) -> bool {
         self.at_first_fault
             .as_ref()

@@ -59,8 +59,8 @@ pub(super) fn restarts_processes(subject: Subject) -> bool {
 
 /// How a crash of real processes goes.
 ///
-/// A long kill always lets another node take over, and a single kill always leaves a majority that remembers everything.
-/// Both can hide what a node forgets in a restart, so the first two forms take turns.
+/// A long kill always lets another node take over, and a single kill always leaves a majority that remembers
+/// everything. Both can hide what a node forgets in a restart, so the first two forms take turns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum CrashForm {
     /// Nodes are killed, and start again before the others can notice. A long kill follows.

@@ -1,7 +1,7 @@
 //! Decides which acknowledged writes cannot be in the final log, of which a run sees only the last entry.
 //!
-//! A log has one entry at each index, and the leader terms of its entries never decrease. So of these entries, some must
-//! be lost:
+//! A log has one entry at each index, and the leader terms of its entries never decrease. So of these entries, some
+//! must be lost:
 //!
 //! ```text
 //! index            4  5  6  7  8  9

@@ -6,8 +6,8 @@
 //! | overlap | two nodes lead at the same time for long | `--expect one-leader` on the built-in store |
 //! | writes | a replaced leader still acknowledges a write | the same |
 //!
-//! Of another store we see only what probes report. Their times are not exact, so only its terms can be judged. Its promise
-//! counts only if the user expects nothing else, and [`why_terms_prove_nothing`] has two more exceptions.
+//! Of another store we see only what probes report. Their times are not exact, so only its terms can be judged. Its
+//! promise counts only if the user expects nothing else, and [`why_terms_prove_nothing`] has two more exceptions.
 
 use std::collections::BTreeMap;
 

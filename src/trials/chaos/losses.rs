@@ -188,8 +188,8 @@ pub(super) fn final_history(run: &RecordedRun) -> History {
 
 /// Returns the acknowledged writes that are newer than what the final read of their key shows.
 ///
-/// A key without an answered final read shows no loss, so an empty result alone proves nothing. The final state of such a
-/// run says why the reads are missing, and `not_checked` counts the unread keys of an engine.
+/// A key without an answered final read shows no loss, so an empty result alone proves nothing. The final state of such
+/// a run says why the reads are missing, and `not_checked` counts the unread keys of an engine.
 pub(super) fn missing_in_final_reads(run: &RecordedRun) -> Vec<usize> {
     let history = final_history(run);
     // This property takes linear time, and has no use for a deadline.
@@ -198,8 +198,8 @@ pub(super) fn missing_in_final_reads(run: &RecordedRun) -> Vec<usize> {
         return Vec::new();
     };
 
-    // The verdict cites the lost writes and the reads that lack them. The history has other indexes than the run, but the
-    // same positions of invocations.
+    // The verdict cites the lost writes and the reads that lack them. The history has other indexes than the run, but
+    // the same positions of invocations.
     let cited: BTreeSet<usize> = operations
         .iter()
         .map(|index| history.operations[*index].invoked)

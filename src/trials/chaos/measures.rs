@@ -186,8 +186,8 @@ pub(super) fn periods_without_writes(
     periods
 }
 
-/// Returns the part of a `gap` between acknowledgements from the first to the last moment at which a client waited for a
-/// write, even if none waited in between. A client that waits for a read shows nothing about writes.
+/// Returns the part of a `gap` between acknowledgements from the first to the last moment at which a client waited for
+/// a write, even if none waited in between. A client that waits for a read shows nothing about writes.
 fn waiting_period(writes: &[&RecordedOperation], gap: Range<Micros>) -> Option<Range<Micros>> {
     // A client still waits for an operation that was never completed.
     let returned_at = |write: &RecordedOperation| match write.returned {

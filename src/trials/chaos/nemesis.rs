@@ -1,8 +1,8 @@
 //! The nemesis: injects the plan's faults into a live cluster and heals them, through the control
 //! API.
 //!
-//! A plan names roles, such as the leader. The nemesis resolves them when a fault begins, and records the fault with its
-//! nodes. A fault that cannot be injected is recorded too, with the reason, and the run goes on.
+//! A plan names roles, such as the leader. The nemesis resolves them when a fault begins, and records the fault with
+//! its nodes. A fault that cannot be injected is recorded too, with the reason, and the run goes on.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Derives the states of each node over time, and finds out whether two nodes led at once.
 //!
-//! Events show when a node led or was dead, and faults show when it was paused or partitioned. The two kinds of spans can
-//! overlap. A running follower has no span.
+//! Events show when a node led or was dead, and faults show when it was paused or partitioned. The two kinds of spans
+//! can overlap. A running follower has no span.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

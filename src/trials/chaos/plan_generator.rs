@@ -1,7 +1,7 @@
 //! Generates the plan of a chaos run before it starts. The same options and the same seed give the same plan.
 //!
-//! `store_plan` fits the options to what the store offers. `fault_schedule` then draws the faults, and `operations` draws
-//! what the clients do.
+//! `store_plan` fits the options to what the store offers. `fault_schedule` then draws the faults, and `operations`
+//! draws what the clients do.
 
 use std::time::Duration;
 

@@ -1,9 +1,10 @@
 //! Judges a store whose reads may return several concurrent values, which are called siblings.
 //!
-//! Such a store may drop a value only for a write that has seen it. The history does not show what a write has seen, so a
-//! put that the final reads lack is certainly lost only if all other writes of its key had ended before it began.
+//! Such a store may drop a value only for a write that has seen it. The history does not show what a write has seen, so
+//! a put that the final reads lack is certainly lost only if all other writes of its key had ended before it began.
 //!
-//! The driver records a read of siblings as one value: see [`as_one_value`](crate::model::wire::siblings::as_one_value).
+//! The driver records a read of siblings as one value: see
+//! [`as_one_value`](crate::model::wire::siblings::as_one_value).
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,7 +1,7 @@
 //! Fits a chaos run to what a store offers: its reads, its faults and its timers.
 //!
-//! A run goes on without the faults that the store cannot have, and the report lists them. It is refused only if it would
-//! be pointless: the store lacks the reads, or can have none of the faults that the user named.
+//! A run goes on without the faults that the store cannot have, and the report lists them. It is refused only if it
+//! would be pointless: the store lacks the reads, or can have none of the faults that the user named.
 
 use std::time::Duration;
 

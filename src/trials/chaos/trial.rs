@@ -289,8 +289,8 @@ impl PlannedRun {
         }
     }
 
-    /// Combines the verdict on the store with the exit status of the user's command. Apart from the cases below, a failed
-    /// command breaks the run, even if the verdict on the store is unknown.
+    /// Combines the verdict on the store with the exit status of the user's command. Apart from the cases below, a
+    /// failed command breaks the run, even if the verdict on the store is unknown.
     fn with_command(
         &self,
         of_store: Verdict,

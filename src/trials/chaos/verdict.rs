@@ -185,8 +185,8 @@ impl<'a> Judge<'a> {
         }
     }
 
-    /// Under `not-done`, a user lists the responses after which a write certainly had no effect. That list may be wrong,
-    /// so this adds a note to a violation that disappears if such writes may have happened.
+    /// Under `not-done`, a user lists the responses after which a write certainly had no effect. That list may be
+    /// wrong, so this adds a note to a violation that disappears if such writes may have happened.
     fn with_not_done_note(&self, run: &RecordedRun, mut broken: BrokenPromise) -> BrokenPromise {
         let Some(place) = self.store.and_then(StoreInfo::not_done) else {
             return broken;
@@ -392,8 +392,8 @@ impl<'a> Judge<'a> {
 
     /// Checks that no write is lost. Where that is allowed, built-in nodes must have reported it.
     ///
-    /// Only the promise and `no-lost-acks` forbid a loss as such. Under another expectation, a loss counts only if it makes
-    /// the history fail, in which the final reads take part.
+    /// Only the promise and `no-lost-acks` forbid a loss as such. Under another expectation, a loss counts only if it
+    /// makes the history fail, in which the final reads take part.
     fn check_losses(
         &self,
         promise: &Promise,

@@ -1,8 +1,8 @@
 //! The condition on a node's log: `log = { key = "color", value = "green", is = "committed" }`.
 //!
 //! The public [`ConditionTable`] can gain no field, and a public scenario must not lose a condition. So the table keeps
-//! `log` in its field `value`, and has no `key`. No other valid condition has that form. Other modules do not read that field:
-//! they ask [`ConditionTable::log`] or [`ConditionTable::expected_value`].
+//! `log` in its field `value`, and has no `key`. No other valid condition has that form. Other modules do not read that
+//! field: they ask [`ConditionTable::log`] or [`ConditionTable::expected_value`].
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;

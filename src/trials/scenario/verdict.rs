@@ -76,8 +76,8 @@ impl ScenarioOutcome {
     }
 
     /// Returns whether the failure may come from connections that opened during a cut, which a real network would not
-    /// allow (see `trials/chaos/openings.rs`). If the run also has a violation that cannot come from them, that one becomes
-    /// the verdict, and the failure stands.
+    /// allow (see `trials/chaos/openings.rs`). If the run also has a violation that cannot come from them, that one
+    /// becomes the verdict, and the failure stands.
     pub(crate) fn weigh_openings(
         &mut self,
         script: &Script,
@@ -161,7 +161,8 @@ impl Script {
             return true;
         }
 
-        // Below the level `raft`, a program promises nothing about its history, so only the file's own expectation counts.
+        // Below the level `raft`, a program promises nothing about its history, so only the file's own expectation
+        // counts.
         self.scenario.promise != Expect::Promised || self.scenario.verdict != ExpectedVerdict::Kept
     }
 

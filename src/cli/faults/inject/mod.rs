@@ -1,5 +1,5 @@
-//! Commands that inject faults by hand, list them, and heal them. Each command turns its arguments into a [`Fault`], and
-//! [`inject_with`] sends that to the control server. The server resolves roles such as `leader` when it injects the
+//! Commands that inject faults by hand, list them, and heal them. Each command turns its arguments into a [`Fault`],
+//! and [`inject_with`] sends that to the control server. The server resolves roles such as `leader` when it injects the
 //! fault.
 
 mod args;

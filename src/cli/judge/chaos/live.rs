@@ -46,7 +46,7 @@ pub(super) struct LiveChaos<'a> {
     pub(super) command: Option<ClientCommand<'a>>,
 }
 
-/// A run that has ended, and needs its cluster no more.
+/// All that judging needs, so that a temporary cluster can stop before the checkers run.
 struct EndedRun {
     planned: PlannedRun,
     played: PlayedRun,
@@ -86,14 +86,15 @@ impl LiveChaos<'_> {
         })
     }
 
-    /// Returns a prefix for the keys and the idempotency keys of this run. It is random, so that the run touches no keys
-    /// of others, and repeats no idempotency key of an earlier run. It is empty if nobody else can have keys.
+    /// Returns a prefix for the keys and the idempotency keys of this run, such as `chaos-3fa2c1-`. It is random, so
+    /// that the run overwrites no existing key, and reuses no idempotency key of an earlier run.
     fn key_prefix(&self) -> Result<String, CliError> {
-        let is_new = self
+        let starts_empty = self
             .launch
             .is_some_and(|launch| launch.options.data_dir.is_none());
-        // A command may use any key.
-        if is_new && self.command.is_none() {
+
+        // A user's command may write any key, so it needs the prefix even in an empty cluster.
+        if starts_empty && self.command.is_none() {
             return Ok(String::new());
         }
         Ok(format!("chaos-{:06x}-", random_seed()? & 0xff_ffff))

@@ -49,8 +49,8 @@ impl ClusterConfig {
         })
     }
 
-    /// The control API reports neither `write_timeout`, `raft` nor `snapshot_every`, so they get their defaults. With other
-    /// values, `--expect available` allows an outage of the wrong length, and `--sim` simulates another cluster.
+    /// The control API reports neither `write_timeout`, `raft` nor `snapshot_every`, so they get their defaults. With
+    /// other values, `--expect available` allows an outage of the wrong length, and `--sim` simulates another cluster.
     pub(super) async fn fetch(control: &ControlClient) -> Result<ClusterConfig, ControlError> {
         let info = control.info().await?;
         Ok(ClusterConfig {

@@ -217,7 +217,8 @@ impl ChaosReport<'_> {
     }
 
     fn cite(&self, history: &History, operation: &Operation) -> CitedOperation {
-        // The response of our own nodes names the leader that wrote the value, which need not be the node that answered.
+        // The response of our own nodes names the leader that wrote the value, which need not be the node that
+        // answered.
         let node = match report::recorded(&self.result.run, operation) {
             Some(recorded) if !self.planned.subject().is_in_process() => recorded.answered_by(),
             _ => None,

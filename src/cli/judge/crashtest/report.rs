@@ -1,7 +1,7 @@
 //! Writes the result of a crash test as JSON and JUnit XML.
 //!
-//! The [`Summary`] is the JSON. `text` makes the form for people from it, so that both say the same. JUnit gets one test
-//! case for each point, and one for each reason why the whole test cannot pass.
+//! The [`Summary`] is the JSON. `text` makes the form for people from it, so that both say the same. JUnit gets one
+//! test case for each point, and one for each reason why the whole test cannot pass.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

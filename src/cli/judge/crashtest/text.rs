@@ -1,7 +1,7 @@
 //! Writes the result of a crash test for people.
 //!
-//! The text has the verdict, then each group of findings with its evidence, then the unknown points, and last the limits:
-//! what keeps the test from passing, and what was compared. Long lists are cut, and `--json` has them in full.
+//! The text has the verdict, then each group of findings with its evidence, then the unknown points, and last the
+//! limits: what keeps the test from passing, and what was compared. Long lists are cut, and `--json` has them in full.
 
 use std::collections::BTreeMap;
 

@@ -136,7 +136,6 @@ impl ModelCheckReport<'_> {
         command.to_string()
     }
 
-    /// Returns the text.
     pub(super) fn lines(&self) -> Vec<String> {
         let Bounds { mode, nodes, .. } = self.bounds;
         let mut lines = vec![

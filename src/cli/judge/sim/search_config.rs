@@ -70,7 +70,7 @@ pub(crate) fn format_kinds(kinds: &[FaultKind]) -> String {
 
 pub(super) struct SearchConfig {
     pub(super) options: Options,
-    /// The first seed.
+    /// The seed at which the search begins.
     pub(super) first: u64,
     /// All flags that influence a run, except for its seed.
     pub(super) flags: String,

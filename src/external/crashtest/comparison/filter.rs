@@ -107,7 +107,8 @@ impl Filter {
         }
     }
 
-    /// Decides by `--only` and `--ignore` whether a table is read, and notes the patterns of `--only` that have chosen it.
+    /// Decides by `--only` and `--ignore` whether a table is read, and notes the patterns of `--only` that have chosen
+    /// it.
     ///
     /// This is also the only place that notes the signs of libraries, so it must see each table, even an ignored one. A
     /// sign may come after the records of its library. So those are read, and left out only in the comparison.

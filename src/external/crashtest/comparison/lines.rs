@@ -30,8 +30,8 @@ pub(crate) fn tables(output: &str) -> Vec<Table> {
 
 /// The lines that begin with a number or have one word share the table with the empty name.
 ///
-/// A random first word, such as a UUID, begins with a digit only by chance. The number of lines in that table then differs
-/// between runs without faults, and the comparison leaves all of them out.
+/// A random first word, such as a UUID, begins with a digit only by chance. The number of lines in that table then
+/// differs between runs without faults, and the comparison leaves all of them out.
 fn table_name<'a>(words: &[&'a str]) -> &'a str {
     let begins_with_number = words[0].starts_with(|first: char| first.is_ascii_digit());
     if words.len() == 1 || begins_with_number {

@@ -198,8 +198,8 @@ pub(super) fn pairs(columns: &NewColumns) -> BTreeSet<Pair> {
     pairs
 }
 
-/// Every sequence makes the same small numbers, so a column with the ids of several tables matches each of them in part.
-/// A serial `target` therefore counts only if it has all tokens of `source`.
+/// Every sequence makes the same small numbers, so a column with the ids of several tables matches each of them in
+/// part. A serial `target` therefore counts only if it has all tokens of `source`.
 fn may_match_by_chance(source: &NewValues, target: &NewValues, matches: usize) -> bool {
     target.is_serial && matches != source.tokens.len()
 }

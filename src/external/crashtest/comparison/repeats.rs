@@ -16,8 +16,8 @@ use super::view::{View, Views};
 pub(crate) enum Repeat {
     /// The data equals that of several runs in a row, or has a part of the next work that a second run does.
     Again,
-    /// The command does some work only once, and the data differs only in groups that a second run changes too. Those may
-    /// be a record of the runs, so how they differ plays no part.
+    /// The command does some work only once, and the data differs only in groups that a second run changes too. Those
+    /// may be a record of the runs, so how they differ plays no part.
     Recorded,
     /// The rows of the rerun have the next number, such as that of a batch.
     Numbered,
@@ -68,7 +68,8 @@ fn is_recent_time(value: &str, period: Period) -> bool {
     }
 }
 
-/// Says whether the data differs from that after one run only in groups in which `second`, the data after two runs, does.
+/// Says whether the data differs from that after one run only in groups in which `second`, the data after two runs,
+/// does.
 ///
 /// This looks at each group alone, and only at its own cells. So it also explains a part of the next work that shows in
 /// one table and is missing in another, and it overlooks a wrong link beside such a part.
@@ -183,8 +184,8 @@ impl Numbers {
 
     /// Whether one run gives all its rows the next number, and the found rows have that number or the one after it.
     ///
-    /// For example, `start` is `[1]`, `expected` is `[1, 2, 2]`, and `found` is `[1, 2, 3]`. With `[1, 3, 3]`, no row is
-    /// from the first run, so a rerun does not explain the number.
+    /// For example, `start` is `[1]`, `expected` is `[1, 2, 2]`, and `found` is `[1, 2, 3]`. With `[1, 3, 3]`, no row
+    /// is from the first run, so a rerun does not explain the number.
     fn are_of_two_runs(&self) -> bool {
         let highest = self.start.iter().max().unwrap_or(&0);
         let Some(next) = highest.checked_add(1) else {

@@ -112,8 +112,8 @@ impl<'a> Rules<'a> {
             }
         }
 
-        // A key that the run leaves with little time may expire during a point. All keys of its general name are compared
-        // as one table, so none of them counts.
+        // A key that the run leaves with little time may expire during a point. All keys of its general name are
+        // compared as one table, so none of them counts.
         for expiry in expiries(end) {
             if expiry.left <= horizon {
                 lasting.remove(&self.names.general(&expiry.key));

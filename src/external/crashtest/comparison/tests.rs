@@ -161,7 +161,8 @@ fn foreign_key_counts_by_the_row_that_it_leads_to() {
     assert_eq!(wrong_parent.len(), 1, "{wrong_parent:?}");
 }
 
-/// Whether the comparison reports a cell. Takes its value at the start, after two runs without faults, and after a fault.
+/// Whether the comparison reports a cell. Takes its value at the start, after two runs without faults, and after a
+/// fault.
 fn differs([start, one, other]: [&str; 3], found: &str) -> bool {
     let filter = Filter::new(&[], &[]);
     let cell = |value: &str| {

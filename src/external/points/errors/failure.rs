@@ -96,8 +96,8 @@ impl<'a> Failure<'a> {
 
     /// Whether the next exception of a Python chain stands for this one.
     ///
-    /// After a connection error, any does. After another error, only one that wraps it on purpose (`raise … from`) does,
-    /// because a clean-up that fails must not hide an earlier bug.
+    /// After a connection error, any does. After another error, only one that wraps it on purpose (`raise … from`)
+    /// does, because a clean-up that fails must not hide an earlier bug.
     fn is_replaced_by_next(&self) -> bool {
         let link = match self.cause {
             Cause::Connection => &TABLE.chain,

@@ -1,8 +1,8 @@
 //! Finds the error that a failed command has stated in its output.
 //!
-//! `rules.toml` holds all knowledge of runners and libraries. A test runner's [`report`] is cut into one section for each
-//! failed test, and the rules find the [`failure`] in each. What follows the report, or all output if there is no report,
-//! is read as the output of a bare program. The gravest failure wins.
+//! `rules.toml` holds all knowledge of runners and libraries. A test runner's [`report`] is cut into one section for
+//! each failed test, and the rules find the [`failure`] in each. What follows the report, or all output if there is no
+//! report, is read as the output of a bare program. The gravest failure wins.
 //!
 //! A sweep may let `Cause::Connection` pass, so every doubt makes the cause `Unrecognized` instead: a section without a
 //! known error, fewer sections than the runner has counted, an alarm, or unknown text at the end of the output.

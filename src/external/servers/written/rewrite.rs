@@ -22,8 +22,8 @@ const INDIRECT_SCHEMES: [&str; 3] = ["srv", "socket", "unix"];
 /// The keys of the settings for encryption begin with one of these.
 const TLS_PREFIXES: [&str; 5] = ["ssl", "tls", "requiressl", "channelbinding", "gssenc"];
 
-/// libpq reads a text with `=` as a list of settings. So with this password, it refuses `postgresql+asyncpg://…` before it
-/// connects anywhere. Our servers ask for no password.
+/// libpq reads a text with `=` as a list of settings. So with this password, it refuses `postgresql+asyncpg://…` before
+/// it connects anywhere. Our servers ask for no password.
 const UNUSED_PASSWORD: &str = "not=used";
 
 /// The spelling of the keys that we add to an address.
@@ -195,7 +195,8 @@ impl Written {
         }
     }
 
-    /// Gives `value` to the first setting with one of the `synonyms`, and removes the others. Without any, adds `new_key`.
+    /// Gives `value` to the first setting with one of the `synonyms`, and removes the others. Without any, adds
+    /// `new_key`.
     fn set(&mut self, synonyms: &[&str], new_key: &str, value: &str) {
         let is_synonym = |(key, _): &(String, String)| is_one_of(key, synonyms);
         let (position, key) = match self.settings.iter().position(is_synonym) {

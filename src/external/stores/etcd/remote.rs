@@ -44,7 +44,8 @@ struct Greeting {
     members: Vec<ListedMember>,
 }
 
-/// Connects to `endpoints`, of which one must answer. It never dials the addresses that members advertise.
+/// Connects to an existing etcd cluster. At least one of `endpoints` must respond. The client uses only these
+/// endpoints, and never the addresses that the members advertise.
 pub(crate) async fn remote(
     endpoints: &[String],
     tls: &Tls<'_>,

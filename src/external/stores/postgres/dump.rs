@@ -61,7 +61,7 @@ pub(super) struct Object<'a> {
     pub(super) schema: &'a str,
     pub(super) kind: &'a str,
     pub(super) name: &'a str,
-    /// Its definition.
+    /// The SQL with which the dump creates the object.
     pub(super) lines: Vec<&'a str>,
 }
 

@@ -126,8 +126,8 @@ impl Routes {
         }
     }
 
-    /// Whether the store gets each value as JSON, and so returns the same JSON. One that gets the number 7 inside a text
-    /// returns the string "7".
+    /// Whether the store gets each value as JSON, and so returns the same JSON. One that gets the number 7 inside a
+    /// text returns the string "7".
     fn stores_json(&self) -> bool {
         self.values == Values::Json && self.around.is_none() && self.put.sends_json()
     }

@@ -319,8 +319,8 @@ impl<D: ClusterDriver> Player<'_, D> {
         Ok(descriptions.join("; "))
     }
 
-    /// Ends the open records of a revived node that are not among the active faults: its kills, and faults whose healing
-    /// has failed. An active fault, such as an isolation, goes on.
+    /// Ends the open records of a revived node that are not among the active faults: its kills, and faults whose
+    /// healing has failed. An active fault, such as an isolation, goes on.
     fn end_untracked_faults(&self, node: &NodeId) {
         let now = self.driver.now();
         let records = &mut self.recorder.lock().run.faults;

@@ -5,8 +5,9 @@
 //!
 //! # Caveat
 //!
-//! A `cas` first reads the version of its key. If that read fails or shows another value, no write is sent, and the step
-//! gets the outcome of the read. So `unmet` may come from a stale replica, and `unknown` from a read that has timed out.
+//! A `cas` first reads the version of its key. If that read fails or shows another value, no write is sent, and the
+//! step gets the outcome of the read. So `unmet` may come from a stale replica, and `unknown` from a read that has
+//! timed out.
 
 use crate::base::event::event_text::say;
 use crate::base::text::{MAX_ERROR_LINE, abridge_lines};

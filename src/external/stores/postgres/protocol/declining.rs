@@ -34,7 +34,8 @@ struct State {
     is_refused: bool,
 }
 
-/// The number of plain connections at a decline. The proxy may see a client's next connection before its hang-up.
+/// The value of `State::plain` when the proxy declined. The proxy may accept a client's plain connection before it sees
+/// that client hang up. A higher count at the hang-up then shows that the fallback has already come.
 #[derive(Clone, Copy)]
 struct Declined(u64);
 
