@@ -7,7 +7,7 @@ use super::{Cause, Line, StatedError};
 /// A key has so many stack frames. The second one tells the callers of a shared helper apart.
 const KEY_FRAMES: usize = 2;
 
-/// An error, with the lines up to the errors before and after it.
+/// A line that states an error, with its context: the lines up to the errors before and after it.
 pub(super) struct Failure<'a> {
     pub(super) cause: Cause,
     /// The line that names the test.
@@ -23,37 +23,62 @@ pub(super) struct Failure<'a> {
 struct Match {
     at: usize,
     cause: Cause,
+    /// Whether the line may show a library's error as it is, such as an uncaught exception. Only such a line can be a
+    /// connection error.
     is_uncaught: bool,
 }
 
-/// Returns the errors that the named `sets` of rules find in `lines`. Those of a test have its `header`.
+/// Returns the failures that the named `sets` of rules find in `lines`. Those of a test have its `header`.
 pub(super) fn find_errors<'a>(
     sets: &[String],
     header: Option<&'a str>,
     lines: &'a [Line<'a>],
 ) -> Vec<Failure<'a>> {
     let matches = find_matches(sets, lines);
-    let mut errors = Vec::new();
-    let mut start = 0;
+    let mut failures = Vec::new();
 
     for (index, found) in matches.iter().enumerate() {
-        let end = matches.get(index + 1).map_or(lines.len(), |next| next.at);
-        let mut error = Failure::new(found.cause, header, &lines[start..end], found.at - start);
-        start = found.at + 1;
+        let mut failure = with_context(&matches, index, header, lines);
 
-        if header.is_some() {
-            error.rest = &lines[found.at + 1..];
-        }
-        if found.is_uncaught && is_connection_error(error.line.text, error.below) {
-            error.cause = Cause::Connection;
+        // No rule has this cause, because only the text tells a connection error from another one.
+        if found.is_uncaught && is_connection_error(failure.line.text, failure.below) {
+            failure.cause = Cause::Connection;
         }
 
-        // An assertion counts even if another exception wraps it.
-        if found.cause != Cause::Other || !error.is_replaced_by_next() {
-            errors.push(error);
+        // This is the rule's cause, so it includes the exceptions that are connection errors. An assertion counts even
+        // if another exception wraps it.
+        let is_ordinary_exception = found.cause == Cause::Other;
+        if is_ordinary_exception && failure.is_replaced_by_next() {
+            continue;
         }
+
+        failures.push(failure);
     }
-    errors
+    failures
+}
+
+/// Returns the match at `index` with its context. Two neighbours share the lines between them.
+fn with_context<'a>(
+    matches: &[Match],
+    index: usize,
+    header: Option<&'a str>,
+    lines: &'a [Line<'a>],
+) -> Failure<'a> {
+    let found = &matches[index];
+    let start = matches[..index].last().map_or(0, |before| before.at + 1);
+    let end = matches.get(index + 1).map_or(lines.len(), |next| next.at);
+
+    let is_in_test = header.is_some();
+    let end_of_rest = if is_in_test { lines.len() } else { end };
+
+    Failure {
+        cause: found.cause,
+        header,
+        above: &lines[start..found.at],
+        line: lines[found.at],
+        below: &lines[found.at + 1..end],
+        rest: &lines[found.at + 1..end_of_rest],
+    }
 }
 
 /// The first rule that matches a line decides. One without a cause says that the line states no error.
@@ -71,9 +96,11 @@ fn find_matches(sets: &[String], lines: &[Line<'_>]) -> Vec<Match> {
     (0..lines.len()).filter_map(match_at).collect()
 }
 
-/// Prefers the later of two errors of one test or program, because the earlier may be a log line.
-pub(super) fn gravest(errors: Vec<Failure<'_>>) -> Option<Failure<'_>> {
-    errors.into_iter().rev().min_by_key(|error| error.cause)
+/// Returns the failure with the gravest cause. Of two equally grave ones, it takes the later, because the earlier may
+/// be a log line.
+pub(super) fn gravest(failures: Vec<Failure<'_>>) -> Option<Failure<'_>> {
+    let latest_first = failures.into_iter().rev();
+    latest_first.min_by_key(|failure| failure.cause)
 }
 
 impl<'a> Failure<'a> {
@@ -123,7 +150,8 @@ impl<'a> Failure<'a> {
         self.header.filter(|header| *header != self.line.text)
     }
 
-    /// Knows an assertion by its test and its place, because its text may be generic or hold any values.
+    /// An exception is known by its text, and an unrecognized failure by its test and its text. An assertion is known by
+    /// its test and its place, if it has one, because its text may be generic or hold any values.
     fn key(&self) -> String {
         let text = TABLE.mask(TABLE.margin.remove(self.line.text.trim()));
         if matches!(self.cause, Cause::Other | Cause::Connection) {
@@ -153,9 +181,8 @@ impl<'a> Failure<'a> {
 
     /// Returns the header, the code that leads to the error, the error, and its details.
     fn excerpt(&self, limit: usize) -> Vec<String> {
+        // The error itself must fit. So the header needs a second line, and the code gets at most a third.
         let mut lines = Vec::new();
-
-        // The error itself must fit, so the lines above it get at most a third.
         if limit > 1 {
             lines.extend(self.separate_header());
         }
