@@ -9,6 +9,9 @@
 //!                                   └─▶ isolate a node, and write again ─▶ does the value cross the cut? ── yes ──▶ doubt
 //! ```
 //!
+//! If each node can read its own copy, the probe isolates the node that lacks the mark, and reads there. If only a leader
+//! answers reads, it isolates the writer instead, and reads at the other nodes once they have elected a new leader.
+//!
 //! A value crosses a cut only outside the network. So the probe never doubts a store that replicates through the proxy,
 //! whatever its protocol is. A probe that cannot write or read shows nothing, and raises no doubt.
 //!
@@ -42,6 +45,7 @@ use crate::trials::harness::settle::settle;
 /// The key that the probe writes. It has the prefix of the keys with which `cluster` tries a user's routes.
 const KEY: &str = "trialprobe";
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const READ_INTERVAL: Duration = Duration::from_millis(100);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the marked value may take to pass the proxy.
 const MARK_TIME: Duration = Duration::from_millis(600);
@@ -101,12 +105,7 @@ pub(crate) async fn find_doubt(
     store: &StoreInfo,
     run: &RecordedRun,
 ) -> Option<Doubt> {
-    let state = &run.final_state;
-    let may_pass = store.bypasses.is_empty()
-        && !state.is_interrupted
-        && state.not_converged.is_none()
-        && state.not_observed.is_none();
-    if !may_pass || run.nodes.len() < 2 || store.client().is_none() {
+    if !needs_evidence(store, run) {
         return None;
     }
 
@@ -115,14 +114,15 @@ pub(crate) async fn find_doubt(
     };
 
     // Only a user's programs have this count.
-    let carried = traffic?.carried?;
+    let carried = traffic.and_then(|traffic| traffic.carried)?;
 
     // No fault reaches a service beside the nodes, so a value may cross a cut through it.
     if carried.uses_services {
         return None;
     }
 
-    let first_write = run.operations.iter().find(|write| write.is_acknowledged());
+    let mut operations = run.operations.iter();
+    let first_write = operations.find(|operation| operation.is_acknowledged());
     let since = run.started_at + first_write.map_or(0, |write| write.invoked_at);
     if carried.last_at < since {
         return Some(Doubt::Silence);
@@ -135,7 +135,21 @@ pub(crate) async fn find_doubt(
         store,
         number: run.started_at,
     };
-    probe.run(&carried).await
+
+    // A probe that has failed shows nothing.
+    probe.run(&carried).await.unwrap_or(None)
+}
+
+/// A doubt only keeps a run from a pass, so a run that cannot pass needs no evidence. A single node has nothing to
+/// replicate, and a store without a client has had no writes of ours.
+fn needs_evidence(store: &StoreInfo, run: &RecordedRun) -> bool {
+    let state = &run.final_state;
+    let may_pass = store.bypasses.is_empty()
+        && !state.is_interrupted
+        && state.not_converged.is_none()
+        && state.not_observed.is_none();
+
+    may_pass && run.nodes.len() >= 2 && store.client().is_some()
 }
 
 /// Notes the doubt in `store`, where it keeps the judge from a pass.
@@ -144,9 +158,43 @@ pub(crate) async fn examine(control: &ControlClient, store: &mut StoreInfo, run:
     store.replication_doubt = doubt.map(|doubt| doubt.describe(Lang::En));
 }
 
-/// Returns `None` if the request fails.
-async fn carried(control: &ControlClient) -> Option<CarriedTraffic> {
-    control.traffic().await.ok()??.carried
+async fn carried(control: &ControlClient) -> Result<CarriedTraffic, ProbeFailed> {
+    let traffic = control.traffic().await.map_err(|_| ProbeFailed)?;
+    traffic
+        .and_then(|traffic| traffic.carried)
+        .ok_or(ProbeFailed)
+}
+
+/// A request of the probe has failed, or the store offers no read that could show a crossing.
+struct ProbeFailed;
+
+/// The two sides of the probe's partition. One of them consists of the isolated node.
+struct Cut {
+    isolated: NodeId,
+    writing_side: Vec<NodeId>,
+    readers: Vec<NodeId>,
+}
+
+impl Cut {
+    fn around_reader(reader: &NodeId, writer: &NodeId, others: &[NodeId]) -> Cut {
+        let mut writing_side = vec![writer.clone()];
+        writing_side.extend_from_slice(others);
+        writing_side.retain(|node| node != reader);
+
+        Cut {
+            isolated: reader.clone(),
+            writing_side,
+            readers: vec![reader.clone()],
+        }
+    }
+
+    fn around_writer(writer: &NodeId, others: &[NodeId]) -> Cut {
+        Cut {
+            isolated: writer.clone(),
+            writing_side: vec![writer.clone()],
+            readers: others.to_vec(),
+        }
+    }
 }
 
 struct Probe<'a> {
@@ -158,26 +206,48 @@ struct Probe<'a> {
 }
 
 impl Probe<'_> {
-    async fn run(&self, before: &CarriedTraffic) -> Option<Doubt> {
-        let mut others = self.running_nodes().await?;
-        let position = self.write_mark(&others).await?;
+    async fn run(&self, before: &CarriedTraffic) -> Result<Option<Doubt>, ProbeFailed> {
+        let mut others = self.running_nodes().await.ok_or(ProbeFailed)?;
+        let position = self.write_mark(&others).await.ok_or(ProbeFailed)?;
         let writer = others.remove(position);
 
-        let mut doubt = None;
-        if let Some(unreached) = self.await_marks(&others, before).await {
-            doubt = self.write_across_cut(&writer, unreached, &others).await;
-        }
+        let doubt = self.follow_mark(&writer, &others, before).await;
 
         // A key that stays does no harm.
         self.send(&writer, &OperationKind::Delete).await;
         doubt
     }
 
+    async fn follow_mark(
+        &self,
+        writer: &NodeId,
+        others: &[NodeId],
+        before: &CarriedTraffic,
+    ) -> Result<Option<Doubt>, ProbeFailed> {
+        let Some(unreached) = self.await_marks(others, before).await? else {
+            return Ok(None);
+        };
+
+        let cut = if self.has_local_reads() {
+            Cut::around_reader(unreached, writer, others)
+        } else if self.elects_leaders() {
+            Cut::around_writer(writer, others)
+        } else {
+            return Err(ProbeFailed);
+        };
+
+        let reader = self.write_across(&cut, writer).await?;
+        Ok(reader.map(|reader| Doubt::CrossedCut {
+            writer: writer.clone(),
+            reader,
+        }))
+    }
+
     async fn send(&self, node: &NodeId, operation: &OperationKind) -> OperationResult {
         self.driver.execute(node, &Key::new(KEY), operation).await
     }
 
-    /// Returns at least two nodes, with the leader first.
+    /// Returns the running nodes, with the leader first.
     async fn running_nodes(&self) -> Option<Vec<NodeId>> {
         let mut observed = self.driver.observe().await.ok()?;
         // A check may end with dead nodes.
@@ -203,79 +273,67 @@ impl Probe<'_> {
         None
     }
 
-    /// Returns one of `nodes` to which the proxy has not carried the mark in time.
+    /// Returns one of `nodes` to which the proxy has not carried the mark in time, or `None` if all have got it.
     async fn await_marks<'n>(
         &self,
         nodes: &'n [NodeId],
         before: &CarriedTraffic,
-    ) -> Option<&'n NodeId> {
+    ) -> Result<Option<&'n NodeId>, ProbeFailed> {
         let began = Instant::now();
         loop {
             let now = carried(self.control).await?;
             let lacks_mark = |node: &&NodeId| now.marks.get(*node) == before.marks.get(*node);
-            let unreached = nodes.iter().rfind(lacks_mark)?;
-            if began.elapsed() > MARK_TIME {
-                return Some(unreached);
+            let unreached = nodes.iter().rfind(lacks_mark);
+
+            if unreached.is_none() || began.elapsed() > MARK_TIME {
+                return Ok(unreached);
             }
             sleep(POLL_INTERVAL).await;
         }
     }
 
-    async fn write_across_cut(
+    /// Returns the reader that has got a new value from `writer` despite the cut, or `None` if the cut has held.
+    async fn write_across(
         &self,
+        cut: &Cut,
         writer: &NodeId,
-        unreached: &NodeId,
-        others: &[NodeId],
-    ) -> Option<Doubt> {
-        // If followers answer no read, another node shows its copy only as the next leader.
-        let (isolated, readers) = if self.has_local_reads() {
-            (unreached, slice::from_ref(unreached))
-        } else if self.store.client()?.leaders && !self.store.has_fixed_leader() {
-            (writer, others)
-        } else {
-            return None;
-        };
+    ) -> Result<Option<NodeId>, ProbeFailed> {
         let isolation = Fault::Isolate {
-            nodes: targets(slice::from_ref(isolated)),
+            nodes: targets(slice::from_ref(&cut.isolated)),
             direction: Direction::Both,
         };
 
-        let cut = self.inject(&isolation).await?;
-        let reader = self.write_and_read(writer, readers, others).await;
-        self.heal(cut).await;
-
-        Some(Doubt::CrossedCut {
-            writer: writer.clone(),
-            reader: reader?,
-        })
+        let partition = self.inject(&isolation).await?;
+        let reader = self.write_and_read(cut, writer).await;
+        self.heal(partition).await;
+        reader
     }
 
-    /// Returns the one of `readers` that has got a new value from `writer`.
-    ///
     /// The store client follows redirects, and would carry the value across the cut itself. So clients reach only one
     /// side at a time.
     async fn write_and_read(
         &self,
+        cut: &Cut,
         writer: &NodeId,
-        readers: &[NodeId],
-        others: &[NodeId],
-    ) -> Option<NodeId> {
+    ) -> Result<Option<NodeId>, ProbeFailed> {
         let value = Value::string(&format!("across{}", self.number));
         let write = OperationKind::Put(value.clone(), None);
-        let cut = self.cut_clients_from(readers).await?;
-        // Even a write without an answer may take effect.
-        self.send(writer, &write).await;
-        self.heal(cut).await;
 
-        let mut writing_side = vec![writer.clone()];
-        writing_side.extend_from_slice(others);
-        writing_side.retain(|node| !readers.contains(node));
-        let cut = self.cut_clients_from(&writing_side).await?;
-        let reader = self.find_reader(readers, &value).await;
-        self.heal(cut).await;
-        reader
+        // Even a write without an answer may take effect, so its result does not matter.
+        let client_fault = self.cut_clients_from(&cut.readers).await?;
+        self.send(writer, &write).await;
+        self.heal(client_fault).await;
+
+        let client_fault = self.cut_clients_from(&cut.writing_side).await?;
+        let reader = self.find_reader(&cut.readers, &value).await;
+        self.heal(client_fault).await;
+        Ok(reader)
     }
 
+    /// Returns the first of `readers` that shows `wanted`.
+    ///
+    /// The value gets `CROSSING_TIME` to appear. If only a leader answers, the first answer may come later, after an
+    /// election. So the reads then go on for up to a failover, and end at the first answer after `CROSSING_TIME`.
     async fn find_reader(&self, readers: &[NodeId], wanted: &Value) -> Option<NodeId> {
         let (level, limit) = if self.has_local_reads() {
             (Consistency::Local, CROSSING_TIME)
@@ -292,12 +350,11 @@ impl Probe<'_> {
                     OperationResult::Value(Some((value, _))) if value == *wanted => {
                         return Some(node.clone());
                     }
-                    // The next leader lacks the value.
                     OperationResult::Value(_) if began.elapsed() > CROSSING_TIME => return None,
                     _ => {}
                 }
             }
-            sleep(5 * POLL_INTERVAL).await;
+            sleep(READ_INTERVAL).await;
         }
         None
     }
@@ -306,7 +363,12 @@ impl Probe<'_> {
         self.store.offered_reads().contains(&Consistency::Local)
     }
 
-    async fn cut_clients_from(&self, nodes: &[NodeId]) -> Option<FaultHandle> {
+    fn elects_leaders(&self) -> bool {
+        let has_leaders = self.store.client().is_some_and(|client| client.leaders);
+        has_leaders && !self.store.has_fixed_leader()
+    }
+
+    async fn cut_clients_from(&self, nodes: &[NodeId]) -> Result<FaultHandle, ProbeFailed> {
         let cut = Fault::Client {
             nodes: targets(nodes),
             fault: LinkFault {
@@ -317,8 +379,9 @@ impl Probe<'_> {
         self.inject(&cut).await
     }
 
-    async fn inject(&self, fault: &Fault) -> Option<FaultHandle> {
-        self.driver.inject(fault, 0, Some(FAULT_MICROS)).await.ok()
+    async fn inject(&self, fault: &Fault) -> Result<FaultHandle, ProbeFailed> {
+        let injected = self.driver.inject(fault, 0, Some(FAULT_MICROS)).await;
+        injected.map_err(|_| ProbeFailed)
     }
 
     async fn heal(&self, fault: FaultHandle) {
