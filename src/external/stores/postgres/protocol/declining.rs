@@ -1,7 +1,17 @@
 //! Declines the requests of clients for encryption, and finds out whether a client insists on it.
 //!
-//! Such a client hangs up. But so does pgx, which then dials again without encryption. So a hang-up is a refusal only
-//! if no plain connection follows soon. Further requests for encryption wait for that decision.
+//! Such a client hangs up. But so does pgx, which then dials again without encryption: it falls back. So a hang-up
+//! shows that encryption is required only if no plain connection follows soon. Further requests for encryption wait
+//! for that decision.
+//!
+//! ```text
+//!          ─── a hang-up ──────────▶          no plain connection in time,
+//! Optional                           InDoubt ─── or the end of the front ───▶ Required
+//!          ◀── a plain connection ──
+//! ```
+//!
+//! The proxy *declines* encryption. A client or the server *refuses* a connection without it. A refusal by the server
+//! leads to `Required` from any state.
 
 use std::time::Duration;
 
@@ -15,111 +25,150 @@ use super::session::{GSS_REQUEST, NO_ENCRYPTION, SSL_REQUEST, first_code};
 
 /// How long a client may take to dial again. libpq's shortest timeout for a connection is twice as long.
 const FALLBACK_TIME: Duration = Duration::from_secs(1);
-/// A client may ask for GSSAPI, and then for TLS.
-const MAX_REQUESTS: usize = 2;
 /// A request for encryption has only a length and a code.
 const REQUEST_BYTES: usize = 8;
 
+/// All connections of a front share it.
 #[derive(Debug, Default)]
 pub(crate) struct Declining(watch::Sender<State>);
 
 #[derive(Debug, Default)]
 struct State {
     /// How many connections have begun without a request for encryption.
-    plain: u64,
+    plain_connections: u64,
     has_declined: bool,
-    /// Whether a client has hung up, and no plain connection has followed.
-    awaits_fallback: bool,
-    /// Whether one side has insisted on encryption. The proxy then declines it no more.
-    is_refused: bool,
+    encryption: Encryption,
 }
 
-/// The value of `State::plain` when the proxy declined. The proxy may accept a client's plain connection before it sees
-/// that client hang up. A higher count at the hang-up then shows that the fallback has already come.
+/// What the proxy knows about the need for encryption.
+#[derive(Debug, Default, PartialEq)]
+enum Encryption {
+    #[default]
+    Optional,
+    /// A client has hung up, and no plain connection has followed.
+    InDoubt,
+    /// One side has insisted on encryption. The proxy declines it no more, and this state is final.
+    Required,
+}
+
+/// The count of plain connections when the proxy declined. The proxy may accept a client's plain connection before it
+/// sees that client hang up. A higher count at the hang-up then shows that the fallback has already come.
 #[derive(Clone, Copy)]
-struct Declined(u64);
+struct Declined {
+    plain_connections: u64,
+}
 
 impl Declining {
     /// Answers the requests for encryption at the start of a connection. Returns whether the proxy may be the reason
     /// why this connection has none.
     pub(super) async fn decline(&self, client: &mut TcpStream) -> bool {
+        // After any decline, a plain connection may be the fallback of that client.
         if !asks_for_encryption(client).await {
-            return self.note_plain_connection();
+            self.note_plain_connection();
+            return self.0.borrow().has_declined;
         }
 
-        let mut declined = None;
-        for request in 0..MAX_REQUESTS {
-            let asks = request == 0 || asks_for_encryption(client).await;
-            if !asks || self.await_fallback().await {
-                break;
-            }
-
-            declined = Some(self.note_decline());
-            if answer_no(client).await.is_err() {
-                return false;
-            }
-        }
-        let Some(declined) = declined else {
+        let Some(declined) = self.decline_requests(client).await else {
             return false;
         };
 
         // A client that only prefers encryption goes on to start its session, here or on a new connection.
         if !starts_session(client).await {
             self.note_hang_up(declined);
-            self.await_fallback().await;
+            self.resolve_doubt().await;
         }
         true
     }
 
-    pub(crate) fn is_refused(&self) -> bool {
-        self.0.borrow().is_refused
+    /// Declines the request that the client has sent, and a second one if it follows. Returns the last decline, or
+    /// `None` if encryption is required before the first one, or if the connection breaks during an answer.
+    async fn decline_requests(&self, client: &mut TcpStream) -> Option<Declined> {
+        self.resolve_doubt().await;
+        if self.is_refused() {
+            return None;
+        }
+        let first = self.decline_request(client).await?;
+
+        // A client may ask for GSSAPI, and then for TLS.
+        if !asks_for_encryption(client).await {
+            return Some(first);
+        }
+
+        self.resolve_doubt().await;
+        if self.is_refused() {
+            return Some(first);
+        }
+        self.decline_request(client).await
     }
 
-    /// Waits for a refusal, or for the `end` of the front. No client can fall back after that.
+    /// Returns `None` if the connection breaks.
+    async fn decline_request(&self, client: &mut TcpStream) -> Option<Declined> {
+        let declined = self.note_decline();
+        answer_no(client).await.ok()?;
+        Some(declined)
+    }
+
+    /// Whether a client or the server has refused a connection without encryption.
+    pub(crate) fn is_refused(&self) -> bool {
+        self.0.borrow().encryption == Encryption::Required
+    }
+
+    /// Waits for a refusal, or for the `end` of the front, which turns a hang-up in doubt into a refusal. Returns
+    /// whether there was one.
     pub(crate) async fn is_refused_before(&self, end: &CancellationToken) -> bool {
         let mut changes = self.0.subscribe();
-        let refusal = async { drop(changes.wait_for(|state| state.is_refused).await) };
+        let is_required = |state: &State| state.encryption == Encryption::Required;
+        let refusal = async { drop(changes.wait_for(is_required).await) };
         end.run_until_cancelled(refusal).await;
 
-        self.0
-            .send_modify(|state| state.is_refused |= state.awaits_fallback);
+        // No client can fall back after the end.
+        self.0.send_modify(|state| {
+            if state.encryption == Encryption::InDoubt {
+                state.encryption = Encryption::Required;
+            }
+        });
         self.is_refused()
     }
 
+    /// Records that a client or the server has refused a connection without encryption.
     pub(super) fn refuse(&self) {
-        self.0.send_modify(|state| state.is_refused = true);
+        self.0
+            .send_modify(|state| state.encryption = Encryption::Required);
     }
 
     fn note_decline(&self) -> Declined {
         self.0.send_modify(|state| state.has_declined = true);
-        Declined(self.0.borrow().plain)
+
+        let plain_connections = self.0.borrow().plain_connections;
+        Declined { plain_connections }
     }
 
     fn note_hang_up(&self, declined: Declined) {
         self.0.send_modify(|state| {
-            let has_dialed_again = state.plain != declined.0;
-            state.awaits_fallback |= !has_dialed_again;
+            let has_dialed_again = state.plain_connections != declined.plain_connections;
+            if state.encryption == Encryption::Optional && !has_dialed_again {
+                state.encryption = Encryption::InDoubt;
+            }
         });
     }
 
-    /// Returns whether this connection may be a fallback.
-    fn note_plain_connection(&self) -> bool {
+    fn note_plain_connection(&self) {
         self.0.send_modify(|state| {
-            state.plain += 1;
-            state.awaits_fallback = false;
+            state.plain_connections += 1;
+            if state.encryption == Encryption::InDoubt {
+                state.encryption = Encryption::Optional;
+            }
         });
-        self.0.borrow().has_declined
     }
 
-    /// Waits until no hang-up is in doubt. Returns whether there was a refusal.
-    async fn await_fallback(&self) -> bool {
+    /// Waits until no hang-up is in doubt. Without a plain connection in time, the hang-up counts as a refusal.
+    async fn resolve_doubt(&self) {
         let mut changes = self.0.subscribe();
-        let decided = changes.wait_for(|state| state.is_refused || !state.awaits_fallback);
+        let decided = changes.wait_for(|state| state.encryption != Encryption::InDoubt);
 
         if timeout(FALLBACK_TIME, decided).await.is_err() {
             self.refuse();
         }
-        self.is_refused()
     }
 }
 
@@ -145,21 +194,35 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn hang_up_is_a_refusal_unless_a_plain_connection_follows() {
+    async fn hang_up_before_a_plain_connection_is_no_refusal() {
         let declining = Declining::default();
         declining.note_hang_up(declining.note_decline());
+
         let dial_again = async { declining.note_plain_connection() };
-        assert_eq!(
-            tokio::join!(declining.await_fallback(), dial_again),
-            (false, true)
-        );
+        tokio::join!(declining.resolve_doubt(), dial_again);
 
-        let seen_late = declining.note_decline();
+        assert!(!declining.is_refused());
+        assert!(declining.0.borrow().has_declined);
+    }
+
+    #[tokio::test]
+    async fn hang_up_seen_after_the_plain_connection_is_no_refusal() {
+        let declining = Declining::default();
+        let declined = declining.note_decline();
         declining.note_plain_connection();
-        declining.note_hang_up(seen_late);
-        assert!(!declining.await_fallback().await);
+        declining.note_hang_up(declined);
 
+        declining.resolve_doubt().await;
+        assert!(!declining.is_refused());
+    }
+
+    #[tokio::test]
+    async fn hang_up_in_doubt_at_the_end_is_a_refusal() {
+        let declining = Declining::default();
+        // An earlier plain connection is no fallback.
+        declining.note_plain_connection();
         declining.note_hang_up(declining.note_decline());
+
         let end = CancellationToken::new();
         end.cancel();
         assert!(declining.is_refused_before(&end).await);
