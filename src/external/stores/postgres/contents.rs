@@ -1,7 +1,7 @@
 //! The contents of a PostgreSQL server, for a crash test.
 //!
 //! `start` restores the databases, `tables` reads their rows, and `schema` their definitions. The queries in this file
-//! watch and steer the sessions of the command under test.
+//! watch and steer the sessions of the command under test. Our own sessions have the `application_name` `cluster`.
 
 use std::any::Any;
 use std::net::SocketAddr;
@@ -30,17 +30,21 @@ use crate::external::stores::contents::{
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Leaves a gap of 1,000 to 28,600 values in each sequence that has room for it. The size depends on the sequence, so
-/// that an id tells from which one it comes.
+/// Leaves a gap of 1,000 to 28,600 values in each ascending sequence. The size depends on the sequence, so that an id
+/// tells from which one it comes: the sequence's OID selects one of 277 sizes, which are 100 apart.
+///
+/// Skips a sequence whose maximum is within 30,000 steps of zero, because the largest gap would about use it up. This
+/// test does not look at the values that a sequence has already given.
 const ADVANCE_SEQUENCES: [&str; 3] = [
     "select setval(seqrelid, nextval(seqrelid) + (1000 + seqrelid::bigint % 277 * 100) * seqincrement) \
      from pg_sequence where seqincrement > 0 and seqmax / seqincrement > 30000",
     // A trigger does the same for the sequences that the command creates. No tool lists `pg_catalog`.
-    "create function pg_catalog.cluster_advance() returns event_trigger language plpgsql as $$ begin \
-     perform setval(seqrelid, seqstart + (1000 + seqrelid::bigint % 277 * 100) * seqincrement) \
-     from pg_event_trigger_ddl_commands(), pg_sequence \
-     where seqrelid = objid and command_tag = 'CREATE SEQUENCE' \
-     and seqincrement > 0 and seqmax / seqincrement > 30000; \
+    "create function pg_catalog.cluster_advance() returns event_trigger language plpgsql as $$ \
+     begin \
+         perform setval(seqrelid, seqstart + (1000 + seqrelid::bigint % 277 * 100) * seqincrement) \
+         from pg_event_trigger_ddl_commands(), pg_sequence \
+         where seqrelid = objid and command_tag = 'CREATE SEQUENCE' \
+             and seqincrement > 0 and seqmax / seqincrement > 30000; \
      end $$",
     "create event trigger cluster_advance on ddl_command_end \
      execute function pg_catalog.cluster_advance()",
@@ -48,14 +52,21 @@ const ADVANCE_SEQUENCES: [&str; 3] = [
 
 /// A statement with `CONCURRENTLY` commits its first step, and then waits for older snapshots, or for the readers of
 /// its table. So this takes a snapshot, and a read lock on each table of the user, whose ids begin at 16384.
+///
+/// `r` and `p` are plain and partitioned tables, and `t` is temporary. The loop skips a table that it cannot lock at
+/// once.
 const OBSTRUCT: [&str; 2] = [
     "begin isolation level repeatable read",
     "do $$ declare it regclass; begin \
-     for it in select oid from pg_class where oid >= 16384 and relkind in ('r', 'p') and relpersistence <> 't' \
-     loop begin \
-     execute format('lock table only %s in access share mode nowait', it); \
-     exception when others then null; \
-     end; end loop; end $$",
+         for it in \
+             select oid from pg_class where oid >= 16384 and relkind in ('r', 'p') and relpersistence <> 't' \
+         loop \
+             begin \
+                 execute format('lock table only %s in access share mode nowait', it); \
+             exception when others then null; \
+             end; \
+         end loop; \
+     end $$",
 ];
 
 /// Returns the fields of [`Work`] for each session of the command that has been in one of these states for over 0.1 s:
@@ -65,19 +76,26 @@ const OBSTRUCT: [&str; 2] = [
 ///   nothing, and differ at most in their numbers.
 ///
 /// A session that waits for a lock is left out. So a worker that does nothing else counts as idle.
+/// For a session in neither state, the last `case` is null, which fails the comparison.
 const WORK: &str = "select \
-    case when backend_xid is null then regexp_replace(query, '\\d', '', 'g') else query_start::text end, \
-    query_start, state = 'active' from pg_stat_activity \
+        case when backend_xid is null then regexp_replace(query, '\\d', '', 'g') else query_start::text end, \
+        query_start, \
+        state = 'active' \
+    from pg_stat_activity \
     where backend_type = 'client backend' and application_name <> 'cluster' \
-    and wait_event_type is distinct from 'Lock' \
-    and clock_timestamp() - \
-    case when backend_xid is not null then xact_start when state = 'active' then query_start end > '0.1 s'";
+        and wait_event_type is distinct from 'Lock' \
+        and clock_timestamp() - case \
+            when backend_xid is not null then xact_start \
+            when state = 'active' then query_start \
+        end > '0.1 s'";
 
 /// Changes with most changes of the schema, and takes no lock on a table.
 const SCHEMA_FINGERPRINT: &str = "select count(*), max(xmin::text::bigint), \
     (select count(*) from pg_proc), (select count(*) from pg_constraint) \
     from pg_class where relpersistence <> 't'";
 
+/// The first `restore` sets `start` and creates our own database. Before that, only `address`, `save` and
+/// `end_sessions` work.
 pub(crate) struct Postgres {
     address: SocketAddr,
     /// Connects to [`OWN_DATABASE`], which exists once `start` is set.
@@ -167,6 +185,7 @@ impl Contents for Postgres {
 
     fn end_sessions(&self) -> LocalBoxFuture<'_, ContentsResult<()>> {
         boxed_local(async move {
+            // Before the first restore, `own` has no database. That restore waits for the sessions itself.
             if self.start.initialized() {
                 await_sessions(&self.own).await?;
             }
@@ -224,6 +243,7 @@ impl Contents for Postgres {
 
     fn cancel_obstructed(&self) -> LocalBoxFuture<'_, ContentsResult<bool>> {
         boxed_local(async move {
+            // Selects the sessions that wait for the end of a transaction of ours. `&&` is true if two arrays overlap.
             let cancel = format!(
                 "select pg_cancel_backend(pid) {OTHER_SESSIONS} and wait_event = 'virtualxid' \
                  and pg_blocking_pids(pid) && \
