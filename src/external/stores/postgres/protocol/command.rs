@@ -21,7 +21,7 @@ const HARMLESS_CALLS: &str = include_str!("harmless_calls.txt");
 const BEFORE_NAME: &str = "CONCURRENTLY DATABASE EXISTS EXTENSION FUNCTION IF INDEX MATERIALIZED NOT ONLY OR PROCEDURE \
     REPLACE ROLE SCHEMA SEQUENCE TABLE TEMP TEMPORARY TRIGGER TYPE UNIQUE UNLOGGED USER VIEW";
 
-/// Its methods that tell a property are documented at the fields of `Statement` with the same names.
+/// The tokens between two semicolons. `Statement` combines the properties of the commands of one text.
 pub(super) struct Command<'a> {
     /// They begin with the verb. For a `WITH` query, that is the verb of its first write, or else of its main query.
     tokens: &'a [Token<'a>],
@@ -29,6 +29,7 @@ pub(super) struct Command<'a> {
     keyword: String,
     /// Whether it calls a function that may write.
     calls_function: bool,
+    /// Whether it writes inside a `WITH` clause, whose rows the server does not count.
     pub(super) has_uncounted_writes: bool,
 }
 
@@ -53,15 +54,15 @@ impl<'a> Command<'a> {
     pub(super) fn new(tokens: &'a [Token<'a>]) -> Option<Command<'a>> {
         let start = tokens.iter().position(|token| token.is_word())?;
         let whole = &tokens[start..];
-        let (before_verb, tokens) = whole.split_at(verb_position(whole));
+        let (before_verb, from_verb) = whole.split_at(verb_position(whole));
 
         // A write inside the brackets of a `WITH` clause is not the main query, whose rows the tag counts.
         let count = |sign| before_verb.iter().filter(|token| **token == sign).count();
         let has_uncounted_writes = count(Sign(b'(')) > count(Sign(b')'));
 
         Some(Command {
-            tokens,
-            keyword: tokens[0].text().to_uppercase(),
+            tokens: from_verb,
+            keyword: from_verb[0].text().to_uppercase(),
             calls_function: (1..whole.len()).any(|position| is_unknown_call(whole, position)),
             has_uncounted_writes,
         })
@@ -89,9 +90,9 @@ impl<'a> Command<'a> {
             "SELECT" => match self.object_after("FROM") {
                 Some(table) => name("SELECT … FROM", Some(table)),
                 // Without a table, a function may give the name.
-                None => name(verb, object(&self.tokens[1..])),
+                None => name(verb, object_name(&self.tokens[1..])),
             },
-            "UPDATE" | "COPY" | "CALL" | "EXECUTE" => name(verb, object(&self.tokens[1..])),
+            "UPDATE" | "COPY" | "CALL" | "EXECUTE" => name(verb, object_name(&self.tokens[1..])),
             "CREATE" | "ALTER" | "DROP" | "TRUNCATE" => self.name_of_schema_write(),
             _ => name(verb, None),
         }
@@ -106,10 +107,11 @@ impl<'a> Command<'a> {
         let words: Vec<String> = action.iter().map(|token| token.text()).collect();
         Name {
             action: words.join(" ").to_uppercase(),
-            object: object(rest),
+            object: object_name(rest),
         }
     }
 
+    /// Whether its verb changes rows or the schema.
     pub(super) fn is_write(&self) -> bool {
         match self.verb() {
             "CALL" | "DO" => true,
@@ -119,6 +121,7 @@ impl<'a> Command<'a> {
         }
     }
 
+    /// Whether it can write although the server's answer shows nothing of that, as in `SELECT pay(5)`.
     pub(super) fn hides_writes(&self) -> bool {
         let contains_write = || ROW_WRITES.iter().any(|verb| self.has(verb));
 
@@ -139,6 +142,7 @@ impl<'a> Command<'a> {
         self.is_write() || self.hides_writes()
     }
 
+    /// Whether it only sets columns to values that it carries: `SET n = 1`, but not `SET n = n + 1`.
     pub(super) fn overwrites(&self) -> bool {
         let targets_same_rows = match self.verb() {
             "UPDATE" => true,
@@ -157,14 +161,17 @@ impl<'a> Command<'a> {
         self.is_schema_write() && !self.has("TEMP") && !self.has("TEMPORARY")
     }
 
+    /// Whether it commits in several steps, so that an error can leave it half done.
     pub(super) fn has_steps(&self) -> bool {
         (self.is_schema_write() || self.verb() == "REINDEX") && self.has("CONCURRENTLY")
     }
 
+    /// Looks for the `IF EXISTS` or `IF NOT EXISTS` of a schema change. The `EXISTS` of a subquery matches too.
     pub(super) fn is_conditional(&self) -> bool {
         self.is_schema_write() && self.has("EXISTS")
     }
 
+    /// Whether it rolls back to a savepoint, which leaves the transaction open.
     pub(super) fn keeps_transaction(&self) -> bool {
         self.verb() == "ROLLBACK" && self.has("TO")
     }
@@ -175,7 +182,7 @@ impl<'a> Command<'a> {
             return None;
         }
 
-        let name = object(&self.tokens[self.tokens.len() - 1..]);
+        let name = object_name(&self.tokens[self.tokens.len() - 1..]);
         let mut hasher = DefaultHasher::new();
         name.map(|name| name.to_lowercase()).hash(&mut hasher);
         Some(hasher.finish())
@@ -191,7 +198,7 @@ impl<'a> Command<'a> {
 
     fn object_after(&self, word: &str) -> Option<String> {
         let position = self.tokens.iter().position(|token| token.is(word))?;
-        object(&self.tokens[position + 1..])
+        object_name(&self.tokens[position + 1..])
     }
 }
 
@@ -226,9 +233,9 @@ fn is_unknown_call(tokens: &[Token], position: usize) -> bool {
     // The bracket holds a size in `::numeric(3)`, and columns in `INTO t (a)` or in the alias of `unnest($1) u(n)`. The
     // rule for such an alias also hides the call in `DISTINCT ON (a) pay(a)`.
     let is_type = previous == Sign(b':');
-    let is_table = previous.is_any(&["INTO", "COPY", "AS", "WITH", "RECURSIVE"]);
+    let has_column_list = previous.is_any(&["INTO", "COPY", "AS", "WITH", "RECURSIVE"]);
     let is_alias = previous == Sign(b')');
-    if is_type || is_table || is_alias {
+    if is_type || has_column_list || is_alias {
         return false;
     }
 
@@ -285,8 +292,8 @@ fn assigns_value(assignment: &[Token]) -> bool {
     }
 }
 
-/// Reads a name such as `public."order"`, without its quotes.
-fn object(tokens: &[Token]) -> Option<String> {
+/// Reads a name such as `public."order"`, without its quotes. After `ONLY`, it returns just the next token as it is.
+fn object_name(tokens: &[Token]) -> Option<String> {
     let name = match tokens {
         [only, rest @ ..] if only.is("ONLY") => return rest.first().map(|name| name.text()),
         [schema @ Word(_), Sign(b'.'), name @ Word(_), ..] => {
