@@ -2,6 +2,13 @@
 //!
 //! The proxy sees only bytes, and Redis has no common sign of an effect. `:0` means "nothing changed" after `DEL`, but
 //! is the new value after `DECR`. So the lists below sort the commands by how to read their replies.
+//!
+//! Two questions are independent, so a command can be in two lists. [`access`] tells from the request what a retry can
+//! do, with `READS` and `OVERWRITES`. [`answer`] tells from the reply what has happened, with `WRITES` and
+//! `CONDITIONAL_WRITES`.
+//!
+//! The *kind* of a command selects how its reply is read. It is the command's name, or `SET_WITH_GET`, or
+//! [`IN_TRANSACTION`]. These two contain a space, so they match no entry of a list.
 
 use super::resp;
 use crate::model::wire::effect::{Access, Answer, Shown};
@@ -25,7 +32,9 @@ const READS: &str = "AUTH BITCOUNT CLIENT CLUSTER COMMAND CONFIG DBSIZE DISCARD 
     ZRANGEBYSCORE ZRANK ZREVRANGE ZREVRANGEBYSCORE ZREVRANK ZSCAN ZSCORE";
 /// These carry a Lua script, or its hash.
 pub(crate) const SCRIPTS: &str = "EVAL EVAL_RO EVALSHA EVALSHA_RO";
-/// Stands for any command between `MULTI` and its end.
+/// The kind of a `SET` with the option `GET`. Its reply is the old value, whether it wrote or not.
+const SET_WITH_GET: &str = "SET GET";
+/// The kind of any command between `MULTI` and its end.
 pub(crate) const IN_TRANSACTION: &str = "IN MULTI";
 /// After these, replies no longer match commands.
 const STREAMS: &str = "MONITOR PSYNC SYNC";
@@ -44,7 +53,7 @@ pub(crate) fn text(word: &[u8]) -> String {
     String::from_utf8_lossy(word).into_owned()
 }
 
-/// Returns the name of a command, and the name by which its reply is read. Returns `None` unless one reply follows.
+/// Returns the name of a command in capitals, and its kind. Returns `None` if replies may no longer match commands.
 pub(crate) fn name_and_kind(command: &[u8]) -> Option<(String, String)> {
     let mut words = resp::words(command);
     let name = text(words.next()?).to_uppercase();
@@ -54,13 +63,14 @@ pub(crate) fn name_and_kind(command: &[u8]) -> Option<(String, String)> {
         // It can switch the replies off.
         "CLIENT" if words.next().is_some_and(|word| is(word, "REPLY")) => return None,
         name if name.is_empty() || is_among(name, STREAMS) => return None,
-        // Its reply is the old value, whether it wrote or not.
-        "SET" if words.skip(2).any(|word| is(word, "GET")) => "SET GET",
+        // The options follow the key and the value, each of which may be the word `GET` too.
+        "SET" if words.skip(2).any(|word| is(word, "GET")) => SET_WITH_GET,
         name => name,
     };
     Some((name.clone(), kind.to_owned()))
 }
 
+/// Tells whether a command only reads, leaves the same data when it is retried, or may do anything.
 pub(crate) fn access(name: &str, command: &[u8]) -> Access {
     // With this option, `ZADD` adds to the score instead of setting it.
     let increments =
@@ -126,6 +136,7 @@ pub(crate) fn answer(kind: &str, access: Access, reply: &[u8]) -> Option<Answer>
     Some(answer)
 }
 
+/// Returns what a reply that is no error shows. For a kind in neither list of writes, only `access` decides.
 fn effect_of_success(kind: &str, access: Access, reply: &[u8]) -> Shown {
     let is_conditional = is_among(kind, CONDITIONAL_WRITES);
 
