@@ -1,9 +1,17 @@
 //! Judges a scenario: whether its steps went as written and the run ended with the expected
 //! verdict.
 //!
-//! [`judge`] and `judge_on_store` return a first [`ScenarioOutcome`]. A failure must not blame a correct store, so the
-//! methods of the outcome then take back each one that may come from the test: from a node that could not be observed,
-//! or from what the proxy does differently than a real network. Such a run is *undecided*.
+//! A failure must not blame a correct store. So a failure that may come from the test is taken back, and the run is
+//! *undecided*. `cluster run` builds a [`ScenarioOutcome`] in these stages, of which hunts and checks use only some:
+//!
+//! 1. [`judge`] takes the step that failed, or else compares the end of the run with what the file expects.
+//!    `judge_on_store` does the same, and takes back a failure that rests on what an external store does not show.
+//! 2. `excuse` takes back the failure of a step that could not observe the nodes, and handles missed schedules.
+//! 3. `weigh_openings` asks whether the failure may come from what the proxy does differently than a real network. If
+//!    so, `withdraw_failure` takes it back.
+//! 4. `doubt_duplicates` adds a caveat to the text, and decides nothing.
+//!
+//! `failed` takes precedence over `undecided`. A run passes only if it has neither.
 
 use std::collections::BTreeSet;
 
@@ -23,14 +31,14 @@ use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::scenario::check::Level;
 use crate::trials::scenario::failure::Failure;
 use crate::trials::scenario::findings::{Findings, describe_missed};
-use crate::trials::scenario::format::ExpectedVerdict;
+use crate::trials::scenario::format::{ConditionTable, ExpectedVerdict};
 use crate::trials::scenario::full_script::Script;
 use crate::trials::scenario::script::{Step, StepAction};
 use crate::trials::scenario::{PlayedScenario, Scenario, StepFailure};
 
 /// The line of a failure that belongs to no step.
 pub(super) const END_OF_RUN: usize = 0;
-const LOWER_BOUND: &str = "cluster sees only some losses while an external store runs";
+const ONLY_SOME_LOSSES: &str = "cluster sees only some losses while an external store runs";
 
 #[derive(Debug)]
 pub struct ScenarioOutcome {
@@ -57,7 +65,7 @@ impl ScenarioOutcome {
     /// come about. The history still counts.
     pub(crate) fn excuse(&mut self, findings: &Findings, scenario: &Scenario) {
         if let Some(why) = self.find_excuse(findings) {
-            self.failed = early_mismatch(scenario.verdict, &self.verdict).map(failure_at_end);
+            self.failed = unexpected_violation(scenario.verdict, &self.verdict).map(failure_at_end);
             self.undecided = Some(why);
         }
     }
@@ -76,8 +84,12 @@ impl ScenarioOutcome {
     }
 
     /// Returns whether the failure may come from connections that opened during a cut, which a real network would not
-    /// allow (see `trials/chaos/openings.rs`). If the run also has a violation that cannot come from them, that one
-    /// becomes the verdict, and the failure stands.
+    /// allow (see `trials/chaos/openings.rs`). There are three cases:
+    ///
+    /// - Nothing has failed, or no such connection can explain the failure: returns `false`.
+    /// - The run has a violation that the script forbids, and that they cannot explain: makes that violation the
+    ///   verdict, and returns `false`.
+    /// - Otherwise: returns `true`, and changes nothing. The caller decides whether to withdraw the failure.
     pub(crate) fn weigh_openings(
         &mut self,
         script: &Script,
@@ -104,16 +116,13 @@ impl ScenarioOutcome {
 
     /// Makes `sure` the verdict of a scenario that expects `Kept`. A failed step keeps its own text.
     fn replace_violation(&mut self, sure: BrokenPromise) {
-        self.verdict = Verdict::Broken(sure);
-
-        if let Some(failed) = self
-            .failed
-            .as_mut()
-            .filter(|failed| failed.line == END_OF_RUN)
+        if let Some(failed) = &mut self.failed
+            && failed.line == END_OF_RUN
         {
-            let what = early_mismatch(ExpectedVerdict::Kept, &self.verdict);
-            failed.what = what.expect("a violation contradicts a kept promise");
+            failed.what = describe_unexpected(&sure);
         }
+
+        self.verdict = Verdict::Broken(sure);
     }
 
     /// Takes back a failure that [`weigh_openings`](Self::weigh_openings) doubts.
@@ -178,7 +187,7 @@ impl Script {
 }
 
 pub fn judge(scenario: &Scenario, plan: &Plan, played: &PlayedScenario) -> ScenarioOutcome {
-    outcome(scenario, &Judge::new(plan, None), played)
+    first_outcome(scenario, &Judge::new(plan, None), played)
 }
 
 pub(crate) fn judge_for<'a>(plan: &'a Plan, store: &'a StoreInfo) -> Judge<'a> {
@@ -197,7 +206,7 @@ pub(crate) fn judge_on_store(
     store: &StoreInfo,
 ) -> (ScenarioOutcome, Vec<NotChecked>) {
     let judge = judge_for(plan, store);
-    let mut outcome = outcome(scenario, &judge, played);
+    let mut outcome = first_outcome(scenario, &judge, played);
     let mut not_checked = judge.not_checked(&played.run);
 
     // A host that sees the disks of its nodes counts every loss.
@@ -206,6 +215,8 @@ pub(crate) fn judge_on_store(
     }
     not_checked.extend(overwritten(&played.run));
 
+    // If a connection or a process has bypassed the faults, the run was not the one that the file describes. It is then
+    // undecided, whether it has failed or not.
     let unproven = judge
         .bypass()
         .or_else(|| why_failure_is_unproven(scenario, &outcome, &not_checked));
@@ -214,6 +225,16 @@ pub(crate) fn judge_on_store(
         outcome.undecided = unproven;
     }
 
+    doubt_exact_losses(scenario, &mut outcome, &mut not_checked);
+    (outcome, not_checked)
+}
+
+/// Keeps a run from passing if a step has `lost`. On an external store, the count of lost writes is only a lower bound.
+fn doubt_exact_losses(
+    scenario: &Scenario,
+    outcome: &mut ScenarioOutcome,
+    not_checked: &mut Vec<NotChecked>,
+) {
     for step in scenario.steps.iter().filter(|step| counts_losses(step)) {
         let line = step.line;
         outcome
@@ -221,10 +242,11 @@ pub(crate) fn judge_on_store(
             .get_or_insert_with(|| format!("`lost` of the step in line {line} is not checked"));
         not_checked.push(NotChecked {
             what: Check::LostWrites,
-            why: format!("the step in line {line} needs their exact number, but {LOWER_BOUND}"),
+            why: format!(
+                "the step in line {line} needs their exact number, but {ONLY_SOME_LOSSES}"
+            ),
         });
     }
-    (outcome, not_checked)
 }
 
 /// Whether a step expects an exact number of lost writes.
@@ -240,26 +262,40 @@ fn awaits_losses(step: &Step) -> bool {
         .any(|count| count > 0)
 }
 
-/// Whether a pass of `played` would say that writes reach other nodes.
+/// Whether a pass of `played` would say that writes reach other nodes. Nodes that only share a folder would pass, too,
+/// so the caller must then check that the traffic between the nodes can have carried the writes.
 pub(crate) fn shows_replication(script: &Script, played: &PlayedScenario) -> bool {
-    let run = &played.run;
-    let conditions = Vec::from_iter(script.steps.iter().flat_map(Step::conditions));
-    let expects_replica = conditions.iter().any(|condition| {
-        let expects_write = condition.expected_value().is_some() || condition.log().is_some();
-        expects_write && condition.node.is_some()
-    });
+    if played.failed.is_some() {
+        return false;
+    }
+
+    let mut conditions = script.steps.iter().flat_map(Step::conditions);
+    conditions.any(expects_write_at_node) || relies_on_replicated_write(script, &played.run)
+}
+
+/// Whether a condition looks for a value or a log entry at nodes that it names.
+fn expects_write_at_node(condition: &ConditionTable) -> bool {
+    let expects_write = condition.expected_value().is_some() || condition.log().is_some();
+    expects_write && condition.node.is_some()
+}
+
+/// Whether a write was acknowledged, and the run may have looked for it at another node.
+fn relies_on_replicated_write(script: &Script, run: &RecordedRun) -> bool {
     let has_write = run
         .operations
         .iter()
         .any(|operation| operation.is_acknowledged());
-    let asks_other_nodes = script.is_judged()
-        || !run.faults.is_empty()
-        || conditions.iter().any(|condition| condition.equal)
-        || run
-            .scheduled()
-            .any(|operation| !operation.is_write() && operation.asked_one_node);
 
-    played.failed.is_none() && (expects_replica || (has_write && asks_other_nodes))
+    let has_final_reads = script.is_judged();
+    let may_have_changed_leader = !run.faults.is_empty();
+    let mut conditions = script.steps.iter().flat_map(Step::conditions);
+    let compares_replicas = conditions.any(|condition| condition.equal);
+    let has_read_at_one_node = run
+        .scheduled()
+        .any(|operation| !operation.is_write() && operation.asked_one_node);
+
+    has_write
+        && (has_final_reads || may_have_changed_leader || compares_replicas || has_read_at_one_node)
 }
 
 /// Returns why the failure of a run may come from what an engine does not show.
@@ -269,8 +305,10 @@ fn why_failure_is_unproven(
     not_checked: &[NotChecked],
 ) -> Option<String> {
     let StepFailure { line, what } = outcome.failed.as_ref()?;
+
+    // A step may have waited for a loss that has happened, but was not seen. No step has the line `END_OF_RUN`.
     if let Some(step) = scenario.steps.iter().find(|step| step.line == *line) {
-        return awaits_losses(step).then(|| format!("line {line}: {what}; {LOWER_BOUND}"));
+        return awaits_losses(step).then(|| format!("line {line}: {what}; {ONLY_SOME_LOSSES}"));
     }
 
     // All steps went as written, so the failure is that of `final_mismatch`. It does not count beside an unknown
@@ -308,7 +346,8 @@ fn overwritten(run: &RecordedRun) -> Option<NotChecked> {
     })
 }
 
-fn outcome(scenario: &Scenario, judge: &Judge, played: &PlayedScenario) -> ScenarioOutcome {
+/// Returns the outcome before any failure is taken back.
+fn first_outcome(scenario: &Scenario, judge: &Judge, played: &PlayedScenario) -> ScenarioOutcome {
     let run = &played.run;
     let losses = judge.losses(run);
     let verdict = judge.observations(run, &losses);
@@ -318,7 +357,7 @@ fn outcome(scenario: &Scenario, judge: &Judge, played: &PlayedScenario) -> Scena
         None => final_mismatch(scenario.verdict, run, &verdict, &losses).map(failure_at_end),
     };
     ScenarioOutcome {
-        undecided: undecided(scenario.verdict, run, &verdict, &losses),
+        undecided: why_undecided(scenario.verdict, run, &verdict, &losses),
         measures: measure(run),
         verdict,
         losses,
@@ -348,13 +387,13 @@ fn final_mismatch(
 
     // Without all steps and the final reads, an expected violation may have gone unseen.
     if end.is_interrupted || end.not_observed.is_some() {
-        return early_mismatch(expected, verdict);
+        return unexpected_violation(expected, verdict);
     }
-    mismatch(expected, verdict, losses)
+    verdict_mismatch(expected, verdict, losses)
 }
 
 /// Returns why the run cannot show whether its verdict is the expected one.
-fn undecided(
+fn why_undecided(
     expected: ExpectedVerdict,
     run: &RecordedRun,
     verdict: &Verdict,
@@ -376,20 +415,30 @@ fn undecided(
     }
 }
 
-/// Returns how the interrupted part of a run already contradicts the expected verdict.
-fn early_mismatch(expected: ExpectedVerdict, verdict: &Verdict) -> Option<String> {
+/// Describes a violation in a run that expects none. This counts even in an incomplete run, because the missing part
+/// could not have undone it.
+fn unexpected_violation(expected: ExpectedVerdict, verdict: &Verdict) -> Option<String> {
     match (expected, verdict) {
-        (ExpectedVerdict::Kept, Verdict::Broken(_)) => {
-            mismatch(expected, verdict, &Losses::default())
-        }
+        (ExpectedVerdict::Kept, Verdict::Broken(broken)) => Some(describe_unexpected(broken)),
         _ => None,
     }
 }
 
-/// Returns how the verdict differs from the expected one. An unknown verdict is left to [`undecided`].
+fn describe_unexpected(broken: &BrokenPromise) -> String {
+    format!(
+        "expected the promise to be kept, but {}: {}",
+        broken.invariant, broken.description
+    )
+}
+
+/// Returns how the verdict differs from the expected one. An unknown verdict is left to [`why_undecided`].
 ///
 /// `Lost` looks only at the losses, so it accepts other violations beside them. `Broken` accepts any violation.
-fn mismatch(expected: ExpectedVerdict, verdict: &Verdict, losses: &Losses) -> Option<String> {
+fn verdict_mismatch(
+    expected: ExpectedVerdict,
+    verdict: &Verdict,
+    losses: &Losses,
+) -> Option<String> {
     match (expected, verdict) {
         (ExpectedVerdict::Lost, _) => losses
             .lost
@@ -398,10 +447,7 @@ fn mismatch(expected: ExpectedVerdict, verdict: &Verdict, losses: &Losses) -> Op
         (ExpectedVerdict::Kept, Verdict::Kept)
         | (ExpectedVerdict::Broken, Verdict::Broken(_))
         | (_, Verdict::Unknown(_)) => None,
-        (ExpectedVerdict::Kept, Verdict::Broken(broken)) => Some(format!(
-            "expected the promise to be kept, but {}: {}",
-            broken.invariant, broken.description
-        )),
+        (ExpectedVerdict::Kept, Verdict::Broken(broken)) => Some(describe_unexpected(broken)),
         (ExpectedVerdict::Broken, Verdict::Kept) => {
             Some("expected the promise to be broken, but it was kept".to_owned())
         }
