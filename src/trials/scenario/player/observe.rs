@@ -4,12 +4,18 @@
 //! leader, or because the program of a check has crashed.
 //!
 //! A *silent* node runs but gives no status. In an observation it is not up, does not lead, and has term 0. If a
-//! condition is about such a node:
+//! condition is about such a node (see `silent_node`), `find_unmet` applies the first row that fits. *Unobserved* means
+//! neither true nor false.
 //!
-//! - `settled` and `equal` are unobserved: neither true nor false.
-//! - Any other condition that fails is unobserved if silence may explain that, except in a check.
-//! - Any other condition that holds counts as true here, even `not-leading` for a silent leader. `always` looks for
-//!   silent nodes itself, but `after` and `eventually` do not.
+//! | condition | result |
+//! |---|---|
+//! | has `settled` or `equal` | unobserved, without an evaluation |
+//! | holds | true, even `not-leading` for a silent leader |
+//! | fails in a check | as evaluated |
+//! | fails, and has `leads`, `key`, `term`, `leaders` or `up` | unobserved |
+//! | fails otherwise | as evaluated |
+//!
+//! `after` and `eventually` take this result as it is. `always` and `given` also look for silent nodes themselves.
 
 use crate::base::event::event_text::say;
 use crate::base::types::{NodeId, Term};
@@ -18,7 +24,7 @@ use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::{ClusterObservation, Liveness};
 use crate::trials::harness::final_reads::readable_keys;
 use crate::trials::scenario::claims::Claims;
-use crate::trials::scenario::conditions::find_unmet;
+use crate::trials::scenario::conditions;
 use crate::trials::scenario::failure::{Concern, Mismatch};
 use crate::trials::scenario::format::ConditionTable;
 use crate::trials::scenario::leaders::TermLeaders;
@@ -30,17 +36,21 @@ use crate::trials::scenario::player::{Player, StepError};
 pub(super) struct Leadership {
     /// The highest term in which a node was seen to lead.
     pub(super) led_term: Term,
+    /// Whether `Selectors::remembered_leader` still leads. That field has the node and its term.
     pub(super) remembered: RememberedLeader,
     /// `None` until a step has `one-leader-per-term`.
     safety: Option<ElectionSafety>,
+    /// Numbers the leaders of a program that reports no terms.
     claims: Claims,
 }
 
 /// What has become of the leader and the term that the current round has remembered.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum RememberedLeader {
+    /// No step of this round has had `remember`.
     #[default]
     None,
+    /// In each observation since then, it was the only leader, and the highest term was the same.
     Unchanged,
     Changed,
 }
@@ -63,13 +73,17 @@ impl Leadership {
         self.safety.is_some()
     }
 
-    fn update(&mut self, observed: &ClusterObservation, remembered: Option<&(NodeId, Term)>) {
+    fn update(
+        &mut self,
+        observed: &ClusterObservation,
+        remembered_leader: Option<&(NodeId, Term)>,
+    ) {
         if let Some(leader) = observed.leader() {
             self.led_term = self.led_term.max(leader.term);
         }
 
         if self.remembered == RememberedLeader::Unchanged
-            && let Some((leader, term)) = remembered
+            && let Some((leader, term)) = remembered_leader
         {
             let mut nodes = observed.nodes.iter();
             let has_same_roles = nodes.all(|node| node.is_leader == (node.id == *leader));
@@ -97,11 +111,13 @@ impl Leadership {
 }
 
 impl<D: ClusterDriver> Player<'_, D> {
+    /// Returns the state of the nodes. Fails if it shows a violation of `one-leader-per-term`, or a crash in a check.
     pub(super) async fn observe(&mut self) -> Result<ClusterObservation, StepError> {
         let began = self.driver.now();
         let mut observed = self.driver.observe().await.map_err(StepError::unobserved)?;
         self.pace.observation = self.driver.now() - began;
 
+        // Conditions count the losses from the first step on, and need terms even if the program reports none.
         observed.lost = observed.lost.saturating_sub(self.lost_before);
         if observed.lacks_terms {
             let faults = &self.recorder.lock().run.faults;
@@ -115,6 +131,7 @@ impl<D: ClusterDriver> Player<'_, D> {
             check_no_crash(&observed)?;
         }
 
+        // `observe_for` reuses it.
         if let Some(attempt) = &mut self.attempt {
             attempt.latest_observation = Some(observed.clone());
         }
@@ -168,7 +185,8 @@ impl<D: ClusterDriver> Player<'_, D> {
         Ok(())
     }
 
-    /// Returns what does not hold of `condition`, or `None` if all of it holds.
+    /// Returns what does not hold of `condition`, or `None` if all of it holds. The module's table has the rules for
+    /// silent nodes.
     pub(super) async fn find_unmet(
         &self,
         condition: &ConditionTable,
@@ -191,18 +209,23 @@ impl<D: ClusterDriver> Player<'_, D> {
         } else {
             Default::default()
         };
-        let mut unmet =
-            find_unmet(condition, observed, &self.selectors, &self.driver, &keys).await?;
+        let unmet =
+            conditions::find_unmet(condition, observed, &self.selectors, &self.driver, &keys).await;
 
         // A check demands a status from each node, so there silence is no excuse.
-        if silent.is_some() && may_fail_by_silence(condition) && !self.is_check {
-            unmet.is_unobserved = true;
+        let is_excused = silent.is_some() && may_fail_by_silence(condition) && !self.is_check;
+        if is_excused {
+            unmet.map(Mismatch::unobserved)
+        } else {
+            unmet
         }
-        Some(unmet)
     }
 
     /// Returns a silent node that the condition is about: one of its targets, or any node if it has no target or is
     /// about all nodes.
+    ///
+    /// For example, a silent node-3 matters to `{ leads = "node-1", leaders = 1 }`, because it may lead, too. It does
+    /// not matter to `{ leads = "node-1" }`.
     pub(super) fn silent_node<'a>(
         &self,
         condition: &ConditionTable,
@@ -221,6 +244,8 @@ impl<D: ClusterDriver> Player<'_, D> {
     }
 }
 
+/// Returns whether an entry of `condition` counts or compares all nodes, whichever nodes the other entries name.
+///
 /// `term` is not among these entries, although it is the highest term of any node. So beside `leads`, `not-leading` or
 /// `node`, it ignores the silence of other nodes.
 fn is_about_all_nodes(condition: &ConditionTable) -> bool {
