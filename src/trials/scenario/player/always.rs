@@ -61,7 +61,10 @@ impl Always {
         let Some(gap) = &self.gap else {
             return Ok(());
         };
-        if self.was_seen && gap.since >= self.began.midpoint(now) {
+
+        // The condition counts as shown until the first poll of the gap.
+        let was_shown_in_second_half = self.was_seen && gap.since >= self.began.midpoint(now);
+        if was_shown_in_second_half {
             return Ok(());
         }
 
@@ -99,6 +102,8 @@ impl<D: ClusterDriver> Player<'_, D> {
             was_seen: false,
             gap: None,
         });
+
+        // Without a duration, the condition stays in the list, and the polls of the later steps check it.
         let Some(duration) = step.duration else {
             return Ok(None);
         };
@@ -134,12 +139,15 @@ impl<D: ClusterDriver> Player<'_, D> {
         self.always.drain(..).try_for_each(|always| always.end(now))
     }
 
+    /// Returns what `observed` shows of a condition.
     async fn sample(&self, condition: &ConditionTable, observed: &ClusterObservation) -> Sample {
-        if self.excuses_late_status(condition, observed) {
-            return self.holds_unless_silent(condition, observed);
-        }
+        let unmet = if self.skips_evaluation(condition, observed) {
+            None
+        } else {
+            self.find_unmet(condition, observed).await
+        };
 
-        match self.find_unmet(condition, observed).await {
+        match unmet {
             Some(unmet) if unmet.is_unobserved => {
                 Sample::Hidden(Narration::new(|lang| unmet.summary(lang)))
             }
@@ -166,18 +174,21 @@ impl<D: ClusterDriver> Player<'_, D> {
         }
     }
 
-    /// In a check, a leader whose status is late has not stopped leading, unless the term has risen.
+    /// Returns whether this poll evaluates no entry of `condition`, and so cannot break it.
     ///
-    /// The excuse is wider than this reason: any silent node triggers it, and no entry of the condition is evaluated.
-    /// So if the condition is not about that node, the poll counts as one at which it holds.
-    fn excuses_late_status(
-        &self,
-        condition: &ConditionTable,
-        observed: &ClusterObservation,
-    ) -> bool {
+    /// A leader whose status is late seems not to lead, which must not fail a correct program. So a check skips a
+    /// condition with `leads` while any node is silent, unless the term has risen above the remembered one. For
+    /// `{ leads = "old-leader" }`, a skipped poll counts as follows:
+    ///
+    /// - The old leader is silent: the condition is hidden.
+    /// - Only another node is silent: the condition holds, even if the old leader reports that it no longer leads.
+    fn skips_evaluation(&self, condition: &ConditionTable, observed: &ClusterObservation) -> bool {
         let remembered = self.selectors.remembered_leader.as_ref();
-        let is_same_term = remembered.is_some_and(|(_, term)| observed.term() <= *term);
+        let has_no_newer_term = remembered.is_some_and(|(_, term)| observed.term() <= *term);
 
-        self.is_check && condition.leads.is_some() && !observed.silent.is_empty() && is_same_term
+        self.is_check
+            && condition.leads.is_some()
+            && !observed.silent.is_empty()
+            && has_no_newer_term
     }
 }
