@@ -94,9 +94,10 @@ impl<D: ClusterDriver> Player<'_, D> {
             let observed = self.observe().await?;
             self.forget_bad_answers();
 
-            let will_change =
+            // All nodes may follow a `bully` leader that a node with a higher id is about to replace.
+            let awaits_takeover =
                 self.waits_for_takeover && condition.settled && observed.has_successor;
-            if will_change && self.node_time() < deadline {
+            if awaits_takeover && self.node_time() < deadline {
                 self.poll().await?;
                 continue;
             }
@@ -113,6 +114,8 @@ impl<D: ClusterDriver> Player<'_, D> {
     }
 
     /// Fails if a node has answered the read of a condition in a way that breaks its contract.
+    ///
+    /// A suspect answer continues the series in `suspicion`. Any other result of the poll ends that series.
     fn check_read_answer(
         &self,
         condition: &ConditionTable,
@@ -120,23 +123,24 @@ impl<D: ClusterDriver> Player<'_, D> {
         observed: &ClusterObservation,
         suspicion: &mut Suspicion,
     ) -> Result<(), StepError> {
-        if let (Some(node), Some(key)) = (&unmet.unread, &condition.key)
-            && let Some(answer) = self.take_bad_answer(node.as_str(), key)
-        {
-            if self.is_definite(&answer, suspicion, observed) {
-                let call = format!("get {key}");
-                return Err(StepError::of_wrong_answer(
-                    &call,
-                    unmet.expected.clone(),
-                    answer,
-                ));
-            }
-            if answer.badness == Badness::Suspect {
-                return Ok(());
-            }
+        let (Some(node), Some(key)) = (&unmet.unread, &condition.key) else {
+            suspicion.clear();
+            return Ok(());
+        };
+        let Some(answer) = self.take_bad_answer(node.as_str(), key) else {
+            suspicion.clear();
+            return Ok(());
+        };
+
+        if self.is_definite(&answer, suspicion, observed) {
+            let call = format!("get {key}");
+            let expected = unmet.expected.clone();
+            return Err(StepError::of_wrong_answer(&call, expected, answer));
         }
 
-        suspicion.clear();
+        if answer.badness != Badness::Suspect {
+            suspicion.clear();
+        }
         Ok(())
     }
 }
