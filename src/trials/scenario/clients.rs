@@ -4,6 +4,7 @@
 //! history of the run, and pauses. Every value that it writes is unique, so the checker can tell which write a read has
 //! seen.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -141,6 +142,7 @@ enum Choice {
 impl Client {
     /// Returns which kinds of operations succeeded.
     pub(super) async fn run(mut self) -> Kinds {
+        // `id` names the client's own keys. It stays the same when the client continues as another process.
         let id = self.processes.next();
         let mut process = id;
         let mut node = self.any_node();
@@ -153,17 +155,11 @@ impl Client {
                 Choice::WriteOwnKey => Key::new(&format!("client-{id}-{own_keys}")),
                 Choice::Read | Choice::WriteSharedKey => self.any_key(),
             };
-            let call = match choice {
-                Choice::Read => Call::Read(self.reads),
-                Choice::WriteOwnKey | Choice::WriteSharedKey => {
-                    Call::Put(unique_value(process, count))
-                }
-            };
             let request = Request {
                 process,
                 node: node.clone(),
                 key,
-                call,
+                call: self.call_for(choice, process, count),
             };
             let outcome = self.session.execute(&request).await;
 
@@ -176,6 +172,8 @@ impl Client {
                 }
                 _ => {}
             }
+
+            // An own key is written again only if its write certainly had no effect.
             if choice == Choice::WriteOwnKey && outcome != Outcome::NotDone {
                 own_keys += 1;
             }
@@ -185,15 +183,29 @@ impl Client {
                 node = self.any_node();
             }
 
-            let pause = self
-                .session
-                .driver
-                .advance(self.rng.between(0, 2 * self.pause));
-            if self.session.stop.run_until_cancelled(pause).await.is_none() {
+            if self.wait_between_operations().await.is_break() {
                 break;
             }
         }
         served
+    }
+
+    fn call_for(&self, choice: Choice, process: usize, count: usize) -> Call {
+        match choice {
+            Choice::Read => Call::Read(self.reads),
+            Choice::WriteOwnKey | Choice::WriteSharedKey => Call::Put(unique_value(process, count)),
+        }
+    }
+
+    /// Waits for a random time whose mean is `pause`. Returns `Break` if the session stops first.
+    async fn wait_between_operations(&mut self) -> ControlFlow<()> {
+        let time = self.rng.between(0, 2 * self.pause);
+        let pause = self.session.driver.advance(time);
+
+        if self.session.stop.run_until_cancelled(pause).await.is_none() {
+            return ControlFlow::Break(());
+        }
+        ControlFlow::Continue(())
     }
 
     fn choose(&mut self, own_keys: usize) -> Choice {
@@ -236,6 +248,7 @@ pub(super) struct Kinds {
 }
 
 impl Kinds {
+    /// Returns the kinds that `only` allows. This ignores `readers`, which read in any case.
     pub(super) fn of(table: &ClientsTable) -> Kinds {
         Kinds {
             reads: table.only != Some(Only::Put),
@@ -253,7 +266,7 @@ impl Kinds {
     }
 }
 
-/// The way of one concurrent client to the nodes and to the history.
+/// Sends the requests of one concurrent client, and records them in the history.
 pub(super) struct Session {
     pub(super) driver: LiveDriver,
     pub(super) recorder: SharedRecorder,
