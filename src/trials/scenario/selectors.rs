@@ -25,12 +25,27 @@ pub(super) enum BoundRole {
     /// All living nodes but the leader. Other names may have them, too.
     Followers,
     Follower,
-    /// As many followers as are just not a majority.
+    /// The most followers that are not a majority: 1 of 3 nodes, 2 of 4 or 5.
     Half,
     /// The most followers with which the leader is still in the minority. Of 3 or 4 nodes, these are none.
     Few,
     /// The followers that are left, which may be none.
     Rest,
+}
+
+impl BoundRole {
+    /// Returns the nodes of this role in a cluster of `size` nodes, or `None` if `free` has too few followers.
+    /// `Follower`, `Half` and `Few` remove their nodes from `free`.
+    fn select(self, leader: &NodeId, free: &mut Vec<NodeId>, size: usize) -> Option<Vec<NodeId>> {
+        match self {
+            BoundRole::Leader => Some(vec![leader.clone()]),
+            BoundRole::Followers | BoundRole::Rest => Some(free.clone()),
+            BoundRole::Follower => take_first(free, 1),
+            BoundRole::Half => take_first(free, size / 2),
+            // A minority has (size - 1) / 2 nodes, and the leader is one of them.
+            BoundRole::Few => take_first(free, size.saturating_sub(3) / 2),
+        }
+    }
 }
 
 pub(super) struct Selectors {
@@ -54,6 +69,9 @@ impl Selectors {
 
     /// Carries out `bind`. In a schedule, `named_alone` collects the nodes that get a name of their own, and those are
     /// chosen last.
+    ///
+    /// For example, `{ a = "leader", b = "follower", c = "rest" }` on five nodes gives `b` one follower, and `c` the
+    /// other three.
     pub(super) fn bind(
         &mut self,
         names: &BTreeMap<String, BoundRole>,
@@ -66,20 +84,13 @@ impl Selectors {
             free.order_by_key(|node| named_alone.contains(node));
         }
 
+        // In the order of `BoundRole`, `Followers` sees all followers, and `Rest` those that no other name has taken.
         let mut names = Vec::from_iter(names);
         names.order_by_key(|(_, role)| **role);
 
         let size = observed.nodes.len();
         for (name, role) in names {
-            let nodes = match role {
-                BoundRole::Leader => Some(vec![leader.clone()]),
-                BoundRole::Followers | BoundRole::Rest => Some(free.clone()),
-                BoundRole::Follower => take_first(&mut free, 1),
-                BoundRole::Half => take_first(&mut free, size / 2),
-                // A minority has (size - 1) / 2 nodes, and the leader is one of them.
-                BoundRole::Few => take_first(&mut free, size.saturating_sub(3) / 2),
-            };
-            let Some(nodes) = nodes else {
+            let Some(nodes) = role.select(&leader, &mut free, size) else {
                 return Err(format!(
                     "no follower is left for {name}: {}",
                     observed.describe()
@@ -135,6 +146,7 @@ impl Selectors {
         fault: &Fault,
         observed: &ClusterObservation,
     ) -> Result<Fault, String> {
+        // The resolver knows only roles and ids, so the names that steps gave are expanded first.
         let mut fault = fault.clone();
         match &mut fault {
             Fault::Links { from, to, .. } => {
