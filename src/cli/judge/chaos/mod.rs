@@ -4,7 +4,8 @@
 //! 2. `planning` makes the plan, and `announcement` describes it. An engine tells what it offers only once it runs, so
 //!    its plan waits for the boot.
 //! 3. `live` boots the cluster and plays the plan, unless `--sim` plays it in virtual time.
-//! 4. `report` presents the verdict.
+//! 4. If the shared network may have caused a failure, this module repeats the run with private networks.
+//! 5. `report` presents the verdict.
 //!
 //! `--hunt` is a search of its own: see `hunt`.
 
@@ -89,42 +90,58 @@ async fn run_chaos(
     let launch = parse_launch(&args, global, ending)?;
     let config = config_before_boot(&args, global, launch.as_ref()).await?;
 
+    // A running cluster reports its store. For a temporary cluster, only the flags describe it so far.
     let store = config.as_ref().and_then(|config| config.store.clone());
     let store = store.or(launch.as_ref().and_then(Launch::store));
     ending.name_network(store.as_ref(), Lang::En);
-    let args = &fit_to_store(&args, store.as_ref(), launch.as_ref())?;
+    let mut args = fit_to_store(&args, store.as_ref())?;
+
+    if let Some(launch) = &launch {
+        announce_servers(
+            launch,
+            "the faults may make the command repeat writes there",
+        );
+
+        // From here on, `args.command` is only for printing. The command that runs comes from `given.command`.
+        args.command = launch.mask_words(&args.command);
+    }
     slow_build::note(global);
 
-    let planned = config.map(|config| PlannedRun::announce(args, global, config));
-    let mut judged = match planned.transpose()? {
-        Some(planned) if args.sim => simulate(args, planned),
-        planned => {
+    let plan_before_boot = match config {
+        Some(config) => Some(PlannedRun::announce(&args, global, config)?),
+        None => None,
+    };
+
+    // A simulation always has a plan here: `fit_to_store` allows `--sim` only for the built-in store, whose
+    // configuration is known before the boot.
+    let mut judged = match plan_before_boot {
+        Some(planned) if args.sim => simulate(&args, planned),
+        plan_if_known => {
             let live = LiveChaos {
-                args,
+                args: &args,
                 global,
                 launch: launch.as_ref(),
                 subject: Subject::of(store.as_ref()),
                 command,
             };
-            live.run(planned).await?
+            live.run(plan_if_known).await?
         }
     };
 
     // A failure after connections opened during a cut may be an artifact of the shared network, so its verdict is
     // unknown. A run with private networks has no such doubt. It replaces the first run, even if it passes.
-    if let Some(launch) = launch
-        && judged.result.is_doubted
-        && !judged.result.run.final_state.is_interrupted
-    {
+    let needs_private_run =
+        judged.result.is_doubted && !judged.result.run.final_state.is_interrupted;
+    if needs_private_run && let Some(launch) = launch {
         let seed = judged.planned.plan.seed;
-        let repeated = repeat_in_private(args, &given.command, global, launch, seed).await?;
+        let repeated = repeat_in_private(&args, &given.command, global, launch, seed).await?;
         judged = repeated.unwrap_or(judged);
     }
 
     // The boot may have changed the network.
     ending.name_network(judged.planned.store.as_ref(), Lang::En);
     let report = ChaosReport {
-        args,
+        args: &args,
         global,
         planned: &judged.planned,
         result: &judged.result,
@@ -183,12 +200,9 @@ async fn config_before_boot(
     Ok(Some(config))
 }
 
-/// Checks the flags against the store. The command in the result has its secrets masked, and is only for printing.
-fn fit_to_store(
-    args: &Chaos,
-    store: Option<&StoreInfo>,
-    launch: Option<&Launch>,
-) -> Result<Chaos, CliError> {
+/// Rejects the flags that the store does not support. Returns the flags, with no clients if only the user's command
+/// may send requests to this store.
+fn fit_to_store(args: &Chaos, store: Option<&StoreInfo>) -> Result<Chaos, CliError> {
     let subject = Subject::of(store);
     if args.sim
         && let Some(why) = why_not_simulated(subject)
@@ -198,15 +212,7 @@ fn fit_to_store(
     }
 
     let engine = store.map_or("", |store| store.engine.as_str());
-    let mut args = args.for_subject(subject, engine)?;
-    if let Some(launch) = launch {
-        announce_servers(
-            launch,
-            "the faults may make the command repeat writes there",
-        );
-        args.command = launch.mask_words(&args.command);
-    }
-    Ok(args)
+    args.for_subject(subject, engine)
 }
 
 fn why_not_simulated(subject: Subject) -> Option<&'static str> {
@@ -241,10 +247,10 @@ fn simulate(args: &Chaos, planned: PlannedRun) -> JudgedRun {
 }
 
 /// Plays the schedule of `seed` again with private networks, in which no connection opens during a cut. Returns `None`
-/// if the nodes cannot have them. `words` are those of the user's command, with their secrets.
+/// if the nodes cannot have them.
 async fn repeat_in_private(
     args: &Chaos,
-    words: &[OsString],
+    unmasked_command: &[OsString],
     global: &GlobalArgs,
     mut launch: Launch,
     seed: u64,
@@ -267,7 +273,7 @@ async fn repeat_in_private(
         global,
         launch: Some(&launch),
         subject: launch.subject(),
-        command: ClientCommand::new(words)?,
+        command: ClientCommand::new(unmasked_command)?,
     };
     live.run(None).await.map(Some)
 }
