@@ -66,13 +66,17 @@ impl LiveChaos<'_> {
                     state: booted.state.clone(),
                     control: booted.control.clone(),
                 };
-                let ended = self.play(&cluster, planned, prefix, &interrupted).await;
+
+                // The temporary cluster must stop after an error too.
+                let result = self.play(&cluster, planned, prefix, &interrupted).await;
                 booted.stop().await;
-                ended?
+                result?
             }
             None => {
                 let cluster = target::find_running(self.global)?;
                 let ended = self.play(&cluster, planned, prefix, &interrupted).await?;
+
+                // The running cluster outlives the run, whose faults may have added or removed nodes.
                 let note = |line: &str| out::note(self.global, line);
                 members::restore(&cluster.control, &ended.played.run, &note).await;
                 ended
@@ -164,6 +168,7 @@ impl LiveChaos<'_> {
             .play_while_time_runs(cluster, &mut planned, &live, time.stops)
             .await?;
 
+        // Only the page uses the recording, so a failure to fetch it must not cost the verdict.
         let recorded = match self.args.html {
             Some(_) => control
                 .recorded_text(started.elapsed() + LEAD_TIME)
@@ -197,12 +202,16 @@ impl LiveChaos<'_> {
         let command = self
             .command
             .map(|command| command.direct(self.launch, &cluster.state, store));
-        let running = command.map(async |mut command| {
+
+        // This only creates the future. The command starts when `PlannedRun::play` polls it.
+        let command_future = command.map(async |mut command| {
             command.prints_to_stderr = self.global.json;
             Signals::listen()?.run(command, Some(&time_stopped)).await
         });
 
-        let mut playing = Box::pin(planned.play(live, running).fuse());
+        // `unless_time_stops` may notice a stop only after the run has ended. The future is fused, so that
+        // `end_without_verdict` can tell, and does not poll it again.
+        let mut playing = Box::pin(planned.play(live, command_future).fuse());
         if let Some(played) = cluster.control.unless_time_stops(stops, &mut playing).await {
             return played;
         }
