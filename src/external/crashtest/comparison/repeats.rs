@@ -2,6 +2,9 @@
 //!
 //! A fault comes with a rerun or a second copy. If a second run without faults changes the data too, we cannot know
 //! whether the user wants that. Such a point is unknown, except that `--allow-repeats` lets [`Repeat::Again`] pass.
+//!
+//! `in_part` and `is_numbered` look for such an explanation. `stamps` serves the learning before any fault: it finds
+//! the timestamps that each run rewrites, so that they do not count as a change by a second run.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -12,14 +15,20 @@ use super::times::Period;
 use super::values::tokens;
 use super::view::{View, Views};
 
+/// How running the command twice explains data that differs from the data after one run.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Repeat {
-    /// The data equals that of several runs in a row, or has a part of the next work that a second run does.
+    /// The command has done all or a part of the work of a further run. For example, each run transfers one cent, and
+    /// two cents were transferred. Or each run processes the next jobs, and some jobs of the second run are done too.
+    ///
+    /// `Comparison::explaining_repeat` recognizes whole runs, and `in_part` recognizes a part of the second run.
     Again,
-    /// The command does some work only once, and the data differs only in groups that a second run changes too. Those
-    /// may be a record of the runs, so how they differ plays no part.
+    /// The command does some work only once, and the data differs only in groups that a second run changes too. For
+    /// example, a migration alters a table once, but appends to a run log each time, and only that log differs. Such
+    /// groups may just record the runs, so it does not matter how they differ.
     Recorded,
-    /// The rows of the rerun have the next number, such as that of a batch.
+    /// Each run gives all its new rows one number, such as a batch number, and the rerun has used the next number for
+    /// the remaining rows. For example, two rows are in batches 2 and 3, whereas one run puts both into batch 2.
     Numbered,
 }
 
@@ -68,42 +77,56 @@ fn is_recent_time(value: &str, period: Period) -> bool {
     }
 }
 
-/// Says whether the data differs from that after one run only in groups in which `second`, the data after two runs,
-/// does.
+/// Explains the wrong groups by the changes of a second run. `second` is the data after two runs without faults.
 ///
-/// This looks at each group alone, and only at its own cells. So it also explains a part of the next work that shows in
-/// one table and is missing in another, and it overlooks a wrong link beside such a part.
+/// Returns [`Repeat::Again`] or [`Repeat::Recorded`], or `None` if a second run does not explain every wrong group.
+///
+/// This looks at each group alone, and only at its own cells. So it also accepts work of the second run that shows in
+/// one table and is missing in another, and it overlooks a wrong link beside such work.
 pub(super) fn in_part(views: Views, second: &View) -> Option<Repeat> {
     let wrong = differing_groups(views.expected, views.found);
-    let repeated = differing_groups(views.expected, second);
-    if wrong.is_empty() || !wrong.is_subset(&repeated) {
+    let changed_by_second_run = differing_groups(views.expected, second);
+    if wrong.is_empty() || !wrong.is_subset(&changed_by_second_run) {
         return None;
     }
 
     if wrong
         .iter()
-        .all(|name| has_part_of_next_work(name, views, second))
+        .all(|name| has_part_of_second_run(name, views, second))
     {
         return Some(Repeat::Again);
     }
 
-    // If a second run changes each group that the first has changed, those groups are the work itself, and no record.
-    // Half a transfer between two accounts is then a finding.
+    // If a second run changes every group that the first has changed, the wrong groups hold the work itself, and not a
+    // run log. Half a transfer between two accounts must remain a finding.
     let changed_by_first_run = differing_groups(views.start, views.expected);
-    let does_some_work_once = !changed_by_first_run.is_subset(&repeated);
-    does_some_work_once.then_some(Repeat::Recorded)
+    if changed_by_first_run.is_subset(&changed_by_second_run) {
+        return None;
+    }
+    Some(Repeat::Recorded)
 }
 
-/// Whether the group looks as if each run did the next part of the work, and left the earlier parts alone.
-fn has_part_of_next_work(name: &GroupName, views: Views, second: &View) -> bool {
+/// Whether the group has the changes of the first run intact, and otherwise only changes that a second run makes.
+///
+/// For example, each row counts how often its job was processed:
+///
+/// | data | job 1 | job 2 | job 3 | result |
+/// |---|---|---|---|---|
+/// | at the start | 0 | 0 | 0 | |
+/// | after one run | 1 | 0 | 0 | |
+/// | after two runs | 1 | 1 | 1 | |
+/// | found | 1 | 1 | 0 | true: the second run also processes job 2 |
+/// | found | 2 | 1 | 0 | false: a row that the first run wrote has changed |
+fn has_part_of_second_run(name: &GroupName, views: Views, second: &View) -> bool {
     let missing = rows_only_in(views.expected, views.found, name);
     let extra = rows_only_in(views.found, views.expected, name);
 
-    // Only a row that the first run has not touched may be gone, and no row that it has left may come once more.
-    let untouched = hashes(rows(views.start, name, Basis::OwnCells));
-    let done = hashes(rows(views.expected, name, Basis::OwnCells));
-    let leaves_earlier_work_alone = missing.iter().all(|row| untouched.contains(&row.hash))
-        && extra.iter().all(|row| !done.contains(&row.hash));
+    // A missing row must date from the start, so the first run did not write it. An extra row must not duplicate a row
+    // that exists after the first run.
+    let at_start = hashes(rows(views.start, name, Basis::OwnCells));
+    let after_first_run = hashes(rows(views.expected, name, Basis::OwnCells));
+    let leaves_earlier_work_alone = missing.iter().all(|row| at_start.contains(&row.hash))
+        && extra.iter().all(|row| !after_first_run.contains(&row.hash));
     if !leaves_earlier_work_alone {
         return false;
     }
@@ -138,11 +161,11 @@ fn is_group_numbered(name: &GroupName, views: Views) -> bool {
 
     // A counter that was raised twice looks the same, but its row has been updated. Only PostgreSQL tells us that, so
     // keys and lines are never numbered.
-    if !found
+    let has_only_grown = found
         .members
         .iter()
-        .all(|member| member.table.has_only_grown)
-    {
+        .all(|member| member.table.has_only_grown);
+    if !has_only_grown {
         return false;
     }
 
@@ -200,7 +223,10 @@ impl Numbers {
             Some(after_next) => count(&self.found, after_next),
             None => 0,
         };
-        count(&self.expected, next) == added && of_first_run > 0 && of_first_run + of_rerun == added
+
+        let one_run_uses_one_number = count(&self.expected, next) == added;
+        let both_runs_add_up = of_first_run + of_rerun == added;
+        one_run_uses_one_number && of_first_run > 0 && both_runs_add_up
     }
 }
 
