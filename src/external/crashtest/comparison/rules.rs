@@ -2,7 +2,8 @@
 //!
 //! 1. Each column in which the two states differ goes to its next [`Level`], again and again until it is equal. A table
 //!    whose number of rows differs, or that has no further level, is left out.
-//! 2. The columns whose new values are ids of other rows become pairs.
+//! 2. If the new values of one column are ids in another column, the two become a [`Pair`], which links their rows as a
+//!    foreign key does. An example is a Redis key that holds the id of a new order.
 //! 3. If the links of a table still differ, we stop following them.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -24,7 +25,7 @@ pub(super) struct Rules<'a> {
     names: Names,
     noise: BTreeMap<GroupName, Noise>,
     pub(super) pairs: BTreeSet<Pair>,
-    /// Tells an empty `pairs` that the runs have shown from one before any search.
+    /// Whether `learn_pairs` has run. Its first call fills `pairs`, and later calls can only remove some.
     has_learned_pairs: bool,
     /// The general names of the keys that expire, and that are compared.
     lasting: HashSet<String>,
@@ -33,7 +34,8 @@ pub(super) struct Rules<'a> {
 /// A group whose own cells differ between two states.
 struct VaryingGroup {
     name: GroupName,
-    /// Where they differ. It is empty if the numbers of rows differ.
+    /// The paths at which they differ. If the numbers of rows differ, no level can help. The map is then empty, so
+    /// `Rules::raise` leaves the group out.
     paths: BTreeMap<String, Survey>,
 }
 
@@ -166,6 +168,7 @@ impl<'a> Rules<'a> {
 
     /// Learns which tokens are stable.
     fn learn_tokens(&mut self, start: Option<&State>, [one, other]: [&State; 2], paths: Paths) {
+        // Each vocabulary needs a pass over a whole state, and all are empty unless some level keeps stable tokens.
         let mut rules = self.noise.values().flat_map(|noise| noise.rules.values());
         if !rules.any(|rule| rule.level.keeps_stable_tokens()) {
             return;
@@ -204,6 +207,9 @@ impl<'a> Rules<'a> {
     }
 
     /// Raises levels, one step at a time, until the own cells of the two states are equal.
+    ///
+    /// The loop ends, because each pass raises a level of each varying group or leaves the group out. Levels never
+    /// fall, and a view omits the groups that are left out.
     fn raise_until_equal(&mut self, start: Option<&State>, states: [&State; 2]) {
         loop {
             let varying = self.varying_groups(states);
@@ -227,9 +233,11 @@ impl<'a> Rules<'a> {
             let mine = one.group(name).unwrap_or(&no_rows);
             let theirs = other.group(name).unwrap_or(&no_rows);
 
-            let paths = if mine.digest.rows != theirs.digest.rows {
+            let counts_differ = mine.digest.rows != theirs.digest.rows;
+            let cells_differ = mine.digest.own != theirs.digest.own;
+            let paths = if counts_differ {
                 BTreeMap::new()
-            } else if mine.digest.own != theirs.digest.own {
+            } else if cells_differ {
                 let paths = varying_paths(mine, theirs, self.noise(name));
                 survey_paths(paths, &[mine.survey(), theirs.survey()])
             } else {
