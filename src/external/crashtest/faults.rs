@@ -23,7 +23,7 @@ use crate::external::points::run::RunError;
 use crate::hosts::cluster::requests::Passage;
 use crate::model::wire::triggers::Moment;
 
-/// After this time without a request, the rest of a pipeline has left the gate.
+/// If nothing reaches the gate for this long, we assume that all pipelined requests have passed it.
 const QUIET_TIME: Duration = Duration::from_millis(3);
 
 /// What happens while the answer is held.
@@ -53,7 +53,8 @@ pub(crate) struct Story {
     pub(crate) earlier_failures: Vec<Failure>,
     /// How often the command ran again after the fault.
     pub(crate) reruns: usize,
-    /// How the last run failed, or which copy hung.
+    /// The failure that counts against the command. Until the first rerun, only a copy that hung during the fault sets
+    /// it. Each rerun replaces it with its own result.
     pub(crate) failure: Option<Failure>,
 }
 
@@ -104,6 +105,7 @@ pub(super) async fn play(
 
     let mut story = match action {
         Action::Crash => {
+            // `hold` is still alive, so the command dies without receiving the held answers.
             first.kill().await;
             Story::default()
         }
@@ -139,10 +141,12 @@ impl Hold {
 
         let mut occurrences = Occurrences::default();
         let held = loop {
+            // The target can no longer arrive. `play` then returns when the command ends.
             let Some(passage) = passages.recv().await else {
                 return std::future::pending().await;
             };
 
+            // Both a request and its answer pass the gate. A cancel holds the request, all other actions the answer.
             let identity = occurrences.identify(passage.position, &passage.logged.request);
             if identity.matches(target) && is_request(&passage) == holds_request {
                 break passage;
