@@ -2,6 +2,12 @@
 //!
 //! One run is not always enough. On a shared server, the first run may leave data that changes the second. And in a
 //! protocol that the proxy cannot read, a point only counts [turns](super::traffic), so two runs must agree on those.
+//!
+//! Three loops repeat the command, each inside the previous one:
+//!
+//! 1. `baseline_with` starts again with another form of the URL after a failure.
+//! 2. `repeat_until_confirmed` collects successful runs until there are enough, and their turns agree.
+//! 3. `run_without_faults` retries a failed run if a connection without encryption was refused.
 
 use std::time::Duration;
 
@@ -24,7 +30,8 @@ const ATTEMPTS_AFTER_FAILURE: usize = 2;
 /// The run without faults, and the times that follow from it.
 pub(crate) struct Baseline {
     pub(crate) run: Run,
-    /// False if [`ATTEMPTS_WITH_TURNS`] runs gave no two with the same turns. True if the budget has ended first.
+    /// False if [`ATTEMPTS_WITH_TURNS`] runs within the budget gave no two with the same turns. So true does not prove
+    /// that the turns agree: the budget may have ended first.
     pub(crate) is_repeatable: bool,
     /// How long a fault lasts.
     pub(crate) absence: Duration,
@@ -42,15 +49,15 @@ impl Runner<'_> {
         progress: &dyn Progress,
     ) -> Result<Option<Baseline>, RunError> {
         loop {
-            match self.baseline().await {
+            match self.repeat_until_confirmed().await {
                 Ok(baseline) => return Ok(baseline),
                 Err(error) => urls.change_after(error, self.setup.budget, progress)?,
             }
         }
     }
 
-    /// Returns `None` after an interruption.
-    async fn baseline(&self) -> Result<Option<Baseline>, RunError> {
+    /// Runs the command until its last run can serve as the baseline. Returns `None` after an interruption.
+    async fn repeat_until_confirmed(&self) -> Result<Option<Baseline>, RunError> {
         let min_runs = self.data().runs_without_faults();
         let mut earlier: Vec<Run> = Vec::new();
 
@@ -62,26 +69,36 @@ impl Runner<'_> {
             let whole_run = began.elapsed();
 
             let count = earlier.len() + 1;
-
-            // A run beyond `min_runs` follows one with unconfirmed turns, so it needs a match even if it has no turns.
-            let needs_match = has_turns(&run.requests) || count > min_runs;
-            let is_confirmed = !needs_match || confirm_with_earlier(&mut run, &earlier);
-            let is_done = (is_confirmed && count >= min_runs) || count >= ATTEMPTS_WITH_TURNS;
+            let turns_agree = reconcile_turns(&mut run, &earlier, min_runs);
+            if turns_agree && count >= min_runs {
+                return Ok(Some(self.baseline_of(run, whole_run)));
+            }
 
             // The schedule has the same budget, and starts no point after its end. The sweep then cannot pass, so the
             // turns need no doubt of their own.
-            let is_out_of_time = self.setup.budget.is_spent();
-            if is_done || is_out_of_time {
-                let absence = self.absence();
+            if self.setup.budget.is_spent() {
+                return Ok(Some(self.baseline_of(run, whole_run)));
+            }
+
+            // The turns keep changing. The sweep goes on with the last run, and reports a doubt.
+            if count >= ATTEMPTS_WITH_TURNS {
                 return Ok(Some(Baseline {
-                    is_repeatable: is_confirmed || is_out_of_time,
-                    limit: self.limit(absence, run.took),
-                    absence,
-                    whole_run,
-                    run,
+                    is_repeatable: false,
+                    ..self.baseline_of(run, whole_run)
                 }));
             }
             earlier.push(run);
+        }
+    }
+
+    fn baseline_of(&self, run: Run, whole_run: Duration) -> Baseline {
+        let absence = self.absence();
+        Baseline {
+            is_repeatable: true,
+            limit: self.timeout_with_fault(absence, run.took),
+            absence,
+            whole_run,
+            run,
         }
     }
 
@@ -91,15 +108,16 @@ impl Runner<'_> {
         self.setup.absence.unwrap_or(MIN_ABSENCE.max(two_failovers))
     }
 
-    fn limit(&self, absence: Duration, usual_time: Duration) -> Duration {
+    /// Returns the timeout that the user has given, or else a default in whole seconds.
+    fn timeout_with_fault(&self, absence: Duration, usual_time: Duration) -> Duration {
         let default = MIN_LIMIT + absence + SLOWDOWN * usual_time;
         self.setup
             .timeout
             .unwrap_or(Duration::from_secs(default.as_secs()))
     }
 
-    /// Fails unless the command succeeds. `earlier` such runs have succeeded. Returns `None` after an interruption.
-    async fn run_without_faults(&self, earlier: usize) -> Result<Option<Run>, RunError> {
+    /// Fails unless the command succeeds. Returns `None` after an interruption.
+    async fn run_without_faults(&self, earlier_successes: usize) -> Result<Option<Run>, RunError> {
         let limit = self
             .setup
             .timeout
@@ -107,15 +125,17 @@ impl Runner<'_> {
         let servers = self.setup.launch.servers();
 
         loop {
-            let outcome = match self.run(None, limit).await {
+            let error_or_interruption = match self.run(None, limit).await {
                 Ok(Some(run)) if run.ending.is_success() => return Ok(Some(run)),
-                Ok(Some(run)) => Err(self.data().failure_without_faults(&run, earlier)),
+                Ok(Some(run)) => Err(self.data().failure_without_faults(&run, earlier_successes)),
                 other => other,
             };
 
-            // If the proxy has declined encryption that a server requires, the next run gets it.
-            if !servers.is_some_and(Servers::accept_refusals) {
-                return outcome;
+            // If the proxy has declined encryption that a server requires, the next run gets it. Each server switches
+            // at most once, so the loop ends.
+            let has_switched_to_encryption = servers.is_some_and(Servers::accept_refusals);
+            if !has_switched_to_encryption {
+                return error_or_interruption;
             }
         }
     }
@@ -138,9 +158,15 @@ impl Runner<'_> {
     }
 }
 
-/// Returns whether an `earlier` run took the same turns as `run`. If so, erases from `run` the sizes in which they
-/// differ.
-fn confirm_with_earlier(run: &mut Run, earlier: &[Run]) -> bool {
+/// Returns whether `run` needs no confirmation, or an `earlier` run took the same turns. In the second case, erases
+/// from `run` the sizes in which the two differ.
+fn reconcile_turns(run: &mut Run, earlier: &[Run], min_runs: usize) -> bool {
+    // A run beyond `min_runs` follows one with unconfirmed turns, so it needs a match even if it has no turns.
+    let is_extra_run = earlier.len() >= min_runs;
+    if !has_turns(&run.requests) && !is_extra_run {
+        return true;
+    }
+
     earlier
         .iter()
         .any(|other| confirm_turns(&other.requests, &mut run.requests))
