@@ -1,5 +1,12 @@
-//! The variables that a user's command gets: those of this process, and those that `--env-file` adds. As in Compose,
-//! the real environment wins over a file. This module also finds the secrets among them, so that no output shows one.
+//! The variables that a user's command gets: those of this process, and those that `--env-file` adds. This module also
+//! finds the secrets among them, so that no output shows one.
+//!
+//! As in Compose, the real environment (`own`) wins over a file (`added`). [`Environment::get`] returns these values as
+//! the user gave them. The command gets other values for the addresses that we redirect:
+//!
+//! - `fixed` has those that are the same in each run, and [`Environment::added_with`] applies them.
+//! - The variables of `--env`, and the `second_ways` to their server, depend on the address of a node.
+//!   [`Environment::rewritten_for`] computes them.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -25,9 +32,11 @@ pub(crate) struct Environment {
     pub(crate) added: Values,
     files: Vec<PathBuf>,
     pub(crate) secrets: Secrets,
-    /// Each variable of the files that uses a `$name` without a value, with that name. The name may be a part of a password.
+    /// Has `("URL", "x")` if a file says `URL=a$x`, and `x` is not set. Never print the second item: it may be a part
+    /// of a password that contains a dollar sign.
     pub(crate) incomplete: Vec<(String, String)>,
-    /// The values with which `external/guard.rs` overrides variables of the files.
+    /// The values with which `external/guard.rs` overrides variables of the files, to keep the command away from the
+    /// user's other servers.
     pub(in crate::external) fixed: Values,
     /// The further variables that lead to the server which we replace.
     pub(in crate::external) second_ways: Vec<Rewrite>,
@@ -72,18 +81,29 @@ impl Environment {
     /// Returns what the files add once the variables of `--env` have these values. A URL that a file builds from
     /// `${DB_PORT}` must lead to the proxy too.
     pub(crate) fn added_with(&self, replaced: &[(String, String)]) -> Values {
+        // A `${NAME}` in a file takes its value from these first. Here, a later source wins over an earlier one.
         let mut overriding = self.own.clone();
         overriding.extend(self.fixed.clone());
         overriding.extend(replaced.iter().cloned());
 
-        // A pipe gives its text only once. Its variables keep their first values, as do those of a file that fails now.
-        let mut added = self.added.clone();
-        for file in self.files.iter().filter(|file| file.is_file()) {
-            let _ = env_file::load_private(file, &overriding, &mut added);
-        }
+        let mut added = self.reload_files(&overriding);
 
+        // No file may undo an override. The command inherits `own`, and the caller sets `replaced`, so only `fixed`
+        // must be a part of the result.
         added.retain(|name, _| !overriding.contains_key(name));
         added.extend(self.fixed.clone());
+        added
+    }
+
+    /// Reads the files again, so that each `${NAME}` in them expands to its value in `overriding`.
+    fn reload_files(&self, overriding: &Values) -> Values {
+        let mut added = self.added.clone();
+
+        // A pipe gives its text only once, so its variables keep their first values.
+        for file in self.files.iter().filter(|file| file.is_file()) {
+            // If a file fails now, the variables that it has not set again keep their first values too.
+            let _ = env_file::load_private(file, overriding, &mut added);
+        }
         added
     }
 
@@ -102,38 +122,54 @@ impl Environment {
     }
 }
 
+/// Collects the secrets in four ways. Only the second is limited to the variables of the files.
 fn find_secrets(own: &Values, added: &Values) -> Secrets {
     let all = || own.iter().chain(added);
+
+    // A secret that equals one of these values, such as the name of the user, is masked only in the place of a
+    // password. To mask it everywhere would give it away.
     let public: Vec<&str> = all()
         .filter(|(name, _)| is_public_name(name))
         .map(|(_, value)| value.as_str())
         .collect();
     let mut secrets = Secrets::default();
 
-    // A shell has many unrelated variables, so its names need the stricter test.
+    // 1. Whole values, by their names. A shell has many unrelated variables, so its names need the stricter test.
     let of_shell = own.iter().filter(|(name, _)| is_secret_variable(name));
     let of_files = added.iter().filter(|(name, _)| is_secret_name(name));
     for (_, value) in of_shell.chain(of_files) {
         secrets.add(value, &public);
     }
 
+    // 2. The password and the secret settings of a value that is one address.
     for parts in added.values().filter_map(|value| Parts::read(value).ok()) {
         parts.add_secrets(&mut secrets);
     }
 
-    // `Parts` refuses many addresses, and reads none that stands among other text.
-    for address in all().flat_map(|(_, value)| written::find_urls(value)) {
-        let (user, password) = address.userinfo.split_once(':').unwrap_or_default();
-        let public = [&public[..], &[user, &address.protocol, &address.database]].concat();
-        for spelling in url::spellings(password) {
-            secrets.add(&spelling, &public);
-        }
+    // 3. The password of any URL. `Parts` refuses many addresses, and reads none that stands among other text.
+    for (_, value) in all() {
+        add_passwords_of_urls(&mut secrets, value, &public);
     }
 
+    // 4. The passwords in connection strings that are no URLs.
     for password in all().flat_map(|(_, value)| passwords_outside_urls(value)) {
         secrets.add(password.trim_matches(['\'', '"']), &public);
     }
     secrets
+}
+
+fn add_passwords_of_urls(secrets: &mut Secrets, text: &str, public: &[&str]) {
+    for address in written::find_urls(text) {
+        let (user, password) = address.userinfo.split_once(':').unwrap_or_default();
+
+        // The user, the protocol and the database of this URL are printed anyway too.
+        let mut public_here = public.to_vec();
+        public_here.extend([user, address.protocol.as_str(), address.database.as_str()]);
+
+        for spelling in url::spellings(password) {
+            secrets.add(&spelling, &public_here);
+        }
+    }
 }
 
 fn is_public_name(name: &str) -> bool {
