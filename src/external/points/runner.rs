@@ -20,7 +20,7 @@ use crate::external::points::data::RunData;
 use crate::external::points::errors::StatedError;
 use crate::external::points::run::{Ending, Run, RunError, StoreFacts};
 use crate::external::points::schedule::Budget;
-use crate::hosts::cluster::StartError;
+use crate::hosts::cluster::requests::RequestWatch;
 use crate::model::engine::{Caller, EngineError};
 use crate::model::recording::Recorder;
 use crate::model::wire::pace::NO_VERDICT;
@@ -34,6 +34,8 @@ use crate::trials::harness::temporary_cluster::{
 /// How long the proxy may need for the last bytes of a command that has ended.
 const DRAIN_TIME: Duration = Duration::from_millis(200);
 const RECORDING_BYTES: usize = 8 << 20;
+/// A run gives no verdict if the time of its cluster has been stopped even once.
+const ALLOWED_TIME_STOPS: u64 = 0;
 
 /// Returns a command of the user as a client of a cluster.
 pub(crate) type ClientOf<'a> = Box<dyn Fn(&TemporaryCluster) -> Command + 'a>;
@@ -66,7 +68,7 @@ impl<'a> Runner<'a> {
     pub(crate) fn new(
         setup: RunSetup<'a>,
         interrupted: CancellationToken,
-    ) -> Result<Runner<'a>, StartError> {
+    ) -> Result<Runner<'a>, RunError> {
         let guardian = Guardian::start()
             .map_err(|error| RunError::system("cannot start a process", &error))?;
         Ok(Runner {
@@ -103,7 +105,10 @@ impl<'a> Runner<'a> {
 
         let running = async {
             let run = Box::pin(self.run_on(&cluster, trigger, limit));
-            let run = cluster.control.unless_time_stops(0, run).await;
+            let run = cluster
+                .control
+                .unless_time_stops(ALLOWED_TIME_STOPS, run)
+                .await;
             run.ok_or_else(|| RunError::new(ErrorCode::TimeStopped, NO_VERDICT.to_owned(), None))?
         };
         let run = self.interrupted.run_until_cancelled(running).await;
@@ -121,7 +126,7 @@ impl<'a> Runner<'a> {
         settle(cluster).await?;
         self.run_before(cluster).await?;
 
-        let watch = cluster.host().core().net.requests();
+        let watch = request_watch(cluster);
         let trigger_name = trigger.map(|trigger| arm(cluster, trigger)).transpose()?;
         watch.begin_log();
 
@@ -135,16 +140,7 @@ impl<'a> Runner<'a> {
 
         drain_proxy(cluster, trigger_name.as_deref()).await;
         check_injection(cluster, trigger_name.as_deref())?;
-        if trigger.is_none() {
-            // This looks for bypasses now, and the store then lists them.
-            cluster.host().check_links().await.or_log("check the links");
-        }
-        check_servers_accept(cluster)?;
-
-        let store = store_facts(cluster);
-        if let Some(trigger) = trigger {
-            check_fault_reach(trigger, &store)?;
-        }
+        let store = inspect_store(cluster, trigger).await?;
 
         let keeps_recording = trigger.is_some() && !ending.is_success();
         Ok(Run {
@@ -184,6 +180,10 @@ impl<'a> Runner<'a> {
     }
 }
 
+fn request_watch(cluster: &TemporaryCluster) -> &Arc<RequestWatch> {
+    cluster.host().core().net.requests()
+}
+
 /// Returns the name of the armed trigger.
 fn arm(cluster: &TemporaryCluster, trigger: &Trigger) -> Result<String, RunError> {
     match cluster.host().core().arm_for_seen_request(trigger.clone()) {
@@ -197,7 +197,7 @@ fn arm(cluster: &TemporaryCluster, trigger: &Trigger) -> Result<String, RunError
 }
 
 fn trigger_state(cluster: &TemporaryCluster, name: Option<&str>) -> Option<TriggerState> {
-    let triggers = cluster.host().core().net.requests().triggers();
+    let triggers = request_watch(cluster).triggers();
     triggers
         .into_iter()
         .find(|state| Some(&*state.name) == name)
@@ -220,16 +220,28 @@ fn check_injection(cluster: &TemporaryCluster, trigger_name: Option<&str>) -> Re
     Ok(())
 }
 
+/// Returns the facts about the store after a run. Fails if a server was down, or the fault may have been incomplete.
+async fn inspect_store(
+    cluster: &TemporaryCluster,
+    trigger: Option<&Trigger>,
+) -> Result<StoreFacts, RunError> {
+    if trigger.is_none() {
+        // This looks for bypasses now, and the store then lists them.
+        cluster.host().check_links().await.or_log("check the links");
+    }
+    check_servers_accept(cluster)?;
+
+    let store = store_facts(cluster);
+    if let Some(trigger) = trigger {
+        check_fault_reach(trigger, &store)?;
+    }
+    Ok(store)
+}
+
+/// Fails if a user's server did not accept a connection of the proxy. The command then met a fault that is not ours.
 fn check_servers_accept(cluster: &TemporaryCluster) -> Result<(), RunError> {
-    if cluster
-        .host()
-        .core()
-        .net
-        .requests()
-        .unwatched()
-        .not_accepted
-        > 0
-    {
+    let not_accepted = request_watch(cluster).unwatched().not_accepted;
+    if not_accepted > 0 {
         let message = "your server stopped accepting connections".to_owned();
         return Err(RunError::failed(
             ErrorCode::ServerDown,
@@ -252,8 +264,9 @@ fn check_fault_reach(trigger: &Trigger, store: &StoreFacts) -> Result<(), RunErr
 
 fn store_facts(cluster: &TemporaryCluster) -> StoreFacts {
     let host = cluster.host();
+    let has_lost_disks = false;
     let promise = host.store().map_or_else(
-        || host.info().mode.mode().promise(false),
+        || host.info().mode.mode().promise(has_lost_disks),
         |store| store.promise,
     );
     StoreFacts {
