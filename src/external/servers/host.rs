@@ -4,6 +4,7 @@
 //! We cannot kill or pause a server that is not ours. So the only fault of a node is an outage, which closes its front.
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
 
 use tokio_util::sync::CancellationToken;
@@ -24,6 +25,7 @@ use crate::hosts::cluster::boot::{self, random_seed, reserve_port};
 use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::net::Network;
+use crate::hosts::cluster::sockets::ReservedPort;
 use crate::hosts::cluster::{ClusterOptions, StartError};
 use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault};
@@ -68,6 +70,7 @@ impl Servers {
                 wipe_refusal: Some(NOT_OUR_SERVER.to_owned()),
                 ..Capabilities::default()
             },
+            // We know no guarantee of these servers. The text, which is shown beside the engine, names them instead.
             promise: Promise {
                 text: join(legend, "; "),
                 ..Promise::default()
@@ -94,23 +97,13 @@ impl Servers {
         for (position, server) in self.all.iter().enumerate() {
             let id = NodeId::nth(position + 1);
             let backend = server.backend().await?;
-            let port = match options.port {
-                // During an outage, an outgoing connection must not take the port.
-                0 => claim_port()?.1,
-                first => {
-                    reserve_port(loopback(first.saturating_add(position as u16)), id.as_str())?
-                }
-            };
+            let port = reserve_front_port(options.port, position, &id)?;
 
             let postgres = server.begin_postgres();
             watch_for_refusal(server, &postgres, &notices, stopping.clone(), notify);
 
-            let front = proxy.front(Senders::Clients, &id, port, backend, postgres);
-            let front = front.map_err(|error| cannot_listen(&id, &error))?;
-            front
-                .open()
-                .await
-                .map_err(|error| cannot_listen(&id, &error))?;
+            let opened = open_front(&proxy, &id, port, backend, postgres).await;
+            let front = opened.map_err(|error| cannot_listen(&id, &error))?;
 
             let url = server.address.public("127.0.0.1", front.address().port());
             nodes.push(NodeAddress { id, url });
@@ -119,13 +112,7 @@ impl Servers {
 
         let mut seeds = Rng::new(random_seed()?);
         let store = self.store();
-        let mut info = ClusterInfo {
-            storage: "your own server".to_owned(),
-            election_timeout_ms: TIMERS.failover_ms,
-            nodes,
-            ..boot::info(options, seeds.draw())
-        };
-        info.mode.promise.clone_from(&store.promise.text);
+        let info = cluster_info(options, &store, nodes, seeds.draw());
 
         let host = Arc::new_cyclic(|host: &Weak<ServerHost>| ServerHost {
             core: ClusterCore::on_network(
@@ -147,6 +134,51 @@ impl Servers {
         }
         Ok(host)
     }
+}
+
+/// Reserves the port of the server at `position`. The ports count up from `first`; if that is 0, we choose them.
+fn reserve_front_port(
+    first: u16,
+    position: usize,
+    id: &NodeId,
+) -> Result<ReservedPort, StartError> {
+    if first == 0 {
+        // During an outage, an outgoing connection must not take the port, so we choose one below their range.
+        let (_number, reserved, _udp_claim) = claim_port()?;
+        return Ok(reserved);
+    }
+
+    let address = loopback(first.saturating_add(position as u16));
+    let reserved = reserve_port(address, id.as_str())?;
+    Ok(reserved)
+}
+
+async fn open_front(
+    proxy: &Arc<Proxy>,
+    id: &NodeId,
+    port: ReservedPort,
+    backend: SocketAddr,
+    postgres: Postgres,
+) -> io::Result<Front> {
+    let front = proxy.front(Senders::Clients, id, port, backend, postgres)?;
+    front.open().await?;
+    Ok(front)
+}
+
+fn cluster_info(
+    options: &ClusterOptions,
+    store: &StoreInfo,
+    nodes: Vec<NodeAddress>,
+    seed: u64,
+) -> ClusterInfo {
+    let mut info = ClusterInfo {
+        storage: "your own server".to_owned(),
+        election_timeout_ms: TIMERS.failover_ms,
+        nodes,
+        ..boot::info(options, seed)
+    };
+    info.mode.promise.clone_from(&store.promise.text);
+    info
 }
 
 /// Tells the user if the server or its client refuses a connection without encryption before the cluster stops.
