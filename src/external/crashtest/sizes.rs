@@ -17,6 +17,9 @@ use crate::external::points::run::RunError;
 
 /// A false alarm needs 7 faults with another size, and 7 further runs without faults with the size of the first. If a run
 /// has another size with the chance p, that chance is p^7 * (1 - p)^7. This is at most 1 in 16,384, whatever p is.
+///
+/// The first fault, and the run from which the baseline learns its noise, are the first of the 7. Each round adds
+/// one of each.
 const ROUNDS: usize = 6;
 
 impl Trial<'_, '_> {
@@ -27,30 +30,20 @@ impl Trial<'_, '_> {
         action: Action<'_>,
         played: Played,
     ) -> Result<Outcome, RunError> {
-        let mut suspects = self.resized(&played);
+        let suspects = self.resized(&played);
 
         // Another point may already have done the further runs for one of these measures.
         let known = &suspects & &*self.confirmed_sizes.borrow();
         if !known.is_empty() {
-            return Ok(self.with_sizes(point.fault, played, &known));
+            return Ok(self.outcome_of_sizes(point.fault, played, &known));
         }
 
-        // A measure stays a suspect only while each fault changes it, and no run without faults does.
-        for _ in 0..ROUNDS {
-            if suspects.is_empty() {
-                break;
-            }
-            baseline::learn_more(self.pool, self.baseline).await?;
-            suspects = &suspects & &self.resized(&played);
-            if suspects.is_empty() {
-                break;
-            }
-
-            let Some(again) = self.reach(point, action).await?.filter(has_data) else {
-                return Ok(Outcome::size_not_confirmed());
-            };
-            suspects = &suspects & &self.resized(&again);
-        }
+        let Some(suspects) = self
+            .narrow_suspects(point, action, &played, suspects)
+            .await?
+        else {
+            return Ok(Outcome::size_not_confirmed());
+        };
         if suspects.is_empty() {
             return Ok(self.without_finding(point.fault, played));
         }
@@ -63,9 +56,38 @@ impl Trial<'_, '_> {
             }
         }
 
-        let outcome = self.with_sizes(point.fault, played, &suspects);
+        let outcome = self.outcome_of_sizes(point.fault, played, &suspects);
         self.confirmed_sizes.borrow_mut().extend(suspects);
         Ok(outcome)
+    }
+
+    /// Returns the `suspects` that each further fault changes, and no further run without faults does. Returns `None`
+    /// if we cannot repeat the fault and read its data.
+    async fn narrow_suspects(
+        &self,
+        point: Point,
+        action: Action<'_>,
+        played: &Played,
+        mut suspects: BTreeSet<Measure>,
+    ) -> Result<Option<BTreeSet<Measure>>, RunError> {
+        for _ in 0..ROUNDS {
+            if suspects.is_empty() {
+                break;
+            }
+
+            // A measure that varies in this run without faults no longer counts, so we measure the same fault again.
+            baseline::learn_more(self.pool, self.baseline).await?;
+            suspects = &suspects & &self.resized(played);
+            if suspects.is_empty() {
+                break;
+            }
+
+            let Some(again) = self.reach(point, action).await?.filter(has_data) else {
+                return Ok(None);
+            };
+            suspects = &suspects & &self.resized(&again);
+        }
+        Ok(Some(suspects))
     }
 
     /// Returns the measures that differ from those without faults, unless `--allow-repeats` accepts that.
@@ -82,7 +104,7 @@ impl Trial<'_, '_> {
         measures
     }
 
-    fn with_sizes(
+    fn outcome_of_sizes(
         &self,
         fault: CommandFault,
         played: Played,
