@@ -92,35 +92,50 @@ impl RoutesClient {
         }
     }
 
+    /// Builds the request of `route`. A route without variables, such as the status, ignores `key` and `value`.
     fn request(
         &self,
         route: &Route,
         key: &Key,
         value: Option<&Value>,
     ) -> Result<Request, RequestError> {
-        // The chapter spells keys in its own way, so its route gets a placeholder, and its path is replaced below.
-        let is_chapter = self.routes.is_chapter;
-        let key_text = if is_chapter { "key" } else { key.as_str() };
+        let has_chapter_key = self.routes.is_chapter && route.path.contains("{{key}}");
+        if !has_chapter_key {
+            return self.fill_route(route, key.as_str(), value);
+        }
 
+        // The chapter escapes keys in its own way, so its route gives only the method and the body. No body in
+        // `chapter.toml` contains the key, so any word will do here.
+        let mut request = self.fill_route(route, "key", value)?;
+        request.path = chapter::key_path(key);
+        Ok(request)
+    }
+
+    fn fill_route(
+        &self,
+        route: &Route,
+        key: &str,
+        value: Option<&Value>,
+    ) -> Result<Request, RequestError> {
+        // `file` allows only `{{key}}` and `{{value}}` in these routes, and `{{value}}` only in a put.
         let variable = |name: &str| match (name, value) {
             ("value", Some(value)) => Ok(self.routes.values.text(value)),
-            _ => Ok(key_text.to_owned()),
+            _ => Ok(key.to_owned()),
         };
         let json = match self.routes.values {
             Values::Json => value,
             Values::String | Values::Base64 => None,
         };
-        let mut request = route
-            .fill(&variable, json)
-            .map_err(|why| Unavailable(format!("the routes {why}")))?;
 
-        if is_chapter && request.path.starts_with("/key/") {
-            request.path = chapter::key_path(key);
-        }
-        Ok(request)
+        route
+            .fill(&variable, json)
+            .map_err(|why| Unavailable(format!("the routes {why}")))
     }
 
-    /// Returns the status of a node, or else what is wrong with its answer. Fails without an answer.
+    /// Requests the status of a node.
+    ///
+    /// The inner error says how an answer breaks the chapter's contract. The outer error means that the request has
+    /// failed, or that a user's routes cannot read the answer.
     pub(crate) async fn examine(
         &self,
         node: &NodeId,
@@ -134,13 +149,28 @@ impl RoutesClient {
         if self.routes.is_chapter {
             Ok(answer.node_status(node, self.chapter_leader(&answer)))
         } else {
-            self.read_status(node, &answer).map(Ok)
+            let status = self.read_status(node, &answer)?;
+            Ok(Ok(status))
         }
     }
 
     async fn status(&self, node: &NodeId) -> Result<NodeStatus, RequestError> {
         let status = self.examine(node).await?;
         status.map_err(|failure| UnexpectedResponse(failure.describe(self.transport.lang)))
+    }
+
+    async fn read(&self, node: &NodeId, key: &Key, consistency: Consistency) -> ReadResult {
+        let mut request = self.request(&self.routes.get, key, None)?;
+        if self.routes.is_chapter && consistency != Consistency::Local {
+            request.path += "?consistency=linearizable";
+        }
+        let answer = self.send(node, &request).await?;
+
+        let value = self.read_outcome(&answer, key);
+        if let Err(Unavailable(why) | UnexpectedResponse(why)) = &value {
+            self.note_bad_answer(node, key, &answer, why);
+        }
+        Ok(value?.map(|value| (compact(&value), None)))
     }
 
     /// Without a `value`, deletes the key.
@@ -160,12 +190,19 @@ impl RoutesClient {
             Some(_) => self.write_outcome(&answer, key),
             None => self.delete_outcome(&answer, key),
         };
-        if let Ok(WriteOutcome::Rejected(_, why)) | Err(OutcomeUnknown(why) | Unavailable(why)) =
-            &outcome
-        {
+        if let Some(why) = failure_reason(&outcome) {
             self.note_bad_answer(node, key, &answer, why);
         }
         outcome
+    }
+
+    /// `Ok(None)` is an absent key.
+    fn read_outcome(&self, answer: &Answer, key: &Key) -> Result<Option<Value>, RequestError> {
+        if self.routes.is_chapter {
+            answer.value()
+        } else {
+            self.routes.value(answer, key)
+        }
     }
 
     fn write_outcome(&self, answer: &Answer, key: &Key) -> WriteResult {
@@ -177,13 +214,23 @@ impl RoutesClient {
     }
 
     fn delete_outcome(&self, answer: &Answer, key: &Key) -> WriteResult {
-        if !self.routes.is_chapter {
-            self.routes.delete_outcome(answer, key)
-        } else if answer.status == StatusCode::NOT_FOUND {
-            Ok(WriteOutcome::NoSuchKey)
+        if self.routes.is_chapter {
+            match answer.status {
+                StatusCode::NOT_FOUND => Ok(WriteOutcome::NoSuchKey),
+                _ => self.write_outcome(answer, key),
+            }
         } else {
-            self.write_outcome(answer, key)
+            self.routes.delete_outcome(answer, key)
         }
+    }
+}
+
+/// Returns why a write was rejected or has an unknown outcome. The outcome `NotLeader` is no failure of the node.
+fn failure_reason(outcome: &WriteResult) -> Option<&str> {
+    match outcome {
+        Ok(WriteOutcome::Rejected(_, why)) => Some(why.as_str()),
+        Err(OutcomeUnknown(why) | Unavailable(why)) => Some(why.as_str()),
+        _ => None,
     }
 }
 
@@ -218,23 +265,7 @@ impl StoreClient for RoutesClient {
         key: &'a Key,
         consistency: Consistency,
     ) -> BoxFuture<'a, ReadResult> {
-        boxed(async move {
-            let mut request = self.request(&self.routes.get, key, None)?;
-            if self.routes.is_chapter && consistency != Consistency::Local {
-                request.path += "?consistency=linearizable";
-            }
-            let answer = self.send(node, &request).await?;
-
-            let value = if self.routes.is_chapter {
-                answer.value()
-            } else {
-                self.routes.value(&answer, key)
-            };
-            if let Err(Unavailable(why) | UnexpectedResponse(why)) = &value {
-                self.note_bad_answer(node, key, &answer, why);
-            }
-            Ok(value?.map(|value| (compact(&value), None)))
-        })
+        boxed(async move { self.read(node, key, consistency).await })
     }
 
     fn put<'a>(
