@@ -13,8 +13,11 @@
 //!
 //! Two requests have one *shape* if they differ only in their values, like `INCR user:1` and `INCR user:2`. They are
 //! *equal* if their values agree too.
+//!
+//! Effects are ordered: `Effect::None < Effect::Possible < Effect::Certain`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use crate::hosts::cluster::requests::LoggedRequest;
 use crate::model::wire::effect::{Access, Effect};
@@ -26,8 +29,8 @@ pub(super) struct Repeat {
     pub(super) original: usize,
     /// Whether the first attempt has changed the data.
     pub(super) effect: Effect,
-    /// Whether both attempts have changed the data. `None` if the server refused the second one, it found nothing to
-    /// change, or it set the same values.
+    /// Whether both attempts have changed the data. It is `Effect::None` if the server refused the second one, it found
+    /// nothing to change, or it set the same values.
     pub(super) doubling: Effect,
 }
 
@@ -59,7 +62,7 @@ struct Search<'a> {
     certain: Comparison,
     /// Counts those that certainly or possibly have.
     possible: Comparison,
-    /// Counts all requests.
+    /// Counts all requests, since each has at least `Effect::None`.
     sent: Comparison,
 }
 
@@ -90,8 +93,14 @@ impl<'a> Search<'a> {
             return None;
         }
 
-        let second_effect = self.effect_of_second_attempt(original)?;
-        let doubling = if second_effect == Effect::None || self.is_idempotent_retry(original) {
+        let second_effect = self.effect_of_second_attempt(original);
+        let is_repeated = second_effect > Effect::None || self.is_resent_statement(original);
+        if !is_repeated {
+            return None;
+        }
+
+        // That both attempts have changed the data is only as certain as the less certain one.
+        let doubling = if self.is_idempotent_retry(original) {
             Effect::None
         } else {
             effect.min(second_effect)
@@ -103,34 +112,36 @@ impl<'a> Search<'a> {
         })
     }
 
-    /// Returns `None` if there was no second attempt.
-    fn effect_of_second_attempt(&self, original: usize) -> Option<Effect> {
+    /// Returns `Effect::None` unless a second attempt has changed the data, or may have.
+    fn effect_of_second_attempt(&self, original: usize) -> Effect {
         if self.shows_repeat(&self.certain, original) {
-            return Some(Effect::Certain);
+            Effect::Certain
+        } else if self.shows_repeat(&self.possible, original) {
+            Effect::Possible
+        } else {
+            Effect::None
         }
-        if self.shows_repeat(&self.possible, original) {
-            return Some(Effect::Possible);
-        }
+    }
 
-        // An attempt without effect, such as an INSERT that violates a unique key, counts only in SQL. Elsewhere a
-        // client sends a request to one node after the other, until one accepts it.
+    /// Whether `original` is an SQL statement that the fault has hit and the client sent again, with or without effect.
+    ///
+    /// An attempt without effect, such as an INSERT that violates a unique key, counts only in SQL. Elsewhere a client
+    /// sends a request to one node after the other, until one accepts it.
+    fn is_resent_statement(&self, original: usize) -> bool {
         let is_sql = self.run[original].request.sql.is_some();
-        if is_sql && self.is_hit(original) && self.shows_repeat(&self.sent, original) {
-            return Some(Effect::None);
-        }
-        None
+        is_sql && self.is_hit(original) && self.shows_repeat(&self.sent, original)
     }
 
     /// Whether the request at `original` came again after the fault, and more often in all than in the baseline.
     fn shows_repeat(&self, comparison: &Comparison, original: usize) -> bool {
         let request = Fingerprint::of(&self.run[original].request);
-        if self.after_fault.equal_to(request) > 0 && comparison.has_more_equal_to(request) {
+        if self.after_fault.count_equal_to(request) > 0 && comparison.has_more_equal_to(request) {
             return true;
         }
 
         // A second attempt may have a new id, or a new time. So where the fault has hit, the shape is enough.
         self.is_hit(original)
-            && self.after_fault.of_shape(request.shape) > 0
+            && self.after_fault.count_of_shape(request.shape) > 0
             && comparison.has_more_of_shape(request.shape)
     }
 
@@ -149,26 +160,41 @@ impl<'a> Search<'a> {
             return false;
         }
 
-        let write_to_same_key = |position: usize| {
-            let other = &self.run[position].request;
-            let is_same_key = other.key == request.key && other.path == request.path;
-            let is_write = self.effects[position] > Effect::None;
-            (is_same_key && is_write).then(|| Fingerprint::of(other))
-        };
-        let earlier: BTreeSet<_> = (0..=self.faulted).filter_map(write_to_same_key).collect();
-        let later = (self.faulted + 1..self.run.len()).filter_map(write_to_same_key);
-
-        // The retry would undo a new write before it, as in `SET a 1`, fault, `SET a 2`, `SET a 1`.
         let retried = Fingerprint::of(request);
-        later
-            .take_while(|write| earlier.contains(write))
-            .any(|write| write == retried)
+        let first_after_fault = self.faulted + 1;
+        let earlier = self.writes_to_same_key(request, 0..first_after_fault);
+        let earlier = BTreeSet::from_iter(earlier);
+
+        for write in self.writes_to_same_key(request, first_after_fault..self.run.len()) {
+            // A retry after a new write would undo that write, as in `SET a 1`, fault, `SET a 2`, `SET a 1`.
+            if !earlier.contains(&write) {
+                return false;
+            }
+            if write == retried {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Returns the requests at `positions` that have the key and the path of `request`, and may have changed the data.
+    fn writes_to_same_key(
+        &self,
+        request: &ClientRequest,
+        positions: Range<usize>,
+    ) -> Vec<Fingerprint> {
+        positions
+            .filter(|position| self.effects[*position] > Effect::None)
+            .map(|position| &self.run[position].request)
+            .filter(|other| other.key == request.key && other.path == request.path)
+            .map(Fingerprint::of)
+            .collect()
     }
 }
 
 /// Returns for each request whether it made a change that lasts. One inside a transaction lasts only with its commit.
 fn lasting_effects(log: &[LoggedRequest]) -> Vec<Effect> {
-    // Of the statements of a transaction, only the commit has an effect of its own.
+    // In a transaction, only the commit has an `effect()`. `on_rows` tells whether a statement changed rows before it.
     let committed: BTreeSet<_> = log
         .iter()
         .filter(|logged| logged.request.effect() > Effect::None)
@@ -183,15 +209,24 @@ fn lasting_effects(log: &[LoggedRequest]) -> Vec<Effect> {
             Some(_) => Effect::None,
             None => deduplicated_effect(&logged.request, &mut used_keys),
         });
+    }
 
-        // A rollback to a savepoint undoes the last statements of its transaction.
-        let earlier = (0..effects.len() - 1).rev();
-        let own = earlier.filter(|position| log[*position].transaction() == logged.transaction());
-        for position in own.take(logged.effect.undone as usize) {
-            effects[position] = Effect::None;
-        }
+    for undone in (0..log.len()).flat_map(|position| undone_by(log, position)) {
+        effects[undone] = Effect::None;
     }
     effects
+}
+
+/// Returns the positions of the statements that the request at `position` undoes. A rollback to a savepoint undoes the
+/// last statements of its transaction. Any other request undoes none.
+fn undone_by(log: &[LoggedRequest], position: usize) -> Vec<usize> {
+    let rollback = &log[position];
+
+    (0..position)
+        .rev()
+        .filter(|earlier| log[*earlier].transaction() == rollback.transaction())
+        .take(rollback.effect.undone as usize)
+        .collect()
 }
 
 /// A service answers a known idempotency key with its first response, so that shows no new effect.
@@ -251,18 +286,18 @@ impl Counts {
         Counts::of(counted.map(|(logged, _)| logged))
     }
 
-    fn equal_to(&self, request: Fingerprint) -> usize {
+    fn count_equal_to(&self, request: Fingerprint) -> usize {
         let by_values = self.0.get(&request.shape);
         let count = by_values.and_then(|counts| counts.get(&request.values));
         count.copied().unwrap_or(0)
     }
 
-    fn of_shape(&self, shape: u64) -> usize {
+    fn count_of_shape(&self, shape: u64) -> usize {
         self.0.get(&shape).map_or(0, |counts| counts.values().sum())
     }
 
     /// Returns the count of the most frequent request with this `shape`, if there is any.
-    fn most_of_shape(&self, shape: u64) -> Option<usize> {
+    fn max_count_of_shape(&self, shape: u64) -> Option<usize> {
         self.0.get(&shape)?.values().copied().max()
     }
 }
@@ -275,16 +310,16 @@ struct Comparison {
 
 impl Comparison {
     fn has_more_equal_to(&self, request: Fingerprint) -> bool {
-        let expected = match self.baseline.equal_to(request) {
+        let expected = match self.baseline.count_equal_to(request) {
             // Values that the baseline lacks are random, and may occur as often as any values of their shape did there.
-            0 => self.baseline.most_of_shape(request.shape).unwrap_or(1),
+            0 => self.baseline.max_count_of_shape(request.shape).unwrap_or(1),
             count => count,
         };
-        self.run.equal_to(request) > expected
+        self.run.count_equal_to(request) > expected
     }
 
     fn has_more_of_shape(&self, shape: u64) -> bool {
-        self.run.of_shape(shape) > self.baseline.of_shape(shape).max(1)
+        self.run.count_of_shape(shape) > self.baseline.count_of_shape(shape).max(1)
     }
 }
 
