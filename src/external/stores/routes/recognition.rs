@@ -31,6 +31,7 @@ impl Recognizer for Routes {
             }
             for (operation, route) in operations {
                 if let Some(reader) = read(route) {
+                    // `file` requires `{{key}}` in each of these routes, so a request that fits has a key.
                     return Some((operation, reader.key?));
                 }
             }
@@ -49,6 +50,9 @@ enum FixedParameters {
 }
 
 /// Each `fits_` method compares a part of a request with its template, and keeps the key if that part has it.
+///
+/// A comparison that fails may leave a wrong key behind. Then either another pair or field fits the same template and
+/// overwrites the key, or the request does not fit and `read` drops the reader.
 struct KeyReader {
     fixed_parameters: FixedParameters,
     key: Option<String>,
@@ -152,18 +156,26 @@ impl KeyReader {
     }
 
     /// A variable ends where the fixed text behind it first occurs. The last variable takes all that it can.
+    ///
+    /// With the template `set {{key}}:{{value}}`, the text `set a:b:c` has the key `a` and the value `b:c`.
     fn fits_text(&mut self, template: &str, text: &str) -> bool {
-        // This splits `set {{key}}:{{value}}` into "set ", "key", ":", "value" and "".
+        // Only `fill` knows the syntax of variables, so it marks them with NUL. Fixed texts and variables then
+        // alternate, with a fixed text at both ends: "set ", "key", ":", "value" and "".
         let marked = fill(template, |name| Ok(format!("\0{name}\0"))).unwrap_or_default();
         let mut parts = marked.split('\0').peekable();
 
-        let Some(mut rest) = text.strip_prefix(parts.next().unwrap_or_default()) else {
+        let prefix = parts.next().unwrap_or_default();
+        let Some(mut rest) = text.strip_prefix(prefix) else {
             return false;
         };
+
+        // Each round consumes one variable and the fixed text behind it.
         while let (Some(variable), Some(fixed)) = (parts.next(), parts.next()) {
-            let split = match parts.peek() {
-                Some(_) => rest.split_once(fixed),
-                None => rest.strip_suffix(fixed).map(|content| (content, "")),
+            let is_last_variable = parts.peek().is_none();
+            let split = if is_last_variable {
+                rest.strip_suffix(fixed).map(|content| (content, ""))
+            } else {
+                rest.split_once(fixed)
             };
             let Some((content, after)) = split else {
                 return false;
