@@ -25,7 +25,7 @@ impl Answer {
         leader_id: Option<NodeId>,
     ) -> Result<NodeStatus, ProbeFailure> {
         self.check_is_status()?;
-        let wrong = |defect: String| Err(ProbeFailure::Wrong(self.describe(&defect)));
+        let wrong = |defect: String| Err(ProbeFailure::Wrong(self.describe_with(&defect)));
 
         if self.id("nodeId").as_deref() != Some(node.as_str()) {
             return wrong(say!(
@@ -65,10 +65,10 @@ impl Answer {
     /// Tells a program with another API, which needs a file of routes, from one whose status has failed.
     fn check_is_status(&self) -> Result<(), ProbeFailure> {
         if self.status.is_client_error() || self.status == StatusCode::NOT_IMPLEMENTED {
-            return Err(ProbeFailure::OtherRoutes(self.describe("")));
+            return Err(ProbeFailure::OtherRoutes(self.describe()));
         }
         if self.status != StatusCode::OK {
-            return Err(ProbeFailure::Wrong(self.describe("")));
+            return Err(ProbeFailure::Wrong(self.describe()));
         }
 
         let has_field = |name| self.field::<Box<RawValue>>(name).is_some();
@@ -82,7 +82,7 @@ impl Answer {
             return Ok(());
         }
 
-        Err(ProbeFailure::OtherRoutes(self.describe(&say!(
+        Err(ProbeFailure::OtherRoutes(self.describe_with(&say!(
             self.lang,
             " without the fields nodeId and role",
             " sans les champs nodeId et role"
@@ -93,15 +93,19 @@ impl Answer {
     pub(super) fn value(&self) -> Result<Option<Value>, RequestError> {
         match self.status {
             StatusCode::OK => self.field("value").map(Some).ok_or_else(|| {
-                RequestError::UnexpectedResponse(self.describe(" without the field value"))
+                RequestError::UnexpectedResponse(self.describe_with(" without the field value"))
             }),
             StatusCode::NOT_FOUND => Ok(None),
-            _ => Err(RequestError::Unavailable(self.describe(""))),
+            _ => Err(RequestError::Unavailable(self.describe())),
         }
     }
 
-    /// Reads the answer to a write. With the contract `raft`, each 503 promises that the write has no effect, and no
-    /// other status does.
+    /// Reads the answer to a write. The contract in `manual/student.md` says which answers rule out an effect:
+    ///
+    /// - `chapter`: the 503 of a node that does not lead, and 400, 404, 405, 413 and 501.
+    /// - `raft`: each 503, and no other status.
+    ///
+    /// Any other failure leaves the outcome unknown, and so does a 2xx with `"success": false` or with HTML.
     pub(super) fn outcome(
         &self,
         leader: Option<NodeId>,
@@ -120,11 +124,11 @@ impl Answer {
                     .unwrap_or_else(|| "follower".to_owned()),
                 leader: leader.map(|leader| leader.to_string()),
             }),
-            503 if is_raft => Err(RequestError::Unavailable(self.describe(""))),
+            503 if is_raft => Err(RequestError::Unavailable(self.describe())),
             status @ (400 | 404 | 405 | 413 | 501) if !is_raft => {
-                Ok(WriteOutcome::Rejected(status, self.describe("")))
+                Ok(WriteOutcome::Rejected(status, self.describe()))
             }
-            _ => Err(RequestError::OutcomeUnknown(self.describe(""))),
+            _ => Err(RequestError::OutcomeUnknown(self.describe())),
         }
     }
 
@@ -142,7 +146,9 @@ impl Answer {
             .filter(|name| !name.eq_ignore_ascii_case("unknown"))
     }
 
-    /// A program may read an id such as `1` as a number.
+    /// Returns the node id in the field `name`. A program may read an id such as `1` as a number.
+    ///
+    /// A name that is also a role, such as `leader`, becomes `leader-node`, because no target could select it.
     fn id(&self, name: &str) -> Option<String> {
         match self.field::<String>(name) {
             Some(id) => Some(unlike_roles(&id)),
@@ -165,8 +171,14 @@ impl Answer {
         self.body().starts_with('<')
     }
 
-    /// Quotes the answer, with `defect` after its status. For a body that is no JSON object, that fact is the defect.
-    fn describe(&self, defect: &str) -> String {
+    fn describe(&self) -> String {
+        self.describe_with("")
+    }
+
+    /// Quotes the answer, with `defect` after its status: `it answered 200 OK without the field value: {}`.
+    ///
+    /// If the body is empty or no JSON object, the text says that in place of `defect`.
+    fn describe_with(&self, defect: &str) -> String {
         let status = self.status;
         if self.body().is_empty() {
             let what = say!(self.lang, "{status} without a body", "{status} sans corps");
