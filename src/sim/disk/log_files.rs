@@ -16,10 +16,12 @@ use crate::replica::protocol::DurableState;
 /// The log files that no snapshot replaces yet, oldest first.
 #[derive(Debug)]
 pub(super) struct LogFiles {
+    /// Never empty: the last log is open, and only closed ones are removed.
     files: Vec<LogFile>,
-    /// The records of the next frame.
-    next: Writer,
-    /// How many bytes of the last log are known to be synced.
+    /// The encoded records that the next sync writes.
+    next_frame: Writer,
+    /// How many bytes of the last log are known to be synced. Recovery reports a torn frame within them as damage.
+    /// A power cut resets it to 0, so that recovery accepts a torn end anywhere.
     synced: u64,
 }
 
@@ -27,7 +29,7 @@ pub(super) struct LogFiles {
 struct LogFile {
     bytes: Vec<u8>,
     /// The index of the last entry when the log was closed.
-    last: Index,
+    last_index: Index,
 }
 
 /// How a power cut leaves the last frame of a write.
@@ -44,7 +46,7 @@ impl LogFiles {
     pub(super) fn new(head: &[LogRecord]) -> LogFiles {
         let mut files = LogFiles {
             files: vec![LogFile::default()],
-            next: Writer::default(),
+            next_frame: Writer::default(),
             synced: 0,
         };
         files.write_head(head);
@@ -58,14 +60,14 @@ impl LogFiles {
 
     /// Adds `stored` to the next frame.
     pub(super) fn add(&mut self, stored: &LogRecord) {
-        self.next.log_record(stored);
+        self.next_frame.log_record(stored);
     }
 
     /// Writes the next frame, if it holds anything.
     pub(super) fn sync(&mut self) {
-        if !self.next.0.is_empty() {
-            let frame = frame(&self.next.0);
-            self.next.0.clear();
+        if !self.next_frame.0.is_empty() {
+            let frame = frame(&self.next_frame.0);
+            self.next_frame.0.clear();
             self.append(&frame);
             self.synced = self.length();
         }
@@ -81,16 +83,16 @@ impl LogFiles {
         self.files.last().map_or(0, |log| log.bytes.len() as u64)
     }
 
-    /// Closes the last log, whose last entry is at `last`, and begins a new one with `head`.
-    pub(super) fn rotate(&mut self, last: Index, head: &[LogRecord]) {
+    /// Closes the last log, whose last entry is at `last_index`, and begins a new one with `head`.
+    pub(super) fn rotate(&mut self, last_index: Index, head: &[LogRecord]) {
         self.sync();
-        let before = LogRecord::PreviousLogLength(self.length());
+        let previous_length = LogRecord::PreviousLogLength(self.length());
         if let Some(closed) = self.files.last_mut() {
-            closed.last = last;
+            closed.last_index = last_index;
         }
 
         self.files.push(LogFile::default());
-        self.add(&before);
+        self.add(&previous_length);
         self.write_head(head);
     }
 
@@ -98,7 +100,7 @@ impl LogFiles {
     pub(super) fn remove_upto(&mut self, index: Index) {
         let closed = self.files.len() - 1;
         let replaced = self.files[..closed].iter();
-        let replaced = replaced.take_while(|log| log.last <= index).count();
+        let replaced = replaced.take_while(|log| log.last_index <= index).count();
         self.files.drain(..replaced);
     }
 
@@ -110,7 +112,7 @@ impl LogFiles {
     /// Loses power while the next frame is written. A part of the frame remains. How much of the log was synced is
     /// unknown.
     pub(super) fn tear(&mut self, tear: Tear) {
-        let whole = frame(&self.next.0);
+        let whole = frame(&self.next_frame.0);
         self.lose_unsynced();
 
         let kept = (tear.bytes % whole.len() as u64) as usize;
@@ -119,7 +121,8 @@ impl LogFiles {
             torn.resize(whole.len(), 0);
         }
 
-        // If the missing bytes are zeros anyway, the frame is complete.
+        // If the missing bytes are zeros anyway, the padding has completed the frame. It must stay torn, because
+        // `SimDisk::tear` reports that its records have not reached the disk.
         if torn == whole {
             torn.truncate(kept);
         }
@@ -128,7 +131,7 @@ impl LogFiles {
 
     /// Loses power. Unwritten records are gone. How much of the log was synced is unknown.
     pub(super) fn lose_unsynced(&mut self) {
-        self.next.0.clear();
+        self.next_frame.0.clear();
         self.synced = 0;
     }
 
