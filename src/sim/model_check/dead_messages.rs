@@ -5,6 +5,15 @@
 //! term. A response to a leader is dead when the leader no longer leads that term. A request is dead when its response
 //! would be dead.
 //!
+//! ```text
+//! epoch   3             4             5              6             7             8
+//!         votes_in(1)   leads_in(1)   done_with(1)   votes_in(2)   leads_in(2)   done_with(2)
+//! ```
+//!
+//! A node may skip epochs: a follower of term 1 is in `done_with(1)` at once. A [`Death`] uses epochs as lower bounds.
+//! So there `votes_in(2)` means "has term 2 or a later one", `leads_in(2)` means "has also stopped collecting votes for
+//! term 2", and `done_with(2)` means "will never lead term 2 from now on".
+//!
 //! This relies on knowledge of the protocol, so `dead_message_proof.rs` verifies it at the end of each search.
 
 use crate::base::types::{Election, Term};
@@ -32,17 +41,18 @@ const fn leads_in(term: Term) -> Epoch {
     3 * term + 1
 }
 
-/// The epoch after these, or of a node that did neither.
+/// The epoch in which a node has `term`, but neither collects votes for it nor leads it.
 const fn done_with(term: Term) -> Epoch {
     3 * term + 2
 }
 
 pub(super) fn epoch(replica: &Replica) -> Epoch {
-    let term = replica.disk().durable_state().hard_state.term;
+    // A node that is down has only the term on its disk.
+    let term_on_disk = replica.disk().durable_state().hard_state.term;
     match replica.node() {
         Some(node) if node.is_leader() => leads_in(node.term()),
         Some(node) if node.collects_votes() => votes_in(node.term()),
-        Some(_) | None => done_with(term),
+        Some(_) | None => done_with(term_on_disk),
     }
 }
 
@@ -54,6 +64,12 @@ pub(super) struct Death {
 }
 
 impl Death {
+    /// The message may always have an effect.
+    const NEVER: Death = Death {
+        receiver: NEVER,
+        sender: NEVER,
+    };
+
     fn at_receiver(receiver: Epoch) -> Death {
         Death {
             receiver,
@@ -92,39 +108,58 @@ impl MessageFacts {
     }
 }
 
+/// Returns from which epochs on `message` is dead. No node exceeds `highest_raft_term` within the bounds of the search.
+///
+/// A response depends only on its receiver. A request also depends on its sender, which would receive the response.
 fn death(message: &Message, election: Election, highest_raft_term: Term) -> Death {
     let is_raft = election == Election::Raft;
     let term = message.header.term;
 
     match &message.body {
-        // A candidate asks for pre-votes, and with `bully` for votes, before it begins the term.
+        // A candidate counts pre-votes, and the votes of `bully`, before it begins the term of the election. Once it
+        // has that term, it ignores them. `lowest-id` has no votes.
         Body::VoteResponse {
-            term: asked, pre, ..
-        } if *pre || !is_raft => Death::at_receiver(votes_in(*asked)),
+            term: election_term,
+            pre,
+            ..
+        } if *pre || !is_raft => Death::at_receiver(votes_in(*election_term)),
 
-        // The election must be over, and the candidate must know the voter's term.
-        Body::VoteResponse { term: asked, .. } => {
-            Death::at_receiver(leads_in(*asked).max(votes_in(term)))
+        // A `raft` candidate counts votes within the term of the election. The header has the voter's term, which may
+        // be higher and would then raise the term of the candidate.
+        Body::VoteResponse {
+            term: election_term,
+            ..
+        } => {
+            let election_is_over = leads_in(*election_term);
+            let knows_voters_term = votes_in(term);
+            Death::at_receiver(election_is_over.max(knows_voters_term))
         }
 
-        // These answer the leader of one term.
+        // Only the leader of `term` uses these responses.
         Body::HeartbeatAck { .. } | Body::AppendAck(_) | Body::SnapshotAck { .. } => {
             Death::at_receiver(done_with(term))
         }
 
-        // A request for a pre-vote does not change its receiver.
+        // A request for a pre-vote does not change its receiver. The response is dead once the candidate has `term`.
         Body::PreVote { .. } => Death {
             receiver: ANY,
             sender: votes_in(term),
         },
 
-        // The refusal carries the voter's term, which may be news to the candidate until it has the highest one.
-        Body::RequestVote { .. } if is_raft => Death {
-            receiver: votes_in(term + 1),
-            sender: leads_in(term).max(votes_in(highest_raft_term)),
-        },
+        // A voter in a later term refuses, and does not change. The refusal carries the voter's term, which may be news
+        // to the candidate until it has the highest one.
+        Body::RequestVote { .. } if is_raft => {
+            let has_later_term = votes_in(term + 1);
+            let election_is_over = leads_in(term);
+            let knows_every_term = votes_in(highest_raft_term);
+            Death {
+                receiver: has_later_term,
+                sender: election_is_over.max(knows_every_term),
+            }
+        }
 
-        // Even an old message of a leader makes its receiver answer with a higher term, which the leader may not know.
+        // Even an old heartbeat, append or snapshot makes its receiver respond with a higher term, which the leader may
+        // not know. The other messages have no rule. Keeping a message is always safe: it only adds states.
         Body::Heartbeat { .. }
         | Body::Append { .. }
         | Body::InstallSnapshot(_)
@@ -137,9 +172,6 @@ fn death(message: &Message, election: Election, highest_raft_term: Term) -> Deat
         | Body::VotingRestored { .. }
         | Body::LegacyHeartbeat
         | Body::LegacyMap { .. }
-        | Body::LegacyAck { .. } => Death {
-            receiver: NEVER,
-            sender: NEVER,
-        },
+        | Body::LegacyAck { .. } => Death::NEVER,
     }
 }
