@@ -13,11 +13,15 @@ use crate::sim::stats::{Coverage, Stats};
 // A search is large if it has at least so many seeds, of at least this length each, and nearly all kinds of faults.
 const MANY_SEEDS: u64 = 10;
 const LONG_RUN: Micros = 60_000_000;
+const NEARLY_ALL_KINDS: usize = FaultKind::ALL.len() - 1;
 
 // The least that must happen in the median run of a large search.
 const MIN_ACKNOWLEDGED: u32 = 20;
 const MIN_LEADER_CHANGES: u32 = 2;
 const MIN_KINDS_OF_FAULTS: u8 = 3;
+
+/// What happened in one run: `(acknowledged, leader_changes, kinds_of_faults)`. A saved tally has it as a JSON array.
+type Sample = (u32, u32, u8);
 
 /// The results of consecutive seeds so far.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -30,8 +34,8 @@ pub struct Tally {
     /// The sum over all runs.
     pub virtual_time: Micros,
     pub stats: Stats,
-    /// For each seed: acknowledged writes, changes of leader, and kinds of faults that took effect.
-    samples: Vec<(u32, u32, u8)>,
+    /// One for each seed.
+    samples: Vec<Sample>,
     pub violations: Vec<SeedViolation>,
 }
 
@@ -98,15 +102,16 @@ impl Tally {
         }
     }
 
-    /// Returns the first seed; `None`: the numbers contradict each other, as in a file that was edited.
+    /// Validates a saved tally, and returns its first seed. Returns `None` if its numbers contradict each other, as in
+    /// a file that was edited.
     pub fn began(&self) -> Option<u64> {
-        let began = self.next.checked_sub(self.seeds)?;
-        let was_run = |found: &SeedViolation| (began..self.next).contains(&found.seed);
+        let first_seed = self.next.checked_sub(self.seeds)?;
+        let was_run = |found: &SeedViolation| (first_seed..self.next).contains(&found.seed);
 
         let is_consistent = self.samples.len() as u64 == self.seeds
             && self.stats.is_whole()
             && self.violations.iter().all(was_run);
-        is_consistent.then_some(began)
+        is_consistent.then_some(first_seed)
     }
 
     /// Returns the medians over all seeds: acknowledged writes, changes of leader, and kinds of faults that took
@@ -133,7 +138,7 @@ impl Tally {
     /// Explains why the runs prove nothing, if too little happened in them.
     pub fn too_quiet(&self, options: &Options) -> Option<String> {
         // A small search is not expected to show much.
-        let has_most_faults = options.faults.len() >= FaultKind::ALL.len() - 1;
+        let has_most_faults = options.faults.len() >= NEARLY_ALL_KINDS;
         let is_large = has_most_faults && options.time >= LONG_RUN && self.seeds >= MANY_SEEDS;
         if !is_large {
             return None;
