@@ -1,8 +1,15 @@
 //! Takes one chaos run from its plan to its result.
 //!
 //! [`PlannedRun::play`] records the run, beside the user's command if there is one. [`PlannedRun::conclude`] judges the
-//! recording, and needs no cluster any more. The store's promise counts first, then the exit code of the command, and
-//! last `--min-availability`.
+//! recording, and needs no cluster any more. It takes these steps in order:
+//!
+//! 1. [`Judge`] gives the verdict on the store.
+//! 2. `with_command` combines that with the exit status of the user's command.
+//! 3. `--min-availability` can break the run too. It sets a flag, and leaves the verdict as it is.
+//! 4. `doubt_openings` makes a broken run unknown if connections that opened during a cut may explain the failure.
+//! 5. `doubt_duplicates` only adds a hint to the description of a violation.
+//!
+//! [`PlannedRun::simulate`] then lets the checks of the simulator override the verdict.
 
 use std::process::ExitStatus;
 use std::sync::Arc;
@@ -133,7 +140,8 @@ impl PlannedRun {
         Ok(played)
     }
 
-    /// Without clients of our own, the first step is a fault.
+    /// Samples the traffic when the first step of the plan is due. Without clients of our own, that step is a fault.
+    /// With them, [`CommandEvidence`] does not use the sample.
     async fn traffic_at_first_step(&self, control: &ControlClient) -> Option<Traffic> {
         let first = self.plan.steps.first().map_or(0, |step| step.at);
         tokio::time::sleep(Duration::from_micros(first)).await;
@@ -146,8 +154,11 @@ impl PlannedRun {
         command: Option<impl Future<Output = Result<ExitStatus, E>>>,
     ) -> Result<PlayedRun, E> {
         let command_ended = CancellationToken::new();
-        let playing = live.play_under(command.is_some().then_some(&command_ended), self.duplicates);
+        let load_ended = command.is_some().then_some(&command_ended);
+        let playing = live.play_under(load_ended, self.duplicates);
+
         let running = async {
+            // The guard ends the schedule when the command ends, also after an error.
             let _cancel_at_end = command_ended.drop_guard_ref();
             OptionFuture::from(command).await.transpose()
         };
@@ -194,17 +205,16 @@ impl PlannedRun {
         });
 
         // The simulator also checks the invariants inside the nodes.
-        match (simulated.violation, &result.verdict) {
-            // If the operations of the clients also show a violation, it comes with an explanation.
-            (Some(_), Verdict::Broken(broken)) if broken.explanation.is_some() => {}
-            (Some(found), _) => {
+        if let Some(found) = simulated.violation {
+            // A violation that the operations of the clients explain tells the user more, so it stays.
+            let is_explained =
+                matches!(&result.verdict, Verdict::Broken(broken) if broken.explanation.is_some());
+            if !is_explained {
                 result.verdict = Verdict::Broken(BrokenPromise::new(found.invariant, found.what));
             }
+        } else if simulated.is_undecided {
             // This also replaces a violation that only `conclude` has found.
-            (None, _) if simulated.is_undecided => {
-                result.verdict = Verdict::Unknown("not decided in time".to_owned());
-            }
-            (None, _) => {}
+            result.verdict = Verdict::Unknown("not decided in time".to_owned());
         }
         result
     }
@@ -245,7 +255,8 @@ impl PlannedRun {
         result
     }
 
-    /// Takes back a failure that may come from connections that opened during a cut.
+    /// Takes back a failure that may come from connections that opened during a cut. The module `openings` has the
+    /// reasons. If that happens, the run is neither broken nor kept, and `is_doubted` lets the caller repeat it.
     fn doubt_openings(&self, result: &mut ChaosResult) {
         let judge = self.judge();
         let Some(store) = &self.store else {
@@ -254,6 +265,9 @@ impl PlannedRun {
         if !result.is_broken() || !judge.has_doubtful_openings(&result.run) {
             return;
         }
+
+        // Such connections cannot explain every violation, for example two leaders in one term. The run stays broken
+        // then, and the verdict names that violation.
         if let Some(sure) = judge.sure_violation(&result.run, &result.verdict) {
             result.verdict = Verdict::Broken(sure);
             return;
@@ -268,6 +282,8 @@ impl PlannedRun {
         result.verdict = Verdict::Unknown(format!(
             "{seen}; but {doubt}; or leave partition out of --faults"
         ));
+
+        // The doubt covers the missing answers too, and this flag alone would keep the run broken.
         result.is_below_min_availability = false;
         result.is_doubted = true;
     }
@@ -300,13 +316,17 @@ impl PlannedRun {
         let Some(failed) = status.filter(|status| !status.success()) else {
             return of_store;
         };
-        // A fault that reaches only a part of a node may be why the command failed.
+
+        // A fault that reaches only a part of a node may be why the command failed. This hides no broken promise,
+        // because a bypass has already made `of_store` unknown.
         if let Some(why) = self.judge().bypass() {
             return Verdict::Unknown(why);
         }
 
-        // This covers only a command that is the sole judge, and even a fault that took no effect counts as the first.
-        if self.subject().is_judged_by_command() && run.faults.is_empty() {
+        // A command that fails without any fault shows nothing about faults. This rule covers only a command that is
+        // the sole judge, and even a fault that took no effect counts as the first.
+        let failed_before_faults = run.faults.is_empty();
+        if self.subject().is_judged_by_command() && failed_before_faults {
             let why = "the command failed before the first fault; \
                 first make it pass: cluster up … -- COMMAND";
             return Verdict::Unknown(why.to_owned());
