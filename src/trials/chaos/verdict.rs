@@ -12,7 +12,12 @@
 //! | 8 | the nodes may only share their data (`replication`) | unknown |
 //! | 9 | too little happened (`inconclusive`) | unknown |
 //!
-//! Without a finding, the promise is kept.
+//! Without a finding, the promise is kept. `Judge` has three entry points:
+//!
+//! - `verdict` looks for all findings.
+//! - `observations` leaves out finding 9.
+//! - `convergence` judges a run without a history. It looks for finding 1, for nodes that did not converge, for a run
+//!   without a fault, and for finding 8, in that order.
 //!
 //! The findings 2, 4, 5 and 7 count only as far as the run demands them. By default it demands the store's promise, and
 //! another expectation takes the place of that. So `--expect one-leader` can pass although writes are lost. Only the
@@ -24,7 +29,7 @@ use std::time::{Duration, Instant};
 use crate::base::event::event_text::Lang;
 use crate::base::order::Sort;
 use crate::check::history::Completion;
-use crate::check::{Budget, Explanation};
+use crate::check::{Budget, Explanation, History};
 use crate::model::plan::history_check::{self, HistoryVerdict, Requirement};
 use crate::model::plan::{Expect, Plan};
 use crate::model::wire::data::Consistency;
@@ -139,6 +144,7 @@ impl<'a> Judge<'a> {
     ) -> Verdict {
         let verdict = self.observations(run, losses);
 
+        // Finding 9.
         if matches!(verdict, Verdict::Kept)
             && let Some(why) = why_inconclusive(self.subject(), run, measures)
         {
@@ -153,12 +159,9 @@ impl<'a> Judge<'a> {
             return Verdict::Unknown(why);
         }
 
-        let plan = &Plan {
-            expect: Expect::Eventual,
-            ..self.plan.clone()
-        };
-        let judge = Judge { plan, ..*self };
-        if let Some(verdict) = judge.check_settled(&self.promise(run), run) {
+        // Nothing else can be checked here, so the nodes must converge whatever the plan expects.
+        let must_converge = true;
+        if let Some(verdict) = self.check_settled(run, must_converge) {
             return verdict;
         }
 
@@ -177,7 +180,7 @@ impl<'a> Judge<'a> {
         }
     }
 
-    /// Nodes that may only share their data do not pass.
+    /// Looks for finding 8: nodes that may only share their data do not pass.
     fn kept_if_replicated(&self) -> Verdict {
         match self.store.and_then(|store| store.replication_doubt.clone()) {
             Some(doubt) => Verdict::Unknown(doubt),
@@ -205,11 +208,12 @@ impl<'a> Judge<'a> {
 
     /// Looks for the findings 1 to 7 of the module's table.
     fn judge_as_recorded(&self, run: &RecordedRun, losses: &Losses) -> Verdict {
+        // Finding 1.
         if let Some(why) = self.bypass() {
             return Verdict::Unknown(why);
         }
 
-        // The checks expect one value for each read.
+        // Findings 2 to 5. The checks expect one value for each read.
         let promise = self.promise(run);
         let finding = if promise.siblings {
             self.check_safety(&promise, &siblings::with_single_values(run), losses)
@@ -220,9 +224,12 @@ impl<'a> Judge<'a> {
             return verdict;
         }
 
+        // Finding 6.
         if let Some(why) = self.why_uncheckable(run) {
             return Verdict::Unknown(why);
         }
+
+        // Finding 7.
         self.check_availability(run)
     }
 
@@ -233,10 +240,12 @@ impl<'a> Judge<'a> {
         run: &RecordedRun,
         losses: &Losses,
     ) -> Option<Verdict> {
+        // Finding 2.
         if let Some(broken) = self.check_leaders(promise, run) {
             return Some(Verdict::Broken(broken));
         }
 
+        // Finding 3. It comes before the history, in which the values of another client would be violations.
         if run.is_shared
             && let Some((key, value)) = run.foreign_value()
         {
@@ -246,6 +255,7 @@ impl<'a> Judge<'a> {
             )));
         }
 
+        // Findings 4 and 5.
         self.check_history(promise, run)
             .or_else(|| self.check_final_state(promise, run, losses))
     }
@@ -257,7 +267,7 @@ impl<'a> Judge<'a> {
         losses: &Losses,
     ) -> Option<Verdict> {
         let check_losses = || self.check_losses(promise, run, losses).map(Verdict::Broken);
-        let check_settled = || self.check_settled(promise, run);
+        let check_settled = || self.check_settled(run, self.demands_convergence(promise));
 
         // The keys of other stores are read back even if their nodes differ, and a loss says more than a difference.
         let is_read_back =
@@ -269,6 +279,7 @@ impl<'a> Judge<'a> {
         }
     }
 
+    /// Returns `Kept` if writes were available, or if the run does not demand that.
     fn check_availability(&self, run: &RecordedRun) -> Verdict {
         if self.plan.expect != Expect::Available {
             return Verdict::Kept;
@@ -336,16 +347,29 @@ impl<'a> Judge<'a> {
         expect.requirement_under(promise)
     }
 
-    /// Returns `None` if the history meets the requirement.
-    pub(super) fn check_history(&self, promise: &Promise, run: &RecordedRun) -> Option<Verdict> {
+    /// Returns the history without the reads that are too weak for the expectation:
+    ///
+    /// | weakest covered read | reads in the history |
+    /// |---|---|
+    /// | linearizable | linearizable |
+    /// | leader | linearizable, leader |
+    /// | local | all |
+    fn covered_history(&self, run: &RecordedRun) -> History {
         // A promise covers only linearizable reads. Any other expectation covers the reads that the clients used.
         let weakest_covered = match self.plan.expect {
             Expect::Promised => Consistency::Linearizable,
             _ => self.reads(),
         };
-        let omits_leader_reads = weakest_covered == Consistency::Linearizable;
-        let omits_local_reads = weakest_covered != Consistency::Local;
-        let covered = run.history(omits_leader_reads, omits_local_reads);
+
+        // `strongest_only` omits local reads. Together with `is_linearizable`, it also omits reads at the leader.
+        let is_linearizable = weakest_covered == Consistency::Linearizable;
+        let strongest_only = weakest_covered != Consistency::Local;
+        run.history(is_linearizable, strongest_only)
+    }
+
+    /// Returns `None` if the history meets the requirement.
+    pub(super) fn check_history(&self, promise: &Promise, run: &RecordedRun) -> Option<Verdict> {
+        let covered = self.covered_history(run);
         let whole = run.history_of(|_| true);
 
         let requirement = self.requirement(promise);
@@ -367,8 +391,9 @@ impl<'a> Judge<'a> {
         }
     }
 
-    /// Returns `None` if the cluster recovered, or did not have to.
-    fn check_settled(&self, promise: &Promise, run: &RecordedRun) -> Option<Verdict> {
+    /// Returns `None` if the cluster recovered, or is attached. Nodes that differ break the run only if they
+    /// `must_converge`.
+    fn check_settled(&self, run: &RecordedRun, must_converge: bool) -> Option<Verdict> {
         if let Some(why) = &run.final_state.not_observed {
             return Some(Verdict::Unknown(format!(
                 "the final state is unknown: {why}"
@@ -381,7 +406,7 @@ impl<'a> Judge<'a> {
 
         let why = run.final_state.not_converged.as_ref()?;
         let description = format!("after all faults were healed: {why}");
-        if self.demands_convergence(promise) {
+        if must_converge {
             let broken = BrokenPromise::new("convergence", description);
             Some(Verdict::Broken(broken))
         } else {
@@ -400,8 +425,9 @@ impl<'a> Judge<'a> {
         run: &RecordedRun,
         losses: &Losses,
     ) -> Option<BrokenPromise> {
+        let promise_allows_losses = Expect::Promised.may_lose_under(promise);
         let forbidden = match self.plan.expect {
-            Expect::Promised if Expect::Promised.may_lose_under(promise) => &losses.unreported,
+            Expect::Promised if promise_allows_losses => &losses.unreported,
             Expect::Promised | Expect::NoLostAcks => &losses.lost,
             _ => return None,
         };
