@@ -2,7 +2,8 @@
 //! API.
 //!
 //! A plan names roles, such as the leader. The nemesis resolves them when a fault begins, and records the fault with
-//! its nodes. A fault that cannot be injected is recorded too, with the reason, and the run goes on.
+//! its nodes. A fault that cannot be injected is recorded too, with the reason, and the run goes on. Only a
+//! removal whose target matches no node leaves no record.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,6 +33,9 @@ use crate::trials::harness::settle::restart;
 /// The cluster heals a fault by itself this much later than planned, in case this process dies.
 const EXTRA_DURATION: Micros = 30_000_000;
 
+/// Why a fault had no effect.
+type SkipReason = String;
+
 /// A fault that is active, with node names in place of roles.
 #[derive(Debug, Clone)]
 struct InjectedFault {
@@ -50,9 +54,6 @@ pub(super) struct Nemesis {
     ends: BTreeMap<u32, Micros>,
     active: Mutex<BTreeMap<u32, InjectedFault>>,
 }
-
-/// Why a fault had no effect.
-type SkipReason = String;
 
 impl Nemesis {
     pub(super) fn new(
@@ -96,6 +97,7 @@ impl Nemesis {
                     fault,
                     seed,
                 } => {
+                    // Faults that the plan has already ended must not overlap with this one.
                     std::mem::take(&mut healers).join_all().await;
                     self.inject(number, fault, seed).await;
                 }
@@ -181,7 +183,8 @@ impl Nemesis {
                 self.set_paused(fault, true);
                 Ok(injected.names)
             }
-            // A node that keeps its data in memory has no log that could be torn: kill it instead.
+            // A node that keeps its data in memory has no log that could be torn: kill it instead. This arm also takes
+            // any other error, and the recording still names the corrupt tail.
             Err(_) if matches!(fault, Fault::CorruptTail { .. }) => {
                 self.kill(&fault.node_ids(), DiskDamage::LoseUnsynced)
                     .await?;
@@ -214,7 +217,8 @@ impl Nemesis {
         if has_killed { Ok(()) } else { Err(why_not) }
     }
 
-    /// Returns whether the node was alive.
+    /// Returns whether the node was alive. A wipe that the cluster cannot afford becomes a power failure, but the
+    /// recording still names the wipe.
     async fn kill_node(&self, node: &NodeId, mut damage: DiskDamage) -> Result<bool, SkipReason> {
         // A cluster survives the loss of only a minority of its disks.
         let observer = &self.driver.observer;
@@ -234,17 +238,22 @@ impl Nemesis {
         let Some(injected) = self.active.lock().remove(&number) else {
             return;
         };
-        let result = self.end(&injected).await;
 
+        let result = self.heal_and_revive(&injected).await;
+        self.record_end(number, &injected.fault, result);
+    }
+
+    /// Records that a fault has ended now, and logs the `result` of healing it.
+    fn record_end(&self, number: u32, fault: &Fault, result: Result<(), String>) {
         let now = self.driver.now();
         let faults = &mut self.recorder.lock().run.faults;
-        let Some(recorded) = faults.iter_mut().find(|fault| fault.number == number) else {
+        let Some(recorded) = faults.iter_mut().find(|other| other.number == number) else {
             return;
         };
         recorded.until = Some(now);
 
         // A clock that has jumped does not jump back.
-        if matches!(injected.fault, Fault::ClockJump { .. }) {
+        if matches!(fault, Fault::ClockJump { .. }) {
             return;
         }
         let description = &recorded.description;
@@ -255,7 +264,7 @@ impl Nemesis {
     }
 
     /// Heals a fault, and starts the nodes that it has stopped. Returns the first error.
-    async fn end(&self, injected: &InjectedFault) -> Result<(), String> {
+    async fn heal_and_revive(&self, injected: &InjectedFault) -> Result<(), String> {
         self.set_paused(&injected.fault, false);
         let healed = self.driver.heal(&injected.names).await;
 
