@@ -43,7 +43,8 @@ struct Cause {
     acknowledged_by: Option<NodeId>,
     fault: Option<NearFault>,
     next_leader: Option<NodeId>,
-    /// The next leader is the one of before. A follower may have acknowledged the writes.
+    /// The next leader is the one of before. A follower may have acknowledged the writes. Without a next leader, this
+    /// has no meaning.
     #[serde(skip)]
     is_same_leader: bool,
 }
@@ -79,6 +80,14 @@ struct LeaderSpan<'a> {
     node: &'a NodeId,
     from: Micros,
     until: Micros,
+}
+
+impl LeaderSpan<'_> {
+    /// Whether this leader began after `old`, or outlasted it. During a partition, the successor may have begun
+    /// earlier. It then lasts longer.
+    fn succeeds(&self, old: &LeaderSpan) -> bool {
+        self.from > old.from || self.until > old.until
+    }
 }
 
 /// Groups the lost writes by their causes, in the order of time.
@@ -161,12 +170,9 @@ impl<'a> Succession<'a> {
         });
 
         match acknowledging {
-            // During a partition, the successor may have begun earlier. It then lasts longer.
             Some(old) => Succession {
                 old: Some(old),
-                next: leaders
-                    .iter()
-                    .find(|other| other.from > old.from || other.until > old.until),
+                next: leaders.iter().find(|other| other.succeeds(old)),
             },
             // A follower has acknowledged the write.
             None => Succession {
@@ -188,7 +194,9 @@ fn next_kill<'a>(run: &'a RecordedRun, node: &NodeId, after: Micros) -> Option<&
     })
 }
 
-/// Returns the fault that affected the node of `write` when it answered, or else its last one before `next` took over.
+/// Returns a fault that affected the node of `write` when it answered, or else one that began before `next` took over.
+///
+/// A fault that names nodes outranks a fault of links, even a later one. Among equals, the latest one wins.
 fn near_fault<'a>(
     run: &'a RecordedRun,
     write: &RecordedOperation,
@@ -201,8 +209,11 @@ fn near_fault<'a>(
     };
     let faults = || effective_faults(run).filter(affects_node);
 
-    // A fault that names the node comes before one of links, and then the later one counts.
-    let rank = |fault: &&RecordedFault| (!fault.nodes.is_empty(), fault.from);
+    let rank = |fault: &&RecordedFault| {
+        let names_nodes = !fault.nodes.is_empty();
+        (names_nodes, fault.from)
+    };
+
     let active = faults().filter(|fault| fault.is_active(write.returned_at));
     if let Some(fault) = active.max_by_key(rank) {
         return Some(fault);
