@@ -28,6 +28,8 @@ const CLIENTS: NodeIndex = NodeIndex::MAX;
 /// Separates the random decisions about the links of clients from those about the links between nodes.
 const CLIENTS_SALT: u64 = 0x4a4d;
 
+const NANOS_PER_MICRO: Nanos = 1000;
+
 /// How often a request looks for its response.
 const POLL_INTERVAL: Micros = 1_000;
 
@@ -45,12 +47,13 @@ pub enum ManualRequest {
 /// A simulated cluster in which time passes only when the caller says so.
 pub struct Stepper {
     world: World,
-    /// The highest number of a fault so far.
+    /// The highest number of a fault so far. It starts at 1, so the first fault gets 2. The seeds of
+    /// `inject_for_clients` depend on the numbers, so another start would change the runs.
     last_fault: u32,
     /// When faults end by themselves, and their numbers.
     ends: BTreeSet<(Nanos, u32)>,
     /// Faults on the links between clients and nodes.
-    clients: DeliveryRules<NodeIndex>,
+    client_links: DeliveryRules<NodeIndex>,
 }
 
 impl Stepper {
@@ -73,24 +76,25 @@ impl Stepper {
 
     fn of(mut world: World) -> Stepper {
         let seed = world.plan.seed;
+        let new_cluster = true;
         for node_index in world.node_indices() {
-            world.start(node_index, true);
+            world.start(node_index, new_cluster);
         }
         Stepper {
             world,
             last_fault: 1,
             ends: BTreeSet::new(),
-            clients: DeliveryRules::seeded(seed ^ CLIENTS_SALT),
+            client_links: DeliveryRules::seeded(seed ^ CLIENTS_SALT),
         }
     }
 
     pub fn now(&self) -> Micros {
-        self.world.now / 1000
+        self.world.now / NANOS_PER_MICRO
     }
 
     /// Lets time pass. Faults that have a duration end in time, also while a request waits.
     pub fn advance(&mut self, by: Micros) {
-        let end = self.world.now + by * 1000;
+        let end = self.world.now + by * NANOS_PER_MICRO;
 
         while let Some(&(at, number)) = self.ends.first()
             && at <= end
@@ -102,7 +106,8 @@ impl Stepper {
         self.world.play_until(end);
     }
 
-    /// Moves the clock of a node to the end of its election timeout. Returns `None` if no timeout runs there.
+    /// Moves the clock of a node to the end of its election timeout. Returns `None` if the node is dead or paused,
+    /// if no timeout runs there, or if the node dies on the way.
     ///
     /// The clock stops at each deadline on the way. After one long jump, the node would think that it was paused.
     pub(crate) fn expire(&mut self, node_index: NodeIndex) -> Option<()> {
@@ -117,10 +122,14 @@ impl Stepper {
             let replica = self.world.replica_mut(node_index);
             let shown = replica.clock.time(now);
             let deadline = replica.node.as_ref()?.next_deadline();
-            let target = deadline.unwrap_or(end).min(end).max(shown);
 
+            // A deadline may have passed already, and the clock must not jump back.
+            let next_stop = deadline.unwrap_or(end).min(end);
+            let target = next_stop.max(shown);
             replica.clock.jump(nanos(target - shown));
             self.world.reschedule_wake(node_index);
+
+            // The node handles its expired timers only when the world runs.
             self.advance(1);
 
             if target >= end || self.violation().is_some() {
@@ -139,13 +148,17 @@ impl Stepper {
         self.world.node_indices().filter(is_there).collect()
     }
 
-    /// Returns the node if it runs, whether it is paused, and whether its disk failed.
+    /// Returns `(node, is_paused, has_failed)`. `node` is `None` if it is dead, and `has_failed` refers to its disk.
     pub fn node(&self, node_index: NodeIndex) -> (Option<&Node>, bool, bool) {
         let replica = self.world.replica(node_index);
         (replica.node.as_ref(), replica.is_paused, replica.has_failed)
     }
 
-    /// Returns the value of `key` at a node; `None`: the node does not answer.
+    /// Returns the value of `key` at a node:
+    ///
+    /// - `None`: the node is dead or paused.
+    /// - `Some(None)`: the node does not have the key.
+    /// - `Some(Some(value))`: a reader sees this value.
     pub fn held(&self, node_index: NodeIndex, key: &Key) -> Option<Option<Value>> {
         let replica = self.world.replica(node_index);
         if !replica.is_up() || replica.is_paused {
@@ -172,7 +185,10 @@ impl Stepper {
     /// Injects a fault with node names in place of roles, and returns its number.
     pub fn inject(&mut self, fault: &Fault) -> Result<u32, String> {
         let number = self.new_fault_number();
-        self.world.inject(number, fault, 0)?;
+
+        // The seed only selects nodes for roles, and this fault has none.
+        let unused_seed = 0;
+        self.world.inject(number, fault, unused_seed)?;
         Ok(number)
     }
 
@@ -184,19 +200,20 @@ impl Stepper {
         let request_seed = mix(self.world.plan.seed ^ mix(u64::from(number)));
         let response_seed = mix(request_seed);
 
-        let clients = &mut self.clients;
-        clients.inject_seeded(number, request_seed, &[CLIENTS], nodes, fault, &[]);
-        clients.inject_seeded(number, response_seed, nodes, &[CLIENTS], fault, &[]);
+        let links = &mut self.client_links;
+        links.inject_seeded(number, request_seed, &[CLIENTS], nodes, fault, &[]);
+        links.inject_seeded(number, response_seed, nodes, &[CLIENTS], fault, &[]);
         number
     }
 
     /// Schedules the end of a fault.
     pub fn heal_fault_after(&mut self, number: u32, time: Micros) {
-        self.ends.insert((self.world.now + time * 1000, number));
+        self.ends
+            .insert((self.world.now + time * NANOS_PER_MICRO, number));
     }
 
     pub fn heal_fault(&mut self, number: u32) {
-        self.clients.remove(number);
+        self.client_links.remove(number);
         self.world.faults.remove(number);
         self.world.heal(number);
     }
@@ -211,8 +228,8 @@ impl Stepper {
     }
 
     pub fn kill(&mut self, node_index: NodeIndex, damage: DiskDamage) {
-        let power = matches!(damage, DiskDamage::LoseUnsynced | DiskDamage::TearTail);
-        self.world.kill(node_index, power);
+        let loses_power = matches!(damage, DiskDamage::LoseUnsynced | DiskDamage::TearTail);
+        self.world.kill(node_index, loses_power);
         if damage == DiskDamage::Wipe {
             self.world.replica_mut(node_index).disk.is_damaged = true;
         }
@@ -220,7 +237,8 @@ impl Stepper {
 
     /// Starts a node on the disk it has.
     pub fn revive(&mut self, node_index: NodeIndex) {
-        self.world.start(node_index, false);
+        let new_cluster = false;
+        self.world.start(node_index, new_cluster);
     }
 
     /// Performs an operation of an operator at the leader. The result goes to the sink.
@@ -236,10 +254,10 @@ impl Stepper {
         request: ManualRequest,
         timeout: Micros,
     ) -> Option<ManualResponse> {
-        let end = self.world.now + timeout * 1000;
+        let end = self.world.now + timeout * NANOS_PER_MICRO;
         let number = self.world.open_manual_request(key.clone());
 
-        if let Delivery::Deliver { delay, .. } = self.clients.delivery(&CLIENTS, &node_index) {
+        if let Delivery::Deliver { delay, .. } = self.client_links.delivery(&CLIENTS, &node_index) {
             let kind = request_kind(key, request);
             self.world
                 .dispatch_manual_request(node_index, number, kind, nanos(delay));
@@ -265,13 +283,13 @@ impl Stepper {
     fn await_response(&mut self, node_index: NodeIndex, end: Nanos) -> bool {
         let left = end.saturating_sub(self.world.now);
 
-        match self.clients.delivery(&node_index, &CLIENTS) {
+        match self.client_links.delivery(&node_index, &CLIENTS) {
             Delivery::Deliver { delay, .. } if nanos(delay) <= left => {
-                self.advance(nanos(delay) / 1000);
+                self.advance(nanos(delay) / NANOS_PER_MICRO);
                 true
             }
             Delivery::Deliver { .. } | Delivery::Drop => {
-                self.advance(left / 1000);
+                self.advance(left / NANOS_PER_MICRO);
                 false
             }
         }
