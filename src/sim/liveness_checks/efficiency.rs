@@ -22,6 +22,20 @@ const COUNTED_WRITES: usize = 10;
 /// The operations of one kind whose time is measured.
 const TIMED_OPERATIONS: u64 = 6;
 
+/// The budget for each follower and heartbeat interval. A heartbeat and its response are two messages, and the rest is
+/// a margin.
+const MESSAGES_PER_HEARTBEAT: u64 = 3;
+
+/// The budget for each follower and write. An append and perhaps a confirmation, each with a response, are four
+/// messages, and the rest is a margin.
+const MESSAGES_PER_WRITE: u64 = 10;
+
+/// The snapshots that a measurement tolerates on reliable links, although no follower should need one.
+const TOLERATED_SNAPSHOTS: u64 = 2;
+
+/// The entries that a measurement tolerates for each follower on reliable links, besides those of the writes.
+const TOLERATED_EXTRA_ENTRIES: u64 = 2;
+
 /// The lowest number of the fault that drops messages. Plans have lower numbers.
 const FIRST_LOSS_FAULT: u32 = FOR_EVER - 1_000_000;
 
@@ -42,6 +56,7 @@ struct Baseline {
 struct Traffic {
     sent: MessageStats,
     heartbeats: u64,
+    /// Includes an allowance for outsiders: see [`World::followers_in_budget`].
     followers: u64,
     writes: u64,
 }
@@ -55,13 +70,15 @@ impl Traffic {
             followers,
             writes,
         } = *self;
+
+        // On lossy links the leader must retry.
         let sends_per_entry = match links {
             Links::Reliable => 1,
             Links::Lossy => 4,
         };
 
-        // A heartbeat needs two messages. A write needs an append and perhaps a confirmation, each with a response.
-        let most_messages = followers * (3 * heartbeats + 10 * writes);
+        let per_follower = MESSAGES_PER_HEARTBEAT * heartbeats + MESSAGES_PER_WRITE * writes;
+        let most_messages = followers * per_follower;
         if sent.messages > most_messages {
             return Err(format!(
                 "{} messages are sent in {heartbeats} heartbeats and {writes} writes, \
@@ -70,14 +87,14 @@ impl Traffic {
             ));
         }
 
-        if sent.snapshots > 2 * sends_per_entry {
+        if sent.snapshots > TOLERATED_SNAPSHOTS * sends_per_entry {
             return Err(format!(
                 "{} snapshots are sent for {writes} writes to followers that lack nothing",
                 sent.snapshots
             ));
         }
 
-        let most_entries = sends_per_entry * followers * (writes + 2);
+        let most_entries = sends_per_entry * followers * (writes + TOLERATED_EXTRA_ENTRIES);
         if sent.entries > most_entries {
             return Err(format!(
                 "{} entries are sent to {followers} followers for {writes} writes, \
@@ -117,7 +134,8 @@ impl World {
     fn followers_in_budget(&self) -> Option<u64> {
         let followers = self.leader_node()?.members().iter().count() - 1;
 
-        // An outsider asks all other nodes for their votes, at most every three heartbeats.
+        // An outsider asks all other nodes for their votes, at most every three heartbeats. So it gets the budget of
+        // one follower for every three nodes.
         let per_outsider = self.replicas.len().div_ceil(3);
         Some((followers + self.outsiders().len() * per_outsider) as u64)
     }
@@ -154,15 +172,18 @@ impl World {
     }
 
     fn make_links_lossy(&mut self, rng: &mut Rng) {
+        let loss_permille = 50;
         let loss = LinkFault {
-            loss: 50,
+            loss: loss_permille,
             ..LinkFault::default()
         };
-        let fault = Fault::links(vec![Target::All], vec![Target::All], loss, true);
+        let one_way = true;
+        let fault = Fault::links(vec![Target::All], vec![Target::All], loss, one_way);
 
         // The number of a fault seeds its choice of messages.
         let number = FIRST_LOSS_FAULT + rng.below(1000) as u32;
-        self.inject_if_possible(number, &fault, 0);
+        let seed_for_roles = 0;
+        self.inject_if_possible(number, &fault, seed_for_roles);
     }
 
     /// Checks that an answer takes only as many round trips as it needs, and does not wait for a heartbeat.
@@ -215,7 +236,8 @@ impl World {
 
             // `returned_at` is 0 while the operation is open.
             let operation = self.clients.operations.get(number)?;
-            total += operation.returned_at.saturating_sub(operation.invoked_at) / 1000;
+            let nanos = operation.returned_at.saturating_sub(operation.invoked_at);
+            total += nanos / 1000;
         }
         Some(total)
     }
