@@ -62,9 +62,10 @@ impl World {
             return;
         };
 
-        // A new leader may have inherited any number of uncommitted entries.
-        let has_accepted_all = node.is_leader() && has_committed_in_its_term(node);
-        if !has_accepted_all || !self.plan.mode.waits_for_commit() {
+        // A new leader may have inherited any number of uncommitted entries. They are committed together with the first
+        // entry of its own term.
+        let has_committed_inherited = node.is_leader() && has_committed_in_its_term(node);
+        if !has_committed_inherited || !self.plan.mode.waits_for_commit() {
             return;
         }
 
@@ -101,7 +102,7 @@ impl World {
         }
     }
 
-    /// Counts a message, and checks its size. A single entry or item of a snapshot may have any size.
+    /// Adds a message to `message_stats`, and checks its size. A single entry or item of a snapshot may have any size.
     pub(in crate::sim) fn check_size(&mut self, from: NodeIndex, message: &Message) {
         let (count, bytes) = self.message_stats.count(message);
 
@@ -113,6 +114,7 @@ impl World {
     }
 }
 
+/// Returns how many applied entries the log may keep. Follows `last_removable` in `replica/protocol/writes.rs`.
 fn most_applied_entries(node: &Node) -> usize {
     let config = node.config();
 
@@ -125,18 +127,24 @@ fn most_applied_entries(node: &Node) -> usize {
         }
     };
 
-    // It also keeps what a follower needs next.
+    // A leader postpones the compaction up to this length while a follower needs the entries.
     2 * window + node.store().items()
 }
 
-/// Values have up to `value_bytes` bytes.
+/// Returns how many bytes the log may have, if values have up to `value_bytes` bytes.
 fn most_log_bytes(node: &Node, value_bytes: usize) -> usize {
     // A log may be as large as a snapshot, which would take its place.
     let limit = node.config().limits.log_bytes;
     let window = limit.max(node.store().snapshot_bytes());
 
-    // Unapplied entries must stay, and a follower that catches up may need more of the log for a while.
+    // A leader postpones the compaction up to this size while a follower needs the entries (`last_removable` in
+    // `replica/protocol/writes.rs`). Unapplied entries always stay.
+    let for_followers = 2 * (window + limit);
     let unapplied = node.log().bytes_after(node.applied_index());
+
+    // The factors of the margin are no part of the protocol. The check only has to find growth without an end.
     let largest_entry = value_bytes + ENTRY_OVERHEAD;
-    4 * window + 3 * limit + 3 * unapplied + 2 * largest_entry
+    let margin = 2 * window + limit + 2 * unapplied + 2 * largest_entry;
+
+    for_followers + unapplied + margin
 }
