@@ -76,11 +76,14 @@ impl World {
 
         // The id of a cluster is the incarnation that began its log (`replica/protocol/identity.rs`). A follower that
         // learns this id may discard a log that began differently, even if it has confirmed that log.
-        let founder = leader.log().history().first();
-        let has_other_origin = follower
+        // So the leader is not to blame if the follower knows an id, and the leader's log did not begin with it.
+        let first_epoch = leader.log().history().first();
+        let log_began_with =
+            |cluster| first_epoch.is_some_and(|epoch| epoch.incarnation == cluster);
+        let follower_has_other_origin = follower
             .cluster()
-            .is_some_and(|cluster| founder.is_none_or(|epoch| epoch.incarnation != cluster));
-        if self.checker.is_linearizable && has_other_origin {
+            .is_some_and(|cluster| !log_began_with(cluster));
+        if self.checker.is_linearizable && follower_has_other_origin {
             return false;
         }
 
@@ -133,16 +136,19 @@ impl World {
         }
     }
 
+    /// Whether a majority of the voters in `members` counts as holding `entry`.
     fn majority_holds(&self, members: &Members, leader: NodeIndex, entry: &EntryId) -> bool {
         // The leader may count its own entry while it writes it.
         let voters = members.voters.iter().filter_map(node_index_of);
-        let copies = voters.filter(|&voter| voter == leader || self.counts_as_copy(voter, entry));
-        copies.count() > members.voters.len() / 2
+        let holders =
+            voters.filter(|&voter| voter == leader || self.counts_as_holder(voter, entry));
+        holders.count() > members.voters.len() / 2
     }
 
     /// Whether a leader may count a follower towards the majority for an entry.
-    fn counts_as_copy(&self, follower: NodeIndex, entry: &EntryId) -> bool {
-        // In raft, a recovering node counts towards no majority. Raft gets here only in its linearizable modes.
+    fn counts_as_holder(&self, follower: NodeIndex, entry: &EntryId) -> bool {
+        // In raft, a recovering node counts towards no majority. `check_commit` skips `async`, so here the mode is
+        // linearizable exactly if the election is raft.
         let is_excluded =
             self.checker.is_linearizable && self.replica(follower).rejoin_check.must_recover;
         if !is_excluded && self.has_held(follower, entry) {
@@ -150,7 +156,7 @@ impl World {
         }
 
         // The follower may have confirmed the entry before it lost its disk. Every entry that existed by then counts,
-        // whether or not that disk held it.
+        // whether or not that disk held it. So does an entry that the reference log lacks, whose age is unknown.
         let Some(loss) = self.checker.record(follower).disk_loss else {
             return false;
         };
@@ -160,7 +166,7 @@ impl World {
 }
 
 /// Returns the members at `index`, and all later ones in the log. Any of them may have been in force when the leader
-/// counted the copies of that entry.
+/// counted the holders of that entry.
 fn configurations_since(node: &Node, index: Index) -> impl Iterator<Item = &Members> {
     let log = node.log();
     let first = log.members_upto(index).unwrap_or(&node.config().members);
