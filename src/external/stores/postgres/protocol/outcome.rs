@@ -49,6 +49,9 @@ pub(super) struct Evidence {
     /// See [`Ended::undone`].
     pub(super) undone: u64,
     /// Set by an error, or by the end of its transaction.
+    ///
+    /// A commit is final: in `INSERT …; COMMIT; SELECT 1 / 0`, the error does not replace it. Only a more certain commit
+    /// does.
     pub(super) settled: Option<Outcome>,
 }
 
@@ -67,7 +70,6 @@ pub(super) struct Context {
 }
 
 impl Evidence {
-    /// The later commands of a Query cannot undo that.
     pub(super) fn has_committed(&self) -> bool {
         matches!(
             self.settled,
@@ -103,6 +105,22 @@ impl Evidence {
             }
             Change::Possible | Change::None => {}
         }
+    }
+
+    /// Notes a COMMIT in a failed transaction, which the server answers with the tag ROLLBACK.
+    pub(super) fn refuse_commit(&mut self) {
+        if !self.has_committed() {
+            self.settled = Some(Outcome::RolledBack);
+        }
+    }
+
+    /// Gives the request this `outcome`, unless it has one.
+    pub(super) fn settle(&mut self, outcome: Outcome) {
+        self.settled.get_or_insert(outcome);
+    }
+
+    pub(super) fn is_settled(&self) -> bool {
+        self.settled.is_some()
     }
 
     pub(super) fn fail(&mut self, sqlstate: String, transaction: u64) {

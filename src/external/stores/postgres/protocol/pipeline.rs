@@ -8,6 +8,8 @@
 //! A message moves from `waiting` to `finished` when the server has run it. It ends at the next ReadyForQuery, whose
 //! status tells whether its transaction has committed. It ends earlier in two cases: at an error, and if the client has
 //! not asked for a ReadyForQuery yet. After an error, the server skips all messages up to the next Sync.
+//!
+//! Parse and Bind are not queued. So an error of theirs goes to the next message that is, usually their Execute.
 
 use std::collections::VecDeque;
 use std::mem;
@@ -65,6 +67,13 @@ impl<T> Message<T> {
             passed_savepoints: 0,
             evidence: Evidence::default(),
         }
+    }
+
+    /// Moves the request and its evidence into a new message, and leaves this one without a request.
+    fn take_request(&mut self) -> Message<T> {
+        let mut taken = Message::new(self.kind, self.request.take(), self.number);
+        taken.evidence = mem::take(&mut self.evidence);
+        taken
     }
 
     /// Returns the name in the savepoint command that the server has just completed.
@@ -227,8 +236,8 @@ impl<T> Pipeline<T> {
             }
             Tag::Rollback => {
                 evidence.undo();
-                if statement.verb == "COMMIT" && !evidence.has_committed() {
-                    evidence.settled = Some(Outcome::RolledBack);
+                if statement.verb == "COMMIT" {
+                    evidence.refuse_commit();
                 }
                 self.abandon_transaction(Outcome::RolledBack);
             }
@@ -255,12 +264,15 @@ impl<T> Pipeline<T> {
     /// Ends the transaction without a commit, and gives each of its writes the `outcome`.
     fn abandon_transaction(&mut self, outcome: Outcome) {
         for evidence in self.unsettled_writes() {
-            evidence.settled = Some(outcome.clone());
+            evidence.settle(outcome.clone());
         }
         self.transaction.end();
     }
 
     /// Returns the finished writes of the present transaction that have no outcome yet.
+    ///
+    /// While a completion is applied, `finished` has only completed Executes, in order. `apply` has given each the number
+    /// of its transaction, and these numbers only rise. So those of the present transaction are the last ones.
     fn unsettled_writes(&mut self) -> impl Iterator<Item = &mut Evidence> {
         let transaction = self.transaction.number;
 
@@ -268,10 +280,11 @@ impl<T> Pipeline<T> {
         latest_first
             .map(|message| &mut message.evidence)
             .take_while(move |evidence| evidence.transaction == transaction)
-            .filter(|evidence| evidence.settled.is_none() && evidence.writes.change != Change::None)
+            .filter(|evidence| !evidence.is_settled() && evidence.writes.change != Change::None)
     }
 
-    /// Undoes the requests between the one that has set the savepoint `name`, and the `rollback`.
+    /// Undoes the requests between the one that has set the savepoint `name`, and the `rollback`. If the savepoint
+    /// is unknown, that undoes no earlier request.
     fn roll_back_to(&mut self, name: Option<u64>, rollback: &mut Message<T>) {
         let saved_by = self
             .transaction
@@ -303,43 +316,58 @@ impl<T> Pipeline<T> {
         match self.waiting.front_mut() {
             // The request has failed. Its message stays, because the next ReadyForQuery must find it.
             Some(message) if message.kind != Kind::Sync => {
-                let mut failed = Message::new(message.kind, message.request.take(), message.number);
-                failed.evidence = mem::take(&mut message.evidence);
+                let mut failed = message.take_request();
                 failed.evidence.fail(sqlstate, transaction);
                 self.finished.push(failed);
             }
 
             // The commit of the finished requests has failed, for example at a deferred constraint.
-            sync => {
-                if let Some(sync) = sync {
-                    sync.evidence.settled = Some(Outcome::Failed(sqlstate.clone()));
-                }
-                if let Some(last) = self.finished.last_mut() {
-                    last.evidence.fail(sqlstate, transaction);
-                }
+            Some(sync) => {
+                sync.evidence.settled = Some(Outcome::Failed(sqlstate.clone()));
+                self.fail_last_finished(sqlstate);
             }
+
+            // No message waits, for example when the server shuts down.
+            None => self.fail_last_finished(sqlstate),
         }
 
         self.end_finished(None, ended);
     }
 
+    fn fail_last_finished(&mut self, sqlstate: String) {
+        if let Some(last) = self.finished.last_mut() {
+            last.evidence.fail(sqlstate, self.transaction.number);
+        }
+    }
+
     pub(super) fn on_ready(&mut self, status: Status, ended: &mut Vec<Ended<T>>) {
         self.finish_until_ready();
 
-        // A Sync or a Query also commits the writes that have ended before it, so it gets their outcome.
         let has_committed = status == Status::Idle && !self.has_failed;
-        if has_committed
-            && let Some(Message { evidence, .. }) = self.finished.last_mut()
-            && evidence.settled.is_none()
-            && evidence.writes.change < self.transaction.change
-        {
-            evidence.commit(self.transaction.change);
+        if has_committed {
+            self.credit_commit_of_earlier_writes();
         }
 
         self.end_finished(Some(status), ended);
         self.has_failed = false;
         if status == Status::Idle {
             self.transaction.end();
+        }
+    }
+
+    /// Gives the commit to the Sync or the Query that the ReadyForQuery answers, which is the last finished message.
+    ///
+    /// A client may send an Execute and a Flush, read the completion, and only then send the Sync. The write has then
+    /// ended before its commit, so the Sync must show that commit.
+    fn credit_commit_of_earlier_writes(&mut self) {
+        let Some(Message { evidence, .. }) = self.finished.last_mut() else {
+            return;
+        };
+
+        // If its own writes explain the change, `Evidence::outcome` reports an autocommit.
+        let commits_other_writes = evidence.writes.change < self.transaction.change;
+        if commits_other_writes && !evidence.is_settled() {
+            evidence.commit(self.transaction.change);
         }
     }
 
@@ -362,7 +390,7 @@ impl<T> Pipeline<T> {
 
             is_skipping |= message.kind == Kind::Execute;
             if is_skipping {
-                message.evidence.settled.get_or_insert(Outcome::Skipped);
+                message.evidence.settle(Outcome::Skipped);
             }
 
             if message.kind.gets_ready() {
