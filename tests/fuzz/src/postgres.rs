@@ -2,32 +2,15 @@
 //! request at most once.
 
 // These files import nothing else, and the crate does not export them.
-#[path = "../../../src/external/stores/postgres/protocol/command.rs"]
-mod command;
-#[path = "../../../src/external/stores/postgres/protocol/commits.rs"]
-mod commits;
 #[path = "../../../src/external/stores/postgres/protocol/framing.rs"]
+#[allow(dead_code, reason = "the proxy uses the rest of it")]
 mod framing;
-#[path = "../../../src/external/stores/postgres/protocol/letters.rs"]
-#[allow(dead_code, reason = "the proxy uses the rest of it")]
-mod letters;
-#[path = "../../../src/external/stores/postgres/protocol/lexer.rs"]
-mod lexer;
-#[path = "../../../src/external/stores/postgres/protocol/outcome.rs"]
-#[allow(dead_code, reason = "the proxy uses the rest of it")]
-mod outcome;
-#[path = "../../../src/external/stores/postgres/protocol/pipeline.rs"]
-mod pipeline;
-#[path = "../../../src/external/stores/postgres/protocol/prepared.rs"]
-mod prepared;
 #[path = "../../../src/external/stores/postgres/protocol/session.rs"]
 #[allow(dead_code, unused_imports, reason = "the proxy uses the rest of it")]
 mod session;
 #[path = "../../../src/external/stores/postgres/protocol/statement.rs"]
 #[allow(dead_code, reason = "the proxy uses the rest of it")]
 mod statement;
-#[path = "../../../src/external/stores/postgres/protocol/tag.rs"]
-mod tag;
 #[path = "../../../src/external/stores/postgres/protocol/transaction.rs"]
 mod transaction;
 

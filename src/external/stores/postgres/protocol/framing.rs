@@ -2,9 +2,13 @@
 //!
 //! A message is a letter, a length that includes itself, and a body. Those that begin a connection have no letter.
 
+// The module `protocol` explains these paths.
+#[path = "letters.rs"]
+pub(crate) mod letters;
+
 use std::hash::{DefaultHasher, Hasher};
 
-use super::letters::client::FIRST;
+use letters::client::FIRST;
 
 /// Only the beginning of a body is kept. That is enough to name a statement.
 const MAX_KEPT_BYTES: usize = 16 << 10;

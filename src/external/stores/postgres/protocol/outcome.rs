@@ -3,8 +3,8 @@
 //! A CommandComplete proves no effect, because the transaction may still be rolled back. So the answers only collect
 //! [`Evidence`], and [`Evidence::outcome`] decides when the request ends.
 
+use super::super::transaction::{Change, Status};
 use super::tag::Writes;
-use super::transaction::{Change, Status};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Outcome {

@@ -10,17 +10,29 @@
 //! server ─────────────────────────────────────────────▶ Pipeline (which request is answered?) ─▶ Ended
 //! ```
 
+// The module `protocol` explains these paths.
+#[path = "commits.rs"]
+mod commits;
+#[path = "outcome.rs"]
+mod outcome;
+#[path = "pipeline.rs"]
+mod pipeline;
+#[path = "prepared.rs"]
+mod prepared;
+#[path = "tag.rs"]
+mod tag;
+
 use std::sync::Arc;
 
-use super::commits::NextCommit;
+use super::framing::letters::{client, error_field, server};
 use super::framing::{Framer, Unreadable, field, string};
-use super::letters::{client, error_field, server};
-pub(crate) use super::outcome::{Ended, Outcome};
-use super::pipeline::{Kind, Pipeline};
-use super::prepared::{Bound, Prepared};
 use super::statement::{CONNECT, SYNC, Statement};
-use super::tag::Completion;
 use super::transaction::Status;
+use commits::NextCommit;
+pub(crate) use outcome::{Ended, Outcome};
+use pipeline::{Kind, Pipeline};
+use prepared::{Bound, Prepared};
+use tag::Completion;
 
 // A first message begins with the version of the protocol, or with one of these codes.
 pub(crate) const SSL_REQUEST: u32 = 80_877_103;

@@ -7,10 +7,16 @@
 //! `'C:\'`. The fields describe the part before that. So `UPDATE t SET doc = '…', n = n + 1` counts as overwriting if
 //! `doc` gets 16 KiB.
 
+// The module `protocol` explains these paths.
+#[path = "command.rs"]
+mod command;
+#[path = "lexer.rs"]
+mod lexer;
+
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use super::command::Command;
-use super::lexer::{Token, tokens};
+use command::Command;
+use lexer::{Token, tokens};
 
 /// The verb of the request that starts a session, with its authentication.
 pub(crate) const CONNECT: &str = "CONNECT";

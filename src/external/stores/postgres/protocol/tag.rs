@@ -4,8 +4,8 @@
 //! `COMMIT` of a failed transaction has the tag `ROLLBACK`. The statement adds what a tag cannot show, such as a
 //! function that may write.
 
-use super::statement::Statement;
-use super::transaction::Change;
+use super::super::statement::Statement;
+use super::super::transaction::Change;
 
 /// These commands return their tag without a change of data.
 const READS: &str = "BEGIN CLOSE DEALLOCATE DECLARE DISCARD EXPLAIN FETCH LISTEN LOCK MOVE PREPARE RELEASE RESET \
