@@ -77,9 +77,12 @@ async fn connect_as(
     control: ControlClient,
     setup: &Setup,
 ) -> Result<LiveDriver, String> {
-    let response_timeout = setup.write_timeout + RESPONSE_MARGIN;
-    let driver = LiveDriver::connect(control, issuer, response_timeout).await;
+    let driver = LiveDriver::connect(control, issuer, response_timeout(setup)).await;
     driver.map_err(|error| error.to_string())
+}
+
+fn response_timeout(setup: &Setup) -> Duration {
+    setup.write_timeout + RESPONSE_MARGIN
 }
 
 /// Plays a scenario on a cluster that serves only this run. After `stop` the run skips the

@@ -6,7 +6,8 @@
 //!   leaves that to its caller.
 //! - `step` plays one step. Its action is in `faults`, `operations`, `http`, `workload`, `triggers`, `elections`,
 //!   `always` or `time`.
-//! - `waits` lets time pass, at the intervals of `pace`, and `observe` looks at the nodes.
+//! - `waits` lets time pass, at the intervals of `pace`, and `observe` looks at the nodes. `response` waits for the
+//!   result of an operation.
 //!
 //! A *check* is a scenario that grades a user's program. It must not blame a correct program for an election or for a
 //! busy machine, so many rules differ for it.
@@ -21,6 +22,7 @@ mod http;
 mod observe;
 pub(super) mod operations;
 mod pace;
+mod response;
 mod retry;
 mod schedules;
 mod sections;

@@ -260,10 +260,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         request: &OperationKind,
     ) -> OperationResult {
         let number = self.record_invocation(node, operation);
-        let answer = self.driver.execute(node, &operation.key, request);
-        let result = self
-            .await_answer(answer, self.needs_messages(request))
-            .await;
+        let result = self.execute(node, &operation.key, request).await;
         self.recorder
             .lock()
             .complete_with(number, &result, self.driver.now());

@@ -70,6 +70,10 @@ impl<D: ClusterDriver> Player<'_, D> {
         }
     }
 
+    pub(super) fn is_time_stopped(&self) -> bool {
+        self.time.pace == TimePace::Stopped
+    }
+
     fn read_clocks(&self, state: &TimeState) {
         let before = self.time.reading.get().cluster;
         let stepped = before.map_or(0, |before| state.now_us.saturating_sub(before));
@@ -168,7 +172,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         answer: impl Future<Output = T>,
         needs_messages: bool,
     ) -> T {
-        if self.time.pace != TimePace::Stopped || !needs_messages {
+        if !self.is_time_stopped() || !needs_messages {
             return answer.await;
         }
 
