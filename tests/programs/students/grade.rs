@@ -463,6 +463,10 @@ http.server.HTTPServer(("127.0.0.1", int(os.environ["PORT"])), Handler).serve_fo
     assert_eq!(check["done"], serde_json::json!([]));
 }
 
+/// `late-append` kills the leader during a cut, right after a write. If that kill hits a new connection to the isolated
+/// node before its request, the verdict is unknown. A blocking sender opens none: it still waits for an earlier answer.
+const ALWAYS_TRUNCATES: &str = "VARIANT=blocking MISTAKE=always-truncates";
+
 fn grade_replica(settings: &str, check: &str, exit: i32) -> Value {
     let program = format!(r#"{settings} python3 -B "$NODES/replica.py""#);
     Student::new().grade(
@@ -496,7 +500,7 @@ fn failover_reads_at_the_leader_if_followers_answer_no_read() {
 
 #[test]
 fn mistake_in_the_log_fails_without_terms() {
-    let check = grade_through_routes("MISTAKE=always-truncates", "raft", "late-append", 1);
+    let check = grade_through_routes(ALWAYS_TRUNCATES, "raft", "late-append", 1);
     assert_has_all(check["seen"].as_str().unwrap(), &["was acknowledged"]);
 }
 
@@ -564,7 +568,7 @@ fn check_whose_situation_never_happens_is_unknown() {
 
 #[test]
 fn late_append_that_cuts_the_log_is_shown_with_its_schedule_and_its_nodes() {
-    let failed = grade_replica("MISTAKE=always-truncates", "late-append", 1);
+    let failed = grade_replica(ALWAYS_TRUNCATES, "late-append", 1);
     assert_eq!(failed["done"].as_array().unwrap().len(), 1);
     assert_has_all(
         failed["done"][0].as_str().unwrap(),
