@@ -105,6 +105,26 @@ export function endOfWrite(recording, write, found) {
   return recording.store.hasSites && write.outcome !== "refused" ? endOfSiteWrite(recording, write) : write.ended;
 }
 
+/**
+ * Returns when a view of its node first shows an acknowledged write; 0 if none does soon after `until`. A node may record
+ * that view 20 ms after its answer. If a replay ended in between, the node would acknowledge what its box does not hold.
+ * @param {Recording} recording
+ * @param {ClientRequest & {node: string}} write
+ * @param {number} until
+ */
+export function timeOfView(recording, write, until) {
+  const { node, key, invoked, outcome } = write;
+  if (outcome !== "done") return 0;
+
+  const history = new NodeHistory(recording, invoked - 1, until + AFTERMATH);
+  if (recording.store.hasSites) return history.next(node, 0, (view) => hasWrite(heldAt(view, key), write))?.t ?? 0;
+
+  const found = findEntry(recording, history, write);
+  if (!found) return 0;
+
+  return history.afterApplying(found.leader, found.index, found.entry)?.t ?? 0;
+}
+
 /** The cluster may record a loss before the node records its new value. @param {Recording} recording @param {number} t @param {ClientRequest} write */
 function endOfLoss(recording, t, write) {
   const history = new NodeHistory(recording, t, t + AFTERMATH);

@@ -14,7 +14,7 @@ import { planFaults, planLosses } from "./faults.js";
 import { foldSteps } from "./folds.js";
 import { holds, NodeHistory } from "./history.js";
 import { tellOutcome } from "./outcomes.js";
-import { endOfRead, endOfWrite, findEntry, periodOfElection } from "./periods.js";
+import { endOfRead, endOfWrite, findEntry, periodOfElection, timeOfView } from "./periods.js";
 import { focusAt } from "./present.js";
 import { planRequest } from "./requests.js";
 import { SiteCopies } from "./sites.js";
@@ -95,12 +95,14 @@ export function operationStory(recording, operation) {
 
   const history = new NodeHistory(recording, invoked - 1, ended + AFTERMATH);
   const found = writes ? findEntry(recording, history, request) : undefined;
-  const until = writes ? endOfWrite(recording, request, found) : endOfRead(recording, request);
+  const ownEnd = writes ? endOfWrite(recording, request, found) : endOfRead(recording, request);
+  const rivals = rivalsOf(recording, request, ownEnd);
+  const until = Math.max(ownEnd, ...rivals.map((rival) => timeOfView(recording, rival, ownEnd)));
   const focus = { keys: [key], showsLogs: recording.store.isBuiltIn };
   const story = new Story(recording, invoked - 1, until, focus);
 
   const node = request.node ?? found?.leader;
-  const requests = node ? [{ ...request, node }, ...rivalsOf(story, request)] : [];
+  const requests = node ? [{ ...request, node }, ...rivals] : [];
   if (!node) story.plan(invoked, () => tellUnknownNode(story, request));
 
   // The later writes of a busy key have no steps of their own.
@@ -139,8 +141,13 @@ function tellUnknownNode(story, request) {
   story.add(request.invoked, say("A client sends {request}. The recording does not show which node got it.", values));
 }
 
-/** Returns the later writes of a key in the period, if they are few. @param {Story} story @param {ClientRequest} request */
-function rivalsOf({ recording, until }, { key, invoked }) {
+/**
+ * Returns the later writes of a key that have ended by `until`, if they are few.
+ * @param {Recording} recording
+ * @param {ClientRequest} request
+ * @param {number} until
+ */
+function rivalsOf(recording, { key, invoked }, until) {
   const later = recording.operations.filter((one) => one.key === key && one.invoked > invoked && isWrite(one));
   const ended = later
     .map((one) => lastAttemptOf(recording, one))
