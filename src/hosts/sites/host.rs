@@ -276,16 +276,19 @@ impl SitesHost {
             stop: Default::default(),
             tasks: Default::default(),
         });
+
+        // The recording reads the state of the nodes after each event, and else only once in a second.
+        slot.set_node(Some(node.clone()));
         node.report(Event::Listening {
             url: shared.url(slot.position),
         });
+
         let io = Io::with_faults(slot.disk_faults.clone());
         node.start(
             self.log_path(slot)
                 .map(|path| LogFile::new(io, path, header)),
         );
         http::serve(&node, listener);
-        slot.set_node(Some(node));
     }
 
     /// Returns the disk from which a dead node starts.
