@@ -7,7 +7,7 @@ import { lastIndex } from "../../src/front/page/recording/recording.js";
 import { noEffectAt } from "../../src/front/page/recording/values.js";
 import { presentOf } from "../../src/front/page/story/present.js";
 import { cardSteps, electionStory, operationNear, operationStory } from "../../src/front/page/story/stories.js";
-import { Cluster, until } from "./cluster.mjs";
+import { Cluster, recordingOf, until } from "./cluster.mjs";
 import { inOrder, shownValues, wholeText } from "./steps.mjs";
 
 const IF_ABSENT = { "if-none-match": "*" };
@@ -103,6 +103,19 @@ describe("a story", { concurrency: 4 }, () => {
 
     const [, , answer] = inOrder(await stepsOf(cluster, 0), "3 of 3", "second round", "acknowledges");
     assert.deepEqual(shownValues(answer, "x"), ["1", "1", "1"]);
+  });
+
+  it("takes the response to a heartbeat as the last confirmation of a synchronous write", async (test) => {
+    const cluster = await Cluster.up(test, "--replication=sync");
+    await put(cluster, "x", 1);
+    await cluster.awaitTraffic();
+
+    // On busy cores, the response to the append may come after the answer to the client.
+    const isLate = ({ message }) => message?.from === "node-3" && message.type === "append-ack";
+    const recording = recordingOf(cluster.lines.filter((line) => !isLate(JSON.parse(line))));
+
+    const { steps } = operationStory(recording, recording.operations[0]);
+    inOrder(steps, "node-3 confirms", "second round", "acknowledges");
   });
 
   it("copies a key with an equals sign between sites", async (test) => {
