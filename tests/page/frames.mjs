@@ -79,6 +79,9 @@ function faultPrecedesFailure({ recording, step, flight, state }) {
     return state.entries.get(flight.to).state !== "up" || (flight.wasUnderWay && recording.events.some(isRestart));
   }
 
+  // With several leaders, a link queues only a few messages for a node that does not answer, and drops the others.
+  if (recording.store.hasSites && state.entries.get(flight.to)?.state === "paused") return true;
+
   // While the time is stopped, a user drops messages by hand.
   const isDropped = flight.fate === "lost" && !flight.wasUnderWay && recording.time.runsAt(step.t);
   return !isDropped || linkFault(state.cluster.faults, flight.from, flight.to) !== "";
