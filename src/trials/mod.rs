@@ -10,10 +10,12 @@
 //! | `chaos` | injects random faults under load, and judges the history |
 //! | `load` | sends steady traffic and counts its answers, without a verdict |
 //! | `harness` | runs a cluster through one interface, live or simulated, and records what happens |
+//! | `record` | holds what a run has shown of each promise and each expectation, and decides its result |
 
 pub mod chaos;
 pub mod compare;
 pub mod harness;
 pub(crate) mod hunt;
 pub(crate) mod load;
+pub(crate) mod record;
 pub mod scenario;

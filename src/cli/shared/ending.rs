@@ -26,6 +26,7 @@ use crate::front::views::junit::{self, Outcome, TestCase};
 use crate::model::wire::programs::Networking;
 use crate::model::wire::store::StoreInfo;
 use crate::os::process;
+use crate::trials::record::{Conclusion, Record};
 
 /// Exit code: the command line names something that the judge cannot use.
 pub(crate) const USAGE: u8 = 2;
@@ -78,6 +79,15 @@ impl Summary {
         }
     }
 
+    /// Returns the summary of a run that has a record, which alone decides its result.
+    pub(crate) fn of_record(record: &Record, text: String, json: &impl Serialize) -> Summary {
+        let verdict = result_of(record);
+        let mut summary = Summary::new(verdict, record.is_interrupted(), text, json);
+
+        summary.json["checks"] = record.to_json();
+        summary
+    }
+
     fn exit(&self) -> u8 {
         self.released_exit.unwrap_or(match self.verdict {
             Verdict::Passed => 0,
@@ -112,6 +122,14 @@ impl Summary {
             });
         }
         cases
+    }
+}
+
+pub(crate) fn result_of(record: &Record) -> Verdict {
+    match record.conclusion() {
+        Conclusion::Passed => Verdict::Passed,
+        Conclusion::Failed(..) => Verdict::Failed,
+        Conclusion::Unknown(_) => Verdict::Unknown,
     }
 }
 
