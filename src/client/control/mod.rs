@@ -24,7 +24,7 @@ use crate::client::data::encode_key;
 use crate::model::faults::DiskDamage;
 use crate::model::recording::{Header, Record};
 use crate::model::wire::control::{
-    ClusterInfo, ClusterStatus, ErrorBody, ErrorDetail, EventRecord, KeptData,
+    ClusterInfo, ClusterStatus, ErrorBody, ErrorDetail, EventRecord, InfoWithOptions, KeptData,
     LeadershipTransferred, NodeAddress, NodeChanged, NodeRemoved, Ticket, Tip, VERSION_HEADER,
     damage_query,
 };
@@ -95,6 +95,10 @@ impl ControlClient {
 
     /// Returns the fixed properties of the cluster, and its present nodes.
     pub async fn info(&self) -> Result<ClusterInfo, ControlError> {
+        self.call(Method::GET, "/api/info").await
+    }
+
+    pub(crate) async fn info_with_options(&self) -> Result<InfoWithOptions, ControlError> {
         self.call(Method::GET, "/api/info").await
     }
 

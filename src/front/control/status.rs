@@ -9,12 +9,15 @@ use crate::front::control::response::json;
 use crate::front::control::{ControlState, Shared, gateway};
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::recording::Recorder;
-use crate::model::wire::control::{ClusterInfoBrief, ClusterStatus};
+use crate::model::wire::control::{ClusterInfoBrief, ClusterStatus, InfoWithOptions};
 use crate::model::wire::pace::WithTime;
 use crate::model::wire::time::TimeState;
 
 pub(super) async fn info(State(shared): Shared) -> Response {
-    json(StatusCode::OK, &shared.host.info())
+    let info = shared.host.info();
+    let options = shared.host.node_options();
+
+    json(StatusCode::OK, &InfoWithOptions { info, options })
 }
 
 pub(super) async fn status(State(shared): Shared) -> Response {

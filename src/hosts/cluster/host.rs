@@ -11,7 +11,9 @@ use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::prediction::Baseline;
 use crate::model::faults::{DiskDamage, Fault, LinkExtras};
 use crate::model::recording::Recorder;
-use crate::model::wire::control::{ClusterInfo, EventRecord, KeptData, LostTotals, NodeAddress};
+use crate::model::wire::control::{
+    ClusterInfo, EventRecord, KeptData, LostTotals, NodeAddress, NodeOptions,
+};
 use crate::model::wire::entries::LogTails;
 use crate::model::wire::faults::{ActiveFault, FaultRequest, HealRequest, Healed};
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
@@ -36,6 +38,11 @@ pub(crate) trait NodeHost: Send + Sync + 'static {
     fn core(&self) -> &Arc<ClusterCore>;
 
     fn info(&self) -> ClusterInfo;
+
+    /// Only the built-in store with one leader has these.
+    fn node_options(&self) -> Option<NodeOptions> {
+        None
+    }
 
     fn desired_states(&self) -> Vec<DesiredState>;
 

@@ -15,7 +15,7 @@ use crate::hosts::tasks::slot::{Slot, SlotState};
 use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::prediction::Baseline;
 use crate::model::faults::{DiskDamage, Fault, of_links, of_nodes};
-use crate::model::wire::control::{ClusterInfo, KeptData, LostTotals, NodeAddress};
+use crate::model::wire::control::{ClusterInfo, KeptData, LostTotals, NodeAddress, NodeOptions};
 use crate::model::wire::entries::LogTails;
 use crate::model::wire::lost::LostWrites;
 use crate::model::wire::time::{TimeReport, TimeRequest, TimeState};
@@ -67,6 +67,17 @@ impl NodeHost for Cluster {
             nodes: self.slots().into_iter().map(address).collect(),
             ..self.info.clone()
         }
+    }
+
+    fn node_options(&self) -> Option<NodeOptions> {
+        let options = self.options();
+        Some(NodeOptions {
+            write_timeout_ms: options.write_timeout.as_millis() as u64,
+            snapshot_every: options.snapshot_every,
+            random_timeout: options.raft.random_timeout,
+            pre_vote: options.raft.pre_vote,
+            check_quorum: options.raft.check_quorum,
+        })
     }
 
     fn desired_states(&self) -> Vec<DesiredState> {

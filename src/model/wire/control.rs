@@ -48,6 +48,34 @@ pub struct ClusterInfo {
     pub nodes: Vec<NodeAddress>,
 }
 
+/// The fixed properties of the cluster, its present nodes, and the options of the built-in store.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct InfoWithOptions {
+    #[serde(flatten)]
+    pub(crate) info: ClusterInfo,
+    /// Only the built-in store with one leader has this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) options: Option<NodeOptions>,
+}
+
+/// The options of `up` that decide how the nodes behave, besides their mode and their timers.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct NodeOptions {
+    /// How long a leader waits for the copies of a write, in milliseconds.
+    pub(crate) write_timeout_ms: u64,
+    /// The number of log entries between two snapshots, or `null` for the default.
+    pub(crate) snapshot_every: Option<usize>,
+    /// Whether Raft draws its election timeouts at random.
+    pub(crate) random_timeout: bool,
+    /// Whether Raft asks for pre-votes.
+    pub(crate) pre_vote: bool,
+    /// Whether a Raft leader steps down when it hears no majority.
+    pub(crate) check_quorum: bool,
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ModeInfo {
