@@ -100,12 +100,14 @@ mod replica;
 mod search;
 mod state;
 mod state_tables;
+mod vacuity;
 mod visited;
 
 use std::ops::ControlFlow;
 
 pub use bounds::{Bounds, InjectedBug, MOST, MOST_NODES};
 pub(crate) use counterexample::{PathEvent, PathMessage, PathStep};
+pub(crate) use vacuity::EmptyInvariant;
 
 use crate::base::types::Term;
 pub use crate::sim::safety::Invariant;
@@ -173,15 +175,22 @@ pub fn explore(
     bounds: &Bounds,
     progress: &mut dyn FnMut(&Explored) -> ControlFlow<()>,
 ) -> Explored {
-    let (explored, _) = explore_with_path(bounds, progress);
-    explored
+    explore_in_detail(bounds, progress).found
 }
 
-/// Also returns the steps of the counterexample, if there is one.
-pub(crate) fn explore_with_path(
+/// The result of a search, with what the public [`Explored`] has no field for.
+#[derive(Default)]
+pub(crate) struct SearchDetails {
+    pub(crate) found: Explored,
+    /// The steps of the counterexample, if there is one.
+    pub(crate) path: Vec<PathStep>,
+    pub(crate) empty: Vec<EmptyInvariant>,
+}
+
+pub(crate) fn explore_in_detail(
     bounds: &Bounds,
     progress: &mut dyn FnMut(&Explored) -> ControlFlow<()>,
-) -> (Explored, Vec<PathStep>) {
+) -> SearchDetails {
     let mut search = |drops_dead_messages| Search::new(bounds, drops_dead_messages).run(progress);
 
     // The faster search has no result if a message that it took for dead is not.

@@ -10,7 +10,7 @@ use std::ops::ControlFlow;
 
 use crate::sim::hasher::NumberHasherBuilder;
 use crate::sim::model_check::bounds::Bounds;
-use crate::sim::model_check::counterexample::{PathStep, describe_path};
+use crate::sim::model_check::counterexample::describe_path;
 use crate::sim::model_check::dead_message_proof::proves_dead_messages;
 use crate::sim::model_check::frontier::Frontier;
 use crate::sim::model_check::hashed_state::{HashedState, WireRules};
@@ -19,8 +19,9 @@ use crate::sim::model_check::moves::{MOST_TORN, Move};
 use crate::sim::model_check::replica::Replica;
 use crate::sim::model_check::state::{ClusterState, StateContext, Transition};
 use crate::sim::model_check::state_tables::StateTables;
+use crate::sim::model_check::vacuity::empty_invariants;
 use crate::sim::model_check::visited::Visited;
-use crate::sim::model_check::{Counterexample, Explored, SearchEnd};
+use crate::sim::model_check::{Counterexample, Explored, SearchDetails, SearchEnd};
 use crate::sim::safety::{BrokenInvariant, SafetyHistory};
 
 /// How many states lie between two calls of `progress`.
@@ -88,9 +89,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Returns the result, and the path to the violation if there is one. Returns `None` if messages were taken for
-    /// dead that are not.
-    pub(super) fn run(mut self, progress: Progress<'_>) -> Option<(Explored, Vec<PathStep>)> {
+    /// Returns `None` if messages were taken for dead that are not.
+    pub(super) fn run(mut self, progress: Progress<'_>) -> Option<SearchDetails> {
         let start = self.start();
         let stop = self.expand_all(progress);
 
@@ -116,7 +116,11 @@ impl<'a> Search<'a> {
                 });
             }
         }
-        Some((self.into_result(), steps))
+        Some(SearchDetails {
+            path: steps,
+            empty: empty_invariants(self.bounds, &self.tables),
+            found: self.into_result(),
+        })
     }
 
     fn into_result(self) -> Explored {

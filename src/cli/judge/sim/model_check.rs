@@ -14,12 +14,12 @@ use crate::base::shell::quote_path;
 use crate::base::text::format_number;
 use crate::cli::judge::sim::model_check_report::ModelCheckReport;
 use crate::cli::judge::sim::{Sim, live_counterexample, stop_flag, with_error};
-use crate::cli::shared::ending::{Summary, Verdict};
+use crate::cli::shared::ending::Summary;
 use crate::cli::shared::progress::ProgressLine;
 use crate::cli::shared::report::BROKEN;
 use crate::cli::shared::{CliError, GlobalArgs, out, runtime};
 use crate::sim::model_check::{
-    Bounds, Explored, Invariant, PathStep, SearchEnd, explore_with_path,
+    Bounds, Explored, Invariant, PathStep, SearchDetails, explore_in_detail,
 };
 
 const DEFAULT_NODES: u8 = 3;
@@ -72,11 +72,12 @@ impl ModelCheckArgs {
 
 pub(super) fn run(args: &Sim, global: &GlobalArgs) -> Result<Summary, CliError> {
     let bounds = bounds(args)?;
-    let (found, path) = search(&bounds, global)?;
+    let SearchDetails { found, path, empty } = search(&bounds, global)?;
 
     let report = ModelCheckReport {
         bounds: &bounds,
         found: &found,
+        empty: &empty,
     };
     let mut lines = report.lines();
 
@@ -87,26 +88,22 @@ pub(super) fn run(args: &Sim, global: &GlobalArgs) -> Result<Summary, CliError> 
         Err(failure) => error = Some(failure),
     }
 
-    let verdict = match found.end {
-        SearchEnd::Exhausted | SearchEnd::Depth => Verdict::Passed,
-        SearchEnd::Violated => Verdict::Failed,
-        SearchEnd::Full | SearchEnd::Stopped => Verdict::Unknown,
-    };
-    let is_interrupted = found.end == SearchEnd::Stopped;
+    let record = report.record();
+    let is_unknown = !record.has_passed() && !record.is_interrupted();
     let summary = Summary {
         name: "exhaustive search".to_owned(),
-        released_exit: (found.end == SearchEnd::Full).then_some(BROKEN),
-        ..Summary::new(verdict, is_interrupted, lines.join("\n"), &report.json())
+        released_exit: is_unknown.then_some(BROKEN),
+        ..Summary::of_record(&record, lines.join("\n"), &report.json())
     };
     Ok(with_error(summary, error))
 }
 
 /// Runs the model checker, and shows its progress.
-fn search(bounds: &Bounds, global: &GlobalArgs) -> Result<(Explored, Vec<PathStep>), CliError> {
+fn search(bounds: &Bounds, global: &GlobalArgs) -> Result<SearchDetails, CliError> {
     let stop = stop_flag()?;
     let progress = ProgressLine::new(global);
 
-    let (found, path) = explore_with_path(bounds, &mut |found| {
+    let details = explore_in_detail(bounds, &mut |found| {
         let depth = found.depth;
         progress.show(|| format!("{}, {depth} steps deep", progress_line(found, &progress)));
 
@@ -118,12 +115,12 @@ fn search(bounds: &Bounds, global: &GlobalArgs) -> Result<(Explored, Vec<PathSte
     });
 
     // The totals take the place of the progress line, which disappears when it is dropped.
-    let totals = progress_line(&found, &progress);
+    let totals = progress_line(&details.found, &progress);
     drop(progress);
     if !global.quiet {
         let _ = writeln!(std::io::stderr().lock(), "{totals}");
     }
-    Ok((found, path))
+    Ok(details)
 }
 
 fn bounds(args: &Sim) -> Result<Bounds, CliError> {

@@ -1,18 +1,23 @@
 //! The report of `sim --exhaustive`, as text and as JSON.
 //!
-//! A proof holds only within the bounds of its search, so both forms name them.
+//! A proof holds only within the bounds of its search, and only for the invariants that it has checked. So both forms
+//! name these, and say which invariants are empty.
 
 use serde::Serialize;
 
-use crate::base::text::{format_count, format_number};
+use crate::base::text::{format_count, format_number, join};
 use crate::cli::shared::command_line::{CommandLine, name_of};
 use crate::cli::shared::mode_args::ModeFlags;
 use crate::cli::shared::report::repeat_line_with_version;
-use crate::sim::model_check::{Bounds, Counterexample, Explored, SearchEnd};
+use crate::sim::model_check::{
+    Bounds, Counterexample, EmptyInvariant, Explored, Invariant, SearchEnd,
+};
+use crate::trials::record::{BrokenPromise, Claim, Evidence, Finding, Record};
 
 pub(super) struct ModelCheckReport<'a> {
     pub(super) bounds: &'a Bounds,
     pub(super) found: &'a Explored,
+    pub(super) empty: &'a [EmptyInvariant],
 }
 
 /// The JSON. [`Explored`] explains the counts.
@@ -55,15 +60,80 @@ struct ModelCheckViolation<'a> {
 }
 
 impl ModelCheckReport<'_> {
-    fn verdict(&self) -> &'static str {
-        match self.found.end {
-            SearchEnd::Exhausted | SearchEnd::Depth => "proved within these bounds",
+    pub(super) fn record(&self) -> Record {
+        let mut record = Record::default();
+        record.require(Claim::Invariants, self.invariants());
+
+        if self.found.end == SearchEnd::Stopped {
+            let finding = Finding::unobserved("the search was interrupted");
+            record.require(Claim::Completion, finding);
+        }
+        record
+    }
+
+    fn invariants(&self) -> Finding {
+        if let Some(violation) = &self.found.violation {
+            let witness = BrokenPromise::new(violation.invariant.name(), violation.why.clone());
+            return Finding::Violated(witness);
+        }
+        if !self.found.end.is_whole() {
+            return Finding::unobserved("the search has not reached all states");
+        }
+
+        let limits = join(self.limits(), "; ");
+        if self.proved().is_empty() {
+            return Finding::untested(limits);
+        }
+
+        let states = Evidence::of(self.found.states, "state", "states");
+        let limits = (!limits.is_empty()).then_some(limits);
+        Finding::held_if(states, "the search has found no state").leaving_out(limits)
+    }
+
+    /// Returns the invariants that the search has checked, and that are not empty.
+    fn proved(&self) -> Vec<Invariant> {
+        let mut proved = self.bounds.invariants.clone();
+        proved.retain(|invariant| self.empty.iter().all(|empty| empty.invariant != *invariant));
+        proved
+    }
+
+    /// Names the invariants that are empty, and those that were not asked for.
+    fn limits(&self) -> Vec<String> {
+        let mut limits = Vec::new();
+        for EmptyInvariant { invariant, why } in self.empty {
+            limits.push(format!("{invariant} is empty, because {why}"));
+        }
+
+        let mut omitted = Invariant::ALL.to_vec();
+        omitted.retain(|invariant| !self.bounds.invariants.contains(invariant));
+        if !omitted.is_empty() {
+            let is_default = self.bounds.invariants == Invariant::promised(self.bounds.mode);
+            let why = if is_default {
+                "the mode does not promise"
+            } else {
+                "--invariant leaves out"
+            };
+            limits.push(format!("{why} {}", join(omitted, ", ")));
+        }
+        limits
+    }
+
+    fn verdict(&self) -> String {
+        let proved = self.proved();
+        let verdict = match self.found.end {
             SearchEnd::Violated => "UNSAFE",
             SearchEnd::Full => {
                 "not a proof: there are more states than --most-states allows; no violation so far"
             }
             SearchEnd::Stopped => "not a proof: interrupted; no violation so far",
-        }
+            SearchEnd::Exhausted | SearchEnd::Depth if proved.is_empty() => {
+                "not a proof: each invariant is empty"
+            }
+            SearchEnd::Exhausted | SearchEnd::Depth => {
+                return format!("proved within these bounds: {}", join(proved, ", "));
+            }
+        };
+        verdict.to_owned()
     }
 
     fn describe_bounds(&self) -> String {
@@ -151,7 +221,10 @@ impl ModelCheckReport<'_> {
         let names = self.invariant_names().join(", ");
         match &self.found.violation {
             Some(violation) => self.describe_violation(violation, &mut lines),
-            None if self.found.end.is_whole() => lines.push(format!("  no state breaks {names}")),
+            None if self.found.end.is_whole() => {
+                lines.push(format!("  no state breaks {names}"));
+                lines.extend(self.record().gaps().iter().map(|gap| format!("  {gap}")));
+            }
             None => lines.push(format!("  no explored state violates {names}")),
         }
         lines
@@ -201,7 +274,7 @@ impl ModelCheckReport<'_> {
     }
 
     pub(super) fn json(&self) -> ModelCheckSummary<'_> {
-        let ModelCheckReport { bounds, found } = *self;
+        let ModelCheckReport { bounds, found, .. } = *self;
         let violations = found.violation.iter().map(|violation| ModelCheckViolation {
             invariant: violation.invariant.to_string(),
             what: &violation.why,
