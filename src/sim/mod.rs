@@ -49,6 +49,7 @@ mod compound_faults;
 mod coverage;
 mod disk;
 mod distributions;
+mod exemptions;
 mod generate;
 mod hasher;
 mod heal;
@@ -87,6 +88,7 @@ mod world;
 
 pub use crate::model::plan::{self, Expect, FaultKind, Plan, history_check};
 pub(crate) use clients::written;
+pub(crate) use exemptions::Exemption;
 pub use generate::{Options, generate_plan};
 pub use invariants::Violation;
 pub use runner::{RunResult, run, run_seeds};

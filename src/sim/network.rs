@@ -187,6 +187,11 @@ impl World {
             return Delivery::Drop;
         }
 
+        // A shrunk plan may keep a drop without the fault that caused it. The network is not calm then.
+        if self.planned_deliveries.is_some() && delivery == Delivery::Drop {
+            self.faulty_until = self.faulty_until.max(self.now);
+        }
+
         self.random_deliveries.push(MessageDelivery {
             from,
             to,

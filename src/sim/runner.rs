@@ -54,6 +54,7 @@ pub(super) fn run_world(mut world: World, steps: u64) -> RunResult {
         world.judge(&history, steps);
     }
 
+    world.note_lasting_exemptions();
     world.stats.close();
     RunResult {
         history,

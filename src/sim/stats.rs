@@ -13,6 +13,7 @@ use crate::model::plan::NodeIndex;
 use crate::replica::kv::SnapshotItem;
 use crate::replica::protocol::message::{AppendOutcome, SnapshotProgress};
 use crate::replica::protocol::{Body, Message, MessageKind, Reply};
+use crate::sim::exemptions::Exemptions;
 
 pub use crate::sim::coverage::Coverage;
 
@@ -58,6 +59,8 @@ pub struct Stats {
     coverage: Vec<u64>,
     /// How many messages of each kind arrived.
     messages: Vec<u64>,
+    #[serde(default)]
+    pub(crate) exemptions: Exemptions,
     /// For each term, a bit for each node that asked for votes in it.
     #[serde(skip)]
     candidates: BTreeMap<Term, u32>,
@@ -80,6 +83,7 @@ impl Default for Stats {
             snapshots: 0,
             coverage: vec![0; Coverage::ALL.len()],
             messages: vec![0; MessageKind::ALL.len()],
+            exemptions: Exemptions::default(),
             candidates: BTreeMap::new(),
             led: BTreeMap::new(),
             last_leader: None,
@@ -131,6 +135,7 @@ impl Stats {
 
         add_counts(&mut self.coverage, &other.coverage);
         add_counts(&mut self.messages, &other.messages);
+        self.exemptions.add(&other.exemptions);
     }
 
     /// Counts what is only known at the end of a run: terms with several candidates and no winner.

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use crate::base::rng::mix;
@@ -42,6 +43,22 @@ pub enum ManualRequest {
     AtLeader,
     Linearizable,
     Write(WriteOp, Option<Condition>),
+}
+
+/// A request of a [`Stepper`] whose response has not reached the client.
+pub(crate) struct PendingRequest {
+    node_index: NodeIndex,
+    number: usize,
+    /// When the client gives up.
+    deadline: Nanos,
+    /// `None` until the node has answered.
+    outcome: Option<Arrival>,
+}
+
+/// What the client of a request gets, and when. A response that is lost or late makes it give up.
+struct Arrival {
+    at: Nanos,
+    response: Option<ManualResponse>,
 }
 
 /// A simulated cluster in which time passes only when the caller says so.
@@ -140,6 +157,11 @@ impl Stepper {
 
     pub fn violation(&self) -> Option<&Violation> {
         self.world.violation.as_ref()
+    }
+
+    /// Lets the run go on whatever the nodes do.
+    pub(crate) fn ignore_invariants(&mut self) {
+        self.world.ignores_invariants = true;
     }
 
     /// Returns the nodes that have not been removed.
@@ -254,7 +276,24 @@ impl Stepper {
         request: ManualRequest,
         timeout: Micros,
     ) -> Option<ManualResponse> {
-        let end = self.world.now + timeout * NANOS_PER_MICRO;
+        let mut pending = self.send(node_index, key, request, timeout);
+
+        loop {
+            if let Poll::Ready(response) = self.wait(&mut pending, timeout.max(POLL_INTERVAL)) {
+                return response;
+            }
+        }
+    }
+
+    /// Begins what [`Stepper::ask`] does.
+    pub(crate) fn send(
+        &mut self,
+        node_index: NodeIndex,
+        key: &Key,
+        request: ManualRequest,
+        timeout: Micros,
+    ) -> PendingRequest {
+        let deadline = self.world.now + timeout * NANOS_PER_MICRO;
         let number = self.world.open_manual_request(key.clone());
 
         if let Delivery::Deliver { delay, .. } = self.client_links.delivery(&CLIENTS, &node_index) {
@@ -262,36 +301,71 @@ impl Stepper {
             self.world
                 .dispatch_manual_request(node_index, number, kind, nanos(delay));
         }
-        while self.is_waiting(number, end) {
+        PendingRequest {
+            node_index,
+            number,
+            deadline,
+            outcome: None,
+        }
+    }
+
+    /// Lets time pass until the client has the result of [`Stepper::ask`], or for about `limit`.
+    pub(crate) fn wait(
+        &mut self,
+        pending: &mut PendingRequest,
+        limit: Micros,
+    ) -> Poll<Option<ManualResponse>> {
+        let end = self.world.now + limit * NANOS_PER_MICRO;
+
+        while pending.outcome.is_none() && self.is_waiting(pending) {
+            if self.world.now >= end {
+                return Poll::Pending;
+            }
             self.advance(POLL_INTERVAL);
         }
 
-        // A refused connection is no response of a node: faults on the way back do not apply.
-        let response = self.world.take_answer(number)?;
-        if response == ManualResponse::Unreachable || self.await_response(node_index, end) {
-            Some(response)
-        } else {
-            None
+        let arrival = match pending.outcome.take() {
+            Some(arrival) => arrival,
+            None => self.take_response(pending),
+        };
+        let left = arrival.at.saturating_sub(self.world.now) / NANOS_PER_MICRO;
+        if left > 0 {
+            self.advance(left.min(limit));
         }
+
+        if left > limit && self.violation().is_none() {
+            pending.outcome = Some(arrival);
+            return Poll::Pending;
+        }
+        Poll::Ready(arrival.response)
     }
 
-    fn is_waiting(&self, number: usize, end: Nanos) -> bool {
-        !self.world.has_answer(number) && self.world.now < end && self.world.violation.is_none()
+    fn is_waiting(&self, pending: &PendingRequest) -> bool {
+        !self.world.has_answer(pending.number)
+            && self.world.now < pending.deadline
+            && self.world.violation.is_none()
     }
 
-    /// Lets time pass while a response is on its way back from a node. Returns whether it arrives by `end`.
-    fn await_response(&mut self, node_index: NodeIndex, end: Nanos) -> bool {
-        let left = end.saturating_sub(self.world.now);
+    /// Sends the response of a node, if there is one, on its way back.
+    fn take_response(&mut self, pending: &PendingRequest) -> Arrival {
+        let now = self.world.now;
 
-        match self.client_links.delivery(&node_index, &CLIENTS) {
-            Delivery::Deliver { delay, .. } if nanos(delay) <= left => {
-                self.advance(nanos(delay) / NANOS_PER_MICRO);
-                true
-            }
-            Delivery::Deliver { .. } | Delivery::Drop => {
-                self.advance(left / NANOS_PER_MICRO);
-                false
-            }
+        // A refused connection is no response of a node: faults on the way back do not apply.
+        let response = self.world.take_answer(pending.number);
+        if matches!(response, None | Some(ManualResponse::Unreachable)) {
+            return Arrival { at: now, response };
+        }
+
+        let left = pending.deadline.saturating_sub(now);
+        match self.client_links.delivery(&pending.node_index, &CLIENTS) {
+            Delivery::Deliver { delay, .. } if nanos(delay) <= left => Arrival {
+                at: now + nanos(delay),
+                response,
+            },
+            Delivery::Deliver { .. } | Delivery::Drop => Arrival {
+                at: pending.deadline,
+                response: None,
+            },
         }
     }
 }

@@ -1,20 +1,23 @@
 //! The verdict on a run: whether clients saw what the mode promises, or what `--expect` demands, and whether an
 //! acknowledged write is missing from the leader's log at the end. A write may be missing in two cases:
 //!
-//! 1. The mode is not linearizable, and a disk was lost while no other one held the write. This is allowed even with
-//!    `--expect no-lost-acks`.
+//! 1. The mode is not linearizable, a disk was lost while no other one held the write, and `--expect` does not forbid
+//!    losses.
 //! 2. Neither the mode nor `--expect` forbids losses, and a node has reported this one, or a delete may hide it.
 //!
-//! A plan without a finale is not checked for missing writes.
+//! Both are [`Exemption`]s, which the report names. So is a plan without a finale, which is not checked for losses.
 
 use std::time::{Duration, Instant};
 
 use crate::base::types::{EntryId, Index};
 use crate::check::Budget;
 use crate::check::history::{Call, History, Operation};
-use crate::model::plan::history_check::{HistoryVerdict, check_history};
+use crate::model::plan::Expect;
+use crate::model::plan::history_check::{HistoryVerdict, Requirement, check_history};
+use crate::model::plan::tested_reads::tested_reads;
 use crate::replica::protocol::Node;
 use crate::sim::clients::ClientOperation;
+use crate::sim::exemptions::Exemption;
 use crate::sim::invariants::LossReport;
 use crate::sim::world::World;
 
@@ -23,6 +26,12 @@ pub(super) const STEPS: u64 = 1_000_000;
 
 /// The checker also needs a deadline. The limit on steps ends its search long before.
 const UNREACHED_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
+
+enum Loss {
+    Allowed(Exemption),
+    /// The text describes the write.
+    Forbidden(String),
+}
 
 impl World {
     /// Checks the whole `history` of the run in at most `steps` steps, and then looks for lost writes.
@@ -39,11 +48,25 @@ impl World {
             HistoryVerdict::Undecided(_) => self.stats.undecided += 1,
         }
 
-        // Only after the finale must the leader have every write.
-        let has_converged = self.violation.is_none() && self.plan.finale.is_some();
-        if has_converged && let Some(what) = self.first_forbidden_loss() {
-            self.fail("no acknowledged write may be lost", what);
+        let checked = match requirement {
+            Requirement::Linearizable | Requirement::Sequential => &strongest,
+            Requirement::Nothing | Requirement::Has(_) => history,
+        };
+        if self.names_promise_of_reads() && tested_reads(requirement, checked).is_empty() {
+            self.stats.exemptions.note(Exemption::UntestedPromise);
         }
+
+        // Only after the finale must the leader have every write.
+        if self.violation.is_none() && self.plan.finale.is_some() {
+            self.check_losses();
+        }
+    }
+
+    fn names_promise_of_reads(&self) -> bool {
+        !matches!(
+            self.plan.expect,
+            Expect::Promised | Expect::NoLostAcks | Expect::OneLeader | Expect::Available
+        )
     }
 
     /// Returns the operations that may have had an effect or returned a value. `strongest_only`: without reads that
@@ -66,15 +89,27 @@ impl World {
         }
     }
 
-    /// Describes the first acknowledged write that is gone, unless that is allowed.
-    fn first_forbidden_loss(&self) -> Option<String> {
-        // The finale has demanded a leader. If no node leads now all the same, nothing is checked.
-        let leader = self.leader_node()?;
-        (0..self.clients.operations.len()).find_map(|number| self.forbidden_loss(leader, number))
+    /// Fails at the first acknowledged write that is gone, unless that is allowed.
+    fn check_losses(&mut self) {
+        // The finale has demanded a leader, so there is none only after a violation.
+        let Some(leader) = self.leader_node() else {
+            return;
+        };
+
+        let numbers = 0..self.clients.operations.len();
+        let losses = Vec::from_iter(numbers.filter_map(|number| self.loss(leader, number)));
+        for loss in losses {
+            match loss {
+                Loss::Allowed(exemption) => self.stats.exemptions.note(exemption),
+                Loss::Forbidden(what) => {
+                    return self.fail("no acknowledged write may be lost", what);
+                }
+            }
+        }
     }
 
-    /// Describes the loss of the operation with this `number`. Only an acknowledged write has an entry to lose.
-    fn forbidden_loss(&self, leader: &Node, number: usize) -> Option<String> {
+    /// Returns `None` unless the operation with this `number` is lost. Only an acknowledged write has an entry to lose.
+    fn loss(&self, leader: &Node, number: usize) -> Option<Loss> {
         let write = &self.clients.operations[number];
         let entry = write.entry.as_ref()?;
         if leader.log().contains(Some(entry)) {
@@ -84,23 +119,30 @@ impl World {
         // Only the linearizable modes promise that a write survives the loss of any one disk.
         let mode = self.plan.mode;
         let was_only_on_lost_disk = self.checker.excused.contains(&number);
-        if was_only_on_lost_disk && !mode.is_linearizable() {
-            return None;
+        let must_survive = mode.is_linearizable() || self.plan.expect == Expect::NoLostAcks;
+        if was_only_on_lost_disk && !must_survive {
+            return Some(Loss::Allowed(Exemption::UnreportedLoss));
         }
 
         // A mode that may lose writes must report them. A lost delete leaves no value to report.
         let may_lose = self.plan.expect.may_lose(mode, self.checker.has_lost_disks);
-        let is_accounted_for = self.is_reported(write, entry) || self.may_be_deleted(write);
-        if may_lose && (is_accounted_for || write.call == Call::Delete) {
-            return None;
+        let is_reported = self.is_reported(write, entry);
+        let may_be_deleted = self.may_be_deleted(write);
+        if may_lose && is_reported {
+            return Some(Loss::Allowed(Exemption::AllowedLoss));
+        }
+        if may_lose && (may_be_deleted || write.call == Call::Delete) {
+            return Some(Loss::Allowed(Exemption::UnreportedLoss));
         }
 
         let key = self.clients.key(write.key).as_str();
         let mut what = format!("{entry:?} of {key} was acknowledged and is gone");
-        if !is_accounted_for {
+        if was_only_on_lost_disk {
+            what.push_str(", with the only disk that had it");
+        } else if !is_reported && !may_be_deleted {
             what.push_str(", and no node reported the loss");
         }
-        Some(what)
+        Some(Loss::Forbidden(what))
     }
 
     fn is_reported(&self, write: &ClientOperation, entry: &EntryId) -> bool {

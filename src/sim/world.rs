@@ -108,6 +108,8 @@ pub(super) struct World {
     pub(super) checker: InvariantChecker,
     pub(super) stats: Stats,
     pub(super) violation: Option<Violation>,
+    /// A violation does not end the run, and is not recorded.
+    pub(super) ignores_invariants: bool,
     pub(super) active_faults: Vec<InjectedFault>,
     pub(super) manual_requests: Vec<PendingManualRequest>,
     /// The last reply to an operator.
@@ -144,6 +146,7 @@ impl World {
             checker: InvariantChecker::new(&plan),
             stats: Stats::default(),
             violation: None,
+            ignores_invariants: false,
             active_faults: Vec::new(),
             manual_requests: Vec::new(),
             operator_reply: None,
@@ -335,7 +338,7 @@ impl World {
 
     /// Ends the run with a violation. Only the first one is kept.
     pub(super) fn fail(&mut self, invariant: &'static str, what: String) {
-        if self.violation.is_some() {
+        if self.violation.is_some() || self.ignores_invariants {
             return;
         }
 

@@ -3,6 +3,7 @@
 pub(crate) mod client;
 pub mod history_check;
 mod old_steps;
+pub(crate) mod tested_reads;
 
 use std::time::Duration;
 

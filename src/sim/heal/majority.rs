@@ -7,6 +7,7 @@ use crate::base::types::{Election, Replication};
 use crate::model::faults::{Direction, Fault};
 use crate::model::plan::{Expect, Finale, NodeIndex, node_id};
 use crate::sim::distributions::pick;
+use crate::sim::exemptions::Exemption;
 use crate::sim::liveness_checks::LivenessCheck;
 use crate::sim::queue::Nanos;
 use crate::sim::trace::{FOR_EVER, TraceEventKind};
@@ -40,9 +41,16 @@ impl World {
         finale: Finale,
         rng: &mut Rng,
     ) -> Result<(), String> {
-        let Some(majority) = self.choose_majority(rng) else {
-            return Ok(());
+        let majority = match self.choose_majority(rng) {
+            Ok(majority) => majority,
+            Err(exemption) => {
+                self.skip_majority_check(exemption);
+                return Ok(());
+            }
         };
+        if majority.len() == self.plan.nodes {
+            self.stats.exemptions.note(Exemption::NoMinority);
+        }
         self.heal_only(&majority, rng);
 
         self.majority_serves(&majority, finale).map_err(|why| {
@@ -51,16 +59,30 @@ impl World {
         })
     }
 
-    /// Returns `None`, which skips the check, in three cases:
+    /// No other check shows that `sync` blocks, so its availability is then untested.
+    fn skip_majority_check(&mut self, exemption: Exemption) {
+        self.stats.exemptions.note(exemption);
+
+        if self.needs_all_nodes() && self.plan.expect == Expect::Available {
+            self.stats.exemptions.note(Exemption::UntestedPromise);
+        }
+    }
+
+    fn needs_all_nodes(&self) -> bool {
+        self.plan.mode.replication == Replication::Sync
+    }
+
+    /// Fails, which skips the check, in three cases:
     ///
     /// - The mode is `sync`, whose writes need all nodes, and the plan does not expect availability anyway.
     /// - The members may have changed. A majority of the first members need not be one of the present voters.
     /// - Too few nodes still have their disks.
-    fn choose_majority(&self, rng: &mut Rng) -> Option<Vec<NodeIndex>> {
-        let needs_all_nodes = self.plan.mode.replication == Replication::Sync;
-        let is_expected = !needs_all_nodes || self.plan.expect == Expect::Available;
-        if !is_expected || self.members_may_have_changed() {
-            return None;
+    fn choose_majority(&self, rng: &mut Rng) -> Result<Vec<NodeIndex>, Exemption> {
+        if self.needs_all_nodes() && self.plan.expect != Expect::Available {
+            return Err(Exemption::SyncNeedsAllNodes);
+        }
+        if self.members_may_have_changed() {
+            return Err(Exemption::NoKnownMajority);
         }
 
         let mut nodes: Vec<NodeIndex> = self.node_indices().collect();
@@ -69,8 +91,10 @@ impl World {
         // A node that lost its disk may not vote yet.
         nodes.retain(|&node| !self.disk_is_lost(node));
 
-        let majority = nodes.get(..self.plan.nodes / 2 + 1)?;
-        Some(majority.to_vec())
+        let majority = nodes.get(..self.plan.nodes / 2 + 1);
+        majority
+            .map(<[_]>::to_vec)
+            .ok_or(Exemption::NoKnownMajority)
     }
 
     /// Whether the members differ from those at the start. The change may be uncommitted, or about to begin.

@@ -68,7 +68,7 @@ impl World {
     }
 
     /// Handles the loss of a disk. Writes that only this disk holds are excused: no node is left that could report
-    /// them. The verdict accepts that excuse only in modes that are not linearizable.
+    /// them. The verdict accepts that excuse only if neither the mode nor `--expect` promises otherwise.
     ///
     /// The caller must empty the disk afterwards, not before, because this function looks at what it holds.
     pub(in crate::sim) fn record_wipe(&mut self, node_index: NodeIndex) {

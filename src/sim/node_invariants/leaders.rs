@@ -50,14 +50,18 @@ impl World {
                 let options = self.plan.raft_options;
                 let protects_leader = options.pre_vote && options.check_quorum;
 
-                // An operator replaces working leaders on purpose. Such a plan is exempt for its whole run, not only
-                // after a request.
-                let mut kinds = self.plan.kinds.iter();
-                let has_operator = kinds.any(|(kind, _)| *kind == FaultKind::Membership);
-
-                protects_leader && !has_operator
+                protects_leader && !self.may_replace_leaders()
             }
         }
+    }
+
+    /// An operator replaces working leaders on purpose. Such a plan is exempt for its whole run, not only after a
+    /// request.
+    pub(in crate::sim) fn may_replace_leaders(&self) -> bool {
+        let mut kinds = self.plan.kinds.iter();
+        let has_operator = kinds.any(|(kind, _)| *kind == FaultKind::Membership);
+
+        has_operator && self.plan.mode.election == Election::Raft
     }
 
     /// Checks that a new leader does not pass over a healthy node whose id has priority.

@@ -1,7 +1,7 @@
 //! The report of a search or of a single run, as text. `report_json.rs` has the same as JSON.
 //!
-//! A search passes only if it ran to its end, found no violation, decided every history, and enough happened in its
-//! runs. The first failing run is shrunk, and shown with the command that repeats it.
+//! The result comes from [`SearchReport::record`]: a search passes only if it ran to its end, found no violation, decided
+//! every history, and enough happened in its runs. The first failing run is shrunk, and shown with the command that repeats it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,12 +12,13 @@ use crate::cli::judge::sim::inspected_run::InspectedRun;
 use crate::cli::judge::sim::search_config::SearchConfig;
 use crate::cli::judge::sim::{Sim, resume, stop_flag, with_error};
 use crate::cli::shared::command_line::CommandLine;
-use crate::cli::shared::ending::{Summary, Verdict, outcome_of};
+use crate::cli::shared::ending::{Summary, outcome_of, result_of};
 use crate::cli::shared::report::{BROKEN, repeat_line_with_version, run_name};
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::front::views::junit::TestCase;
 use crate::model::plan::Plan;
-use crate::sim::{Coverage, SeedViolation, Tally, generate_plan, words};
+use crate::sim::{Coverage, Exemption, SeedViolation, Tally, generate_plan, words};
+use crate::trials::record::{BrokenPromise, Claim, Evidence, Finding, Record};
 
 /// In a search of so many seeds, every expected case must have happened.
 const SEEDS_FOR_FULL_COVERAGE: u64 = 10_000;
@@ -47,12 +48,7 @@ impl SearchReport<'_> {
 
         let mut lines = vec![self.headline(plan)];
         self.describe(run, &mut lines);
-        let mut summary = Summary::new(
-            self.result(),
-            !self.is_complete,
-            lines.join("\n"),
-            &self.json(run),
-        );
+        let mut summary = Summary::of_record(&self.record(), lines.join("\n"), &self.json(run));
         summary.name = "random faults".to_owned();
 
         if self.is_kept()
@@ -75,12 +71,15 @@ impl SearchReport<'_> {
 
     /// The trace is the whole output, and only a violation changes its exit code.
     pub(super) fn after_trace(&self, plan: &Arc<Plan>, is_broken: bool) -> Summary {
+        let record = self.record();
         let mut case = TestCase::error("random faults", self.headline(Some(plan)));
-        case.outcome = outcome_of(self.result());
+        case.outcome = outcome_of(result_of(&record));
+
         Summary {
+            is_interrupted: false,
             released_exit: Some(if is_broken { BROKEN } else { 0 }),
             cases: vec![case],
-            ..Summary::new(self.result(), false, String::new(), &self.json(None))
+            ..Summary::of_record(&record, String::new(), &self.json(None))
         }
     }
 
@@ -89,14 +88,33 @@ impl SearchReport<'_> {
         self.tally.violations.is_empty() && self.is_complete && self.tally.stats.undecided == 0
     }
 
-    fn result(&self) -> Verdict {
-        if !self.tally.violations.is_empty() {
-            Verdict::Failed
-        } else if self.is_kept() && self.why_inconclusive().is_none() {
-            Verdict::Passed
-        } else {
-            Verdict::Unknown
+    fn record(&self) -> Record {
+        let mut record = Record::default();
+        record.require(Claim::Invariants, self.invariants());
+
+        if let Some(why) = self.why_inconclusive() {
+            record.require(Claim::Workload, Finding::untested(why));
         }
+        if !self.is_complete {
+            let finding = Finding::unobserved("the search was interrupted");
+            record.require(Claim::Completion, finding);
+        }
+        record
+    }
+
+    /// In the simulator, the promise is one of the invariants.
+    fn invariants(&self) -> Finding {
+        let Tally { stats, seeds, .. } = self.tally;
+        if let Some(violation) = self.tally.violations.first() {
+            let witness = BrokenPromise::new(&violation.invariant, violation.what.clone());
+            return Finding::Violated(witness);
+        }
+        if stats.undecided > 0 {
+            return Finding::unobserved("a history has too many operations to check");
+        }
+
+        let events = Evidence::of(stats.events, "event", "events");
+        Finding::held_if(events, "nothing happened").leaving_out(stats.exemptions.describe(*seeds))
     }
 
     fn headline(&self, plan: Option<&Arc<Plan>>) -> String {
@@ -120,7 +138,8 @@ impl SearchReport<'_> {
 
         let undecided = |runs| format!("UNDECIDED in {}", format_count(runs, "run", "runs"));
         match self.tally.stats.undecided {
-            0 if self.is_complete => "every promise kept".to_owned(),
+            0 if self.record().has_passed() => "every promise kept".to_owned(),
+            0 if self.is_complete => "UNKNOWN: no violation, but too little happened".to_owned(),
             0 => "interrupted; every promise kept so far".to_owned(),
             runs if self.is_complete => undecided(runs),
             runs => format!("interrupted; {}", undecided(runs)),
@@ -129,6 +148,12 @@ impl SearchReport<'_> {
 
     /// Returns why the runs prove nothing, if too little happened in them.
     pub(super) fn why_inconclusive(&self) -> Option<String> {
+        let exemptions = &self.tally.stats.exemptions;
+        let untested = exemptions.runs_with(Exemption::UntestedPromise);
+        if untested > 0 && untested == self.tally.seeds {
+            return Some("no run has tested the promise of --expect".to_owned());
+        }
+
         let options = &self.config?.options;
         if let Some(why) = self.tally.too_quiet(options) {
             return Some(why);
@@ -196,6 +221,11 @@ impl SearchReport<'_> {
 
     fn describe(&self, run: Option<&InspectedRun>, lines: &mut Vec<String>) {
         self.describe_totals(lines);
+
+        // The totals are the evidence, so only the gaps remain to be named.
+        let gaps = self.record().gaps();
+        lines.extend(gaps.iter().map(|gap| format!("  {gap}")));
+
         if self.args.stats {
             self.describe_stats(lines);
         }

@@ -1,0 +1,116 @@
+//! Finds the reads of a history that could have violated a requirement.
+//!
+//! The checker accepts any history without a contradiction, even an empty one. So each requirement needs its evidence:
+//!
+//! | requirement | a read counts if |
+//! |---|---|
+//! | linearizable | it began after a write of its key was acknowledged, or after a read had returned one |
+//! | sequential | its key was written, and its client had written or read a value before |
+//! | read-your-writes | its client had written its key before |
+//! | monotonic reads | its key was written, and its client had read that key before |
+//! | any other | it was answered |
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::check::Property;
+use crate::check::history::{Call, Completion, History, Operation};
+use crate::model::plan::history_check::Requirement;
+
+/// The operations that a read is compared with: those of a client, those of a key, or both.
+type Group<'a> = (Option<&'a str>, Option<usize>);
+
+pub(crate) fn tested_reads(requirement: Requirement, history: &History) -> Vec<&Operation> {
+    let mut reads = match requirement {
+        Requirement::Linearizable => reads_after(history, shows_write, same_key),
+        Requirement::Sequential => reads_after(history, shows_write, same_client),
+        Requirement::Has(Property::ReadYourWrites) => {
+            reads_after(history, is_acknowledged, same_session)
+        }
+        Requirement::Has(Property::MonotonicReads) => {
+            reads_after(history, is_answered_read, same_session)
+        }
+        Requirement::Has(_) | Requirement::Nothing => return answered_reads(history),
+    };
+
+    let writes = history.operations.iter().filter(|write| may_write(write));
+    let written = BTreeSet::from_iter(writes.map(|write| write.key));
+    reads.retain(|read| written.contains(&read.key));
+    reads
+}
+
+/// Whether a client has found a deleted key missing, and then found a value.
+pub(crate) fn has_read_after_delete(history: &History) -> bool {
+    let operations = history.operations.iter();
+    let deletes = operations.filter(|delete| delete.call == Call::Delete);
+    let deleted = BTreeSet::from_iter(deletes.map(|delete| delete.key));
+
+    let later_reads = reads_after(history, found_no_key, same_session);
+    later_reads
+        .iter()
+        .any(|read| deleted.contains(&read.key) && shows_write(read))
+}
+
+/// Returns the answered reads that began after an operation of their `group` had completed that `is_earlier` selects.
+fn reads_after(
+    history: &History,
+    is_earlier: fn(&Operation) -> bool,
+    group: fn(&Operation) -> Group<'_>,
+) -> Vec<&Operation> {
+    let mut first_completed = BTreeMap::new();
+    for earlier in history.operations.iter().filter(|it| is_earlier(it)) {
+        let completed = earlier.returned.unwrap_or(usize::MAX);
+        let first = first_completed.entry(group(earlier)).or_insert(completed);
+        *first = completed.min(*first);
+    }
+
+    let mut reads = answered_reads(history);
+    reads.retain(|read| {
+        let first = first_completed.get(&group(read));
+        first.is_some_and(|first| *first < read.invoked)
+    });
+    reads
+}
+
+fn answered_reads(history: &History) -> Vec<&Operation> {
+    let operations = history.operations.iter();
+    operations.filter(|read| is_answered_read(read)).collect()
+}
+
+fn same_key(operation: &Operation) -> Group<'_> {
+    (None, Some(operation.key))
+}
+
+fn same_client(operation: &Operation) -> Group<'_> {
+    (Some(&operation.process), None)
+}
+
+fn same_session(operation: &Operation) -> Group<'_> {
+    (Some(&operation.process), Some(operation.key))
+}
+
+fn is_ok(operation: &Operation) -> bool {
+    matches!(operation.completion, Completion::Ok(_))
+}
+
+fn may_write(operation: &Operation) -> bool {
+    operation.call != Call::Read && operation.completion != Completion::Fail
+}
+
+fn is_acknowledged(operation: &Operation) -> bool {
+    operation.call != Call::Read && is_ok(operation)
+}
+
+fn is_answered_read(operation: &Operation) -> bool {
+    operation.call == Call::Read && is_ok(operation)
+}
+
+/// Whether the client has learned that a write has taken effect.
+fn shows_write(operation: &Operation) -> bool {
+    is_ok(operation) && !found_no_key(operation)
+}
+
+fn found_no_key(operation: &Operation) -> bool {
+    let is_null =
+        matches!(&operation.completion, Completion::Ok(Some(value)) if &**value == "null");
+    operation.call == Call::Read && is_null
+}
