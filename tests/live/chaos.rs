@@ -303,8 +303,7 @@ fn cluster_that_needs_all_nodes_does_not_count_as_available() {
         let report = report(&home, &[&flags[..], &others].concat());
         report["verdict"].as_str().map(str::to_owned)
     };
-    // No node is dead for long enough to prove that the promise is broken.
-    assert_eq!(verdict("sync").as_deref(), Some("unknown"));
+    assert_eq!(verdict("sync").as_deref(), Some("broken"));
     assert_eq!(verdict("quorum").as_deref(), Some("kept"));
 }
 

@@ -48,7 +48,10 @@ fn paragraph(text: &Narration, lang: Lang) -> String {
 impl Finding {
     pub(crate) fn of_pass(schedules: &[PlayedSchedule], lang: Lang) -> Finding {
         let mut finding = Finding::default();
-        for PlayedSchedule { line, say, outcome } in schedules {
+        for PlayedSchedule {
+            line, say, outcome, ..
+        } in schedules
+        {
             let said = say.as_ref().map(|text| paragraph(text, lang));
             let said = said.unwrap_or_else(|| {
                 say!(

@@ -53,6 +53,9 @@ pub(crate) struct StoreInfo {
     /// Why the last run shows no replication. Only the judge of that run knows it.
     #[serde(skip)]
     pub(crate) replication_doubt: Option<String>,
+    /// Why that run could not look for such a doubt.
+    #[serde(skip)]
+    pub(crate) replication_unprobed: Option<String>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

@@ -1,90 +1,282 @@
-//! Judges whether writes succeeded while a majority of the nodes was alive and connected.
+//! Judges whether writes succeeded while a majority of the nodes was alive and connected (`majority`).
 //!
-//! An election takes time, so the promise is broken only by a long outage, during which the faults have left a healthy
-//! majority for just as long. If the faults do not show whether there was one, as with lost messages, the verdict is
-//! unknown. It is also unknown if clients tried too few writes: a write that fails at 3 s and the next one, which
-//! succeeds at 19 s, say nothing about the time between them.
+//! | finding | needs |
+//! |---|---|
+//! | violated | clients waited for longer than any election takes, although the majority was healthy |
+//! | violated | with `sync`: a write was blocked while a minority was away for longer than a failover |
+//! | not shown | a long outage, in which the faults leave the majority unclear, or clients tried too few writes |
+//! | not shown | a minority was away, and no write was sent and acknowledged in that time |
+//! | held | such writes, or any acknowledged ones if no minority was ever away |
 //!
-//! # Caveats
-//!
-//! - A scenario sends each write to one node, so it never has an outage, and cannot break this promise. It can only be
-//!   unknown, by [`may_need_all_nodes`], which ignores partitions into groups.
-//! - The majority is one of the nodes at the start, so a change of members makes each later outage at worst unknown.
+//! In another mode, a short outage may be an election, or clients that wait for a deposed leader. `sync` waits for the
+//! missing node itself, so there the outage lasts as long as the fault does.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use crate::base::types::NodeId;
+use crate::base::types::Replication;
 use crate::check::history::{Call, Completion};
-use crate::model::faults::Fault;
-use crate::model::faults::target::Target;
-use crate::model::plan::{AdminOperation, Micros, Plan};
+use crate::model::plan::{Expect, Micros};
+use crate::trials::chaos::ending::NO_WRITE;
+use crate::trials::chaos::majority::{self, Majority, Period, times_where};
 use crate::trials::chaos::measures::periods_without_writes;
-use crate::trials::chaos::run_facts::{effective_faults, seconds};
-use crate::trials::chaos::verdict::{BrokenPromise, Verdict};
-use crate::trials::harness::recorded_run::{RecordedAction, RecordedOperation, RecordedRun};
+use crate::trials::chaos::node_states::{self, ObservedState};
+use crate::trials::chaos::run_facts::{seconds, unless_disturbed_by_others};
+use crate::trials::chaos::verdict::Judge;
+use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
+use crate::trials::record::{BrokenPromise, Claim, Evidence, Finding, Record};
 
 /// An outage may last for one write timeout and so many election timeouts.
 const ALLOWED_ELECTIONS: u64 = 10;
 
-/// What the faults show about a majority of the nodes, from the worst to the best.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Majority {
-    /// No majority was alive and connected.
-    Missing,
-    /// A fault may have separated or disturbed the majority.
-    Unclear,
-    /// No fault affected a majority that was alive and connected.
-    Healthy,
+const NONE_AWAY: &str = "no minority of the nodes was ever down or cut off";
+const NO_WRITE_WHILE_AWAY: &str =
+    "no write was sent and acknowledged while a minority of the nodes was down or cut off";
+
+/// A run in the time of its nodes.
+struct TimedRun<'a> {
+    periods: Vec<Period>,
+    /// The writes that say something about the availability of the cluster.
+    writes: Vec<&'a RecordedOperation>,
+    end: Micros,
 }
 
-/// Judges the scheduled writes of a run.
-pub(super) fn judge(plan: &Plan, run: &RecordedRun) -> Verdict {
-    let allowed = plan.scale.write_timeout + ALLOWED_ELECTIONS * plan.scale.election_timeout;
-    let writes = Vec::from_iter(run.scheduled().filter(|operation| operation.is_write()));
+impl Judge<'_> {
+    pub(super) fn assess_availability(&self, run: &RecordedRun, record: &mut Record) {
+        if self.plan.expect == Expect::Available {
+            record.require(Claim::Availability, self.availability(run));
+        }
+    }
 
-    // A node that rejects a write proves nothing about the others. A refused swap is no failure, and it shows no
-    // successful write either, because a leader can refuse it alone.
-    let mut telling = writes.clone();
-    telling.retain(|write| !write.asked_one_node && !is_refused_swap(write));
-    let outages = periods_without_writes(&telling, run.schedule_end, allowed);
+    /// Returns why writes that failed may say nothing about the availability of an engine.
+    pub(crate) fn why_client_is_suspect(&self, run: &RecordedRun) -> Option<&'static str> {
+        let has_written = run.scheduled().any(RecordedOperation::is_write);
+        let has_succeeded = run.scheduled().any(RecordedOperation::is_acknowledged);
 
-    for outage in &outages {
-        let healthy = longest_time(run, outage, Majority::Healthy);
-        let tried = periods_with_attempts(&telling, outage, allowed / 2);
-        let is_too_long = |period| longest_time(run, period, Majority::Healthy) > allowed;
-
-        if tried.iter().any(is_too_long) {
-            let description = format!(
-                "{}, though a majority was available for {:.1} s of them",
-                describe_outage(outage),
-                seconds(healthy)
+        if self.subject().is_behind_gateway() && has_written && !has_succeeded {
+            return Some(
+                "no write was ever acknowledged, so the store client may be at fault; \
+                try: cluster put KEY VALUE",
             );
-            return Verdict::Broken(BrokenPromise::new("availability", description));
         }
+        None
     }
 
-    for outage in &outages {
-        if longest_time(run, outage, Majority::Healthy) > allowed {
-            return Verdict::Unknown(format!(
-                "{}, but clients tried too few in that time; use a higher --rate",
-                describe_outage(outage)
-            ));
+    fn availability(&self, run: &RecordedRun) -> Finding {
+        if self.subject().has_operator() {
+            let why = "only the operator knows when a majority was alive and connected";
+            return Finding::unsupported(why);
         }
-        if longest_time(run, outage, Majority::Unclear) > allowed {
-            return Verdict::Unknown(format!(
-                "{}, and the faults do not show whether a majority was available",
-                describe_outage(outage)
-            ));
+        if let Some(why) = self.why_client_is_suspect(run) {
+            return Finding::unobserved(why);
         }
+
+        // While the time is stopped, only the time of the run tells whether a write came before a fault or after it.
+        let periods = majority::periods(run);
+        let in_node_time = self.in_node_time(run);
+        let mut timed = TimedRun {
+            periods: majority::periods(&in_node_time),
+            writes: Vec::new(),
+            end: in_node_time.schedule_end,
+        };
+        for (write, converted) in run.scheduled().zip(in_node_time.scheduled()) {
+            if self.is_telling(write, run, &periods) {
+                timed.writes.push(converted);
+            }
+        }
+
+        let violation = self
+            .long_outage(&timed)
+            .or_else(|| self.blocked_by_minority(&timed));
+        if let Some(description) = violation {
+            let witness = BrokenPromise::new("availability", description);
+            return unless_disturbed_by_others(run, witness);
+        }
+        if let Some(why) = self.why_outage_is_unclear(&timed) {
+            return Finding::unobserved(why);
+        }
+
+        let allowed = self.describe_allowed_outage(&timed);
+        self.weigh_writes(run, &periods).leaving_out(allowed)
     }
 
-    if may_need_all_nodes(plan, run, &writes) {
-        let why = "every write failed that was tried while a minority of the nodes was down, \
-            but no node was down for long enough to prove that writes need all nodes";
-        return Verdict::Unknown(why.to_owned());
+    /// A client of a scenario asks one node, which speaks for the cluster only if it leads the healthy majority. A
+    /// refused swap is no failure, and it shows no successful write either, because a leader can refuse it alone.
+    fn is_telling(&self, write: &RecordedOperation, run: &RecordedRun, periods: &[Period]) -> bool {
+        if !write.is_write() || is_refused_swap(write) {
+            return false;
+        }
+        if write.is_acknowledged() || !write.asked_one_node {
+            return true;
+        }
+
+        let asked = self.scenario.and_then(|it| it.asked.get(&write.invoked));
+        let Some(node) = asked else {
+            return false;
+        };
+
+        let at = write.invoked_at;
+        let period = periods.iter().rfind(|period| period.time.start <= at);
+        let spans = node_states::spans(run, node, Micros::MAX);
+        let leads = spans.iter().any(|span| {
+            matches!(span.state, ObservedState::Leading(_)) && (span.from..span.until).contains(&at)
+        });
+        leads && period.is_some_and(|period| period.healthy.contains(node))
     }
-    Verdict::Kept
+
+    fn allowed_outage(&self) -> Micros {
+        let scale = &self.plan.scale;
+        scale.write_timeout + ALLOWED_ELECTIONS * scale.election_timeout
+    }
+
+    fn long_outage(&self, run: &TimedRun) -> Option<String> {
+        let allowed = self.allowed_outage();
+
+        for outage in periods_without_writes(&run.writes, run.end, allowed) {
+            let tried = periods_with_attempts(&run.writes, &outage, allowed / 2);
+            let is_too_long = |time| run.longest_time(time, Majority::Healthy) > allowed;
+
+            if tried.iter().any(is_too_long) {
+                return Some(format!(
+                    "{}, though a majority was available for {:.1} s of them",
+                    describe_outage(&outage),
+                    seconds(run.longest_time(&outage, Majority::Healthy))
+                ));
+            }
+        }
+        None
+    }
+
+    /// Finds a time in which `sync` has blocked a write, although only a minority was away.
+    fn blocked_by_minority(&self, run: &TimedRun) -> Option<String> {
+        if self.store.is_some() || self.plan.mode.replication != Replication::Sync {
+            return None;
+        }
+
+        let failover = self.plan.scale.election_timeout;
+        let is_blocked = |write: &RecordedOperation, away: &Range<Micros>| {
+            let until = write.returned.map_or(away.end, |_| write.returned_at);
+            let waited = until
+                .min(away.end)
+                .saturating_sub(write.invoked_at.max(away.start));
+            let has_timed_out = write.is_ambiguous() && is_within(write, away);
+            waited > failover || has_timed_out
+        };
+
+        let is_minority_away =
+            |period: &Period| period.has_minority_away && period.majority == Majority::Healthy;
+        let mut times = times_where(&run.periods, is_minority_away).into_iter();
+        let away = times.find(|away| {
+            away.end - away.start > failover
+                && run.writes.iter().any(|write| is_blocked(write, away))
+                && self.count_acknowledged(&run.writes, away) == 0
+        })?;
+
+        Some(format!(
+            "from {:.3} s on a minority of the nodes was down or cut off for {:.1} s, \
+            and no write that was sent in that time was acknowledged",
+            seconds(away.start),
+            seconds(away.end - away.start)
+        ))
+    }
+
+    /// A write that fails at 3 s and the next one, which succeeds at 19 s, say nothing about the time between them.
+    fn why_outage_is_unclear(&self, run: &TimedRun) -> Option<String> {
+        let allowed = self.allowed_outage();
+        let advice = match self.scenario {
+            Some(_) => "add writes",
+            None => "use a higher --rate",
+        };
+
+        for outage in periods_without_writes(&run.writes, run.end, allowed) {
+            let described = describe_outage(&outage);
+            if run.longest_time(&outage, Majority::Healthy) > allowed {
+                return Some(format!(
+                    "{described}, but clients tried too few in that time; {advice}"
+                ));
+            }
+            if run.longest_time(&outage, Majority::Unclear) > allowed {
+                return Some(format!(
+                    "{described}, and the faults do not show whether a majority was available"
+                ));
+            }
+        }
+        None
+    }
+
+    /// Names the longest outage beside a majority that was too short for a violation, if it outlasted a failover.
+    fn describe_allowed_outage(&self, run: &TimedRun) -> Option<String> {
+        let failover = self.plan.scale.election_timeout;
+        let outages = periods_without_writes(&run.writes, run.end, failover);
+        let lengths = outages
+            .iter()
+            .map(|outage| run.longest_time(outage, Majority::Unclear));
+        let longest = lengths.max().filter(|longest| *longest > failover)?;
+
+        Some(format!(
+            "writes failed or waited for up to {:.1} s although a majority was there; \
+            an outage may last {:.1} s",
+            seconds(longest),
+            seconds(self.allowed_outage())
+        ))
+    }
+
+    /// Returns the finding on a run without a long outage.
+    fn weigh_writes(&self, run: &RecordedRun, periods: &[Period]) -> Finding {
+        let writes = Vec::from_iter(run.scheduled());
+        let away = times_where(periods, |period| period.has_minority_away);
+
+        if away.is_empty() {
+            let acknowledged = writes.iter().filter(|write| write.is_acknowledged());
+            let evidence = Evidence::of(acknowledged.count(), "write", "writes");
+            return Finding::held_if(evidence, NO_WRITE).leaving_out([NONE_AWAY.to_owned()]);
+        }
+
+        let count: usize = away
+            .iter()
+            .map(|time| self.count_acknowledged(&writes, time))
+            .sum();
+        let evidence = Evidence::of(
+            count,
+            "write while a minority was away",
+            "writes while a minority was away",
+        );
+        Finding::held_if(evidence, NO_WRITE_WHILE_AWAY)
+    }
+
+    /// Counts the writes that were certainly sent and acknowledged during `time`.
+    fn count_acknowledged(&self, writes: &[&RecordedOperation], time: &Range<Micros>) -> usize {
+        // The faults of `chaos` begin and end while its clients send, so their times are not exact.
+        let margin = match self.scenario {
+            Some(_) => 0,
+            None => self.plan.scale.heartbeat,
+        };
+        let certain = time.start + margin..time.end.saturating_sub(margin);
+
+        let acknowledged = writes.iter().filter(|write| write.is_acknowledged());
+        acknowledged
+            .filter(|write| is_within(write, &certain))
+            .count()
+    }
+}
+
+impl TimedRun<'_> {
+    /// Returns the length of the longest part of `time` during which the state of the majority was `least` or better.
+    fn longest_time(&self, time: &Range<Micros>, least: Majority) -> Micros {
+        let parts = times_where(&self.periods, |period| period.majority >= least);
+        let overlap = |part: &Range<Micros>| {
+            part.end
+                .min(time.end)
+                .saturating_sub(part.start.max(time.start))
+        };
+        parts.iter().map(overlap).max().unwrap_or(0)
+    }
+}
+
+/// Whether an operation was invoked and completed during `time`, or at one of its ends.
+fn is_within(operation: &RecordedOperation, time: &Range<Micros>) -> bool {
+    operation.returned.is_some()
+        && time.start <= operation.invoked_at
+        && operation.returned_at <= time.end
 }
 
 /// Whether a compare-and-set has found another value than it expected.
@@ -126,150 +318,15 @@ fn describe_outage(outage: &Range<Micros>) -> String {
     )
 }
 
-/// Whether clients tried to write while a minority was down, and never succeeded. A store that needs all nodes would
-/// otherwise pass each run whose faults are shorter than the allowed outage.
-fn may_need_all_nodes(plan: &Plan, run: &RecordedRun, writes: &[&RecordedOperation]) -> bool {
-    let has_failed = writes.iter().any(|write| {
-        let at = write.invoked_at;
-        !write.is_answered()
-            && is_node_down(run, at, at)
-            && majority_at(run, at) > Majority::Missing
-    });
-
-    // The times of faults are not exact, because nodes die and return while a request is answered.
-    let margin = plan.scale.heartbeat;
-    let has_succeeded = writes.iter().any(|write| {
-        let from = write.invoked_at.saturating_sub(margin);
-        write.is_acknowledged() && is_node_down(run, from, write.returned_at + margin)
-    });
-
-    has_failed && !has_succeeded
-}
-
-/// Returns whether one fault stopped or isolated a node from `from` to `until`.
-fn is_node_down(run: &RecordedRun, from: Micros, until: Micros) -> bool {
-    run.faults.iter().any(|fault| {
-        let stops = matches!(&fault.action, RecordedAction::Fault(fault) if stops_nodes(fault));
-        stops && fault.is_active(from) && fault.is_active(until)
-    })
-}
-
-fn stops_nodes(fault: &Fault) -> bool {
-    fault.kills() || matches!(fault, Fault::Pause { .. } | Fault::Isolate { .. })
-}
-
-/// Returns the length of the longest part of `period` during which the state of the majority was `least` or better.
-fn longest_time(run: &RecordedRun, period: &Range<Micros>, least: Majority) -> Micros {
-    // The state changes only when a fault begins or ends.
-    let mut times = vec![period.start, period.end];
-    for fault in effective_faults(run) {
-        let changes = [fault.from].into_iter().chain(fault.until);
-        times.extend(changes.filter(|at| period.contains(at)));
-    }
-    times.sort_unstable();
-
-    let mut longest = 0;
-    let mut current = 0;
-    for pair in times.windows(2) {
-        if majority_at(run, pair[0]) >= least {
-            current += pair[1] - pair[0];
-            longest = longest.max(current);
-        } else {
-            current = 0;
-        }
-    }
-    longest
-}
-
-fn majority_at(run: &RecordedRun, at: Micros) -> Majority {
-    let faults = ActiveFaults::at(run, at);
-    let is_majority = |nodes: &[&NodeId]| 2 * faults.most_connected(nodes) > run.nodes.len();
-
-    let mut running = Vec::from_iter(&run.nodes);
-    running.retain(|node| !faults.stopped.contains(node));
-    let mut healthy = running.clone();
-    healthy.retain(|node| !faults.disturbed.contains(node));
-
-    let is_clear = !faults.has_other_link_faults && !may_have_other_members(run, at);
-    if is_majority(&healthy) && is_clear {
-        Majority::Healthy
-    } else if is_majority(&running) {
-        Majority::Unclear
-    } else {
-        Majority::Missing
-    }
-}
-
-/// The outcome of a change of members may be unknown, so its request already counts.
-fn may_have_other_members(run: &RecordedRun, at: Micros) -> bool {
-    effective_faults(run).any(|fault| {
-        let changes_members = matches!(
-            fault.action,
-            RecordedAction::Operation(AdminOperation::Add | AdminOperation::Remove)
-        );
-        changes_members && fault.from <= at
-    })
-}
-
-/// The faults at one moment, by their effect.
-#[derive(Default)]
-struct ActiveFaults<'a> {
-    /// The nodes that are dead, paused or isolated.
-    stopped: BTreeSet<&'a NodeId>,
-    /// The nodes that run with a fault, such as a slow disk.
-    disturbed: BTreeSet<&'a NodeId>,
-    /// The groups of each two-way partition. The nodes that it does not name form one more group.
-    partitions: Vec<&'a [Vec<Target>]>,
-    /// Whether links have a fault whose effect on a majority is unclear.
-    has_other_link_faults: bool,
-}
-
-impl ActiveFaults<'_> {
-    fn at(run: &RecordedRun, at: Micros) -> ActiveFaults<'_> {
-        let mut active = ActiveFaults::default();
-        for recorded in run.faults.iter().filter(|fault| fault.is_active(at)) {
-            match &recorded.action {
-                RecordedAction::Fault(fault) if stops_nodes(fault) => {
-                    active.stopped.extend(&recorded.nodes);
-                }
-                RecordedAction::Fault(Fault::Partition {
-                    groups,
-                    one_way: false,
-                }) => {
-                    active.partitions.push(groups);
-                }
-                RecordedAction::Fault(fault) if fault.nodes().is_none() => {
-                    active.has_other_link_faults = true;
-                }
-                _ => active.disturbed.extend(&recorded.nodes),
-            }
-        }
-        active
-    }
-
-    /// Returns how many of `nodes` at most are connected: each partition has them in the same group.
-    fn most_connected(&self, nodes: &[&NodeId]) -> usize {
-        let mut sizes: BTreeMap<Vec<Option<usize>>, usize> = BTreeMap::new();
-        for node in nodes {
-            let sides = self.partitions.iter().map(|groups| group_of(node, groups));
-            *sizes.entry(sides.collect()).or_default() += 1;
-        }
-        sizes.into_values().max().unwrap_or(0)
-    }
-}
-
-fn group_of(node: &NodeId, groups: &[Vec<Target>]) -> Option<usize> {
-    let is_node = |target: &Target| target.node() == Some(node);
-    groups.iter().position(|group| group.iter().any(is_node))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::types::Replication;
-    use crate::model::faults::DiskDamage;
+    use crate::base::event::Event;
+    use crate::base::types::NodeId;
+    use crate::model::faults::{DiskDamage, Fault};
+    use crate::model::plan::AdminOperation;
     use crate::trials::chaos::verdict::tests::plan;
-    use crate::trials::harness::recorded_run::RecordedFault;
+    use crate::trials::harness::recorded_run::{RecordedFault, TimedEvent};
 
     const SECOND: Micros = 1_000_000;
 
@@ -307,34 +364,39 @@ mod tests {
         times.map(|at| write(at, Completion::Unknown)).collect()
     }
 
+    fn judged(replication: Replication, run: &RecordedRun) -> Finding {
+        let mut plan = plan();
+        plan.mode.replication = replication;
+        Judge::new(&plan, None).availability(run)
+    }
+
     #[test]
     fn writes_that_fail_while_a_majority_is_alive_break_the_promise_in_every_mode() {
-        let mut plan = plan();
         for replication in [Replication::Quorum, Replication::Sync] {
-            plan.mode.replication = replication;
-            let verdict = judge(&plan, &run(kill(&[1]), 20, failing_writes(20)));
-            assert!(matches!(verdict, Verdict::Broken(_)), "{verdict:?}");
-            let verdict = judge(&plan, &run(kill(&[1, 2]), 8, failing_writes(8)));
-            assert!(matches!(verdict, Verdict::Kept), "{verdict:?}");
+            let finding = judged(replication, &run(kill(&[1]), 20, failing_writes(20)));
+            assert!(finding.is_violated(), "{finding:?}");
+
+            let mut writes = failing_writes(8);
+            writes[0].end = Completion::Ok(None);
+            let finding = judged(replication, &run(kill(&[1, 2]), 8, writes));
+            assert!(finding.is_held(), "{finding:?}");
         }
     }
 
     #[test]
     fn sparse_writes_break_no_promise() {
-        let verdict_with = |end| {
+        let finding_with = |end| {
             let swap = RecordedOperation {
                 call: Call::Cas("2".into(), "3".into()),
                 ..write(3 * SECOND, end)
             };
             let [early, late] = [2, 19].map(|at| write(at * SECOND, Completion::Ok(None)));
-            judge(&plan(), &run(kill(&[1]), 20, vec![early, swap, late]))
+            let run = run(kill(&[1]), 20, vec![early, swap, late]);
+            judged(Replication::Quorum, &run)
         };
 
-        assert!(matches!(verdict_with(Completion::Fail), Verdict::Kept));
-        assert!(matches!(
-            verdict_with(Completion::Unknown),
-            Verdict::Unknown(_)
-        ));
+        assert!(finding_with(Completion::Fail).is_held());
+        assert!(finding_with(Completion::Unknown).cause().is_some());
     }
 
     #[test]
@@ -346,36 +408,35 @@ mod tests {
             ..removal
         });
 
-        let verdict = judge(&plan(), &run);
-        assert!(matches!(verdict, Verdict::Unknown(_)), "{verdict:?}");
+        let finding = judged(Replication::Quorum, &run);
+        assert!(finding.cause().is_some(), "{finding:?}");
     }
 
     #[test]
-    fn partition_leaves_a_majority_if_one_group_is_large_enough() {
-        let groups = |sizes: &[&[usize]]| Fault::Partition {
-            groups: sizes
-                .iter()
-                .map(|nodes| nodes.iter().map(|n| NodeId::nth(*n).into()).collect())
-                .collect(),
-            one_way: false,
-        };
-        let majority = |fault| majority_at(&run(fault, 2, Vec::new()), SECOND);
-        assert_eq!(majority(groups(&[&[1]])), Majority::Healthy);
-        assert_eq!(majority(groups(&[&[1], &[2]])), Majority::Missing);
-        assert_eq!(majority(Fault::Ring), Majority::Unclear);
-    }
+    fn short_outage_without_a_node_breaks_only_sync_and_passes_no_mode() {
+        let before = write(0, Completion::Ok(None));
+        let failed = write(2 * SECOND, Completion::Unknown);
+        let mut run = run(kill(&[1]), 5, vec![before, failed]);
+        assert!(judged(Replication::Sync, &run).is_violated());
+        assert!(judged(Replication::Quorum, &run).cause().is_some());
 
-    #[test]
-    fn few_failed_writes_without_a_node_make_the_verdict_unknown() {
-        let failed = RecordedOperation {
-            asked_one_node: true,
-            ..write(2 * SECOND, Completion::Unknown)
-        };
-        let mut run = run(kill(&[1]), 5, vec![failed]);
-        let verdict = judge(&plan(), &run);
-        assert!(matches!(verdict, Verdict::Unknown(_)), "{verdict:?}");
         run.operations.push(write(3 * SECOND, Completion::Ok(None)));
-        let verdict = judge(&plan(), &run);
-        assert!(matches!(verdict, Verdict::Kept), "{verdict:?}");
+        assert!(judged(Replication::Quorum, &run).is_held());
+    }
+
+    #[test]
+    fn outage_beside_the_fault_of_another_client_is_no_violation() {
+        let mut run = run(kill(&[1]), 20, failing_writes(20));
+        run.is_shared = true;
+        let killed = |node| TimedEvent {
+            at: SECOND,
+            node: Some(NodeId::nth(node)),
+            event: Event::Killed,
+        };
+
+        run.events.push(killed(1));
+        assert!(judged(Replication::Quorum, &run).is_violated());
+        run.events.push(killed(2));
+        assert!(judged(Replication::Quorum, &run).cause().is_some());
     }
 }

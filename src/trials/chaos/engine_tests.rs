@@ -9,12 +9,12 @@ use crate::model::wire::data::Consistency;
 use crate::model::wire::store::{Capabilities, ClientCapabilities, LinkControl, StoreInfo, Timers};
 use crate::trials::chaos::loss_causes::explain_losses;
 use crate::trials::chaos::measures::measure;
-use crate::trials::chaos::not_checked::Check;
 use crate::trials::chaos::verdict::tests::plan;
 use crate::trials::chaos::verdict::{Judge, Verdict};
 use crate::trials::harness::recorded_run::{
     RecordedFault, RecordedOperation, RecordedRun, TimedEvent,
 };
+use crate::trials::record::{Claim, Record};
 
 fn store() -> StoreInfo {
     let client = ClientCapabilities {
@@ -48,6 +48,7 @@ fn run(last: &str) -> RecordedRun {
     };
     RecordedRun {
         keys: vec!["k".to_owned()],
+        nodes: vec![NodeId::nth(1), NodeId::nth(2)],
         operations: vec![
             operation(0, Call::Write("1".into()), None, None),
             operation(1, Call::Read, Some(ReadConsistency::Local(0)), Some("null")),
@@ -83,25 +84,26 @@ fn assert_verdict(
     expect: Expect,
     run: &RecordedRun,
     expected: &str,
-) -> Vec<Check> {
+) -> Vec<Claim> {
     let plan = Plan { expect, ..plan() };
     let judge = Judge {
         consistency: Some(Consistency::Local),
         ..Judge::new(&plan, Some(store))
     };
-    let verdict = match judge.verdict(run, &judge.losses(run), &measure(run)) {
+    let record = judge.assess_chaos(run, &judge.losses(run), &measure(run));
+    let verdict = match record.verdict() {
         Verdict::Kept => "kept".to_owned(),
         Verdict::Broken(broken) => format!("broken: {}", broken.invariant),
         Verdict::Unknown(why) => format!("unknown: {why}"),
     };
     assert!(verdict.starts_with(expected), "{verdict}");
-    judge.not_checked(run).iter().map(|gap| gap.what).collect()
+    record.gaps().iter().map(|gap| gap.claim).collect()
 }
 
 #[test]
 fn stale_local_read_is_a_violation_only_on_request() {
     let gaps = assert_verdict(&store(), Expect::Promised, &run("1"), "kept");
-    assert_eq!(gaps, [Check::LinearizableReads, Check::OneLeader]);
+    assert_eq!(gaps, [Claim::OneLeader, Claim::LinearizableReads]);
     assert_verdict(
         &store(),
         Expect::Linearizable,
@@ -175,7 +177,7 @@ fn second_leader_of_a_term_is_a_violation_unless_a_disk_was_lost() {
 
     run.events = vec![leads(1, 0)];
     assert_verdict(&store, Expect::OneLeader, &run, "kept");
-    assert!(!assert_verdict(&store, Expect::Promised, &run, "kept").contains(&Check::OneLeader));
+    assert!(!assert_verdict(&store, Expect::Promised, &run, "kept").contains(&Claim::OneLeader));
 
     run.events.push(leads(2, 1));
     for expect in [Expect::Promised, Expect::OneLeader] {
@@ -186,7 +188,7 @@ fn second_leader_of_a_term_is_a_violation_unless_a_disk_was_lost() {
         event: Event::Wiped,
         ..leads(2, 2)
     });
-    assert!(assert_verdict(&store, Expect::Promised, &run, "kept").contains(&Check::OneLeader));
+    assert!(assert_verdict(&store, Expect::Promised, &run, "kept").contains(&Claim::OneLeader));
 }
 
 #[test]
@@ -204,12 +206,12 @@ fn leader_that_no_node_replaces_is_named_as_an_untested_failover() {
     run.nodes = (1..=3).map(NodeId::nth).collect();
     run.schedule_end = 5_000;
     let untested = |run: &RecordedRun| {
-        Judge::new(&plan, Some(&store))
-            .untested_faults(run)
-            .map(|gap| gap.what)
+        let mut record = Record::default();
+        Judge::new(&plan, Some(&store)).assess_faults(run, &mut record);
+        record.gaps().first().map(|gap| gap.claim)
     };
     run.events = vec![leads(1, 0)];
-    assert_eq!(untested(&run), Some(Check::Failover));
+    assert_eq!(untested(&run), Some(Claim::Failover));
 
     run.events.push(leads(2, 2_000));
     assert_eq!(untested(&run), None);
@@ -226,7 +228,7 @@ fn store_client_that_never_writes_shows_nothing_about_availability() {
         &store(),
         Expect::Available,
         &run,
-        "unknown: no write was ever",
+        "unknown: not checked: availability: no write was ever",
     );
 }
 
@@ -268,7 +270,7 @@ fn attached_cluster_needs_neither_a_fault_nor_all_members() {
 
     store.capabilities.attached = true;
     let gaps = assert_verdict(&store, Expect::Promised, &run, "kept");
-    assert!(gaps.contains(&Check::Convergence));
+    assert!(gaps.contains(&Claim::Convergence));
     for expect in [Expect::Eventual, Expect::Available] {
         assert_verdict(&store, expect, &run, "unknown: not checked");
     }

@@ -18,33 +18,74 @@ use crate::model::plan::{Expect, Plan};
 use crate::model::wire::store::{Promise, StoreInfo};
 use crate::trials::chaos::final_log::leader_term;
 use crate::trials::chaos::node_states::{self, Overlap};
-use crate::trials::chaos::run_facts::{describe_write, has_lost_disks, seconds};
-use crate::trials::chaos::verdict::{BrokenPromise, Judge};
+use crate::trials::chaos::run_facts::{
+    describe_write, has_lost_disks, seconds, unless_disturbed_by_others,
+};
+use crate::trials::chaos::verdict::Judge;
 use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
+use crate::trials::record::{BrokenPromise, Claim, Evidence, Finding, Record, Role};
 
 const ONE_LEADER: &str = "one leader";
 
 impl Judge<'_> {
-    pub(super) fn check_leaders(
-        &self,
-        promise: &Promise,
-        run: &RecordedRun,
-    ) -> Option<BrokenPromise> {
-        if let Some(store) = self.store {
-            let is_judged =
-                self.demands_one_leader(promise) && why_terms_prove_nothing(store, run).is_none();
-            return if is_judged { check_terms(run) } else { None };
+    pub(super) fn assess_leaders(&self, promise: &Promise, run: &RecordedRun, record: &mut Record) {
+        if self.demands_one_leader(promise) {
+            self.add_part(promise, Claim::OneLeader, self.one_leader(run), record);
+        } else if self.store.is_none() && promise.one_leader_per_term {
+            record.add(Claim::OneLeader, Role::Invariant, self.one_leader(run));
+        }
+    }
+
+    fn one_leader(&self, run: &RecordedRun) -> Finding {
+        if let Some(store) = self.store
+            && let Some(not_shown) = why_terms_prove_nothing(store, run)
+        {
+            return not_shown;
+        }
+        if let Some(witness) = check_terms(run) {
+            return Finding::Violated(witness);
         }
 
+        let elected = run
+            .events
+            .iter()
+            .filter(|timed| matches!(timed.event, Event::Leader { .. }));
+        let count = elected.count() + usize::from(run.first_leader.is_some());
+        let finding = match (Evidence::of(count, "leader", "leaders"), self.store) {
+            (Some(evidence), _) => Finding::Held(evidence),
+            (None, Some(_)) => Finding::unobserved("no probe saw a leader"),
+            (None, None) => Finding::untested("no node ever led"),
+        };
+
         if self.plan.expect == Expect::OneLeader {
-            check_terms(run)
-                .or_else(|| check_overlap(self.plan, run))
-                .or_else(|| check_acknowledging_leaders(run))
-        } else if promise.one_leader_per_term {
-            // The built-in store must keep this promise, whatever else the user expects.
-            check_terms(run)
+            self.one_leader_at_a_time(run, finding)
         } else {
-            None
+            finding
+        }
+    }
+
+    /// `by_terms` is the finding on the terms, which stands unless two leaders overlap.
+    fn one_leader_at_a_time(&self, run: &RecordedRun, by_terms: Finding) -> Finding {
+        let timed = self.in_node_time(run);
+        let overlap = check_overlap(self.plan, &timed);
+
+        if self.store.is_some() {
+            return match overlap {
+                Some(overlap) => Finding::unobserved(format!(
+                    "it seems that {}, but a node that fails its probes keeps its last role",
+                    overlap.description
+                )),
+                None => by_terms,
+            };
+        }
+
+        if let Some(witness) = check_acknowledging_leaders(run).filter(|_| overlap.is_none()) {
+            return Finding::Violated(witness);
+        }
+        match overlap {
+            // The leader may have been paused.
+            Some(overlap) => unless_disturbed_by_others(run, overlap),
+            None => by_terms.leaving_out(describe_brief_overlap(&timed)),
         }
     }
 
@@ -57,18 +98,17 @@ impl Judge<'_> {
 }
 
 /// Returns why the leaders that probes saw say nothing about the safety of elections, if that is so.
-pub(super) fn why_terms_prove_nothing(
-    store: &StoreInfo,
-    run: &RecordedRun,
-) -> Option<&'static str> {
+pub(super) fn why_terms_prove_nothing(store: &StoreInfo, run: &RecordedRun) -> Option<Finding> {
     let reports_terms = store
         .client()
         .is_some_and(|client| client.leaders && client.terms);
 
     if !reports_terms {
-        Some("the store client does not report both leaders and terms")
+        let why = "the store client does not report both leaders and terms";
+        Some(Finding::unsupported(why))
     } else if has_lost_disks(run) {
-        Some("a node that lost its disk may vote twice in one term")
+        let why = "a node that lost its disk may vote twice in one term";
+        Some(Finding::unobserved(why))
     } else {
         None
     }
@@ -91,7 +131,7 @@ fn check_terms(run: &RecordedRun) -> Option<BrokenPromise> {
 }
 
 /// A replaced leader needs some time to notice, so a short overlap is allowed.
-pub(super) fn check_overlap(plan: &Plan, run: &RecordedRun) -> Option<BrokenPromise> {
+fn check_overlap(plan: &Plan, run: &RecordedRun) -> Option<BrokenPromise> {
     let allowed = 2 * plan.scale.election_timeout;
     let Overlap { first, second, at } = node_states::two_leaders(run, allowed)?;
 
@@ -100,6 +140,16 @@ pub(super) fn check_overlap(plan: &Plan, run: &RecordedRun) -> Option<BrokenProm
         seconds(at)
     );
     Some(BrokenPromise::new(ONE_LEADER, description))
+}
+
+/// Names an overlap that `check_overlap` has allowed.
+fn describe_brief_overlap(run: &RecordedRun) -> Option<String> {
+    let Overlap { first, second, at } = node_states::two_leaders(run, 0)?;
+
+    Some(format!(
+        "{first} and {second} both led at {:.3} s, which is allowed for two election timeouts",
+        seconds(at)
+    ))
 }
 
 /// An acknowledged write, and the leader that its response named.

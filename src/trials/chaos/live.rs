@@ -8,11 +8,10 @@ use std::time::Duration;
 
 use futures_util::future::OptionFuture;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use tokio::task::JoinSet;
+use tokio::task::{JoinError, JoinSet};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::base::debug_log::OrLog;
 use crate::base::task;
 use crate::base::value::Key;
 use crate::client::control::ControlClient;
@@ -23,6 +22,7 @@ use crate::trials::chaos::client_schedule::ClientSchedule;
 use crate::trials::chaos::clients::{self, RESPONSE_TIMEOUT, Workload};
 use crate::trials::chaos::duplicates::Duplicates;
 use crate::trials::chaos::nemesis::Nemesis;
+use crate::trials::chaos::run_facts::ISSUER;
 use crate::trials::harness::cluster_driver::{ClusterDriver, OperationKind, OperationResult};
 use crate::trials::harness::leader_search;
 use crate::trials::harness::live::{LiveDriver, LiveError};
@@ -65,7 +65,7 @@ impl LiveRun {
         duplicates: Duplicates,
     ) -> Result<RecordedRun, LiveError> {
         let control = self.control.clone();
-        let driver = LiveDriver::connect(control, "chaos", RESPONSE_TIMEOUT).await?;
+        let driver = LiveDriver::connect(control, ISSUER, RESPONSE_TIMEOUT).await?;
         let response_timeout = response_timeout(driver.store());
         let driver = driver.for_another_client(response_timeout)?;
 
@@ -249,8 +249,10 @@ impl LiveRun {
 
         stop.cancel();
         // Stopped clients still record which operations they skipped.
-        while clients.join_next().await.is_some() {}
-        nemesis.await.or_log("end the faults");
+        while let Some(ended) = clients.join_next().await {
+            note_panic(ended, workload);
+        }
+        note_panic(nemesis.await, workload);
         Ok(())
     }
 
@@ -283,17 +285,25 @@ impl LiveRun {
 
         let all_done = async {
             while !clients.is_empty() {
-                if timeout(PROGRESS_INTERVAL, clients.join_next())
-                    .await
-                    .is_err()
-                {
-                    let (invoked, answered) = counts(&workload.recorder);
-                    (self.progress)(invoked, answered);
+                match timeout(PROGRESS_INTERVAL, clients.join_next()).await {
+                    Ok(ended) => note_panic(ended.unwrap_or(Ok(())), workload),
+                    Err(_) => {
+                        let (invoked, answered) = counts(&workload.recorder);
+                        (self.progress)(invoked, answered);
+                    }
                 }
             }
         };
         // The caller stops the clients that are still busy.
         let _ = timeout(limit, all_done).await;
+    }
+}
+
+/// Keeps a run from a pass if one of its clients or its nemesis has panicked, because a part of it is then missing.
+fn note_panic(ended: Result<(), JoinError>, workload: &Workload) {
+    if let Err(error) = ended {
+        let state = &mut workload.recorder.lock().run.final_state;
+        state.not_observed = Some(format!("chaos itself has failed: {error}"));
     }
 }
 

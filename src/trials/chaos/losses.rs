@@ -189,7 +189,7 @@ pub(super) fn final_history(run: &RecordedRun) -> History {
 /// Returns the acknowledged writes that are newer than what the final read of their key shows.
 ///
 /// A key without an answered final read shows no loss, so an empty result alone proves nothing. The final state of such
-/// a run says why the reads are missing, and `not_checked` counts the unread keys of an engine.
+/// a run says why the reads are missing, and `ending` counts the unread keys of an engine.
 pub(super) fn missing_in_final_reads(run: &RecordedRun) -> Vec<usize> {
     let history = final_history(run);
     // This property takes linear time, and has no use for a deadline.

@@ -142,20 +142,26 @@ fn leader_changes(run: &RecordedRun) -> usize {
     leaders.windows(2).filter(|pair| pair[0] != pair[1]).count()
 }
 
+/// Returns the length up to which a time without writes is no outage. Clients leave such gaps even in a healthy run.
+pub(crate) fn outage_threshold(run: &RecordedRun) -> Micros {
+    let writes = || run.scheduled().filter(|operation| operation.is_write());
+    let Some(first) = writes().map(|write| write.due_at).min() else {
+        return MIN_OUTAGE;
+    };
+
+    let mean_gap = run.schedule_end.saturating_sub(first) / writes().count() as u64;
+    MIN_OUTAGE.max(OUTAGE_FACTOR * mean_gap)
+}
+
 fn outages(run: &RecordedRun) -> Vec<Outage> {
     let writes = Vec::from_iter(run.scheduled().filter(|operation| operation.is_write()));
-    let Some(first) = writes.iter().map(|write| write.due_at).min() else {
-        return Vec::new();
-    };
-    let mean_gap = run.schedule_end.saturating_sub(first) / writes.len() as u64;
-    let min_length = MIN_OUTAGE.max(OUTAGE_FACTOR * mean_gap);
 
     let outage = |period: &Range<Micros>| Outage {
         from_ms: period.start as f64 / 1e3,
         lasted_ms: (period.end - period.start) as f64 / 1e3,
         after: cause(run, period).map(|fault| fault.description.clone()),
     };
-    let periods = periods_without_writes(&writes, run.schedule_end, min_length);
+    let periods = periods_without_writes(&writes, run.schedule_end, outage_threshold(run));
     periods.iter().map(outage).collect()
 }
 

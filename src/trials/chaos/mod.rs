@@ -7,8 +7,8 @@
 //!    it in virtual time. At the end both heal all faults, wait until the cluster settles, and read
 //!    every key.
 //! 3. Both return a [`RecordedRun`](crate::trials::harness::recorded_run::RecordedRun). [`measures`] and [`losses`]
-//!    evaluate it, and [`verdict`] judges it with the code that also judges simulated runs. Its comment lists the checks
-//!    in their order, with their modules. `trial` joins these steps, and adds the exit code of a user's command.
+//!    evaluate it, and [`verdict`] fills its record with the code that also judges scenarios. Its comment lists the
+//!    checks with their modules. `trial` joins these steps, and adds the exit code of a user's command.
 //!
 //! `explanation`, `loss_causes` and `witness` only describe what went wrong, and decide no verdict. `openings` and
 //! `duplicates` say when a violation may be an effect of our own faults.
@@ -25,28 +25,30 @@
 mod availability;
 mod client_schedule;
 pub mod clients;
+mod command;
 pub(crate) mod duplicates;
+mod ending;
 #[cfg(test)]
 mod engine_tests;
-mod evidence;
 mod explanation;
 mod fault_choice;
 mod fault_schedule;
 mod final_log;
-mod inconclusive;
 mod leaders;
 pub mod live;
 pub(crate) mod loss_causes;
 pub mod losses;
+mod majority;
 pub mod measures;
 pub(crate) mod members;
 mod nemesis;
 pub mod node_states;
-pub(crate) mod not_checked;
 pub(crate) mod openings;
 mod operations;
 pub mod plan_generator;
+mod premises;
 pub(crate) mod reach;
+mod reads;
 pub(crate) mod replication;
 pub(crate) mod run_facts;
 mod siblings;

@@ -2,8 +2,8 @@
 //! API.
 //!
 //! A plan names roles, such as the leader. The nemesis resolves them when a fault begins, and records the fault with
-//! its nodes. A fault that cannot be injected is recorded too, with the reason, and the run goes on. Only a
-//! removal whose target matches no node leaves no record.
+//! its nodes. A fault that cannot be injected is recorded too, with the reason, and the run goes on. If a
+//! milder fault takes its place, the record has that one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::base::rng::mix;
 use crate::base::sync::Mutex;
 use crate::base::task::join_few;
 use crate::base::types::NodeId;
-use crate::model::faults::target::Target;
+use crate::model::faults::target::{Target, targets};
 use crate::model::faults::{DiskDamage, Fault, of_links};
 use crate::model::plan::{AdminOperation, Micros, Plan, PlanStep, TimedStep};
 use crate::trials::chaos::duplicates::Duplicates;
@@ -135,8 +135,8 @@ impl Nemesis {
 
         let resolved = self.driver.observer.resolver(seed).fault(planned.clone());
         let (fault, result) = match resolved {
-            Ok((fault, _)) => {
-                let result = self.request_fault(number, &fault).await;
+            Ok((mut fault, _)) => {
+                let result = self.request_fault(number, &mut fault).await;
                 (fault, result)
             }
             Err(error) => (planned, Err(error.to_string())),
@@ -162,10 +162,16 @@ impl Nemesis {
         self.recorder.lock().run.faults.push(recorded);
     }
 
-    /// Injects a fault with node names in place of roles. Returns the names by which it can be healed.
-    async fn request_fault(&self, number: u32, fault: &Fault) -> Result<Vec<String>, SkipReason> {
+    /// Injects a fault with node names in place of roles, or changes it to the one that the cluster allows. Returns the
+    /// names by which it can be healed.
+    async fn request_fault(
+        &self,
+        number: u32,
+        fault: &mut Fault,
+    ) -> Result<Vec<String>, SkipReason> {
+        let nodes = fault.node_ids();
         if let Fault::Kill { disk, .. } = fault {
-            self.kill(&fault.node_ids(), *disk).await?;
+            *disk = self.kill(&nodes, *disk).await?;
             return Ok(Vec::new());
         }
 
@@ -183,11 +189,11 @@ impl Nemesis {
                 self.set_paused(fault, true);
                 Ok(injected.names)
             }
-            // A node that keeps its data in memory has no log that could be torn: kill it instead. This arm also takes
-            // any other error, and the recording still names the corrupt tail.
+            // A node that keeps its data in memory has no log that could be torn: kill it instead.
             Err(_) if matches!(fault, Fault::CorruptTail { .. }) => {
-                self.kill(&fault.node_ids(), DiskDamage::LoseUnsynced)
-                    .await?;
+                let disk = self.kill(&nodes, DiskDamage::LoseUnsynced).await?;
+                let nodes = targets(&nodes);
+                *fault = Fault::Kill { nodes, disk };
                 Ok(Vec::new())
             }
             Err(why) => Err(why),
@@ -203,23 +209,31 @@ impl Nemesis {
         }
     }
 
-    /// Kills nodes. Fails if it killed none of them.
-    async fn kill(&self, nodes: &[NodeId], damage: DiskDamage) -> Result<(), SkipReason> {
-        let mut has_killed = false;
+    /// Kills nodes, and returns the worst damage to one of their disks. Fails if it killed none of them.
+    async fn kill(&self, nodes: &[NodeId], damage: DiskDamage) -> Result<DiskDamage, SkipReason> {
+        let mut done = Vec::new();
         let mut why_not = "the node is already dead".to_owned();
 
         for node in nodes {
             match self.kill_node(node, damage).await {
-                Ok(was_alive) => has_killed |= was_alive,
+                Ok(caused) => done.extend(caused),
                 Err(why) => why_not = why,
             }
         }
-        if has_killed { Ok(()) } else { Err(why_not) }
+
+        if done.contains(&damage) {
+            return Ok(damage);
+        }
+        done.pop().ok_or(why_not)
     }
 
-    /// Returns whether the node was alive. A wipe that the cluster cannot afford becomes a power failure, but the
-    /// recording still names the wipe.
-    async fn kill_node(&self, node: &NodeId, mut damage: DiskDamage) -> Result<bool, SkipReason> {
+    /// Returns the damage to the disk, or `None` if the node was dead. A wipe that the cluster cannot afford becomes a
+    /// power failure.
+    async fn kill_node(
+        &self,
+        node: &NodeId,
+        mut damage: DiskDamage,
+    ) -> Result<Option<DiskDamage>, SkipReason> {
         // A cluster survives the loss of only a minority of its disks.
         let observer = &self.driver.observer;
         if damage == DiskDamage::Wipe && !observer.reserve_wipe(node) {
@@ -230,7 +244,7 @@ impl Nemesis {
         if result != Ok(true) {
             observer.cancel_wipe(node);
         }
-        result
+        Ok(result?.then_some(damage))
     }
 
     /// Ends a fault if it is active, and records when.
@@ -323,9 +337,6 @@ impl Nemesis {
         let from = self.driver.now();
         let resolve = |target: &Target| self.driver.observer.resolver(seed).node(target).ok();
         let node = target.as_ref().and_then(resolve);
-        if operation == AdminOperation::Remove && node.is_none() {
-            return;
-        }
 
         let result = self.driver.operate(operation, node.as_ref()).await;
         let mut recorded = RecordedFault {

@@ -16,8 +16,9 @@ use crate::check::history::Completion;
 use crate::model::wire::store::StoreInfo;
 use crate::trials::chaos::reach::affects_links;
 use crate::trials::chaos::run_facts::has_crash;
-use crate::trials::chaos::verdict::{BrokenPromise, Judge, Verdict};
+use crate::trials::chaos::verdict::Judge;
 use crate::trials::harness::recorded_run::RecordedRun;
+use crate::trials::record::{BrokenPromise, Claim, Record};
 
 impl Judge<'_> {
     /// Whether connections of a user's nodes opened during a cut, and may explain a failure of `run`.
@@ -26,31 +27,31 @@ impl Judge<'_> {
         has_openings && self.subject().is_users_program() && !has_crash(run)
     }
 
-    /// Returns a violation that such connections cannot explain. `verdict` is that of the whole run.
+    /// Returns a violation of `record` that such connections cannot explain.
     pub(crate) fn sure_violation(
         &self,
         run: &RecordedRun,
-        verdict: &Verdict,
-    ) -> Option<BrokenPromise> {
-        let Verdict::Broken(broken) = verdict else {
-            return None;
-        };
+        record: &Record,
+    ) -> Option<(Claim, BrokenPromise)> {
+        let first = first_violation(record)?;
+
         // Other clients of a shared cluster write values of their own.
-        if !run.is_shared && run.foreign_value().is_some() {
-            return Some(broken.clone());
+        let has_invented_value = !run.is_shared && run.foreign_value().is_some();
+        if has_invented_value || first.0 == Claim::OneLeader {
+            return Some(first);
         }
 
-        let promise = self.promise(run);
-        if let Some(two_leaders) = self.check_leaders(&promise, run) {
-            return Some(two_leaders);
-        }
-
-        let before_faults = before_link_faults(run)?;
-        match self.check_history(&promise, &before_faults)? {
-            Verdict::Broken(early) => Some(early),
-            Verdict::Kept | Verdict::Unknown(_) => None,
-        }
+        let mut early = Record::default();
+        self.assess_reads(&self.promise(run), &before_link_faults(run)?, &mut early);
+        first_violation(&early)
     }
+}
+
+fn first_violation(record: &Record) -> Option<(Claim, BrokenPromise)> {
+    let entries = record.entries().iter();
+    entries
+        .filter(|entry| entry.claim.is_guarantee())
+        .find_map(|entry| Some((entry.claim, entry.finding.witness()?.clone())))
 }
 
 /// Returns `run` with the operations as they stood at its first fault of a link.

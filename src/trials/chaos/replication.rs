@@ -13,10 +13,11 @@
 //! answers reads, it isolates the writer instead, and reads at the other nodes once they have elected a new leader.
 //!
 //! A value crosses a cut only outside the network. So the probe never doubts a store that replicates through the proxy,
-//! whatever its protocol is. A probe that cannot write or read shows nothing, and raises no doubt.
+//! whatever its protocol is.
 //!
-//! Neither rule applies if the nodes use a service beside them, which no fault reaches. If the cluster does not answer
-//! the first request for its traffic, the run is in doubt; a later failure only ends the probe.
+//! Neither rule applies if the nodes use a service beside them, which no fault reaches. That raises no doubt, and
+//! neither does a probe that cannot write or read. The result names both. If the cluster does not answer the first
+//! request for its traffic, the run is in doubt.
 
 use std::slice;
 use std::time::Duration;
@@ -53,6 +54,11 @@ const MARK_TIME: Duration = Duration::from_millis(600);
 const CROSSING_TIME: Duration = Duration::from_millis(1500);
 /// The faults of the probe end by themselves, in case this process is killed.
 const FAULT_MICROS: u64 = 120_000_000;
+
+const USES_SERVICES: &str =
+    "the nodes use a service that no fault reaches, so their writes may bypass each partition";
+const PROBE_FAILED: &str =
+    "a test write after the run could not be followed from node to node over the network";
 
 /// Why a run shows no replication.
 pub(crate) enum Doubt {
@@ -105,39 +111,46 @@ pub(crate) async fn find_doubt(
     store: &StoreInfo,
     run: &RecordedRun,
 ) -> Option<Doubt> {
+    look_for_doubt(control, store, run).await.unwrap_or(None)
+}
+
+/// An error says why the probe shows nothing.
+async fn look_for_doubt(
+    control: &ControlClient,
+    store: &StoreInfo,
+    run: &RecordedRun,
+) -> Result<Option<Doubt>, &'static str> {
     if !needs_evidence(store, run) {
-        return None;
+        return Ok(None);
     }
 
     let Ok(traffic) = control.traffic().await else {
-        return Some(Doubt::Unobserved);
+        return Ok(Some(Doubt::Unobserved));
     };
 
     // Only a user's programs have this count.
-    let carried = traffic.and_then(|traffic| traffic.carried)?;
-
-    // No fault reaches a service beside the nodes, so a value may cross a cut through it.
+    let Some(carried) = traffic.and_then(|traffic| traffic.carried) else {
+        return Ok(None);
+    };
     if carried.uses_services {
-        return None;
+        return Err(USES_SERVICES);
     }
 
     let mut operations = run.operations.iter();
     let first_write = operations.find(|operation| operation.is_acknowledged());
     let since = run.started_at + first_write.map_or(0, |write| write.invoked_at);
     if carried.last_at < since {
-        return Some(Doubt::Silence);
+        return Ok(Some(Doubt::Silence));
     }
 
     let driver = LiveDriver::connect(control.clone(), "probe", ANSWER_TIMEOUT).await;
     let probe = Probe {
-        driver: driver.ok()?,
+        driver: driver.map_err(|_| PROBE_FAILED)?,
         control,
         store,
         number: run.started_at,
     };
-
-    // A probe that has failed shows nothing.
-    probe.run(&carried).await.unwrap_or(None)
+    probe.run(&carried).await.map_err(|_| PROBE_FAILED)
 }
 
 /// A doubt only keeps a run from a pass, so a run that cannot pass needs no evidence. A single node has nothing to
@@ -154,8 +167,10 @@ fn needs_evidence(store: &StoreInfo, run: &RecordedRun) -> bool {
 
 /// Notes the doubt in `store`, where it keeps the judge from a pass.
 pub(crate) async fn examine(control: &ControlClient, store: &mut StoreInfo, run: &RecordedRun) {
-    let doubt = find_doubt(control, store, run).await;
-    store.replication_doubt = doubt.map(|doubt| doubt.describe(Lang::En));
+    match look_for_doubt(control, store, run).await {
+        Ok(doubt) => store.replication_doubt = doubt.map(|doubt| doubt.describe(Lang::En)),
+        Err(why) => store.replication_unprobed = Some(why.to_owned()),
+    }
 }
 
 async fn carried(control: &ControlClient) -> Result<CarriedTraffic, ProbeFailed> {

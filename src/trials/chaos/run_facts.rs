@@ -3,7 +3,13 @@
 use crate::base::event::Event;
 use crate::check::history::Call;
 use crate::model::plan::Micros;
-use crate::trials::harness::recorded_run::{RecordedFault, RecordedOperation, RecordedRun};
+use crate::trials::harness::recorded_run::{
+    RecordedFault, RecordedOperation, RecordedRun, TimedEvent,
+};
+use crate::trials::record::{BrokenPromise, Finding};
+
+/// The name under which the cluster lists the faults of a chaos run.
+pub(super) const ISSUER: &str = "chaos";
 
 /// Returns the faults that took effect, in the order of their injection. A kill of a dead node takes none, for example.
 pub(crate) fn effective_faults(run: &RecordedRun) -> impl Iterator<Item = &RecordedFault> {
@@ -21,6 +27,39 @@ pub(super) fn has_crash(run: &RecordedRun) -> bool {
     run.events
         .iter()
         .any(|timed| matches!(timed.event, Event::Crashed { .. }))
+}
+
+/// Returns the finding for a violation that rests on the recorded faults. On a running cluster, another client may have
+/// injected further ones.
+pub(super) fn unless_disturbed_by_others(run: &RecordedRun, witness: BrokenPromise) -> Finding {
+    let foreign = run
+        .events
+        .iter()
+        .find_map(|timed| foreign_fault(run, timed));
+
+    match foreign.filter(|_| run.is_shared) {
+        Some(fault) => Finding::unobserved(format!(
+            "{}, but another client has injected a fault: {fault}",
+            witness.description
+        )),
+        None => Finding::Violated(witness),
+    }
+}
+
+fn foreign_fault(run: &RecordedRun, timed: &TimedEvent) -> Option<String> {
+    match (&timed.event, &timed.node) {
+        (Event::FaultInjected { what, by, .. }, _) if by != ISSUER => Some(what.clone()),
+        (Event::Killed, Some(node)) if timed.at < run.schedule_end => {
+            // Events have whole milliseconds.
+            let is_ours = |fault: &RecordedFault| {
+                fault.nodes.contains(node)
+                    && fault.from <= timed.at + 1000
+                    && fault.until.is_none_or(|until| timed.at <= until)
+            };
+            (!run.faults.iter().any(is_ours)).then(|| format!("{node}: killed"))
+        }
+        _ => None,
+    }
 }
 
 /// Describes a write, with its log entry if that is known.

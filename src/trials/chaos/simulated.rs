@@ -7,16 +7,18 @@ use std::sync::Arc;
 use crate::base::order::CollectMap;
 use crate::base::sync::Mutex;
 use crate::check::History;
-use crate::check::history::Call;
+use crate::check::history::{Call, Completion, JsonText};
 use crate::model::faults::fault_text;
-use crate::model::plan::{NodeIndex, Plan, PlanStep, TimedStep, node_id};
+use crate::model::plan::history_check::FINAL_READER;
+use crate::model::plan::{Micros, NodeIndex, Plan, PlanStep, ReadConsistency, TimedStep, node_id};
 use crate::model::wire::messages::MessageCounts;
 use crate::sim::trace::FOR_EVER;
-use crate::sim::{TraceEvent, TraceEventKind, Violation, run};
+use crate::sim::{RunResult, TraceEvent, TraceEventKind, Violation, run};
 use crate::trials::harness::recorded_run::{
     RecordedFault, RecordedOperation, RecordedRun, TimedEvent,
 };
 use crate::trials::harness::recorder::OperationRecorder;
+use crate::trials::record::{BrokenPromise, Evidence, Finding};
 
 #[derive(Debug)]
 pub struct SimulatedRun {
@@ -28,16 +30,40 @@ pub struct SimulatedRun {
 
 /// Plays `plan` in virtual time.
 pub fn play(plan: &Arc<Plan>) -> SimulatedRun {
+    let (run, outcome) = record(plan);
+    SimulatedRun {
+        run,
+        is_undecided: outcome.stats.undecided > 0,
+        violation: outcome.violation,
+    }
+}
+
+/// Does the same as [`play`], and returns the whole result of the simulator.
+pub(super) fn record(plan: &Arc<Plan>) -> (RecordedRun, RunResult) {
     let recorder = Arc::new(Mutex::new(SimulatedRecorder::new(plan)));
     let sink = recorder.clone();
     let outcome = run(plan, Some(Box::new(move |event| sink.lock().record(event))));
 
     let recorder = std::mem::take(&mut *recorder.lock());
-    SimulatedRun {
-        run: recorder.into_run(&outcome.history),
-        is_undecided: outcome.stats.undecided > 0,
-        violation: outcome.violation,
+    (recorder.into_run(&outcome.history), outcome)
+}
+
+/// Returns the finding of the simulator's own checks.
+pub(super) fn invariants(outcome: &RunResult) -> Finding {
+    if let Some(Violation {
+        invariant, what, ..
+    }) = &outcome.violation
+    {
+        return Finding::Violated(BrokenPromise::new(invariant, what.clone()));
     }
+    if outcome.stats.undecided > 0 {
+        return Finding::unobserved("not decided in time");
+    }
+
+    let events = Evidence::of(outcome.stats.events, "event", "events");
+    let runs = 1;
+    let exemptions = outcome.stats.exemptions.describe(runs);
+    Finding::held_if(events, "nothing happened").leaving_out(exemptions)
 }
 
 fn planned_fault(timed: &TimedStep) -> Option<(u32, String)> {
@@ -61,6 +87,8 @@ struct SimulatedRecorder {
     messages: MessageCounts,
     /// Whether the schedule has ended.
     is_over: bool,
+    /// The node of the first final read, which is the leader.
+    final_leader: Option<NodeIndex>,
 }
 
 impl SimulatedRecorder {
@@ -96,8 +124,7 @@ impl SimulatedRecorder {
                 reading,
                 ..
             } => {
-                let number = self.keys.len();
-                let key = *self.keys.entry(key.as_str().to_owned()).or_insert(number);
+                let key = self.key_index(key.as_str());
                 let client = usize::from(client);
                 self.recorder.invoke(RecordedOperation {
                     is_final: client >= self.clients,
@@ -120,6 +147,9 @@ impl SimulatedRecorder {
             }
             TraceEventKind::Completed { operation, end, .. } => {
                 self.recorder.complete(operation, end, at);
+            }
+            TraceEventKind::FinalRead { key, seen } => {
+                self.record_final_read(trace_event.node, key.as_str(), seen, at);
             }
             // Higher numbers belong to the checks after the schedule, not to the plan.
             TraceEventKind::FaultInjected { number, fault, .. } if number < FOR_EVER => {
@@ -152,6 +182,29 @@ impl SimulatedRecorder {
             }
             _ => {}
         }
+    }
+
+    fn key_index(&mut self, key: &str) -> usize {
+        let next = self.keys.len();
+        *self.keys.entry(key.to_owned()).or_insert(next)
+    }
+
+    /// The cluster has converged, so the leader's store is as good as a linearizable read.
+    fn record_final_read(&mut self, node: NodeIndex, key: &str, seen: JsonText, at: Micros) {
+        let reading = if *self.final_leader.get_or_insert(node) == node {
+            ReadConsistency::Linearizable(node)
+        } else {
+            ReadConsistency::Local(node)
+        };
+
+        let process = FINAL_READER + usize::from(node);
+        let key = self.key_index(key);
+        let number = self.recorder.invoke(RecordedOperation {
+            is_final: true,
+            ..RecordedOperation::new(process, key, Call::Read, Some(reading), at)
+        });
+        self.recorder
+            .complete(number, Some(Completion::Ok(Some(seen))), at);
     }
 
     /// Returns the run, with its keys in the order of the simulator's `history`.

@@ -3,13 +3,12 @@
 //! [`PlannedRun::play`] records the run, beside the user's command if there is one. [`PlannedRun::conclude`] judges the
 //! recording, and needs no cluster any more. It takes these steps in order:
 //!
-//! 1. [`Judge`] gives the verdict on the store.
-//! 2. `with_command` combines that with the exit status of the user's command.
-//! 3. `--min-availability` can break the run too. It sets a flag, and leaves the verdict as it is.
-//! 4. `doubt_openings` makes a broken run unknown if connections that opened during a cut may explain the failure.
-//! 5. `doubt_duplicates` only adds a hint to the description of a violation.
+//! 1. [`Judge`] records what the run shows of the store's promise.
+//! 2. The exit status of the user's command, `--min-availability` and an interruption add their entries.
+//! 3. `doubt_openings` makes a broken run unknown if connections that opened during a cut may explain the failure.
+//! 4. `doubt_duplicates` only adds a hint to the description of a violation.
 //!
-//! [`PlannedRun::simulate`] then lets the checks of the simulator override the verdict.
+//! [`PlannedRun::simulate`] then adds the checks of the simulator.
 
 use std::process::ExitStatus;
 use std::sync::Arc;
@@ -20,27 +19,29 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::Lang;
 use crate::client::control::ControlClient;
-use crate::model::plan::Plan;
+use crate::model::plan::{Plan, TimedStep};
 use crate::model::wire::data::Consistency;
-use crate::model::wire::messages::Traffic;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
 use crate::os::process::describe_exit;
+use crate::trials::chaos::command::{CommandEvidence, TrafficSamples};
 use crate::trials::chaos::duplicates::{self, Duplicates};
-use crate::trials::chaos::evidence::{CommandEvidence, TrafficSamples};
 use crate::trials::chaos::live::LiveRun;
 use crate::trials::chaos::losses::Losses;
 use crate::trials::chaos::measures::{Measures, measure};
-use crate::trials::chaos::not_checked::{Check, NotChecked};
 use crate::trials::chaos::openings::describe_doubt;
 use crate::trials::chaos::reach::store_after;
 use crate::trials::chaos::replication;
 use crate::trials::chaos::run_facts::effective_faults;
 use crate::trials::chaos::simulated;
 use crate::trials::chaos::store_plan::LeftOut;
-use crate::trials::chaos::verdict::{BrokenPromise, Judge, Verdict};
+use crate::trials::chaos::verdict::Judge;
 use crate::trials::harness::observer::describe_error;
 use crate::trials::harness::recorded_run::{RecordedAction, RecordedOperation, RecordedRun};
+use crate::trials::record::{BrokenPromise, Claim, Evidence, Finding, Record, Role};
+
+const ASSUMED: &str = "it does not report its write timeout, its snapshot interval and its options \
+    of Raft, so the run assumed the default options; to be sure, describe it with --up";
 
 pub(crate) struct PlannedRun {
     pub(crate) plan: Arc<Plan>,
@@ -52,6 +53,8 @@ pub(crate) struct PlannedRun {
     /// The run is broken if fewer than this percentage of its operations get an answer.
     pub(crate) min_availability: Option<f64>,
     pub(crate) duplicates: Duplicates,
+    /// The running cluster does not report all its options, so the plan has their defaults.
+    pub(crate) assumes_options: bool,
     /// The run can neither pass nor fail, and the user asked for no file, so chaos does not play it.
     pub(crate) is_futile: bool,
 }
@@ -64,7 +67,7 @@ pub(crate) struct PlayedRun {
     pub(crate) run: RecordedRun,
     command_status: Option<ExitStatus>,
     /// What the run could not observe of the user's command.
-    gaps: Vec<NotChecked>,
+    gaps: Record,
 }
 
 pub(crate) struct ChaosResult {
@@ -72,25 +75,11 @@ pub(crate) struct ChaosResult {
     pub(crate) command_status: Option<ExitStatus>,
     pub(crate) losses: Losses,
     pub(crate) measures: Measures,
-    /// The verdict on the store and the command. [`ChaosResult::is_broken`] adds the availability.
-    pub(crate) verdict: Verdict,
-    pub(crate) is_below_min_availability: bool,
+    pub(crate) record: Record,
     /// The verdict is unknown, because the failure may come from connections that opened during a cut.
     pub(crate) is_doubted: bool,
-    pub(crate) not_checked: Vec<NotChecked>,
     /// How long it took to check the recording.
     pub(crate) judging: Duration,
-}
-
-impl ChaosResult {
-    pub(crate) fn is_broken(&self) -> bool {
-        matches!(self.verdict, Verdict::Broken(_)) || self.is_below_min_availability
-    }
-
-    /// An interrupted run can be kept, too. The caller must not let it pass.
-    pub(crate) fn is_kept(&self) -> bool {
-        matches!(self.verdict, Verdict::Kept) && !self.is_below_min_availability
-    }
 }
 
 impl PlannedRun {
@@ -115,12 +104,12 @@ impl PlannedRun {
         let before = control.traffic().await;
         let mut traffic = TrafficSamples {
             before: before.map_err(|error| PlayError(describe_error(error)))?,
-            at_first_fault: None,
+            ..TrafficSamples::default()
         };
 
         // The run may end before its first fault, and must not wait for the sample then.
         let sampling = async {
-            traffic.at_first_fault = self.traffic_at_first_step(control).await;
+            self.sample_traffic(control, &mut traffic).await;
             std::future::pending().await
         };
         let mut played = tokio::select! {
@@ -140,12 +129,17 @@ impl PlannedRun {
         Ok(played)
     }
 
-    /// Samples the traffic when the first step of the plan is due. Without clients of our own, that step is a fault.
-    /// With them, [`CommandEvidence`] does not use the sample.
-    async fn traffic_at_first_step(&self, control: &ControlClient) -> Option<Traffic> {
-        let first = self.plan.steps.first().map_or(0, |step| step.at);
-        tokio::time::sleep(Duration::from_micros(first)).await;
-        control.traffic().await.ok().flatten()
+    /// Samples the traffic when the first and the last step of the plan are due. Without clients of our own, all steps
+    /// begin or end faults. With them, [`CommandEvidence`] does not use the samples.
+    async fn sample_traffic(&self, control: &ControlClient, samples: &mut TrafficSamples) {
+        let began = tokio::time::Instant::now();
+        let sample_at = async |step: Option<&TimedStep>| {
+            tokio::time::sleep_until(began + Duration::from_micros(step?.at)).await;
+            control.traffic().await.ok().flatten()
+        };
+
+        samples.at_first_fault = sample_at(self.plan.steps.first()).await;
+        samples.after_last_fault = sample_at(self.plan.steps.last()).await;
     }
 
     async fn play_beside<E: From<PlayError>>(
@@ -167,7 +161,7 @@ impl PlannedRun {
         Ok(PlayedRun {
             run: run.map_err(|error| PlayError(error.to_string()))?,
             command_status: command_status?,
-            gaps: Vec::new(),
+            gaps: Record::default(),
         })
     }
 
@@ -198,23 +192,30 @@ impl PlannedRun {
 
     /// Plays the plan in virtual time, and judges it.
     pub(crate) fn simulate(&self) -> ChaosResult {
-        let simulated = simulated::play(&self.plan);
+        let (mut run, outcome) = simulated::record(&self.plan);
+
+        let has_final_reads = run.operations.iter().any(|read| read.is_final);
+        if outcome.violation.is_some() && !has_final_reads {
+            let why = "a violation has ended the simulation".to_owned();
+            run.final_state.not_observed.get_or_insert(why);
+        }
+
         let mut result = self.conclude(PlayedRun {
-            run: simulated.run,
+            run,
             ..PlayedRun::default()
         });
 
-        // The simulator also checks the invariants inside the nodes.
-        if let Some(found) = simulated.violation {
-            // A violation that the operations of the clients explain tells the user more, so it stays.
-            let is_explained =
-                matches!(&result.verdict, Verdict::Broken(broken) if broken.explanation.is_some());
-            if !is_explained {
-                result.verdict = Verdict::Broken(BrokenPromise::new(found.invariant, found.what));
-            }
-        } else if simulated.is_undecided {
-            // This also replaces a violation that only `conclude` has found.
-            result.verdict = Verdict::Unknown("not decided in time".to_owned());
+        // A violation that the operations of the clients explain tells the user more than an invariant inside the
+        // nodes. Any other may only follow from the early end of the run.
+        let failure = result.record.failure();
+        let is_explained = failure.is_some_and(|(_, witness)| witness.explanation.is_some());
+
+        let mut invariants = Record::default();
+        invariants.require(Claim::Invariants, simulated::invariants(&outcome));
+        if outcome.violation.is_some() && !is_explained {
+            result.record.prepend(invariants);
+        } else {
+            result.record.append(invariants);
         }
         result
     }
@@ -231,141 +232,126 @@ impl PlannedRun {
         let losses = judge.losses(&run);
         let measures = measure(&run);
 
-        let of_store = if self.has_clients {
-            judge.verdict(&run, &losses, &measures)
+        let mut record = if self.is_futile {
+            judge.unsupported_claims()
+        } else if self.has_clients {
+            judge.assess_chaos(&run, &losses, &measures)
         } else {
-            judge.convergence(&run)
+            judge.assess_without_history(&run)
         };
-        let verdict = self.with_command(of_store, &run, command_status);
+        record.append(gaps);
 
-        let mut result = ChaosResult {
-            verdict,
-            is_doubted: false,
-            is_below_min_availability: self.is_below_min_availability(&run, &measures),
-            not_checked: [self.not_checked(&run), gaps].concat(),
+        // A broken promise of the store comes first, because it may be why the command failed.
+        if let Some(status) = command_status {
+            self.assess_command(status, &run, &mut record);
+        }
+        if let Some(least) = self.min_availability {
+            let finding = self.share_of_answers(least, &run, &measures);
+            record.require(Claim::MinAvailability, finding);
+        }
+        if self.assumes_options {
+            record.add(Claim::Options, Role::Optional, Finding::unobserved(ASSUMED));
+        }
+        if run.final_state.is_interrupted {
+            let finding = Finding::unobserved("the run was interrupted");
+            record.require(Claim::Completion, finding);
+        }
+
+        let is_doubted = self.doubt_openings(&run, &mut record);
+        self.doubt_duplicates(&run, &mut record);
+        ChaosResult {
             judging: began.elapsed(),
             run,
             command_status,
             losses,
             measures,
-        };
-
-        self.doubt_openings(&mut result);
-        self.doubt_duplicates(&mut result);
-        result
+            record,
+            is_doubted,
+        }
     }
 
     /// Takes back a failure that may come from connections that opened during a cut. The module `openings` has the
-    /// reasons. If that happens, the run is neither broken nor kept, and `is_doubted` lets the caller repeat it.
-    fn doubt_openings(&self, result: &mut ChaosResult) {
+    /// reasons. Returns whether it has, so that the caller can repeat the run.
+    fn doubt_openings(&self, run: &RecordedRun, record: &mut Record) -> bool {
         let judge = self.judge();
-        let Some(store) = &self.store else {
-            return;
+        let (Some(store), Some((_, seen))) = (&self.store, record.failure()) else {
+            return false;
         };
-        if !result.is_broken() || !judge.has_doubtful_openings(&result.run) {
-            return;
+        if !judge.has_doubtful_openings(run) {
+            return false;
         }
 
-        // Such connections cannot explain every violation, for example two leaders in one term. The run stays broken
-        // then, and the verdict names that violation.
-        if let Some(sure) = judge.sure_violation(&result.run, &result.verdict) {
-            result.verdict = Verdict::Broken(sure);
-            return;
+        // Such connections cannot explain every violation, for example two leaders in one term.
+        if let Some((claim, sure)) = judge.sure_violation(run, record) {
+            record.uphold(claim, sure);
+            return false;
         }
 
-        // Without a violation, the run is broken only by `--min-availability`.
-        let seen = match &result.verdict {
-            Verdict::Broken(broken) => format!("{}: {}", broken.invariant, broken.description),
-            Verdict::Kept | Verdict::Unknown(_) => "too few operations got an answer".to_owned(),
-        };
-        let doubt = describe_doubt(store, Lang::En);
-        result.verdict = Verdict::Unknown(format!(
-            "{seen}; but {doubt}; or leave partition out of --faults"
-        ));
-
-        // The doubt covers the missing answers too, and this flag alone would keep the run broken.
-        result.is_below_min_availability = false;
-        result.is_doubted = true;
+        let why = format!(
+            "{}: {}; but {}; or leave partition out of --faults",
+            seen.invariant,
+            seen.description,
+            describe_doubt(store, Lang::En)
+        );
+        record.doubt(Claim::Connecting, why);
+        true
     }
 
     /// Adds to a violation that a repeated request may be its cause, if the run had such a fault.
-    fn doubt_duplicates(&self, result: &mut ChaosResult) {
-        let has_duplicates = effective_faults(&result.run).any(|recorded| match &recorded.action {
+    fn doubt_duplicates(&self, run: &RecordedRun, record: &mut Record) {
+        let has_duplicates = effective_faults(run).any(|recorded| match &recorded.action {
             RecordedAction::Fault(fault) => fault.duplicates(),
             RecordedAction::Operation(_) => false,
         });
 
-        if let Verdict::Broken(broken) = &mut result.verdict
-            && self.duplicates == Duplicates::AnyRequest
-            && has_duplicates
-        {
+        if self.duplicates == Duplicates::AnyRequest && has_duplicates {
             let doubt = duplicates::doubt(Lang::En);
-            broken.description +=
-                &format!("; {doubt}; to rule that out, leave duplicate out of --faults");
+            record.annotate_violation(&format!(
+                "{doubt}; to rule that out, leave duplicate out of --faults"
+            ));
         }
     }
 
-    /// Combines the verdict on the store with the exit status of the user's command. Apart from the cases below, a
-    /// failed command breaks the run, even if the verdict on the store is unknown.
-    fn with_command(
-        &self,
-        of_store: Verdict,
-        run: &RecordedRun,
-        status: Option<ExitStatus>,
-    ) -> Verdict {
-        let Some(failed) = status.filter(|status| !status.success()) else {
-            return of_store;
-        };
-
-        // A fault that reaches only a part of a node may be why the command failed. This hides no broken promise,
-        // because a bypass has already made `of_store` unknown.
-        if let Some(why) = self.judge().bypass() {
-            return Verdict::Unknown(why);
+    /// Apart from the cases below, a failed command breaks the run, even if the verdict on the store is unknown.
+    fn assess_command(&self, status: ExitStatus, run: &RecordedRun, record: &mut Record) {
+        if status.success() {
+            let evidence = Evidence::one("exit code");
+            return record.require(Claim::Command, Finding::Held(evidence));
         }
 
-        // A command that fails without any fault shows nothing about faults. This rule covers only a command that is
-        // the sole judge, and even a fault that took no effect counts as the first.
-        let failed_before_faults = run.faults.is_empty();
-        if self.subject().is_judged_by_command() && failed_before_faults {
+        let what = format!("it {}", describe_exit(status));
+        if self.judge().bypass().is_some() || run.final_state.is_interrupted {
+            // Ctrl-C, or a fault that reaches only a part of a node, may be why the command failed. The record has
+            // both as reasons of their own.
+            record.add(Claim::Command, Role::Optional, Finding::unobserved(what));
+        } else if self.subject().is_judged_by_command() && run.faults.is_empty() {
+            // Even a fault that took no effect counts as the first.
             let why = "the command failed before the first fault; \
                 first make it pass: cluster up … -- COMMAND";
-            return Verdict::Unknown(why.to_owned());
+            record.doubt(Claim::Command, why.to_owned());
+        } else {
+            let witness = BrokenPromise::new("the command must succeed", what);
+            record.require(Claim::Command, Finding::Violated(witness));
         }
-
-        // A broken promise of the store comes first, because it may be why the command failed. So may Ctrl-C.
-        if matches!(of_store, Verdict::Broken(_)) || run.final_state.is_interrupted {
-            return of_store;
-        }
-        let what = format!("it {}", describe_exit(failed));
-        Verdict::Broken(BrokenPromise::new("the command must succeed", what))
     }
 
-    fn is_below_min_availability(&self, run: &RecordedRun, measures: &Measures) -> bool {
-        let Some(least) = self.min_availability else {
-            return false;
-        };
+    /// Judges `--min-availability`. `least` is a percentage.
+    fn share_of_answers(&self, least: f64, run: &RecordedRun, measures: &Measures) -> Finding {
+        let due = measures.operations + measures.skipped;
+        if due == 0 || measures.availability >= least {
+            let evidence = Evidence::of(due, "operation", "operations");
+            return Finding::held_if(evidence, "--min-availability found no operation to count");
+        }
 
         // Missing answers count against the store only if nothing was wrong on our side.
         let judge = self.judge();
-        let is_reliable = judge.bypass().is_none()
-            && judge.why_client_is_suspect(run).is_none()
-            && run.final_state.not_observed.is_none();
-        let due = measures.operations + measures.skipped;
-
-        is_reliable && due > 0 && measures.availability < least
-    }
-
-    fn not_checked(&self, run: &RecordedRun) -> Vec<NotChecked> {
-        if self.subject().is_judged_by_command() {
-            return Vec::new();
+        let suspicion = judge.why_client_is_suspect(run).map(str::to_owned);
+        let own_problem = judge.bypass().or(suspicion);
+        if let Some(why) = own_problem.or_else(|| run.final_state.not_observed.clone()) {
+            return Finding::unobserved(why);
         }
 
-        let mut gaps = self.judge().not_checked(run);
-        // Without clients, only convergence is judged.
-        if !self.has_clients {
-            gaps.retain(|gap| matches!(gap.what, Check::Convergence | Check::Connecting));
-        }
-        gaps.extend(self.judge().untested_faults(run));
-        gaps
+        let what = format!("{:.2} % were answered", measures.availability);
+        Finding::Violated(BrokenPromise::new("availability", what))
     }
 }

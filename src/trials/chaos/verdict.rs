@@ -1,98 +1,58 @@
-//! Judges a live run by what can be observed from outside. The first finding decides:
+//! Fills the [`Record`] of a run with what can be observed from outside. The checks come in this order:
 //!
-//! | | finding | verdict |
+//! | claim | evidence | module |
 //! |---|---|---|
-//! | 1 | the faults missed a part of the cluster (`reach`) | unknown |
-//! | 2 | two nodes led where only one may (`leaders`) | broken |
-//! | 3 | another client wrote to the keys of the run | unknown |
-//! | 4 | the history fails the checks that also judge simulated runs | broken, or unknown if the checker gives up |
-//! | 5 | a write is lost (`losses`), or the nodes did not converge | broken, or unknown if the end does not show it |
-//! | 6 | the run cannot show what is expected (`not_checked`) | unknown |
-//! | 7 | writes failed although a majority was there (`availability`) | broken, or unknown if that is unclear |
-//! | 8 | the nodes may only share their data (`replication`) | unknown |
-//! | 9 | too little happened (`inconclusive`) | unknown |
+//! | one leader | the leaders that were seen | `leaders` |
+//! | the reads fit the promise | reads that could have been stale | `reads` |
+//! | no write is lost | acknowledged writes, and the final reads | `ending` |
+//! | the nodes converge | the nodes that agree at the end | `ending` |
+//! | writes are available | writes that were acknowledged while a minority was away | `availability` |
+//! | the test itself was sound | faults that took effect, and answered operations | `premises` |
 //!
-//! Without a finding, the promise is kept. `Judge` has three entry points:
-//!
-//! - `verdict` looks for all findings.
-//! - `observations` leaves out finding 9.
-//! - `convergence` judges a run without a history. It looks for finding 1, for nodes that did not converge, for a run
-//!   without a fault, and for finding 8, in that order.
-//!
-//! The findings 2, 4, 5 and 7 count only as far as the run demands them. By default it demands the store's promise, and
-//! another expectation takes the place of that. So `--expect one-leader` can pass although writes are lost. Only the
-//! built-in store must always converge, and keep a promise of one leader in each term.
+//! A run is asked for the store's promise, or for the one that the user names instead. A named promise must be tested.
+//! Of the store's own promise, a part that nothing has tested is only named in the result. The built-in store must also
+//! converge, and keep a promise of one leader in each term, whatever the user names.
 
-use std::cmp::Reverse;
-use std::time::{Duration, Instant};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 use crate::base::event::event_text::Lang;
-use crate::base::order::Sort;
+use crate::base::types::NodeId;
 use crate::check::history::Completion;
-use crate::check::{Budget, Explanation, History};
-use crate::model::plan::history_check::{self, HistoryVerdict, Requirement};
 use crate::model::plan::{Expect, Plan};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::{Promise, StoreInfo};
 use crate::model::wire::subject::Subject;
-use crate::trials::chaos::inconclusive::{why_inconclusive, why_no_fault};
+use crate::trials::chaos::leaders::why_terms_prove_nothing;
 use crate::trials::chaos::losses::{
-    Losses, final_history, find_losses, lost_in_conflicts, missing_in_final_reads,
+    Losses, find_losses, lost_in_conflicts, missing_in_final_reads,
 };
 use crate::trials::chaos::measures::Measures;
 use crate::trials::chaos::reach::describe_bypasses;
-use crate::trials::chaos::run_facts::{describe_write, has_lost_disks};
-use crate::trials::chaos::{availability, explanation, siblings};
+use crate::trials::chaos::run_facts::has_lost_disks;
+use crate::trials::chaos::siblings;
 use crate::trials::harness::final_reads::strongest_read;
-use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
+use crate::trials::harness::node_clock::NodeClock;
+use crate::trials::harness::recorded_run::RecordedRun;
+use crate::trials::record::{Cause, Claim, Entry, Finding, Record, Role};
+
+pub use crate::trials::record::{BrokenPromise, Verdict};
 
 /// Time for the checker. Explaining a violation may take as long again.
 pub const JUDGING_TIMEOUT: Duration = Duration::from_secs(60);
 
-const NO_LOSS: &str = "no acknowledged write may be lost";
-
-#[derive(Debug, Clone)]
-pub enum Verdict {
-    Kept,
-    Broken(BrokenPromise),
-    /// The run does not show whether the promise was kept. The text says why.
-    Unknown(String),
-}
-
-#[derive(Debug, Clone)]
-pub struct BrokenPromise {
-    pub invariant: String,
-    pub description: String,
-    /// The operations that show the violation, by the number of their invocation in the history.
-    pub events: Vec<usize>,
-    /// The smallest set of operations that have no valid order, if the violation is of that kind.
-    pub explanation: Option<Explanation>,
-}
-
-impl BrokenPromise {
-    pub fn new(invariant: &str, description: String) -> BrokenPromise {
-        BrokenPromise {
-            invariant: invariant.to_owned(),
-            description,
-            events: Vec::new(),
-            explanation: None,
-        }
-    }
-
-    pub(crate) fn is_loss(&self) -> bool {
-        self.invariant == NO_LOSS
-    }
-}
-
 /// Judges a run on the built-in store. A run without a violation counts as unknown if it is too
 /// uneventful to prove anything.
 pub fn judge(plan: &Plan, run: &RecordedRun, losses: &Losses, measures: &Measures) -> Verdict {
-    Judge::new(plan, None).verdict(run, losses, measures)
+    let record = Judge::new(plan, None).assess_chaos(run, losses, measures);
+    record.verdict()
 }
 
-/// Judges a run on the built-in store that counts as a success even if little happened in it.
+/// Judges a run on the built-in store that needs no fault and no load. It must only have tested a promise that its
+/// plan names.
 pub fn judge_observations(plan: &Plan, run: &RecordedRun, losses: &Losses) -> Verdict {
-    Judge::new(plan, None).observations(run, losses)
+    Judge::new(plan, None).assess(run, losses).verdict()
 }
 
 /// Judges runs on any store.
@@ -103,6 +63,16 @@ pub(crate) struct Judge<'a> {
     pub(crate) store: Option<&'a StoreInfo>,
     /// The reads that the user chose. An expectation other than the promise covers them, however weak they are.
     pub(crate) consistency: Option<Consistency>,
+    /// `None` for `chaos`.
+    pub(crate) scenario: Option<ScenarioFacts<'a>>,
+}
+
+/// What the player of a scenario knows beyond the recorded run.
+#[derive(Clone, Copy)]
+pub(crate) struct ScenarioFacts<'a> {
+    /// The node that each operation went to, by the number of its invocation.
+    pub(crate) asked: &'a BTreeMap<usize, NodeId>,
+    pub(crate) clock: &'a NodeClock,
 }
 
 impl<'a> Judge<'a> {
@@ -111,6 +81,7 @@ impl<'a> Judge<'a> {
             plan,
             store,
             consistency: None,
+            scenario: None,
         }
     }
 
@@ -135,159 +106,131 @@ impl<'a> Judge<'a> {
         Losses { lost, unreported }
     }
 
-    /// Like [`Judge::observations`], but a run that is too uneventful to prove anything counts as unknown.
-    pub(crate) fn verdict(
+    /// Returns what `run` shows of the promise.
+    pub(crate) fn assess(&self, run: &RecordedRun, losses: &Losses) -> Record {
+        let mut record = self.assess_guarantees(run, losses);
+        self.note_dependence_on_not_done(run, &mut record);
+
+        self.assess_network(&mut record);
+        record
+    }
+
+    /// Like [`Judge::assess`], for a run that must also have had faults and enough load.
+    pub(crate) fn assess_chaos(
         &self,
         run: &RecordedRun,
         losses: &Losses,
         measures: &Measures,
-    ) -> Verdict {
-        let verdict = self.observations(run, losses);
-
-        // Finding 9.
-        if matches!(verdict, Verdict::Kept)
-            && let Some(why) = why_inconclusive(self.subject(), run, measures)
-        {
-            return Verdict::Unknown(why);
-        }
-        verdict
+    ) -> Record {
+        let mut record = self.assess(run, losses);
+        self.assess_faults(run, &mut record);
+        self.assess_workload(run, measures, &mut record);
+        record
     }
 
     /// Judges a run in which only a user's command sent requests, so that there is no history.
-    pub(crate) fn convergence(&self, run: &RecordedRun) -> Verdict {
-        if let Some(why) = self.bypass() {
-            return Verdict::Unknown(why);
+    pub(crate) fn assess_without_history(&self, run: &RecordedRun) -> Record {
+        let mut record = Record::default();
+        self.assess_convergence_alone(run, &mut record);
+        self.assess_faults(run, &mut record);
+
+        self.assess_network(&mut record);
+        record
+    }
+
+    fn assess_guarantees(&self, run: &RecordedRun, losses: &Losses) -> Record {
+        let promise = &self.promise(run);
+        let mut record = Record::default();
+
+        // The values of another client would look like violations.
+        if run.is_shared
+            && let Some((key, value)) = self.with_single_values(run).foreign_value()
+        {
+            let why = format!(
+                "{key} had the value {value}, which this run never wrote: \
+                another client writes to the same keys"
+            );
+            record.require(Claim::Workload, Finding::unobserved(why));
+            self.assess_leaders(promise, run, &mut record);
+            return record;
         }
 
-        // Nothing else can be checked here, so the nodes must converge whatever the plan expects.
-        let must_converge = true;
-        if let Some(verdict) = self.check_settled(run, must_converge) {
-            return verdict;
-        }
+        self.assess_leaders(promise, run, &mut record);
+        self.assess_reads(promise, &self.with_single_values(run), &mut record);
+        self.assess_ending(promise, run, losses, &mut record);
+        self.assess_availability(run, &mut record);
 
-        match why_no_fault(self.subject(), run) {
-            Some(why) => Verdict::Unknown(why),
-            None => self.kept_if_replicated(),
+        if let Some(store) = self.store
+            && !self.is_named()
+            && main_part(promise).is_none()
+        {
+            let why = describe_empty_promise(store);
+            record.require(Claim::Workload, Finding::unsupported(why));
+        }
+        record
+    }
+
+    /// The checks expect one value for each read.
+    pub(super) fn with_single_values<'r>(&self, run: &'r RecordedRun) -> Cow<'r, RecordedRun> {
+        if self.promise(run).siblings {
+            Cow::Owned(siblings::with_single_values(run))
+        } else {
+            Cow::Borrowed(run)
         }
     }
 
-    /// Judges what happened in a run, however little that is.
-    pub(crate) fn observations(&self, run: &RecordedRun, losses: &Losses) -> Verdict {
-        match self.judge_as_recorded(run, losses) {
-            Verdict::Kept => self.kept_if_replicated(),
-            Verdict::Broken(broken) => Verdict::Broken(self.with_not_done_note(run, broken)),
-            unknown @ Verdict::Unknown(_) => unknown,
+    /// Returns `run` in the time of its nodes, in which durations count.
+    pub(super) fn in_node_time<'r>(&self, run: &'r RecordedRun) -> Cow<'r, RecordedRun> {
+        match self.scenario {
+            Some(scenario) => scenario.clock.in_node_time(run),
+            None => Cow::Borrowed(run),
         }
     }
 
-    /// Looks for finding 8: nodes that may only share their data do not pass.
-    fn kept_if_replicated(&self) -> Verdict {
-        match self.store.and_then(|store| store.replication_doubt.clone()) {
-            Some(doubt) => Verdict::Unknown(doubt),
-            None => Verdict::Kept,
-        }
+    /// Adds a part of the promise that the run is asked for.
+    ///
+    /// A store's own promise may have parts that no run on it can show. So a pass needs only its main part, and even
+    /// that may be untested.
+    pub(super) fn add_part(
+        &self,
+        promise: &Promise,
+        claim: Claim,
+        finding: Finding,
+        record: &mut Record,
+    ) {
+        let is_main = claim == Claim::LinearizableReads || main_part(promise) == Some(claim);
+        let is_tested = finding.cause() != Some(Cause::Untested);
+
+        let role = if self.is_named() || (is_main && is_tested) {
+            Role::Required
+        } else {
+            Role::Optional
+        };
+        record.add(claim, role, finding);
+    }
+
+    /// Whether the user has named a promise in place of the store's own.
+    pub(crate) fn is_named(&self) -> bool {
+        self.plan.expect != Expect::Promised
     }
 
     /// Under `not-done`, a user lists the responses after which a write certainly had no effect. That list may be
     /// wrong, so this adds a note to a violation that disappears if such writes may have happened.
-    fn with_not_done_note(&self, run: &RecordedRun, mut broken: BrokenPromise) -> BrokenPromise {
+    fn note_dependence_on_not_done(&self, run: &RecordedRun, record: &mut Record) {
         let Some(place) = self.store.and_then(StoreInfo::not_done) else {
-            return broken;
+            return;
         };
+        if record.failure().is_none() {
+            return;
+        }
 
         let without_list = with_unknown_refusals(run);
-        let verdict = self.judge_as_recorded(&without_list, &self.losses(&without_list));
-        if !matches!(verdict, Verdict::Broken(_)) {
-            broken.description += &format!(
-                "; this verdict depends on `not-done` ({place}): if a write can take effect \
+        let lenient = self.assess_guarantees(&without_list, &self.losses(&without_list));
+        if lenient.failure().is_none() {
+            record.annotate_violation(&format!(
+                "this verdict depends on `not-done` ({place}): if a write can take effect \
                 although it got such an answer, remove that answer from the list"
-            );
-        }
-        broken
-    }
-
-    /// Looks for the findings 1 to 7 of the module's table.
-    fn judge_as_recorded(&self, run: &RecordedRun, losses: &Losses) -> Verdict {
-        // Finding 1.
-        if let Some(why) = self.bypass() {
-            return Verdict::Unknown(why);
-        }
-
-        // Findings 2 to 5. The checks expect one value for each read.
-        let promise = self.promise(run);
-        let finding = if promise.siblings {
-            self.check_safety(&promise, &siblings::with_single_values(run), losses)
-        } else {
-            self.check_safety(&promise, run, losses)
-        };
-        if let Some(verdict) = finding {
-            return verdict;
-        }
-
-        // Finding 6.
-        if let Some(why) = self.why_uncheckable(run) {
-            return Verdict::Unknown(why);
-        }
-
-        // Finding 7.
-        self.check_availability(run)
-    }
-
-    /// Checks the leaders, the history and the final state. Returns `None` if all are in order.
-    fn check_safety(
-        &self,
-        promise: &Promise,
-        run: &RecordedRun,
-        losses: &Losses,
-    ) -> Option<Verdict> {
-        // Finding 2.
-        if let Some(broken) = self.check_leaders(promise, run) {
-            return Some(Verdict::Broken(broken));
-        }
-
-        // Finding 3. It comes before the history, in which the values of another client would be violations.
-        if run.is_shared
-            && let Some((key, value)) = run.foreign_value()
-        {
-            return Some(Verdict::Unknown(format!(
-                "{key} had the value {value}, which this run never wrote: \
-                another client writes to the same keys"
-            )));
-        }
-
-        // Findings 4 and 5.
-        self.check_history(promise, run)
-            .or_else(|| self.check_final_state(promise, run, losses))
-    }
-
-    fn check_final_state(
-        &self,
-        promise: &Promise,
-        run: &RecordedRun,
-        losses: &Losses,
-    ) -> Option<Verdict> {
-        let check_losses = || self.check_losses(promise, run, losses).map(Verdict::Broken);
-        let check_settled = || self.check_settled(run, self.demands_convergence(promise));
-
-        // The keys of other stores are read back even if their nodes differ, and a loss says more than a difference.
-        let is_read_back =
-            !self.subject().is_in_process() && run.final_state.not_observed.is_none();
-        if is_read_back {
-            check_losses().or_else(check_settled)
-        } else {
-            check_settled().or_else(check_losses)
-        }
-    }
-
-    /// Returns `Kept` if writes were available, or if the run does not demand that.
-    fn check_availability(&self, run: &RecordedRun) -> Verdict {
-        if self.plan.expect != Expect::Available {
-            return Verdict::Kept;
-        }
-
-        match self.why_client_is_suspect(run) {
-            Some(why) => Verdict::Unknown(why.to_owned()),
-            None => availability::judge(self.plan, run),
+            ));
         }
     }
 
@@ -296,21 +239,7 @@ impl<'a> Judge<'a> {
         describe_bypasses(&self.store?.bypasses, Lang::En)
     }
 
-    /// Returns why writes that failed may say nothing about the availability of an engine.
-    pub(crate) fn why_client_is_suspect(&self, run: &RecordedRun) -> Option<&'static str> {
-        let has_written = run.scheduled().any(RecordedOperation::is_write);
-        let has_succeeded = run.scheduled().any(RecordedOperation::is_acknowledged);
-
-        if self.subject().is_behind_gateway() && has_written && !has_succeeded {
-            return Some(
-                "no write was ever acknowledged, so the store client may be at fault; \
-                try: cluster put KEY VALUE",
-            );
-        }
-        None
-    }
-
-    pub(super) fn promise(&self, run: &RecordedRun) -> Promise {
+    pub(crate) fn promise(&self, run: &RecordedRun) -> Promise {
         match self.store {
             Some(store) => store.promise.clone(),
             None => self.plan.mode.promise(has_lost_disks(run)),
@@ -323,126 +252,63 @@ impl<'a> Judge<'a> {
             .unwrap_or(strongest_read(self.store, self.plan.mode))
     }
 
-    pub(super) fn demands_convergence(&self, promise: &Promise) -> bool {
-        match self.plan.expect {
-            Expect::Promised => promise.converges,
-            Expect::Eventual => true,
-            // The built-in store must converge, whatever else the user expects.
-            _ => self.subject().shows_logs(),
-        }
-    }
+    /// Returns the claims that no run on this store can show.
+    pub(crate) fn unsupported_claims(&self) -> Record {
+        let all = self.assess_guarantees(&RecordedRun::default(), &Losses::default());
 
-    /// Returns what the history must satisfy. Even `Nothing` demands that each value that was read was written.
-    fn requirement(&self, promise: &Promise) -> Requirement {
-        // The checkers cannot order reads of siblings. If the user expects an order, finding 6 prevents a pass.
-        if promise.siblings {
-            return Requirement::Nothing;
-        }
-
-        // The nodes of an engine are compared while the cluster settles, not through the history.
-        let expect = self.plan.expect;
-        if expect == Expect::Eventual && !self.subject().shows_logs() {
-            return Requirement::Nothing;
-        }
-        expect.requirement_under(promise)
-    }
-
-    /// Returns the history without the reads that are too weak for the expectation:
-    ///
-    /// | weakest covered read | reads in the history |
-    /// |---|---|
-    /// | linearizable | linearizable |
-    /// | leader | linearizable, leader |
-    /// | local | all |
-    fn covered_history(&self, run: &RecordedRun) -> History {
-        // A promise covers only linearizable reads. Any other expectation covers the reads that the clients used.
-        let weakest_covered = match self.plan.expect {
-            Expect::Promised => Consistency::Linearizable,
-            _ => self.reads(),
-        };
-
-        // `strongest_only` omits local reads. Together with `is_linearizable`, it also omits reads at the leader.
-        let is_linearizable = weakest_covered == Consistency::Linearizable;
-        let strongest_only = weakest_covered != Consistency::Local;
-        run.history(is_linearizable, strongest_only)
-    }
-
-    /// Returns `None` if the history meets the requirement.
-    pub(super) fn check_history(&self, promise: &Promise, run: &RecordedRun) -> Option<Verdict> {
-        let covered = self.covered_history(run);
-        let whole = run.history_of(|_| true);
-
-        let requirement = self.requirement(promise);
-        let deadline = Instant::now() + JUDGING_TIMEOUT;
-        let budget = Budget::from(deadline);
-        match history_check::check_history(requirement, &covered, &whole, budget, deadline) {
-            HistoryVerdict::Kept => None,
-            HistoryVerdict::Undecided(why) => Some(Verdict::Unknown(why)),
-            HistoryVerdict::Broken(violation) => {
-                // The violation cites operations by their indexes in the history that its check has read.
-                let checked = match requirement {
-                    Requirement::Linearizable | Requirement::Sequential => &covered,
-                    Requirement::Nothing | Requirement::Has(_) => &whole,
-                };
-                Some(Verdict::Broken(explanation::explain_violation(
-                    checked, violation,
-                )))
+        let mut unsupported = Record::default();
+        for entry in all.entries() {
+            if entry.finding.cause() == Some(Cause::Unsupported) {
+                unsupported.add(entry.claim, entry.role, entry.finding.clone());
             }
         }
+        unsupported
     }
 
-    /// Returns `None` if the cluster recovered, or is attached. Nodes that differ break the run only if they
-    /// `must_converge`.
-    fn check_settled(&self, run: &RecordedRun, must_converge: bool) -> Option<Verdict> {
-        if let Some(why) = &run.final_state.not_observed {
-            return Some(Verdict::Unknown(format!(
-                "the final state is unknown: {why}"
-            )));
-        }
-        // The faults of an attached cluster may still be active.
-        if self.subject().has_operator() {
-            return None;
-        }
-
-        let why = run.final_state.not_converged.as_ref()?;
-        let description = format!("after all faults were healed: {why}");
-        if must_converge {
-            let broken = BrokenPromise::new("convergence", description);
-            Some(Verdict::Broken(broken))
-        } else {
-            // It is no violation, but no pass either: a write that only some nodes have may be lost or kept.
-            Some(Verdict::Unknown(description))
-        }
+    /// Returns why no run on this store can pass, if that is so.
+    pub(crate) fn why_uncheckable(&self) -> Option<String> {
+        let unsupported = self.unsupported_claims();
+        unsupported.entries().iter().find_map(Entry::why_unknown)
     }
 
-    /// Checks that no write is lost. Where that is allowed, built-in nodes must have reported it.
-    ///
-    /// Only the promise and `no-lost-acks` forbid a loss as such. Under another expectation, a loss counts only if it
-    /// makes the history fail, in which the final reads take part.
-    fn check_losses(
-        &self,
-        promise: &Promise,
-        run: &RecordedRun,
-        losses: &Losses,
-    ) -> Option<BrokenPromise> {
-        let promise_allows_losses = Expect::Promised.may_lose_under(promise);
-        let forbidden = match self.plan.expect {
-            Expect::Promised if promise_allows_losses => &losses.unreported,
-            Expect::Promised | Expect::NoLostAcks => &losses.lost,
-            _ => return None,
+    /// Whether a run that cannot show all that is expected may still find a violation.
+    pub(crate) fn can_fail(&self) -> bool {
+        let Some(store) = self.store else {
+            return true;
         };
-        let mut writes = Vec::from_iter(forbidden.iter().map(|index| &run.operations[*index]));
-        let mut broken = describe_losses(run, &writes)?;
 
-        // Our own nodes also lose writes in ways that the checker cannot explain, such as a conflict between sites.
-        if !self.subject().is_in_process() {
-            // Among equally short cases, this prefers the key that the description names.
-            writes.order_by_key(|write| Reverse(write.returned));
-            let keys = writes.iter().map(|write| write.key);
-            broken.explanation = explanation::shortest_case(&final_history(run), keys);
-        }
-        Some(broken)
+        // Nodes can differ in their data, or in the leader that they name.
+        let shows_disagreement = store.client().is_some_and(|client| client.leaders)
+            || store.offered_reads().contains(&Consistency::Local);
+        let can_diverge = shows_disagreement && !store.subject().has_operator();
+        let shows_terms = why_terms_prove_nothing(store, &RecordedRun::default()).is_none();
+
+        (self.demands_convergence(&store.promise) && can_diverge)
+            || (self.demands_one_leader(&store.promise) && shows_terms)
     }
+}
+
+/// Returns the part without which a run says nothing about `promise`. An empty promise has none.
+fn main_part(promise: &Promise) -> Option<Claim> {
+    if promise.linearizable || promise.no_lost_acks {
+        Some(Claim::LostWrites)
+    } else if promise.converges {
+        Some(Claim::Convergence)
+    } else {
+        promise.one_leader_per_term.then_some(Claim::OneLeader)
+    }
+}
+
+fn describe_empty_promise(store: &StoreInfo) -> String {
+    let advice = if store.subject().is_users_program() {
+        "give --expect linearizable, or --expect no-lost-acks"
+    } else {
+        "give --expect, or a promise in its recipe"
+    };
+    format!(
+        "{} promises nothing that can be checked: {advice}",
+        store.engine
+    )
 }
 
 /// Returns `run` as if each refused write may have happened.
@@ -468,28 +334,13 @@ fn with_unknown_refusals(run: &RecordedRun) -> RecordedRun {
     run
 }
 
-/// Returns `None` if no write is lost.
-fn describe_losses(run: &RecordedRun, lost: &[&RecordedOperation]) -> Option<BrokenPromise> {
-    // The example of the report shows the last lost write, too.
-    let last = lost.iter().max_by_key(|write| write.returned)?;
-
-    let mut description = format!("{} was acknowledged and is gone", describe_write(run, last));
-    if lost.len() > 1 {
-        description += &format!(", and so are {} more", lost.len() - 1);
-    }
-
-    Some(BrokenPromise {
-        events: lost.iter().map(|write| write.invoked).collect(),
-        ..BrokenPromise::new(NO_LOSS, description)
-    })
-}
-
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
     use crate::base::types::{Election, Mode, RaftOptions, Replication};
     use crate::check::history::{Call, Completion};
     use crate::trials::chaos::plan_generator::{self, ChaosOptions};
+    use crate::trials::harness::recorded_run::RecordedOperation;
 
     pub(in crate::trials::chaos) fn plan() -> Plan {
         let options = ChaosOptions {
@@ -544,7 +395,10 @@ pub(super) mod tests {
     #[test]
     fn unobserved_end_is_unknown_and_cluster_that_does_not_settle_is_broken() {
         let verdict = |run: &RecordedRun| judge_observations(&plan(), run, &find_losses(run));
-        let mut run = RecordedRun::default();
+        let mut run = RecordedRun {
+            nodes: vec![NodeId::nth(1)],
+            ..RecordedRun::default()
+        };
         assert!(matches!(verdict(&run), Verdict::Kept));
         run.final_state.not_observed = Some("the control server does not answer".to_owned());
         assert!(matches!(verdict(&run), Verdict::Unknown(_)));

@@ -6,6 +6,7 @@
 //! - `cluster_observation` defines when a cluster has settled, `settle` waits for it, `final_reads` reads every key.
 //!   `differing_reads` does that if the cluster has not settled.
 //! - `recorder` writes the [`RecordedRun`](recorded_run::RecordedRun), which verdicts and pages are made of.
+//!   `node_clock` converts its times if a scenario has stopped the cluster.
 
 pub(crate) mod cluster_driver;
 pub(crate) mod cluster_observation;
@@ -14,6 +15,7 @@ mod differing_reads;
 pub(crate) mod final_reads;
 pub(crate) mod leader_search;
 pub(crate) mod live;
+pub(crate) mod node_clock;
 pub(crate) mod node_log;
 pub(crate) mod observer;
 pub mod recorded_run;

@@ -2,6 +2,7 @@
 
 use std::cell::{RefCell, RefMut};
 use std::sync::Arc;
+use std::task::Poll;
 
 use crate::base::event::Event;
 use crate::base::sync::Mutex;
@@ -30,6 +31,9 @@ use crate::trials::harness::recorded_run::TimedEvent;
 /// attempts.
 const OPERATOR_TIMEOUT: Micros = 5_000_000;
 const TRIES: usize = 20;
+
+/// How often the caller of a waiting request gets a turn.
+const TURN_INTERVAL: Micros = 5_000;
 
 /// The events that the simulator has reported so far.
 #[derive(Debug, Default)]
@@ -104,6 +108,78 @@ impl SimulatedDriver {
         expired.ok_or_else(|| format!("{node} leads, is paused or is dead; name another node"))
     }
 
+    pub(crate) fn ignore_invariants(&self) {
+        self.stepper().ignore_invariants();
+    }
+
+    /// Does the same as [`ClusterDriver::execute`], and calls `meanwhile` from time to time while the request waits.
+    pub(crate) fn execute_beside(
+        &self,
+        node: &NodeId,
+        key: &Key,
+        operation: &OperationKind,
+        meanwhile: &dyn Fn(),
+    ) -> OperationResult {
+        let Ok(index) = self.index_of(node.as_str()) else {
+            return OperationResult::Unreachable;
+        };
+        let request = match operation {
+            OperationKind::Read(Consistency::Local) => ManualRequest::Local,
+            OperationKind::Read(Consistency::Leader) => ManualRequest::AtLeader,
+            OperationKind::Read(Consistency::Linearizable) => ManualRequest::Linearizable,
+            OperationKind::Put(value, condition) => ManualRequest::Write(
+                WriteOp::Put(value.clone()),
+                condition.as_ref().map(to_condition),
+            ),
+            OperationKind::Delete => ManualRequest::Write(WriteOp::Delete, None),
+        };
+
+        let now = Time::after_nanos(self.now() * 1000);
+        if let Some(views) = &mut self.log.lock().views {
+            views.use_key(now, key);
+        }
+
+        let is_read = matches!(operation, OperationKind::Read(_));
+        match self.ask(index, key, request, meanwhile) {
+            Some(response) => {
+                if let ManualResponse::Reply(Reply::Applied { version, .. }) = &response {
+                    self.acknowledged.borrow_mut().push(version.clone());
+                }
+                to_operation_result(response, is_read)
+            }
+            None => OperationResult::Unknown("no answer came in time".to_owned()),
+        }
+    }
+
+    fn ask(
+        &self,
+        node: NodeIndex,
+        key: &Key,
+        request: ManualRequest,
+        meanwhile: &dyn Fn(),
+    ) -> Option<ManualResponse> {
+        let mut pending = self.stepper().send(node, key, request, self.timeout);
+
+        loop {
+            let polled = self.stepper().wait(&mut pending, TURN_INTERVAL);
+            match polled {
+                Poll::Ready(response) => return response,
+                Poll::Pending => meanwhile(),
+            }
+        }
+    }
+
+    /// The same for [`ClusterDriver::operate`].
+    pub(crate) fn operate_beside(
+        &self,
+        operation: AdminOperation,
+        target: Option<&NodeId>,
+        meanwhile: &dyn Fn(),
+    ) -> Result<(), String> {
+        let index = target.map(|node| self.index_of(node.as_str()));
+        self.request_operation(operation, index.transpose()?, meanwhile)
+    }
+
     fn stepper(&self) -> RefMut<'_, Stepper> {
         self.stepper.borrow_mut()
     }
@@ -151,6 +227,7 @@ impl SimulatedDriver {
         &self,
         operation: AdminOperation,
         target: Option<NodeIndex>,
+        meanwhile: &dyn Fn(),
     ) -> Result<(), String> {
         let mut why = "there is no leader".to_owned();
         for _ in 0..TRIES {
@@ -159,6 +236,7 @@ impl SimulatedDriver {
             let end = self.stepper().now() + OPERATOR_TIMEOUT;
             while self.stepper().now() < end && self.log.lock().operator_reply.is_none() {
                 self.stepper().advance(1_000);
+                meanwhile();
             }
             match self.log.lock().operator_reply.take() {
                 Some(Reply::Completed) => return Ok(()),
@@ -284,8 +362,7 @@ impl ClusterDriver for SimulatedDriver {
         operation: AdminOperation,
         target: Option<&NodeId>,
     ) -> Result<Option<NodeId>, String> {
-        let index = target.map(|node| self.index_of(node.as_str()));
-        self.request_operation(operation, index.transpose()?)?;
+        self.operate_beside(operation, target, &|| {})?;
         Ok(target.cloned())
     }
 
@@ -295,35 +372,7 @@ impl ClusterDriver for SimulatedDriver {
         key: &Key,
         operation: &OperationKind,
     ) -> OperationResult {
-        let Ok(index) = self.index_of(node.as_str()) else {
-            return OperationResult::Unreachable;
-        };
-        let request = match operation {
-            OperationKind::Read(Consistency::Local) => ManualRequest::Local,
-            OperationKind::Read(Consistency::Leader) => ManualRequest::AtLeader,
-            OperationKind::Read(Consistency::Linearizable) => ManualRequest::Linearizable,
-            OperationKind::Put(value, condition) => ManualRequest::Write(
-                WriteOp::Put(value.clone()),
-                condition.as_ref().map(to_condition),
-            ),
-            OperationKind::Delete => ManualRequest::Write(WriteOp::Delete, None),
-        };
-
-        let now = Time::after_nanos(self.now() * 1000);
-        if let Some(views) = &mut self.log.lock().views {
-            views.use_key(now, key);
-        }
-
-        let is_read = matches!(operation, OperationKind::Read(_));
-        match self.stepper().ask(index, key, request, self.timeout) {
-            Some(response) => {
-                if let ManualResponse::Reply(Reply::Applied { version, .. }) = &response {
-                    self.acknowledged.borrow_mut().push(version.clone());
-                }
-                to_operation_result(response, is_read)
-            }
-            None => OperationResult::Unknown("no answer came in time".to_owned()),
-        }
+        self.execute_beside(node, key, operation, &|| {})
     }
 
     async fn events(&self) -> Vec<TimedEvent> {

@@ -19,18 +19,16 @@ use crate::base::event::event_text::Lang;
 use crate::base::rng::Rng;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::visible::Visible;
-use crate::trials::chaos::not_checked::{Check, NotChecked};
 use crate::trials::chaos::reach::{describe_bypasses, store_after};
 use crate::trials::chaos::replication::find_doubt;
-use crate::trials::chaos::verdict::Verdict;
 use crate::trials::harness::observer::describe_error;
 use crate::trials::harness::temporary_cluster::{Booting, TemporaryCluster};
 use crate::trials::hunt::shapes::{SHAPES, Schedule, Shape, UNGUIDED};
+use crate::trials::record::{Cause, Claim, Entry, Evidence, Finding, Record, Verdict};
 use crate::trials::scenario::engine::{ScenarioSource, Unplayable};
 use crate::trials::scenario::findings::{Findings, ScheduleOutcome};
 use crate::trials::scenario::full_script::Script;
-use crate::trials::scenario::verdict::shows_replication;
-use crate::trials::scenario::verdict::{ScenarioOutcome, judge, judge_for, judge_on_store};
+use crate::trials::scenario::verdict::{ScenarioJudge, ScenarioOutcome, shows_replication};
 use crate::trials::scenario::{PlayedScenario, Setup, plan, play_script};
 
 pub(crate) struct Hunt<'a> {
@@ -61,7 +59,7 @@ pub(crate) struct Run {
     pub(crate) recording: Option<String>,
     /// The promise broke, but that may come from connections that opened during a cut.
     is_doubted: bool,
-    not_checked: Vec<NotChecked>,
+    pub(crate) record: Record,
     took: Duration,
 }
 
@@ -84,8 +82,8 @@ pub(crate) struct Search {
     pub(crate) found: Option<(Schedule, Run)>,
     /// Why the search could not go on.
     pub(crate) error: Option<String>,
-    /// The parts of the promise that no schedule with a verdict could observe; `None` before the first.
-    pub(crate) not_checked: Option<Vec<NotChecked>>,
+    /// What the schedules with a verdict have shown of the promise.
+    shown: Record,
     first_crash: Option<String>,
     first_doubt: Option<String>,
 }
@@ -217,26 +215,24 @@ impl Hunt<'_> {
         if let Some(why) = describe_bypasses(bypasses, Lang::En) {
             return Err(why);
         }
-        let (mut outcome, not_checked) = match &store {
-            Some(store) => judge_on_store(script, &plan, &played, store),
-            None => (judge(script, &plan, &played), Vec::new()),
-        };
-        if let (Verdict::Kept, Some(store)) = (&outcome.verdict, &store)
+
+        let judge = ScenarioJudge::new(script, &plan, store.as_ref(), &played, &findings);
+        let (mut record, losses) = judge.assess();
+
+        let is_broken = matches!(record.verdict(), Verdict::Broken(_));
+        if let (false, None, Some(store)) = (is_broken, why_unobserved(&record), &store)
             && shows_replication(script, &played)
             && let Some(doubt) = find_doubt(&cluster.control, store, &played.run).await
         {
             return Err(doubt.describe(Lang::En));
         }
 
-        let mut is_doubted = false;
-        if let (Verdict::Broken(_), Some(store)) = (&outcome.verdict, &store) {
-            let judge = judge_for(&plan, store);
-            is_doubted = outcome.weigh_openings(script, &judge, &played.run, &findings);
-            if is_doubted {
-                outcome.withdraw_failure(store);
-            }
+        let is_doubted = is_broken && judge.weigh_openings(&mut record);
+        if is_doubted {
+            judge.withdraw_failure(&mut record);
         }
 
+        let outcome = ScenarioOutcome::of(&record, &played.run, losses);
         Ok(Run {
             is_doubted,
             recording: cluster
@@ -245,7 +241,7 @@ impl Hunt<'_> {
             played,
             findings,
             outcome,
-            not_checked,
+            record,
             took: Duration::ZERO,
         })
     }
@@ -284,20 +280,30 @@ impl Run {
     }
 
     fn why_unknown(&self) -> Option<String> {
-        let Verdict::Unknown(why) = &self.outcome.verdict else {
-            return None;
-        };
-        Some(self.crash().unwrap_or_else(|| why.clone()))
+        let why = why_unobserved(&self.record).filter(|_| !self.is_broken())?;
+        Some(self.crash().unwrap_or(why))
     }
 
     fn summary(&self) -> String {
         match self.why_unknown() {
             Some(why) => format!("unknown: {why}"),
             None if self.is_broken() => "BROKEN".to_owned(),
+            None if matches!(self.outcome.verdict, Verdict::Unknown(_)) => {
+                "no violation, but the promise was not tested".to_owned()
+            }
             None if self.came_about() => "kept".to_owned(),
             None => "kept, but the schedule did not happen".to_owned(),
         }
     }
+}
+
+/// Returns why a schedule has no verdict on the promise. It need not have tested the promise, because another one may.
+fn why_unobserved(record: &Record) -> Option<String> {
+    let entries = record.entries().iter();
+    entries
+        .filter(|entry| !entry.claim.is_expectation())
+        .filter(|entry| entry.finding.cause() != Some(Cause::Untested))
+        .find_map(Entry::why_unknown)
 }
 
 impl Tally {
@@ -321,20 +327,8 @@ impl Search {
         if run.is_doubted && self.first_doubt.is_none() {
             self.first_doubt.clone_from(&run.outcome.undecided);
         }
-        if run.why_unknown().is_none() {
-            let never = self
-                .not_checked
-                .get_or_insert_with(|| run.not_checked.clone());
-            // Each client also writes keys of its own, so overwritten keys do not leave losses unchecked.
-            never.retain(|it| it.what != Check::LostWrites);
-            let is_in_run = |what| run.not_checked.iter().any(|gap| gap.what == what);
-            never.retain(|gap| gap.what == Check::Connecting || is_in_run(gap.what));
-
-            // One run with such connections is enough to limit the result of the whole hunt.
-            let is_connecting = |gap: &&NotChecked| gap.what == Check::Connecting;
-            if !never.iter().any(|gap| is_connecting(&gap)) {
-                never.extend(run.not_checked.iter().find(is_connecting).cloned());
-            }
+        if run.why_unknown().is_none() && !run.is_broken() {
+            self.shown.merge(&run.record.of_promise());
         }
     }
 
@@ -342,25 +336,43 @@ impl Search {
         self.tallies.values().map(count).sum()
     }
 
-    /// Returns why a search without a violation shows too little. `expects_failover`: the cluster can change its leader.
-    pub(crate) fn why_unknown(&self, expects_failover: bool) -> Option<String> {
-        let (played, came_about) = (self.total(|it| it.played), self.total(|it| it.came_about));
+    /// Returns the record of a search without a violation. `expects_failover`: the cluster can change its leader.
+    pub(crate) fn record(&self, expects_failover: bool) -> Record {
+        let mut record = Record::default();
+        record.require(Claim::Faults, self.schedules());
+
+        let writes = Evidence::of(self.total(|it| it.acknowledged), "write", "writes");
+        let why = "no write was acknowledged: none could be lost";
+        record.require(Claim::Workload, Finding::held_if(writes, why));
+
+        if expects_failover {
+            let failovers = Evidence::of(self.total(|it| it.failovers), "failover", "failovers");
+            let why = "in no schedule did a new leader acknowledge a write; give a longer --for";
+            record.require(Claim::Failover, Finding::held_if(failovers, why));
+        }
+
+        // Each client also writes keys of its own, so overwritten keys do not leave losses unchecked.
+        record.append(self.shown.clone());
+        record.forget_limits(Claim::LostWrites);
+        record
+    }
+
+    /// At least half of the schedules must have happened.
+    fn schedules(&self) -> Finding {
         let mut causes = [&self.error, &self.first_crash, &self.first_doubt].into_iter();
         if let Some(why) = causes.find_map(Option::as_ref) {
-            Some(why.clone())
-        } else if came_about == 0 || 2 * came_about < played {
-            Some(format!(
-                "only {came_about} of {played} schedules happened and got a verdict; -v shows the steps that ended them"
-            ))
-        } else if self.total(|it| it.acknowledged) == 0 {
-            Some("no write was acknowledged: none could be lost".to_owned())
-        } else if expects_failover && self.total(|it| it.failovers) == 0 {
-            Some(
-                "in no schedule did a new leader acknowledge a write; give a longer --for"
-                    .to_owned(),
-            )
-        } else {
-            None
+            return Finding::unobserved(why);
         }
+
+        let played = self.total(|it| it.played);
+        let came_about = self.total(|it| it.came_about);
+        let evidence = Evidence::of(came_about, "schedule", "schedules");
+        Finding::held_if(
+            evidence.filter(|_| 2 * came_about >= played),
+            format!(
+                "only {came_about} of {played} schedules happened and got a verdict; \
+                -v shows the steps that ended them"
+            ),
+        )
     }
 }

@@ -322,7 +322,8 @@ pub(super) fn record_invocation(
     call: &Call,
     now: Micros,
 ) -> usize {
-    let (call, reading) = call_and_reading(call, node);
+    let reading = reading_at(node, call);
+    let call = history_call(call);
 
     let mut recorder = recorder.lock();
     let key = recorder.key_index(key.as_str());
@@ -336,24 +337,29 @@ pub(super) fn record_invocation(
     number
 }
 
-/// Returns a call as the history has it, and the consistency of a read.
-fn call_and_reading(call: &Call, node: &NodeId) -> (history::Call, Option<ReadConsistency>) {
-    let text = |value: &Value| JsonText::from(value.as_str());
+fn reading_at(node: &NodeId, call: &Call) -> Option<ReadConsistency> {
+    let Call::Read(consistency) = call else {
+        return None;
+    };
+
     let index = node.number().map_or(0, |number| number - 1) as NodeIndex;
+    Some(match consistency {
+        Consistency::Local => ReadConsistency::Local(index),
+        Consistency::Leader => ReadConsistency::Leader,
+        Consistency::Linearizable => ReadConsistency::Linearizable(index),
+    })
+}
+
+/// Returns a call as the history has it.
+pub(super) fn history_call(call: &Call) -> history::Call {
+    let text = |value: &Value| JsonText::from(value.as_str());
     match call {
-        Call::Read(consistency) => {
-            let reading = match consistency {
-                Consistency::Local => ReadConsistency::Local(index),
-                Consistency::Leader => ReadConsistency::Leader,
-                Consistency::Linearizable => ReadConsistency::Linearizable(index),
-            };
-            (history::Call::Read, Some(reading))
-        }
-        Call::Put(value) => (history::Call::Write(text(value)), None),
+        Call::Read(_) => history::Call::Read,
+        Call::Put(value) => history::Call::Write(text(value)),
         Call::Cas(from, to) => {
             let from = from.as_ref().map_or("null".into(), text);
-            (history::Call::Cas(from, text(to)), None)
+            history::Call::Cas(from, text(to))
         }
-        Call::Delete => (history::Call::Delete, None),
+        Call::Delete => history::Call::Delete,
     }
 }

@@ -1,197 +1,107 @@
 //! Evaluates the condition of `after`, `given`, `eventually` or `always` once.
 //!
-//! All entries of a condition must hold. Those about roles, terms and counts need only the observation, and come first.
-//! `equal`, `log` and `key` send requests to the nodes. The first entry that does not hold is the result.
+//! Each entry is true, false or unobserved, and false wins ([`Truth::and`]). The entries about roles, terms and counts
+//! come first (`state_conditions`). `equal`, `log` and `key` send requests to the nodes, so they are left out once an
+//! entry is false.
 
 use crate::base::event::event_text::{Lang, say};
-use crate::base::types::{NodeId, Term};
+use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::model::faults::target::Target;
 use crate::model::wire::data::Consistency;
 use crate::trials::harness::cluster_driver::{ClusterDriver, OperationKind, OperationResult};
-use crate::trials::harness::cluster_observation::ClusterObservation;
+use crate::trials::harness::cluster_observation::{Agreement, ClusterObservation};
 use crate::trials::harness::settle::{SettleError, compare};
 use crate::trials::scenario::failure::{Concern, Mismatch};
-use crate::trials::scenario::format::{ConditionTable, ExpectedTerm};
-use crate::trials::scenario::log_condition::find_unmet_log;
+use crate::trials::scenario::format::ConditionTable;
+use crate::trials::scenario::log_condition::evaluate_log;
 use crate::trials::scenario::narration::Narration;
-use crate::trials::scenario::selectors::Selectors;
+use crate::trials::scenario::state_conditions::State;
+use crate::trials::scenario::truth::Truth;
+use crate::trials::scenario::written_condition::Flag;
 
-/// Returns what does not hold in `observed`, or `None` if the whole condition holds. `keys` are all keys of the
-/// scenario.
-pub(super) async fn find_unmet<D: ClusterDriver>(
+/// `keys` are all keys of the scenario.
+pub(super) async fn evaluate<D: ClusterDriver>(
     condition: &ConditionTable,
-    observed: &ClusterObservation,
-    selectors: &Selectors,
+    state: State<'_>,
     driver: &D,
     keys: &[String],
-) -> Option<Mismatch> {
-    if let Some(unmet) = find_unmet_state(condition, observed, selectors) {
-        return Some(unmet);
+) -> Truth {
+    let mut truth = state.evaluate(condition);
+
+    if !truth.is_false() {
+        truth = truth.and(evaluate_equal(condition, state, driver, keys).await);
     }
-    if condition.equal
-        && let Some(difference) = find_difference(observed, driver, keys).await
-    {
-        return Some(unequal_data(&difference));
+    if !truth.is_false() {
+        truth = truth.and(evaluate_log(condition, state, driver).await);
     }
-    if let Some(unmet) = find_unmet_log(condition, observed, selectors, driver).await {
-        return Some(unmet);
+    if !truth.is_false() {
+        truth = truth.and(evaluate_key(condition, state, driver).await);
     }
-    find_unmet_key(condition, observed, selectors, driver).await
+    truth
 }
 
-fn find_unmet_state(
+async fn evaluate_equal<D: ClusterDriver>(
     condition: &ConditionTable,
-    observed: &ClusterObservation,
-    selectors: &Selectors,
-) -> Option<Mismatch> {
-    if let Some(expected) = unmet_leader_count(condition, observed) {
-        return Some(Mismatch::roles(expected, observed));
-    }
-
-    match unmet_role(condition, observed, selectors) {
-        Ok(None) => {}
-        Ok(Some(expected)) => return Some(Mismatch::roles(expected, observed)),
-        Err(why) => return Some(Mismatch::unresolved(why, observed)),
-    }
-
-    let remembered = selectors.remembered_leader.as_ref();
-    let term_before = remembered.map_or(0, |(_, term)| *term);
-    let expected = unmet_term(condition, observed.term(), term_before)
-        .or_else(|| unmet_count(condition, observed))?;
-    Some(Mismatch::roles(expected, observed))
-}
-
-/// Returns what `settled`, `leaders` or `max-leaders` expects in vain.
-fn unmet_leader_count(
-    condition: &ConditionTable,
-    observed: &ClusterObservation,
-) -> Option<Narration> {
-    if condition.settled && observed.settled_leader().is_none() {
-        return Some(Narration::new(|lang| {
-            say!(
-                lang,
-                "one leader that all nodes follow",
-                "un seul leader, que tous les nœuds suivent"
-            )
-        }));
-    }
-
-    let leaders = observed.leaders().len();
-    if let Some(expected) = condition.leaders.filter(|expected| *expected != leaders) {
-        return Some(Narration::new(|lang| {
-            say!(lang, "{expected} leading", "{expected} leader(s)")
-        }));
-    }
-
-    let max = condition.max_leaders.filter(|max| leaders > *max)?;
-    Some(Narration::new(|lang| {
-        say!(lang, "at most {max} leading", "au plus {max} leader(s)")
-    }))
-}
-
-/// Returns what `leads` or `not-leading` expects in vain. Fails if no node has a role that they name.
-fn unmet_role(
-    condition: &ConditionTable,
-    observed: &ClusterObservation,
-    selectors: &Selectors,
-) -> Result<Option<Narration>, String> {
-    let leads = |id: &NodeId| {
-        observed
-            .nodes
-            .iter()
-            .any(|node| node.id == *id && node.is_leader)
+    state: State<'_>,
+    driver: &D,
+    keys: &[String],
+) -> Truth {
+    let Some(is_expected) = condition.flag(Flag::Equal) else {
+        return Truth::True;
     };
 
-    if let Some(names) = &condition.leads {
-        let nodes = selectors.resolve_all(&names.0, observed)?;
-        if let Some(node) = nodes.iter().find(|node| !leads(node)) {
-            let expected = Narration::new(|lang| say!(lang, "{node} to lead", "{node} est leader"));
-            return Ok(Some(expected));
-        }
+    let truth = are_equal(state, driver, keys).await;
+    if is_expected {
+        return truth;
     }
 
-    if let Some(names) = &condition.not_leading {
-        let nodes = selectors.resolve_all(&names.0, observed)?;
-        if let Some(node) = nodes.iter().find(|node| leads(node)) {
-            let expected =
-                Narration::new(|lang| say!(lang, "{node} not to lead", "{node} n'est pas leader"));
-            return Ok(Some(expected));
-        }
-    }
-    Ok(None)
-}
-
-/// Returns what `term` expects in vain. `before` is the remembered term.
-fn unmet_term(condition: &ConditionTable, term: Term, before: Term) -> Option<Narration> {
-    Some(match condition.term? {
-        ExpectedTerm::Number(expected) if term != expected => {
-            Narration::new(|lang| say!(lang, "term {expected}", "le terme {expected}"))
-        }
-        ExpectedTerm::Same if term != before => Narration::new(|lang| {
-            say!(
-                lang,
-                "term {before} as before",
-                "le terme {before}, comme avant"
-            )
-        }),
-        ExpectedTerm::Above(rise) if term < before + rise => {
-            let least = before + rise;
-            Narration::new(|lang| say!(lang, "term {least} or higher", "au moins le terme {least}"))
-        }
-        _ => return None,
-    })
-}
-
-/// Returns what `up`, `lost` or `min-lost` expects in vain.
-fn unmet_count(condition: &ConditionTable, observed: &ClusterObservation) -> Option<Narration> {
-    let up = observed.up().count();
-    if let Some(expected) = condition.up.filter(|expected| *expected != up) {
-        return Some(Narration::new(|lang| {
-            say!(lang, "{expected} nodes up", "{expected} nœuds en marche")
-        }));
-    }
-
-    if let Some(expected) = condition.lost.filter(|expected| *expected != observed.lost) {
-        return Some(Narration::new(|lang| {
-            say!(lang, "{expected} lost", "{expected} écriture(s) perdue(s)")
-        }));
-    }
-
-    let min = condition.min_lost.filter(|min| observed.lost < *min)?;
-    Some(Narration::new(|lang| {
+    let expected = Narration::new(|lang| {
         say!(
             lang,
-            "at least {min} lost",
-            "au moins {min} écriture(s) perdue(s)"
+            "running nodes that differ in their data or their leader",
+            "des nœuds en marche dont les données ou le leader diffèrent"
         )
-    }))
+    });
+    state.opposite(truth, expected)
 }
 
-/// Checks `equal`: the running nodes must agree on a leader, and have equal logs. An engine shows no logs, so its nodes
-/// must return equal values of `keys` instead.
-async fn find_difference<D: ClusterDriver>(
-    observed: &ClusterObservation,
-    driver: &D,
-    keys: &[String],
-) -> Option<SettleError> {
-    let differs = || SettleError::NotConverged(observed.describe());
-    if !observed.agrees_on_leader() || observed.up().next().is_none() {
-        return Some(differs());
+/// The running nodes must agree on a leader, and have equal logs. An engine shows no logs, so its nodes must return
+/// equal values of `keys` instead.
+async fn are_equal<D: ClusterDriver>(state: State<'_>, driver: &D, keys: &[String]) -> Truth {
+    let observed = state.observed;
+    let differ = || unequal_data(&observed.describe());
+    if observed.up().next().is_none() {
+        return Truth::false_unless_any_is_silent(differ(), observed);
     }
+
+    let mut truth = match observed.agreement {
+        Agreement::Nothing => Truth::unless_any_is_silent(observed),
+        Agreement::Leader | Agreement::LeaderAndTerm => state.follow_one_leader(differ()),
+    };
     if driver.subject().shows_logs() {
-        return (!observed.has_equal_logs()).then(differs);
+        if !observed.has_equal_logs() {
+            return Truth::is_not(differ());
+        }
+        return truth;
     }
 
     for key in keys {
-        if let Err(difference) = compare(driver, observed, key).await {
-            return Some(difference);
+        if truth.is_false() {
+            break;
         }
+
+        truth = match compare(driver, observed, key).await {
+            Ok(()) => truth,
+            Err(SettleError::NotConverged(why)) => Truth::is_not(unequal_data(&why)),
+            // Each further key would wait for the same node.
+            Err(SettleError::NotObserved(why)) => return Truth::unobserved(unequal_data(&why)),
+        };
     }
-    None
+    truth
 }
 
-fn unequal_data(difference: &SettleError) -> Mismatch {
+fn unequal_data(seen: &str) -> Mismatch {
     let expected = Narration::new(|lang| {
         say!(
             lang,
@@ -199,57 +109,128 @@ fn unequal_data(difference: &SettleError) -> Mismatch {
             "les mêmes données sur tous les nœuds en marche"
         )
     });
-    let seen = Narration::untranslated(&difference.to_string());
-
-    Mismatch {
-        is_unobserved: matches!(difference, SettleError::NotObserved(_)),
-        ..Mismatch::new(Concern::Roles, expected, seen)
-    }
+    Mismatch::new(Concern::Roles, expected, Narration::untranslated(seen))
 }
 
-/// Reads `key` at each node of `node`, or else at the leader. The first node that fails is the result.
+/// Reads `key` at each node of `node`, or else at the leader.
 ///
-/// A follower that refuses the read is left out. So the condition also holds if it names only such followers, although
-/// no node has shown the value.
-async fn find_unmet_key<D: ClusterDriver>(
+/// A program may serve reads only at its leader, or let a follower refuse them. If that leaves no node, the leader
+/// stands in for those that the condition names.
+async fn evaluate_key<D: ClusterDriver>(
     condition: &ConditionTable,
-    observed: &ClusterObservation,
-    selectors: &Selectors,
+    state: State<'_>,
     driver: &D,
-) -> Option<Mismatch> {
-    let key = Key::new(condition.key.as_ref()?);
-    let expected = condition.expected_value().map(ToString::to_string);
-    let expected = expected.as_deref();
-
-    // If followers answer no read, the leader stands in for the nodes that the condition names.
-    let targets = match &condition.node {
-        Some(names) if !reads_only_at_leader(driver) => names.0.as_slice(),
-        _ => &[Target::Leader],
+) -> Truth {
+    let Some(key) = &condition.key else {
+        return Truth::True;
     };
-    let nodes = match selectors.resolve_all(targets, observed) {
-        Ok(nodes) => nodes,
-        Err(why) => return Some(Mismatch::unresolved(why, observed)),
+    let wanted = WantedKey {
+        key: Key::new(key),
+        value: condition.expected_value().map(ToString::to_string),
+        must_exist: !condition.absent,
     };
 
-    for node in &nodes {
-        match read(driver, node, &key, observed).await {
-            Read::Found(value) => {
-                let actual = value.as_ref().map(Value::as_str);
-                if actual != expected {
-                    return Some(wrong_value(node, key.as_str(), expected, actual));
-                }
+    if let Some(names) = &condition.node
+        && !reads_only_at_leader(driver)
+        && let Some(truth) = wanted.evaluate_at(&names.0, state, driver).await
+    {
+        return truth;
+    }
+
+    let at_leader = wanted.evaluate_at(&[Target::Leader], state, driver).await;
+    at_leader.expect("only a follower can refuse without a result")
+}
+
+/// What a condition expects of a key.
+struct WantedKey {
+    key: Key,
+    value: Option<String>,
+    must_exist: bool,
+}
+
+impl WantedKey {
+    /// Returns `None` if all of the nodes are followers that refuse the read.
+    async fn evaluate_at(
+        &self,
+        targets: &[Target],
+        state: State<'_>,
+        driver: &impl ClusterDriver,
+    ) -> Option<Truth> {
+        let nodes = match state.nodes(targets) {
+            Ok(nodes) => nodes,
+            Err(truth) => return Some(truth),
+        };
+
+        let mut truths = Vec::new();
+        for node in &nodes {
+            let truth = match read(driver, node, &self.key, state.observed).await {
+                Read::RefusedByFollower => continue,
+                Read::Found(value) => self.compare(node, value.as_ref().map(Value::as_str)),
+                Read::NodeDown => Truth::is_not(self.no_answer(node)),
+                Read::Failed => Truth::unobserved(self.no_answer(node)),
+            };
+
+            if truth.is_false() {
+                return Some(truth);
             }
-            Read::RefusedByFollower => {}
-            Read::NodeDown => return Some(no_answer(node, key.as_str(), expected)),
-            // On a real network, the node may have the value all the same.
-            Read::Failed => {
-                let mut mismatch = no_answer(node, key.as_str(), expected);
-                mismatch.is_unobserved = driver.live().is_some();
-                return Some(mismatch);
-            }
+            truths.push(truth);
+        }
+        truths.into_iter().reduce(Truth::and)
+    }
+
+    fn compare(&self, node: &NodeId, actual: Option<&str>) -> Truth {
+        let is_right = match &self.value {
+            Some(value) => actual == Some(value),
+            None => actual.is_some() == self.must_exist,
+        };
+        if is_right {
+            return Truth::True;
+        }
+
+        let key = self.key.as_str();
+        let without_value = if self.must_exist { "present" } else { "absent" };
+        let what = format!(
+            "expected {key} at {node} to be {}, but it is {}",
+            self.value.as_deref().unwrap_or(without_value),
+            actual.unwrap_or("absent")
+        );
+        let concern = Concern::Key {
+            node: node.clone(),
+            key: key.to_owned(),
+            absent: !self.must_exist,
+        };
+
+        let seen = Narration::new(|lang| describe_value(node, key, actual, lang));
+        Truth::is_not(Mismatch::new(concern, self.describe(node), seen).worded(what))
+    }
+
+    fn no_answer(&self, node: &NodeId) -> Mismatch {
+        let key = self.key.as_str();
+        let what = format!("expected {key} at {node}, which does not answer");
+        let seen = Narration::new(|lang| {
+            say!(
+                lang,
+                "{node} does not answer the read",
+                "{node} ne répond pas à la lecture"
+            )
+        });
+
+        Mismatch {
+            unread: Some(node.clone()),
+            ..Mismatch::new(Concern::Answer, self.describe(node), seen).worded(what)
         }
     }
-    None
+
+    fn describe(&self, node: &NodeId) -> Narration {
+        let key = self.key.as_str();
+
+        Narration::new(|lang| match &self.value {
+            None if self.must_exist => {
+                say!(lang, "{node} has the key {key}", "{node} a la clé {key}")
+            }
+            value => describe_value(node, key, value.as_deref(), lang),
+        })
+    }
 }
 
 /// What the read of a condition has shown.
@@ -258,7 +239,9 @@ enum Read {
     Found(Option<Value>),
     /// Without local reads, a follower need not answer.
     RefusedByFollower,
+    /// The node is dead or paused.
     NodeDown,
+    /// The node may have the value all the same.
     Failed,
 }
 
@@ -269,6 +252,9 @@ async fn read(
     key: &Key,
     observed: &ClusterObservation,
 ) -> Read {
+    if observed.silent.contains(node) {
+        return Read::Failed;
+    }
     if !observed.up().any(|running| running.id == *node) {
         return Read::NodeDown;
     }
@@ -309,40 +295,6 @@ pub(super) fn has_linearizable_reads_only(driver: &impl ClusterDriver) -> bool {
     driver
         .store()
         .is_some_and(|store| store.offered_reads() == [Consistency::Linearizable])
-}
-
-fn wrong_value(node: &NodeId, key: &str, expected: Option<&str>, actual: Option<&str>) -> Mismatch {
-    let what = format!(
-        "expected {key} at {node} to be {}, but it is {}",
-        expected.unwrap_or("absent"),
-        actual.unwrap_or("absent")
-    );
-    let concern = Concern::Key {
-        node: node.clone(),
-        key: key.to_owned(),
-        absent: expected.is_none(),
-    };
-
-    let expected = Narration::new(|lang| describe_value(node, key, expected, lang));
-    let seen = Narration::new(|lang| describe_value(node, key, actual, lang));
-    Mismatch::new(concern, expected, seen).worded(what)
-}
-
-fn no_answer(node: &NodeId, key: &str, expected: Option<&str>) -> Mismatch {
-    let what = format!("expected {key} at {node}, which does not answer");
-    let expected = Narration::new(|lang| describe_value(node, key, expected, lang));
-    let seen = Narration::new(|lang| {
-        say!(
-            lang,
-            "{node} does not answer the read",
-            "{node} ne répond pas à la lecture"
-        )
-    });
-
-    Mismatch {
-        unread: Some(node.clone()),
-        ..Mismatch::new(Concern::Answer, expected, seen).worded(what)
-    }
 }
 
 fn describe_value(node: &NodeId, key: &str, value: Option<&str>, lang: Lang) -> String {

@@ -8,6 +8,8 @@ use serde::Serialize;
 use crate::base::event::event_text::{Lang, say};
 use crate::base::types::NodeId;
 use crate::model::plan::Micros;
+use crate::trials::harness::node_clock::NodeClock;
+use crate::trials::scenario::StepFailure;
 use crate::trials::scenario::failure::Failure;
 use crate::trials::scenario::narration::Narration;
 
@@ -21,6 +23,22 @@ pub(crate) struct Findings {
     pub(super) sections: Vec<SectionStart>,
     /// The node that each operation went to, by the number of its invocation. Final reads have none.
     pub(crate) asked: BTreeMap<usize, NodeId>,
+    pub(super) clock: NodeClock,
+    /// How often the step at each position went as written.
+    pub(super) times_played: BTreeMap<usize, usize>,
+    /// The polls of the `always` conditions that have ended, by their lines.
+    pub(super) polls: BTreeMap<usize, Polls>,
+    /// The failures after which a section began again.
+    pub(super) retried: Vec<StepFailure>,
+    /// The simulator has not checked the invariants inside the nodes.
+    pub(super) ignores_invariants: bool,
+}
+
+/// How often a condition was seen to hold, and how often it could not be observed.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Polls {
+    pub(super) shown: usize,
+    pub(super) hidden: usize,
 }
 
 /// Whether nodes that report no terms show their elections before they are won. Only a trigger for a new term tells.
@@ -48,6 +66,19 @@ pub(crate) struct PlayedSchedule {
     pub(crate) say: Option<Narration>,
     #[serde(flatten)]
     pub(crate) outcome: ScheduleOutcome,
+    #[serde(skip)]
+    pub(super) attempts: Attempts,
+}
+
+/// What has become of the attempts of a schedule.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Attempts {
+    /// How often the schedule was to happen.
+    pub(super) rounds: usize,
+    pub(super) completed: usize,
+    pub(super) abandoned: usize,
+    /// What stopped each attempt that failed at a step.
+    pub(super) misses: Vec<String>,
 }
 
 /// From the worst outcome to the best.

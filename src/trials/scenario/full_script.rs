@@ -19,6 +19,10 @@ pub(crate) struct Script {
     pub(crate) check: Option<CheckTable>,
     /// One for each step.
     pub(super) extras: Vec<StepExtras>,
+    /// The lines of the steps that `only-in` leaves out.
+    pub(super) skipped_lines: Vec<usize>,
+    /// The lines of the operations that have an `expect`, and run in the background, where nothing checks it.
+    pub(super) unawaited_lines: Vec<usize>,
 }
 
 impl Deref for Script {
@@ -35,6 +39,8 @@ impl From<&Scenario> for Script {
             scenario: scenario.clone(),
             check: None,
             extras: vec![StepExtras::default(); scenario.steps.len()],
+            skipped_lines: Vec::new(),
+            unawaited_lines: Vec::new(),
         }
     }
 }

@@ -1,8 +1,4 @@
 //! The condition on a node's log: `log = { key = "color", value = "green", is = "committed" }`.
-//!
-//! The public [`ConditionTable`] can gain no field, and a public scenario must not lose a condition. So the table keeps
-//! `log` in its field `value`, and has no `key`. No other valid condition has that form. Other modules do not read that
-//! field: they ask [`ConditionTable::log`] or [`ConditionTable::expected_value`].
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
@@ -12,12 +8,12 @@ use crate::base::types::NodeId;
 use crate::model::faults::target::Target;
 use crate::model::recording::shorten;
 use crate::trials::harness::cluster_driver::ClusterDriver;
-use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::node_log::NodeLog;
 use crate::trials::scenario::failure::{Concern, Mismatch};
-use crate::trials::scenario::format::{ConditionTable, ExpectedTerm, NodeNames};
+use crate::trials::scenario::format::ConditionTable;
 use crate::trials::scenario::narration::Narration;
-use crate::trials::scenario::selectors::Selectors;
+use crate::trials::scenario::state_conditions::State;
+use crate::trials::scenario::truth::Truth;
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -37,130 +33,38 @@ enum EntryState {
     Absent,
 }
 
-/// A condition as a file has it. [`ConditionTable`] describes the fields.
-#[derive(Default, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
-pub(super) struct WrittenCondition {
-    settled: bool,
-    leaders: Option<usize>,
-    max_leaders: Option<usize>,
-    leads: Option<NodeNames>,
-    not_leading: Option<NodeNames>,
-    term: Option<ExpectedTerm>,
-    up: Option<usize>,
-    equal: bool,
-    lost: Option<u64>,
-    min_lost: Option<u64>,
-    key: Option<String>,
-    node: Option<NodeNames>,
-    value: Option<Json>,
-    absent: bool,
-    log: Option<LogCondition>,
-}
-
-impl WrittenCondition {
-    pub(super) fn into_table(self) -> Result<ConditionTable, &'static str> {
-        if let Some(log) = &self.log {
-            if self.key.is_some() || self.value.is_some() || self.absent {
-                return Err(
-                    "log has its own key and value: check key, value and absent in another step",
-                );
-            }
-            if !log.fits_recording() {
-                return Err("log takes a key and a value of at most 40 characters, as JSON");
-            }
-        }
-
-        let log = self.log.map(|log| serde_json::json!(log));
-        Ok(ConditionTable {
-            settled: self.settled,
-            leaders: self.leaders,
-            max_leaders: self.max_leaders,
-            leads: self.leads,
-            not_leading: self.not_leading,
-            term: self.term,
-            up: self.up,
-            equal: self.equal,
-            lost: self.lost,
-            min_lost: self.min_lost,
-            key: self.key,
-            node: self.node,
-            value: self.value.or(log),
-            absent: self.absent,
-        })
-    }
-}
-
-impl ConditionTable {
-    pub(super) fn log(&self) -> Option<LogCondition> {
-        if self.key.is_some() {
-            return None;
-        }
-        LogCondition::deserialize(self.value.as_ref()?).ok()
-    }
-
-    /// Returns the value that `key` must have. A condition on the log has none.
-    pub(super) fn expected_value(&self) -> Option<&Json> {
-        if self.log().is_some() {
-            return None;
-        }
-        self.value.as_ref()
-    }
-
-    /// Returns the key that the condition looks for, in the data or in the log.
-    pub(super) fn key_mut(&mut self) -> Option<&mut String> {
-        if self.key.is_some() {
-            return self.key.as_mut();
-        }
-
-        match self.value.as_mut()?.get_mut("key")? {
-            Json::String(key) => Some(key),
-            _ => None,
-        }
-    }
-}
-
-/// Returns the first mismatch among the logs of the nodes that `condition` names, if it has a `log`.
-pub(super) async fn find_unmet_log(
+/// Evaluates the entry `log` on the nodes that `condition` names, or else on the leader.
+pub(super) async fn evaluate_log(
     condition: &ConditionTable,
-    observed: &ClusterObservation,
-    selectors: &Selectors,
+    state: State<'_>,
     driver: &impl ClusterDriver,
-) -> Option<Mismatch> {
-    let expected = condition.log()?;
+) -> Truth {
+    let Some(expected) = condition.log() else {
+        return Truth::True;
+    };
 
     let targets = condition.node.as_ref();
     let targets = targets.map_or(&[Target::Leader][..], |names| &names.0);
-    let nodes = match selectors.resolve_all(targets, observed) {
+    let nodes = match state.nodes(targets) {
         Ok(nodes) => nodes,
-        Err(why) => return Some(Mismatch::unresolved(why, observed)),
+        Err(truth) => return truth,
     };
-    if nodes.is_empty() {
-        let why = "the condition `log` names no node".to_owned();
-        return Some(Mismatch::unresolved(why, observed));
-    }
 
-    // A node that contradicts the condition decides it, even if another one cannot be seen.
-    let mut unobserved = None;
+    let mut truth = Truth::True;
     for node in nodes {
-        match expected.compare(&node, driver.read_log(&node).await) {
-            Some(mismatch) if mismatch.is_unobserved => unobserved = Some(mismatch),
-            Some(mismatch) => return Some(mismatch),
-            None => {}
-        }
+        truth = truth.and(expected.compare(&node, driver.read_log(&node).await));
     }
-
-    unobserved
+    truth
 }
 
 impl LogCondition {
     /// The recording has only the beginning of a long text, which two writes may share.
-    fn fits_recording(&self) -> bool {
+    pub(super) fn fits_recording(&self) -> bool {
         let value = self.value.to_string();
         shorten(&self.key) == self.key && shorten(&value) == value
     }
 
-    fn compare(&self, node: &NodeId, log: Option<NodeLog>) -> Option<Mismatch> {
+    fn compare(&self, node: &NodeId, log: Option<NodeLog>) -> Truth {
         let mismatch = |seen: Narration| {
             let expected = Narration::new(|lang| self.describe(node, self.is, lang));
             let what = format!("expected that {}, but {}", expected.english, seen.english);
@@ -175,7 +79,7 @@ impl LogCondition {
                     "le journal de {node} ne peut pas être lu"
                 )
             });
-            return Some(mismatch(seen).unobserved());
+            return Truth::unobserved(mismatch(seen));
         };
 
         // The parser refuses a long key, but a retried schedule appends to its keys.
@@ -188,7 +92,7 @@ impl LogCondition {
                     "sa clé ou sa valeur est trop longue pour être trouvée dans le journal de {node}"
                 )
             });
-            return Some(mismatch(seen).unobserved());
+            return Truth::unobserved(mismatch(seen));
         }
 
         let Some(state) = state else {
@@ -199,13 +103,13 @@ impl LogCondition {
                     "seules les dernières entrées de {node} sont lisibles, et elle n'en fait pas partie"
                 )
             });
-            return Some(mismatch(seen).unobserved());
+            return Truth::unobserved(mismatch(seen));
         };
 
         if state == self.is {
-            return None;
+            return Truth::True;
         }
-        Some(mismatch(Narration::new(|lang| {
+        Truth::is_not(mismatch(Narration::new(|lang| {
             self.describe(node, state, lang)
         })))
     }
@@ -265,7 +169,7 @@ mod tests {
             condition.compare(&NodeId::nth(1), Some(log))
         };
 
-        assert!(compare(40).is_none());
-        assert!(compare(42).is_some_and(|mismatch| mismatch.is_unobserved));
+        assert!(matches!(compare(40), Truth::True));
+        assert!(matches!(compare(42), Truth::Unobserved(_)));
     }
 }

@@ -6,15 +6,19 @@
 //!    public [`Scenario`], and the further keys of `extras`.
 //! 3. `player` plays the steps, and records the run. It evaluates `conditions` on the nodes that `selectors` resolves,
 //!    and a step that does not go as written becomes a `failure`.
-//! 4. [`verdict`] judges the run. `check` adds the rules for grading a user's program.
+//! 4. [`verdict`] fills the record of the run, with the `expectations` of the file. `check` adds the rules for grading
+//!    a user's program.
 
 mod actions;
 pub(crate) mod check;
 mod claims;
 mod clients;
+#[cfg(test)]
+mod condition_tests;
 mod conditions;
 mod document;
 pub(crate) mod engine;
+mod expectations;
 mod extras;
 pub(crate) mod failure;
 pub(crate) mod findings;
@@ -31,10 +35,13 @@ pub(crate) mod question;
 mod read;
 pub mod script;
 mod selectors;
+mod state_conditions;
 pub(crate) mod time;
+mod truth;
 mod validate;
 pub mod verdict;
 mod violation;
+mod written_condition;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,6 +62,7 @@ use crate::stores::StoreClients;
 use crate::trials::harness::live::LiveDriver;
 use crate::trials::harness::simulated::SimulatedDriver;
 use crate::trials::scenario::findings::Findings;
+use crate::trials::scenario::format::ExpectedVerdict;
 use crate::trials::scenario::full_script::Script;
 
 /// A client waits so much longer than a node's own write timeout, to learn the outcome of a write.
@@ -135,7 +143,7 @@ async fn play_with_clients(
 
 /// Plays a scenario in virtual time. The same seed gives the same run.
 pub fn play_simulated(scenario: &Scenario, seed: u64, log: LogFn<'_>) -> PlayedScenario {
-    let driver = SimulatedDriver::new(&plan(scenario, seed));
+    let driver = SimulatedDriver::new(&plan_to_simulate(scenario, seed));
     let (played, ..) = play_on(driver, &scenario.into(), seed, log);
     played
 }
@@ -159,7 +167,7 @@ pub(crate) fn record_with_findings(
     log: LogFn<'_>,
     words: fn(&Event) -> String,
 ) -> (PlayedScenario, Findings, String) {
-    let driver = SimulatedDriver::recorded(&plan(scenario, seed), words);
+    let driver = SimulatedDriver::recorded(&plan_to_simulate(scenario, seed), words);
     let (played, findings, driver) = play_on(driver, scenario, seed, log);
     (played, findings, driver.recording().unwrap_or_default())
 }
@@ -170,9 +178,23 @@ fn play_on(
     seed: u64,
     log: LogFn<'_>,
 ) -> (PlayedScenario, Findings, SimulatedDriver) {
+    // The invariants of the nodes assume that enough disks survive, and their first violation ends the simulation.
+    let ignores_invariants = scenario.verdict != ExpectedVerdict::Kept && scenario.wipes_disks();
+    if ignores_invariants {
+        driver.ignore_invariants();
+    }
+
     let never = CancellationToken::new();
     let played = player::play(scenario, driver, None, seed, log, &never).now_or_never();
-    played.expect("a future in virtual time is ready at once")
+    let (played, mut findings, driver) = played.expect("a future in virtual time is ready at once");
+
+    findings.ignores_invariants = ignores_invariants;
+    (played, findings, driver)
+}
+
+/// The promise is judged after the run, as on a live cluster. The simulator would stop at its violation.
+fn plan_to_simulate(scenario: &Scenario, seed: u64) -> Arc<Plan> {
+    Arc::new(plan_of(&scenario.setup, Expect::Promised, seed))
 }
 
 /// Returns a plan without steps that describes the scenario's cluster, for the simulator and the

@@ -38,16 +38,20 @@ pub(super) fn read_script(
 
     let mut steps = Vec::with_capacity(file.steps.len());
     let mut all_extras = Vec::with_capacity(file.steps.len());
+    let mut skipped_lines = Vec::new();
+    let mut unawaited_lines = Vec::new();
     for (spanned, mut extras) in file.steps.iter().zip(document.extras) {
         let table = spanned.get_ref();
+        let first_line = line_ends.partition_point(|end| *end < spanned.span().start) + 1;
         if !is_played_in(table, setup.mode) {
+            skipped_lines.push(first_line);
             continue;
         }
+        if extras.background && expects_response(table) {
+            unawaited_lines.push(first_line);
+        }
 
-        let source = StepSource {
-            text,
-            first_line: line_ends.partition_point(|end| *end < spanned.span().start) + 1,
-        };
+        let source = StepSource { text, first_line };
         extras.has_within = table.within.is_some();
         steps.push(read_step(&source, table, &extras, default_timeout)?);
         all_extras.push(extras);
@@ -64,6 +68,8 @@ pub(super) fn read_script(
         },
         check: document.check,
         extras: all_extras,
+        skipped_lines,
+        unawaited_lines,
     };
     validate::check(text, &script, ids)?;
     Ok(script)
@@ -71,6 +77,11 @@ pub(super) fn read_script(
 
 fn is_played_in(table: &StepTable, mode: Mode) -> bool {
     table.only_in.is_empty() || table.only_in.iter().any(|pattern| pattern.matches(mode))
+}
+
+fn expects_response(table: &StepTable) -> bool {
+    let of_put = table.put.as_ref().is_some_and(|put| put.expect.is_some());
+    of_put || table.get.as_ref().is_some_and(|get| get.expect.is_some())
 }
 
 fn read_step(

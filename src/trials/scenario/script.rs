@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use crate::base::types::{Mode, RaftOptions};
 use crate::base::value::{Key, Value};
-use crate::model::faults::Fault;
 use crate::model::faults::target::Target;
+use crate::model::faults::{DiskDamage, Fault};
 use crate::model::plan::{Expect, Micros};
 use crate::model::wire::data::Consistency;
 use crate::trials::scenario::engine::ScenarioSource;
@@ -123,6 +123,13 @@ impl Scenario {
         let is_torn =
             |step: &Step| matches!(step.action, StepAction::Fault(Fault::CorruptTail { .. }));
         self.steps.iter().any(is_torn)
+    }
+
+    pub(super) fn wipes_disks(&self) -> bool {
+        self.steps.iter().any(|step| match step.action {
+            StepAction::Fault(Fault::Kill { disk, .. }) => disk == DiskDamage::Wipe,
+            _ => false,
+        })
     }
 }
 

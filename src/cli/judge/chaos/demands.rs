@@ -5,7 +5,7 @@
 use crate::base::text::join_names;
 use crate::model::plan::Expect;
 use crate::model::wire::store::Promise;
-use crate::trials::chaos::not_checked::Check;
+use crate::trials::record::Claim;
 
 #[derive(Clone, Copy)]
 enum Tense {
@@ -53,13 +53,13 @@ impl Demand {
     }
 
     /// Whether a run that has not checked `gap` says nothing about this demand.
-    fn needs(self, gap: Check) -> bool {
+    fn needs(self, gap: Claim) -> bool {
         matches!(
             (self, gap),
-            (Demand::Agreement, Check::Convergence)
-                | (Demand::NoLoss, Check::LostWrites)
-                | (Demand::FreshReads, Check::LinearizableReads)
-                | (Demand::OneLeader, Check::OneLeader)
+            (Demand::Agreement, Claim::Convergence)
+                | (Demand::NoLoss, Claim::LostWrites)
+                | (Demand::FreshReads, Claim::LinearizableReads)
+                | (Demand::OneLeader, Claim::OneLeader)
         )
     }
 
@@ -103,7 +103,7 @@ pub(super) fn describe_open(demands: &[Demand]) -> String {
 }
 
 /// Describes the demands of a run that has met them, apart from its `gaps`.
-pub(super) fn describe_met(demands: &[Demand], gaps: &[Check]) -> String {
+pub(super) fn describe_met(demands: &[Demand], gaps: &[Claim]) -> String {
     let is_checked = |demand: &&Demand| !gaps.iter().any(|gap| demand.needs(*gap));
     let checked = demands.iter().filter(is_checked);
     let met = Vec::from_iter(checked.map(|demand| demand.words(Tense::Past)));
@@ -145,7 +145,7 @@ mod tests {
 
         promise.linearizable = true;
         promise.one_leader_per_term = true;
-        let gaps = [Check::LinearizableReads, Check::OneLeader];
+        let gaps = [Claim::LinearizableReads, Claim::OneLeader];
         assert_eq!(
             describe_met(&Demand::of(Expect::Promised, &promise), &gaps),
             "the nodes agreed at the end and no acknowledged write was lost"

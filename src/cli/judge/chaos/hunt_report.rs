@@ -12,7 +12,7 @@ use serde_json::{Value as Json, json};
 use crate::base::text::{clean, format_count};
 use crate::cli::judge::chaos::Chaos;
 use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
-use crate::cli::shared::ending::{Summary, Verdict};
+use crate::cli::shared::ending::Summary;
 use crate::cli::shared::report::{broken_promise, repeat_line, to_sentence, verdict_reason};
 use crate::cli::shared::subject_args::StoreArgs;
 use crate::cli::shared::{CliError, out, report};
@@ -24,6 +24,7 @@ use crate::model::plan::Expect;
 use crate::trials::hunt::shapes::SHAPES;
 use crate::trials::hunt::shrink::{ROUNDS, Violation};
 use crate::trials::hunt::{Hunt, Run, Search};
+use crate::trials::record::{Claim, Finding, Record};
 
 pub(super) struct HuntReport<'a> {
     pub(super) args: &'a Chaos,
@@ -145,7 +146,7 @@ impl<'a> HuntReport<'a> {
     }
 
     /// Returns the JSON of any result. The caller fills in `unknown` or `broken`.
-    fn json(&self, verdict: &str, search: &Search) -> Json {
+    fn json(&self, verdict: &str, search: &Search, record: &Record) -> Json {
         json!({
             "verdict": verdict,
             "expect": name_of(self.args.expect),
@@ -156,7 +157,7 @@ impl<'a> HuntReport<'a> {
             "interrupted": self.hunt.stop.is_cancelled(),
             "shapes": search.tallies,
             "shapesLeftOut": self.left_out,
-            "notChecked": search.not_checked.as_deref().unwrap_or_default(),
+            "notChecked": record.released_gaps(),
             "unknown": null,
             "broken": null,
             "again": self.hunt_command(),
@@ -164,28 +165,39 @@ impl<'a> HuntReport<'a> {
     }
 
     pub(super) fn without_violation(&self, search: &Search) -> Summary {
-        let unknown = search.why_unknown(self.hunt.expects_failover());
-        let is_interrupted = self.hunt.stop.is_cancelled();
-        let (word, verdict) = if is_interrupted || unknown.is_some() {
-            ("unknown", Verdict::Unknown)
-        } else {
-            ("kept", Verdict::Passed)
-        };
+        let mut record = search.record(self.hunt.expects_failover());
+        if self.private.get().is_some() {
+            record.note_first_run();
+        }
+        let unknown = record.why_unknown();
+        if self.hunt.stop.is_cancelled() {
+            let finding = Finding::unobserved("the hunt was interrupted");
+            record.require(Claim::Completion, finding);
+        }
 
-        let played = format_count(search.total(|tally| tally.played), "schedule", "schedules");
+        let schedules = |count| format_count(count, "schedule", "schedules");
+        let played = schedules(search.total(|tally| tally.played));
+        let happened = schedules(search.total(|tally| tally.came_about));
         let headline = match &unknown {
-            _ if is_interrupted => format!("INTERRUPTED after {played} without a violation"),
+            _ if record.is_interrupted() => {
+                format!("INTERRUPTED after {played} without a violation")
+            }
             Some(why) => format!("UNKNOWN: {why}"),
-            None => format!("KEPT in {played}: {}", self.promise()),
+            None => format!("KEPT in {happened}: {}", self.promise()),
         };
-        let text = self.text_without_violation(&headline, search);
+        let text = self.text_without_violation(&headline, search, &record);
 
-        let mut json = self.json(word, search);
+        let word = if record.has_passed() {
+            "kept"
+        } else {
+            "unknown"
+        };
+        let mut json = self.json(word, search, &record);
         json["unknown"] = json!(unknown);
         Summary {
             name: self.case_name(),
             not_tried: report::no_power_failure(self.hunt.store.as_ref(), self.args.expect),
-            ..Summary::new(verdict, is_interrupted, text, &json)
+            ..Summary::of_record(&record, text, &json)
         }
     }
 
@@ -197,15 +209,15 @@ impl<'a> HuntReport<'a> {
         }
     }
 
-    fn text_without_violation(&self, headline: &str, search: &Search) -> String {
+    fn text_without_violation(&self, headline: &str, search: &Search, record: &Record) -> String {
         let mut lines = vec![format!("{}: {headline}", self.name())];
         lines.extend(tally_lines(search));
 
         for LeftOutShape { shape, why } in &self.left_out {
             lines.push(format!("  left out: {shape}: {why}"));
         }
-        for gap in search.not_checked.iter().flatten() {
-            lines.push(format!("  {gap}"));
+        for line in record.describe_checks() {
+            lines.push(format!("  {line}"));
         }
         lines.extend(self.version_line());
         lines.push(repeat_line(&self.hunt_command()));
@@ -232,12 +244,13 @@ impl<'a> HuntReport<'a> {
         }
 
         let text = self.violation_text(search, found, file, page.as_deref());
-        let mut json = self.json("broken", search);
+        let record = found.run.record.of_promise();
+        let mut json = self.json("broken", search, &record);
         json["broken"] = self.violation_json(found, file, page.as_deref());
         Summary {
             name: self.case_name(),
             errors,
-            ..Summary::new(Verdict::Failed, false, text, &json)
+            ..Summary::of_record(&record, text, &json)
         }
     }
 

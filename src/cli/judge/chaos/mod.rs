@@ -129,13 +129,16 @@ async fn run_chaos(
     };
 
     // A failure after connections opened during a cut may be an artifact of the shared network, so its verdict is
-    // unknown. A run with private networks has no such doubt. It replaces the first run, even if it passes.
+    // unknown. A run with private networks has no such doubt. It replaces the first run, and its result says so.
     let needs_private_run =
         judged.result.is_doubted && !judged.result.run.final_state.is_interrupted;
     if needs_private_run && let Some(launch) = launch {
         let seed = judged.planned.plan.seed;
         let repeated = repeat_in_private(&args, &given.command, global, launch, seed).await?;
-        judged = repeated.unwrap_or(judged);
+        if let Some(repeated) = repeated {
+            judged = repeated;
+            judged.result.record.note_first_run();
+        }
     }
 
     // The boot may have changed the network.
@@ -145,6 +148,7 @@ async fn run_chaos(
         global,
         planned: &judged.planned,
         result: &judged.result,
+        verdict: judged.result.record.verdict(),
         recorded: judged.recorded,
     };
     ending.report(report.write());

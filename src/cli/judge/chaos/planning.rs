@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::base::text::clean;
+use crate::base::types::RaftOptions;
 use crate::cli::judge::chaos::announcement;
 use crate::cli::judge::chaos::args::{Chaos, FAULTS};
 use crate::cli::judge::sim::search_config::format_kinds;
@@ -15,12 +16,12 @@ use crate::client::control::{ControlClient, ControlError};
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::tasks::layout::ClusterLayout;
 use crate::model::plan::FaultKind;
+use crate::model::wire::control::InfoWithOptions;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
 use crate::trials::chaos::plan_generator;
 use crate::trials::chaos::store_plan::{LeftOut, StoreOptions};
 use crate::trials::chaos::trial::PlannedRun;
-use crate::trials::harness::recorded_run::RecordedRun;
 
 /// More operations might not fit into memory.
 const MAX_OPERATIONS: u64 = 20_000_000;
@@ -34,6 +35,8 @@ pub(super) struct ClusterConfig {
     nodes: usize,
     /// Only its mode, its timers, `raft` and `snapshot_every` count.
     options: ClusterOptions,
+    /// An older version runs the cluster, and does not report all of these.
+    assumes_options: bool,
     /// `None`: the built-in store.
     pub(super) store: Option<StoreInfo>,
 }
@@ -45,23 +48,39 @@ impl ClusterConfig {
         Ok(ClusterConfig {
             nodes: layout.nodes.len(),
             options: options.clone(),
+            assumes_options: false,
             store: None,
         })
     }
 
-    /// The control API reports neither `write_timeout`, `raft` nor `snapshot_every`, so they get their defaults. With
-    /// other values, `--expect available` allows an outage of the wrong length, and `--sim` simulates another cluster.
     pub(super) async fn fetch(control: &ControlClient) -> Result<ClusterConfig, ControlError> {
-        let info = control.info().await?;
+        let InfoWithOptions {
+            info,
+            options: reported,
+        } = control.info_with_options().await?;
+        let store = control.store().await?;
+
+        let mut options = ClusterOptions {
+            mode: info.mode.mode(),
+            heartbeat: Duration::from_millis(info.heartbeat_ms),
+            election_timeout: Duration::from_millis(info.election_timeout_ms),
+            ..ClusterOptions::default()
+        };
+        if let Some(reported) = reported {
+            options.write_timeout = Duration::from_millis(reported.write_timeout_ms);
+            options.snapshot_every = reported.snapshot_every;
+            options.raft = RaftOptions {
+                random_timeout: reported.random_timeout,
+                pre_vote: reported.pre_vote,
+                check_quorum: reported.check_quorum,
+            };
+        }
+
         Ok(ClusterConfig {
             nodes: info.nodes.len(),
-            options: ClusterOptions {
-                mode: info.mode.mode(),
-                heartbeat: Duration::from_millis(info.heartbeat_ms),
-                election_timeout: Duration::from_millis(info.election_timeout_ms),
-                ..ClusterOptions::default()
-            },
-            store: control.store().await?,
+            options,
+            assumes_options: store.is_none() && reported.is_none(),
+            store,
         })
     }
 
@@ -86,10 +105,9 @@ impl PlannedRun {
     ) -> Result<PlannedRun, CliError> {
         let (mut planned, mut notes) = make_plan(args, config)?;
 
-        // An empty run shows what no run on this store can check.
         let judge = planned.judge();
         if planned.has_clients
-            && let Some(why) = judge.why_uncheckable(&RecordedRun::default())
+            && let Some(why) = judge.why_uncheckable()
         {
             if !judge.can_fail() && !args.has_other_use() {
                 planned.is_futile = true;
@@ -162,6 +180,7 @@ fn make_plan(args: &Chaos, config: ClusterConfig) -> Result<(PlannedRun, Vec<Str
         has_clients: args.clients() > 0,
         consistency: args.consistency,
         min_availability: args.min_availability,
+        assumes_options: config.assumes_options,
         is_futile: false,
     };
     Ok((planned, notes))

@@ -19,7 +19,7 @@ use crate::check::history::Operation;
 use crate::cli::judge::chaos::args::{Chaos, DEFAULT_CLIENTS, DEFAULT_KEYS, FAULTS, TARGETS};
 use crate::cli::judge::sim::search_config::format_kinds;
 use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
-use crate::cli::shared::ending::{self, Summary};
+use crate::cli::shared::ending::Summary;
 use crate::cli::shared::report::{broken_promise, repeat_line, verdict_reason};
 use crate::cli::shared::{CliError, GlobalArgs, out, report};
 use crate::front::views::intervals;
@@ -27,7 +27,7 @@ use crate::model::faults::target::Target;
 use crate::model::plan::Expect;
 use crate::trials::chaos::store_plan::default_rate;
 use crate::trials::chaos::trial::{ChaosResult, PlannedRun};
-use crate::trials::chaos::verdict::BrokenPromise;
+use crate::trials::record::{BrokenPromise, Claim, Verdict};
 
 const NOT_PLAYED: &str =
     "this run could neither pass nor fail, so it ended before any fault was injected";
@@ -40,6 +40,8 @@ pub(super) struct ChaosReport<'a> {
     pub(super) global: &'a GlobalArgs,
     pub(super) planned: &'a PlannedRun,
     pub(super) result: &'a ChaosResult,
+    /// The view of the record for the part of the run that was played.
+    pub(super) verdict: Verdict,
     /// The text of the cluster's recording, if the run is drawn and there is one.
     pub(super) recorded: Option<String>,
 }
@@ -72,12 +74,7 @@ impl ChaosReport<'_> {
             name: self.planned.store_name(),
             not_tried,
             errors,
-            ..Summary::new(
-                self.outcome(),
-                self.is_interrupted(),
-                self.text(),
-                &self.json(),
-            )
+            ..Summary::of_record(&self.result.record, self.text(), &self.json())
         }
     }
 
@@ -93,23 +90,16 @@ impl ChaosReport<'_> {
         Ok(())
     }
 
-    /// An interrupted run can fail, but it cannot pass. Its headline and its JSON may still say `kept`.
-    fn outcome(&self) -> ending::Verdict {
-        if self.result.is_broken() {
-            ending::Verdict::Failed
-        } else if self.result.is_kept() && !self.is_interrupted() {
-            ending::Verdict::Passed
-        } else {
-            ending::Verdict::Unknown
-        }
+    pub(super) fn has_passed(&self) -> bool {
+        self.result.record.has_passed()
     }
 
     pub(super) fn is_interrupted(&self) -> bool {
-        self.result.run.final_state.is_interrupted
+        self.result.record.is_interrupted()
     }
 
     pub(super) fn violation(&self) -> Option<&BrokenPromise> {
-        broken_promise(&self.result.verdict)
+        broken_promise(&self.verdict)
     }
 
     pub(super) fn name(&self) -> String {
@@ -131,15 +121,14 @@ impl ChaosReport<'_> {
         let shows_loss =
             !example.is_empty() && self.violation().is_some_and(BrokenPromise::is_loss);
         if !shows_loss {
-            let drawing =
-                report::operations(&self.result.verdict, &self.result.run, &BTreeMap::new());
+            let drawing = report::operations(&self.verdict, &self.result.run, &BTreeMap::new());
             lines.extend(drawing);
         }
 
         lines.extend(example.iter().map(indent));
-        lines.extend(self.not_checked().iter().map(indent));
+        lines.extend(self.checks().iter().map(indent));
         lines.extend(self.measurements().iter().map(indent));
-        if self.result.is_kept() && self.can_hunt() {
+        if self.has_passed() && self.can_hunt() {
             lines.push(indent(TRY_HUNT));
         }
         lines.push(repeat_line(&self.repeat_command()));
@@ -155,14 +144,16 @@ impl ChaosReport<'_> {
     pub(super) fn reasons(&self) -> Vec<String> {
         let mut reasons = Vec::new();
 
-        if self.result.is_below_min_availability && self.violation().is_none() {
-            reasons.push(format!(
+        match self.result.record.failure() {
+            Some((entry, _)) if entry.claim == Claim::MinAvailability => reasons.push(format!(
                 "{:.2} % of the operations were answered; --min-availability requires {} %",
                 self.result.measures.availability,
                 self.args.min_availability.unwrap_or_default()
-            ));
+            )),
+            Some(_) => reasons.extend(verdict_reason(&self.verdict)),
+            None => {}
         }
-        reasons.extend(verdict_reason(&self.result.verdict));
+        reasons.extend(self.why_unknown());
 
         // Only an explanation is drawn. Other operations are listed.
         if let Some(broken) = self.violation()
@@ -186,6 +177,13 @@ impl ChaosReport<'_> {
 
         // A reason can quote values that clients read and the last lines of a node, so control characters are escaped.
         reasons.iter().map(|why| clean_lines(why)).collect()
+    }
+
+    /// Returns why the run says nothing about the promise. It can still fail by `--min-availability`.
+    pub(super) fn why_unknown(&self) -> Option<String> {
+        let mut record = self.result.record.of_promise();
+        record.waive(|entry| entry.claim == Claim::MinAvailability && entry.finding.is_violated());
+        record.why_unknown()
     }
 
     pub(super) fn why_unsettled(&self) -> Option<&str> {
@@ -233,28 +231,17 @@ impl ChaosReport<'_> {
 
     /// Returns the timeline of one key whose write is lost, or on which the nodes differ.
     pub(super) fn example(&self) -> Vec<String> {
-        let ChaosResult {
-            run,
-            losses,
-            verdict,
-            ..
-        } = self.result;
-        let lines = self
-            .planned
-            .judge()
-            .witness(run, losses, verdict, &BTreeMap::new());
+        let ChaosResult { run, losses, .. } = self.result;
+        let judge = self.planned.judge();
+
+        let lines = judge.witness(run, losses, &self.verdict, &BTreeMap::new());
         lines.iter().map(|line| clean(line)).collect()
     }
 
-    /// Returns what was not checked, unless that is already the reason for the verdict.
-    pub(super) fn not_checked(&self) -> Vec<String> {
-        let reason = verdict_reason(&self.result.verdict);
-        let lines = self.result.not_checked.iter().map(ToString::to_string);
-
-        lines
-            .filter(|line| Some(line) != reason.as_ref())
-            .map(|line| clean(&line))
-            .collect()
+    /// Returns what was checked, and what was not.
+    pub(super) fn checks(&self) -> Vec<String> {
+        let lines = self.result.record.describe_checks();
+        lines.iter().map(|line| clean(line)).collect()
     }
 
     /// Returns the command that repeats this run.

@@ -5,6 +5,8 @@
 //! BROKEN: no-lost-acks; 3 acknowledged writes are lost
 //! ```
 //!
+//! If the run fails for another reason than the promise, the headline names that reason instead.
+//!
 //! A weak mode can keep its promise although it loses writes. The headline must not hide this, so it then names the
 //! losses in place of the verdict.
 
@@ -15,16 +17,15 @@ use crate::cli::shared::command_line::name_of;
 use crate::cli::shared::report::verdict_name;
 use crate::model::plan::Expect;
 use crate::model::wire::store::StoreInfo;
-use crate::trials::chaos::not_checked::Check;
 use crate::trials::chaos::run_facts::effective_faults;
+use crate::trials::record::{Claim, Role, Verdict};
 
 impl ChaosReport<'_> {
-    /// Returns `kept`, `broken` or `unknown`. A run below `--min-availability` is broken, whatever the judge says.
+    /// An interrupted run can fail, but it cannot pass.
     pub(super) fn verdict_word(&self) -> &'static str {
-        if self.result.is_broken() {
-            "broken"
-        } else {
-            verdict_name(&self.result.verdict)
+        match &self.verdict {
+            Verdict::Kept if self.is_interrupted() => "interrupted",
+            verdict => verdict_name(verdict),
         }
     }
 
@@ -32,7 +33,7 @@ impl ChaosReport<'_> {
         let losses = &self.result.losses;
         let verdict = format!("{verdict_word}: {}", self.expectation());
 
-        if !self.result.is_kept() {
+        if !self.has_passed() {
             return match losses.counted() {
                 Some(lost) => format!("{verdict}; {lost}"),
                 None => verdict,
@@ -68,6 +69,10 @@ impl ChaosReport<'_> {
 
     /// Describes what the run demanded.
     fn expectation(&self) -> String {
+        if let Some(other) = self.failure_beside_promise() {
+            return other;
+        }
+
         let subject = self.planned.subject();
         if subject.is_judged_by_command() {
             return "success of the command".to_owned();
@@ -85,10 +90,44 @@ impl ChaosReport<'_> {
         } else {
             self.promise_name()
         };
-        match self.result.command_status {
-            Some(_) => format!("success of the command, and {promise}"),
-            None => promise,
+        if self.names_command() {
+            format!("success of the command, and {promise}")
+        } else {
+            promise
         }
+    }
+
+    /// Names what has failed, unless that is a part of the promise.
+    fn failure_beside_promise(&self) -> Option<String> {
+        let (entry, witness) = self.result.record.failure()?;
+        let is_users_program = self.planned.subject().is_users_program();
+        let share = self.args.min_availability.unwrap_or_default();
+
+        match entry.claim {
+            Claim::Command if is_users_program => Some(demands::describe_open(&[Demand::Command])),
+            Claim::Command => Some("success of the command".to_owned()),
+            Claim::MinAvailability if is_users_program => {
+                Some(demands::describe_open(&[Demand::Answers(share)]))
+            }
+            Claim::MinAvailability => Some(format!("--min-availability {share}%")),
+            // The simulator also checks the promise, as one of its invariants.
+            Claim::Invariants if self.has_violated_promise() => None,
+            Claim::Invariants => Some(witness.invariant.clone()),
+            claim => (entry.role == Role::Invariant).then(|| claim.name().to_owned()),
+        }
+    }
+
+    fn has_violated_promise(&self) -> bool {
+        let mut entries = self.result.record.entries().iter();
+        entries.any(|entry| {
+            let is_promised = entry.claim != Claim::Invariants && entry.role != Role::Invariant;
+            is_promised && entry.finding.is_violated()
+        })
+    }
+
+    /// The headline of a broken promise does not blame the command.
+    fn names_command(&self) -> bool {
+        self.result.command_status.is_some() && self.violation().is_none()
     }
 
     /// The author of a program does not know our names of promises.
@@ -101,16 +140,19 @@ impl ChaosReport<'_> {
         };
 
         let mut all = Demand::of(expect, &store.promise);
-        all.extend(self.args.min_availability.map(Demand::Answers));
-        if self.result.command_status.is_some() {
+        if self.violation().is_none() {
+            all.extend(self.args.min_availability.map(Demand::Answers));
+        }
+        if self.names_command() {
             all.push(Demand::Command);
         }
 
-        if !self.result.is_kept() {
+        if !self.has_passed() {
             return demands::describe_open(&all);
         }
-        let gaps: Vec<Check> = self.result.not_checked.iter().map(|gap| gap.what).collect();
-        demands::describe_met(&all, &gaps)
+        let gaps = self.result.record.gaps();
+        let unchecked = Vec::from_iter(gaps.iter().map(|gap| gap.claim));
+        demands::describe_met(&all, &unchecked)
     }
 
     /// Returns a short name of the promise: the store, or the value of `--expect`.

@@ -6,16 +6,17 @@ use serde_json::{Value as Json, json};
 use crate::cli::judge::chaos::report::{ChaosReport, CitedOperation};
 use crate::cli::shared::client_command::exit_code;
 use crate::cli::shared::command_line::name_of;
+use crate::cli::shared::report::verdict_name;
 use crate::model::wire::data::Consistency;
 use crate::trials::chaos::loss_causes::LossGroup;
 use crate::trials::chaos::measures::Measures;
-use crate::trials::chaos::not_checked::NotChecked;
 use crate::trials::chaos::store_plan::LeftOut;
-use crate::trials::chaos::verdict::Verdict;
 use crate::trials::harness::recorded_run::RecordedFault;
+use crate::trials::record::Claim;
 
 #[derive(Serialize)]
 pub(super) struct ChaosJson<'a> {
+    /// For the part of the run that was played. `result` says whether the run has passed.
     verdict: &'a str,
     #[serde(rename = "commandExitCode", skip_serializing_if = "Option::is_none")]
     command_exit_code: Option<u8>,
@@ -43,9 +44,9 @@ pub(super) struct ChaosJson<'a> {
     judging_ms: u64,
     broken: Option<Json>,
     /// Why the verdict is unknown.
-    unknown: Option<&'a str>,
+    unknown: Option<String>,
     #[serde(rename = "notChecked")]
-    not_checked: &'a [NotChecked],
+    not_checked: Json,
     #[serde(rename = "faultsLeftOut")]
     faults_left_out: Vec<Json>,
     losses: Option<Vec<LossGroup>>,
@@ -64,13 +65,9 @@ impl ChaosReport<'_> {
         } = *self;
         let store = planned.store.as_ref();
         let shows_logs = planned.subject().shows_logs();
-        let unknown = match &result.verdict {
-            Verdict::Unknown(why) => Some(why.as_str()),
-            Verdict::Kept | Verdict::Broken(_) => None,
-        };
 
         ChaosJson {
-            verdict: self.verdict_word(),
+            verdict: verdict_name(&self.verdict),
             command_exit_code: result.command_status.map(exit_code),
             expect: name_of(planned.plan.expect),
             mode: store.is_none().then(|| planned.store_name()),
@@ -91,8 +88,8 @@ impl ChaosReport<'_> {
             measures: measures_json(&result.measures),
             judging_ms: result.judging.as_millis() as u64,
             broken: self.violation_json(),
-            unknown,
-            not_checked: &result.not_checked,
+            unknown: self.why_unknown(),
+            not_checked: result.record.released_gaps(),
             faults_left_out: planned.left_out.iter().map(left_out_json).collect(),
             losses: self.loss_groups(),
             example: self.example(),
@@ -100,23 +97,20 @@ impl ChaosReport<'_> {
         }
     }
 
-    /// A broken promise comes before `--min-availability`.
     fn violation_json(&self) -> Option<Json> {
-        if let Some(broken) = self.violation() {
-            let cited = self.cited_operations(broken);
-            let operations = cited.map(|cited| Vec::from_iter(cited.iter().map(operation_json)));
-            return Some(json!({
-                "invariant": broken.invariant,
-                "what": broken.description,
-                "operations": operations,
-            }));
+        let (entry, broken) = self.result.record.failure()?;
+        if entry.claim == Claim::MinAvailability {
+            return Some(json!({"invariant": broken.invariant, "what": broken.description}));
         }
 
-        if self.result.is_below_min_availability {
-            let what = format!("{:.2} % were answered", self.result.measures.availability);
-            return Some(json!({"invariant": "availability", "what": what}));
-        }
-        None
+        let cited = self.cited_operations(broken);
+        let operations = cited.map(|cited| Vec::from_iter(cited.iter().map(operation_json)));
+
+        Some(json!({
+            "invariant": broken.invariant,
+            "what": broken.description,
+            "operations": operations,
+        }))
     }
 }
 

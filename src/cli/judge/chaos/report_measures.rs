@@ -8,8 +8,8 @@ use crate::cli::judge::chaos::report::ChaosReport;
 use crate::model::wire::store::StoreInfo;
 use crate::os::process::describe_exit;
 use crate::trials::chaos::loss_causes::{LossGroup, LostWrite, explain_losses};
-use crate::trials::chaos::measures::Measures;
-use crate::trials::chaos::not_checked::Check;
+use crate::trials::chaos::measures::{Measures, outage_threshold};
+use crate::trials::record::{Cause, Claim, Finding};
 
 pub(super) const LOSSES_NOT_CHECKED: &str = "losses not checked";
 
@@ -51,8 +51,8 @@ impl ChaosReport<'_> {
 
     /// Returns `None` if no loss was found, but not all keys were read.
     pub(super) fn lost_count(&self) -> Option<usize> {
-        let mut gaps = self.result.not_checked.iter();
-        let has_unread_keys = gaps.any(|gap| gap.what == Check::LostWrites);
+        let finding = self.result.record.finding(Claim::LostWrites);
+        let has_unread_keys = finding.and_then(Finding::cause) == Some(Cause::Unobserved);
         let is_checked = self.planned.has_clients && !self.planned.is_futile && !has_unread_keys;
 
         match self.result.losses.lost.len() {
@@ -150,11 +150,19 @@ impl ChaosReport<'_> {
     /// Returns the total of all outages, and then the longest ones in the order of time.
     fn outage_lines(&self) -> Vec<String> {
         let measures = &self.result.measures;
-        let colon = if measures.outages.is_empty() { "" } else { ":" };
+        let threshold = outage_threshold(&self.result.run) as f64 / 1e3;
+        let outages = if measures.outages.is_empty() {
+            format!("no outage of {threshold:.0} ms or more; shorter ones cannot be seen")
+        } else {
+            format!(
+                "no write was acknowledged for {:.0} ms in total, \
+                without outages under {threshold:.0} ms:",
+                measures.unavailable_ms()
+            )
+        };
         let mut lines = vec![format!(
-            "{:.2} % answered; no write was acknowledged for {:.0} ms in total{colon}",
-            measures.availability,
-            measures.unavailable_ms(),
+            "{:.2} % answered; {outages}",
+            measures.availability
         )];
 
         let mut listed = Vec::from_iter(&measures.outages);

@@ -43,9 +43,9 @@ impl ChaosReport<'_> {
 
     /// Lost writes that the mode allows are no failure, but no success either.
     fn tone(&self) -> Tone {
-        if self.result.is_broken() {
+        if self.violation().is_some() {
             Tone::Bad
-        } else if self.result.is_kept() && self.result.losses.lost.is_empty() {
+        } else if self.has_passed() && self.result.losses.lost.is_empty() {
             Tone::Good
         } else {
             Tone::Unknown
@@ -76,7 +76,7 @@ impl ChaosReport<'_> {
         paragraphs.extend(self.reasons().iter().map(|reason| to_sentence(reason)));
         paragraphs.extend(self.explanation().map(explanation_text));
         paragraphs.extend(loss_groups.iter().map(|group| format!("{group}.")));
-        paragraphs.extend(self.not_checked().iter().map(|gap| to_sentence(gap)));
+        paragraphs.extend(self.checks().iter().map(|line| to_sentence(line)));
         paragraphs
     }
 }

@@ -36,7 +36,7 @@ use crate::trials::harness::observer::describe_error;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 use crate::trials::scenario::findings::Findings;
 use crate::trials::scenario::full_script::Script;
-use crate::trials::scenario::verdict::{judge, judge_for, judge_on_store, shows_replication};
+use crate::trials::scenario::verdict::{ScenarioJudge, ScenarioOutcome, shows_replication};
 use crate::trials::scenario::{self, LogFn, PlayedScenario, Scenario};
 
 const DEFAULT_SIM_SEED: u64 = 1;
@@ -153,6 +153,7 @@ async fn play(
         && let Some(private) = temporary_cluster::in_private_networks(&nodes, global).await
     {
         report = experiment.run(private, global).await?;
+        report.record.note_first_run();
     }
 
     ending.name_network(report.store.as_ref(), Lang::En);
@@ -296,22 +297,16 @@ impl Experiment<'_> {
             store,
         } = run;
 
-        let (mut outcome, not_checked) = match &store {
-            Some(store) => judge_on_store(script, plan, &played, store),
-            None => (judge(script, plan, &played), Vec::new()),
-        };
-        outcome.excuse(&findings, script);
+        let judge = ScenarioJudge::new(script, plan, store.as_ref(), &played, &findings);
+        let (mut record, losses) = judge.assess();
 
-        let mut is_doubted = false;
-        if let Some(store) = &store {
-            let judge = judge_for(plan, store);
-            is_doubted = outcome.weigh_openings(script, &judge, &played.run, &findings);
-            if is_doubted {
-                outcome.withdraw_failure(store);
-            }
-            outcome.doubt_duplicates(script, store);
+        let is_doubted = judge.weigh_openings(&mut record);
+        if is_doubted {
+            judge.withdraw_failure(&mut record);
         }
+        judge.doubt_duplicates(&mut record);
 
+        let outcome = ScenarioOutcome::of(&record, &played.run, losses);
         ScenarioReport {
             experiment: self,
             played,
@@ -319,7 +314,7 @@ impl Experiment<'_> {
             recording,
             store,
             outcome,
-            not_checked,
+            record,
             is_doubted,
         }
     }

@@ -7,7 +7,7 @@ use crate::check::history::Call;
 use crate::cli::judge::run::Experiment;
 use crate::cli::shared::GlobalArgs;
 use crate::cli::shared::command_line::CommandLine;
-use crate::cli::shared::ending::{Summary, Verdict};
+use crate::cli::shared::ending::Summary;
 use crate::cli::shared::report::{
     self, broken_promise, promise, repeat_line, to_sentence, verdict_name, verdict_reason,
     write_facts,
@@ -17,9 +17,9 @@ use crate::front::views::page::Tone;
 use crate::model::plan::Expect;
 use crate::model::wire::store::StoreInfo;
 use crate::sim::recording::without_views;
-use crate::trials::chaos::not_checked::NotChecked;
 use crate::trials::chaos::verdict::Judge;
-use crate::trials::scenario::findings::{Findings, ScheduleOutcome};
+use crate::trials::record::{Gap, Record, Verdict};
+use crate::trials::scenario::findings::Findings;
 use crate::trials::scenario::format::ExpectedVerdict;
 use crate::trials::scenario::verdict::ScenarioOutcome;
 use crate::trials::scenario::{PlayedScenario, StepFailure, StepReport};
@@ -32,8 +32,9 @@ pub(super) struct ScenarioReport<'a> {
     pub(super) recording: Option<String>,
     /// `None`: the built-in store.
     pub(super) store: Option<StoreInfo>,
+    pub(super) record: Record,
+    /// The released view of the record.
     pub(super) outcome: ScenarioOutcome,
-    pub(super) not_checked: Vec<NotChecked>,
     /// The run failed, but that may come from connections that opened during a cut.
     pub(super) is_doubted: bool,
 }
@@ -55,17 +56,16 @@ impl ScenarioReport<'_> {
         } else {
             None
         };
-        let verdict = Verdict::of(self.outcome.is_as_expected());
         Summary {
             name: script.name.clone(),
             not_tried,
             errors,
-            ..Summary::new(verdict, self.is_interrupted(), self.text(), &self.json())
+            ..Summary::of_record(&self.record, self.text(), &self.json())
         }
     }
 
     pub(super) fn is_interrupted(&self) -> bool {
-        self.played.run.final_state.is_interrupted
+        self.record.is_interrupted()
     }
 
     fn promise(&self) -> String {
@@ -80,7 +80,7 @@ impl ScenarioReport<'_> {
     /// with weak modes, which keep their promise although writes are lost.
     fn unexpected_losses(&self) -> Option<String> {
         let expects_kept = self.experiment.script.verdict == ExpectedVerdict::Kept;
-        if !expects_kept || self.outcome.is_as_expected() != Some(true) {
+        if !expects_kept || !self.record.has_passed() {
             return None;
         }
 
@@ -90,7 +90,7 @@ impl ScenarioReport<'_> {
         )
     }
 
-    /// Returns the reasons for the verdict, all lost writes, and what was not checked.
+    /// Returns the reasons for the verdict, and all lost writes.
     fn reasons(&self) -> Vec<String> {
         let ScenarioOutcome {
             verdict, losses, ..
@@ -99,22 +99,30 @@ impl ScenarioReport<'_> {
         let mut reasons = Vec::from_iter(verdict_reason(verdict));
         reasons.extend(losses.lost.iter().map(|number| self.describe_loss(*number)));
 
-        for schedule in &self.findings.schedules {
-            if schedule.outcome == ScheduleOutcome::Abandoned {
-                reasons.push(format!(
-                    "note: in the schedule of line {}, the nodes always closed their connections \
-                    before the held messages arrived",
-                    schedule.line
-                ));
-            }
-        }
-
         let judge = Judge::new(&self.experiment.plan, self.store.as_ref());
         reasons.extend(judge.witness(&self.played.run, losses, verdict, &self.findings.asked));
-        reasons.extend(self.not_checked.iter().map(NotChecked::to_string));
 
         // A reason can quote values that clients read, so control characters are escaped.
         reasons.iter().map(|why| clean(why)).collect()
+    }
+
+    /// Returns what was checked, and what was not.
+    fn checks(&self) -> Vec<String> {
+        let reason = verdict_reason(&self.outcome.verdict);
+
+        let mut lines = self.record.describe_checks();
+        lines.retain(|line| Some(line) != reason.as_ref());
+        lines.iter().map(|line| clean(line)).collect()
+    }
+
+    /// Returns the verdict on the promise, which a run that ended early has only for its part.
+    fn verdict_words(&self) -> &'static str {
+        let is_cut_short = self.is_interrupted() || self.played.failed.is_some();
+
+        match &self.outcome.verdict {
+            Verdict::Kept if is_cut_short => "kept so far",
+            verdict => verdict_name(verdict),
+        }
     }
 
     /// Describes the lost write with this number.
@@ -144,15 +152,21 @@ impl ScenarioReport<'_> {
             None => format!(
                 "  the promise of {} is {}: {facts}",
                 self.promise(),
-                verdict_name(verdict)
+                self.verdict_words()
             ),
         });
-        lines.extend(self.reasons().into_iter().map(|why| format!("  {why}")));
+
+        // The headline has the reason for an unknown result.
+        let mut reasons = self.reasons();
+        reasons.retain(|why| Some(why) != self.outcome.undecided.as_ref());
+        lines.extend(reasons.iter().map(|why| format!("  {why}")));
         lines.extend(report::operations(
             verdict,
             &self.played.run,
             &self.findings.asked,
         ));
+
+        lines.extend(self.checks().iter().map(|line| format!("  {line}")));
         lines.push(repeat_line(&self.repeat_command()));
         lines.join("\n")
     }
@@ -197,6 +211,7 @@ impl ScenarioReport<'_> {
                 .map(|source| format!("After {source}.")),
         );
         why.extend(self.reasons().iter().map(|reason| to_sentence(reason)));
+        why.extend(self.checks().iter().map(|line| to_sentence(line)));
 
         let steps = Vec::from_iter(self.played.steps.iter().map(describe_step));
         let broken = broken_promise(&self.outcome.verdict);
@@ -223,7 +238,7 @@ impl ScenarioReport<'_> {
     }
 
     fn page_headline(&self) -> String {
-        let promise = verdict_name(&self.outcome.verdict);
+        let promise = self.verdict_words();
 
         match (&self.outcome.failed, &self.outcome.undecided) {
             (Some(failed), _) => format!("not as written: {}", failed.what),
@@ -258,20 +273,25 @@ impl ScenarioReport<'_> {
         } = self.experiment;
         let measures = &self.outcome.measures;
 
+        let mut why = self.reasons();
+        let gaps = self.record.gaps().into_iter().filter(Gap::is_released);
+        why.extend(gaps.map(|gap| clean(&gap.to_string())));
+        why.dedup();
+
         json!({
             "scenario": script.name,
             "asWritten": self.outcome.is_as_expected(),
             "interrupted": self.is_interrupted(),
             "failed": self.outcome.failed,
             "verdict": verdict_name(&self.outcome.verdict),
-            "why": self.reasons(),
+            "why": why,
             "acknowledged": measures.acknowledged,
             "lost": self.outcome.losses.lost.len(),
             "ambiguous": measures.ambiguous,
             "leaderChanges": measures.leader_changes,
             "mode": self.store.is_none().then(|| plan.mode.to_string()),
             "engine": self.store.as_ref().map(|store| &store.engine),
-            "notChecked": self.not_checked,
+            "notChecked": self.record.released_gaps(),
             "nodes": plan.nodes,
             "seed": seed,
             "sim": args.sim,

@@ -16,13 +16,12 @@ use crate::stores::StoreClients;
 use crate::trials::chaos::reach::store_after;
 use crate::trials::chaos::replication::find_doubt;
 use crate::trials::harness::observer::describe_error;
+use crate::trials::record::Claim;
 use crate::trials::scenario::check::verdict::Evidence;
 use crate::trials::scenario::findings::{Candidates, PlayedSchedule};
 use crate::trials::scenario::full_script::Script;
 use crate::trials::scenario::narration::Narration;
-use crate::trials::scenario::verdict::{
-    ScenarioOutcome, judge_for, judge_on_store, shows_replication,
-};
+use crate::trials::scenario::verdict::{ScenarioJudge, ScenarioOutcome, shows_replication};
 use crate::trials::scenario::{LogFn, PlayedScenario, plan, play_with_clients};
 
 /// Each level includes those before it.
@@ -116,16 +115,21 @@ pub(crate) async fn play_check(
     let store = store.ok_or("a check needs nodes that run as processes")?;
 
     // A long search must not hold up the checks that run beside this one.
-    let scenario = script.scenario.clone();
+    let own_script = script.clone();
     let judging = task::run_blocking(move || {
-        let (outcome, _) = judge_on_store(&scenario, &plan(&scenario, seed), &played, &store);
-        (played, outcome, store)
-    });
-    let (played, mut outcome, store) = judging.await.map_err(|error| error.to_string())?;
+        let plan = plan(&own_script, seed);
+        let judge = ScenarioJudge::new(&own_script, &plan, Some(&store), &played, &findings);
+        let (mut record, losses) = judge.assess();
 
-    let plan = plan(script, seed);
-    let judge = judge_for(&plan, &store);
-    let is_doubted = outcome.weigh_openings(script, &judge, &played.run, &findings);
+        // A check has its own rule for missed schedules.
+        record.waive(|entry| matches!(entry.claim, Claim::Schedule(_)));
+        let is_doubted = judge.weigh_openings(&mut record);
+
+        let outcome = ScenarioOutcome::of(&record, &played.run, losses);
+        (played, findings, store, outcome, is_doubted)
+    });
+    let (played, findings, store, outcome, is_doubted) =
+        judging.await.map_err(|error| error.to_string())?;
 
     let evidence = Evidence {
         script,

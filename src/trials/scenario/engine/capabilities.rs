@@ -13,6 +13,7 @@ use crate::trials::scenario::format::ConditionTable;
 use crate::trials::scenario::parse_error::KeyError;
 use crate::trials::scenario::question::Question;
 use crate::trials::scenario::script::{Call, ExpectedOperation, Step, StepAction};
+use crate::trials::scenario::written_condition::Flag;
 
 /// What a step needs, and the store does not offer.
 pub(crate) enum Lack {
@@ -187,14 +188,15 @@ impl Offer<'_> {
         let counts_leaders = condition.leaders.is_some() || condition.max_leaders.is_some();
         let names_leaders = condition.leads.is_some() || condition.not_leading.is_some();
         let reads_at_leader = condition.key.is_some() && condition.node.is_none();
-        if condition.settled || counts_leaders || names_leaders || reads_at_leader {
+        let is_about_settling = condition.flag(Flag::Settled).is_some();
+        if is_about_settling || counts_leaders || names_leaders || reads_at_leader {
             self.check_leaders()?;
         }
 
         if condition.term.is_some() {
             require(self.client()?.terms, Lack::Terms)?;
         }
-        if condition.equal || condition.key.is_some() {
+        if condition.flag(Flag::Equal).is_some() || condition.key.is_some() {
             check_read(self.client()?, Consistency::Local)?;
         }
         if let Some(names) = &condition.node {

@@ -8,7 +8,7 @@ use serde_json::Value as Json;
 
 use crate::model::faults::target::Target;
 use crate::trials::scenario::format::values::{FromShorthand, NodeNames, Shorthand};
-use crate::trials::scenario::log_condition::WrittenCondition;
+use crate::trials::scenario::written_condition::WrittenCondition;
 
 /// A condition on the cluster. All of its entries must hold.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -33,7 +33,7 @@ pub struct ConditionTable {
     pub key: Option<String>,
     /// Default: the leader.
     pub node: Option<NodeNames>,
-    /// Without `key`, this is the file's table `log`.
+    /// Also holds the file's table `log`, and its entries that are `false`.
     pub value: Option<Json>,
     pub absent: bool,
 }

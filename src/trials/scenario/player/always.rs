@@ -1,26 +1,37 @@
 //! The step `always`: a condition that must hold at each poll, for a duration or until the last step.
 //!
-//! A poll that cannot see a node of the condition does not fulfil it; `observe` says when such a poll still breaks it.
-//! If the condition stays hidden for the second half of its time, the run shows nothing about it, and the verdict is
-//! unknown.
+//! A poll at which the condition is unobserved neither fulfils nor breaks it, and the result counts such polls. If the
+//! condition stays hidden for the second half of its time, the run shows nothing about it, and the verdict is unknown.
+//!
+//! The polls go on while a step waits for a response ([`Player::watch`]). That step ends first, so that its operation
+//! has an outcome in the history.
+
+use std::cell::RefCell;
 
 use crate::base::event::event_text::say;
 use crate::model::plan::Micros;
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::scenario::failure::Mismatch;
+use crate::trials::scenario::findings::Polls;
 use crate::trials::scenario::format::ConditionTable;
 use crate::trials::scenario::narration::Narration;
 use crate::trials::scenario::player::{Player, StepError, seconds};
 use crate::trials::scenario::script::Step;
+use crate::trials::scenario::truth::Truth;
 
 pub(super) struct Always {
     line: usize,
     condition: ConditionTable,
     began: Micros,
-    /// Whether any poll has shown that the condition holds.
-    was_seen: bool,
-    /// `None` if the latest poll has shown it.
+    seen: RefCell<Seen>,
+}
+
+/// What the polls so far have shown.
+#[derive(Default)]
+struct Seen {
+    polls: Polls,
+    /// `None` if the latest poll has shown the condition.
     gap: Option<Gap>,
 }
 
@@ -30,25 +41,22 @@ struct Gap {
     why: Narration,
 }
 
-/// What one poll shows of a condition.
-enum Sample {
-    Holds,
-    Hidden(Narration),
-    Broken(Box<Mismatch>),
-}
-
 impl Always {
-    /// Fails if the sample shows that the condition does not hold.
-    fn add(&mut self, sample: Sample, now: Micros) -> Result<(), StepError> {
-        match sample {
-            Sample::Holds => {
-                self.was_seen = true;
-                self.gap = None;
+    /// Fails if the condition is false.
+    fn add(&self, truth: Truth, now: Micros) -> Result<(), StepError> {
+        let mut seen = self.seen.borrow_mut();
+
+        match truth {
+            Truth::True => {
+                seen.polls.shown += 1;
+                seen.gap = None;
             }
-            Sample::Hidden(why) => {
-                self.gap.get_or_insert(Gap { since: now, why });
+            Truth::Unobserved(unmet) => {
+                let why = Narration::new(|lang| unmet.summary(lang));
+                seen.polls.hidden += 1;
+                seen.gap.get_or_insert(Gap { since: now, why });
             }
-            Sample::Broken(unmet) => {
+            Truth::False(unmet) => {
                 let what = format!("the condition no longer holds: {}", unmet.what);
                 return Err(self.error(unmet.worded(what)));
             }
@@ -57,15 +65,15 @@ impl Always {
     }
 
     /// Fails if no poll in the second half of its time has shown the condition.
-    fn end(&self, now: Micros) -> Result<(), StepError> {
-        let Some(gap) = &self.gap else {
-            return Ok(());
+    fn end(&self, now: Micros) -> Result<Polls, StepError> {
+        let seen = self.seen.borrow();
+        let Some(gap) = &seen.gap else {
+            return Ok(seen.polls);
         };
 
         // The condition counts as shown until the first poll of the gap.
-        let was_shown_in_second_half = self.was_seen && gap.since >= self.began.midpoint(now);
-        if was_shown_in_second_half {
-            return Ok(());
+        if seen.polls.shown > 0 && gap.since >= self.began.midpoint(now) {
+            return Ok(seen.polls);
         }
 
         let start = Narration::new(|lang| {
@@ -95,12 +103,12 @@ impl<D: ClusterDriver> Player<'_, D> {
         step: &Step,
     ) -> Result<Option<String>, StepError> {
         let began = self.node_time();
+        let earlier_conditions = self.always.len();
         self.always.push(Always {
             line: step.line,
             condition: condition.clone(),
             began,
-            was_seen: false,
-            gap: None,
+            seen: RefCell::default(),
         });
 
         // Without a duration, the condition stays in the list, and the polls of the later steps check it.
@@ -111,8 +119,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         self.check_always().await?;
         self.wait_until(began + duration).await?;
 
-        let always = self.always.pop().expect("this step added it");
-        always.end(self.node_time())?;
+        self.end_always(earlier_conditions)?;
         Ok(Some(format!(
             "the condition held for {} s",
             seconds(duration)
@@ -120,75 +127,59 @@ impl<D: ClusterDriver> Player<'_, D> {
     }
 
     pub(super) async fn check_always(&mut self) -> Result<(), StepError> {
+        self.check_watched()?;
         if self.always.is_empty() {
             return Ok(());
         }
 
         let observed = self.observe().await?;
-        for index in 0..self.always.len() {
-            let sample = self.sample(&self.always[index].condition, &observed).await;
-            let now = self.node_time();
-            self.always[index].add(sample, now)?;
+        self.poll_always(&observed).await
+    }
+
+    pub(super) async fn poll_always(&self, observed: &ClusterObservation) -> Result<(), StepError> {
+        for (index, always) in self.always.iter().enumerate() {
+            let truth = self.evaluate(&always.condition, observed).await;
+
+            if let Err(mut error) = always.add(truth, self.node_time()) {
+                error.broken_condition = Some(index);
+                return Err(error);
+            }
         }
         Ok(())
     }
 
-    /// Ends the conditions that last until the last step.
-    pub(super) fn end_always(&mut self) -> Result<(), StepError> {
-        let now = self.node_time();
-        self.always.drain(..).try_for_each(|always| always.end(now))
-    }
+    /// Polls the demands that last, while a step waits for something else. [`Player::check_watched`] has the result.
+    pub(super) async fn watch(&self) {
+        if !self.has_lasting_demands() || self.watched_error.borrow().is_some() {
+            return;
+        }
 
-    /// Returns what `observed` shows of a condition.
-    async fn sample(&self, condition: &ConditionTable, observed: &ClusterObservation) -> Sample {
-        let unmet = if self.skips_evaluation(condition, observed) {
-            None
-        } else {
-            self.find_unmet(condition, observed).await
+        let polled = match self.look().await {
+            Ok(observed) => self.poll_always(&observed).await,
+            Err(error) => Err(error),
         };
-
-        match unmet {
-            Some(unmet) if unmet.is_unobserved => {
-                Sample::Hidden(Narration::new(|lang| unmet.summary(lang)))
-            }
-            Some(unmet) => Sample::Broken(Box::new(unmet)),
-            None => self.holds_unless_silent(condition, observed),
-        }
+        *self.watched_error.borrow_mut() = polled.err();
     }
 
-    /// A silent node must not fulfil a condition such as `not-leading` merely because it shows no role.
-    fn holds_unless_silent(
-        &self,
-        condition: &ConditionTable,
-        observed: &ClusterObservation,
-    ) -> Sample {
-        match self.silent_node(condition, observed) {
-            Some(node) => Sample::Hidden(Narration::new(|lang| {
-                say!(
-                    lang,
-                    "{node} gives no status",
-                    "{node} ne donne pas son statut"
-                )
-            })),
-            None => Sample::Holds,
-        }
+    pub(super) fn has_lasting_demands(&self) -> bool {
+        !self.always.is_empty() || self.leadership.demands_one_leader_per_term()
     }
 
-    /// Returns whether this poll evaluates no entry of `condition`, and so cannot break it.
-    ///
-    /// A leader whose status is late seems not to lead, which must not fail a correct program. So a check skips a
-    /// condition with `leads` while any node is silent, unless the term has risen above the remembered one. For
-    /// `{ leads = "old-leader" }`, a skipped poll counts as follows:
-    ///
-    /// - The old leader is silent: the condition is hidden.
-    /// - Only another node is silent: the condition holds, even if the old leader reports that it no longer leads.
-    fn skips_evaluation(&self, condition: &ConditionTable, observed: &ClusterObservation) -> bool {
-        let remembered = self.selectors.remembered_leader.as_ref();
-        let has_no_newer_term = remembered.is_some_and(|(_, term)| observed.term() <= *term);
+    /// Fails if [`Player::watch`] has seen a demand break.
+    pub(super) fn check_watched(&self) -> Result<(), StepError> {
+        self.watched_error.take().map_or(Ok(()), Err)
+    }
 
-        self.is_check
-            && condition.leads.is_some()
-            && !observed.silent.is_empty()
-            && has_no_newer_term
+    /// Ends the conditions that began after the first `earlier` ones.
+    pub(super) fn end_always(&mut self, earlier: usize) -> Result<(), StepError> {
+        let now = self.node_time();
+
+        for always in self.always.split_off(earlier) {
+            let polls = always.end(now)?;
+            let all = self.findings.polls.entry(always.line).or_default();
+            all.shown += polls.shown;
+            all.hidden += polls.hidden;
+        }
+        Ok(())
     }
 }

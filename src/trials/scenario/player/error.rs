@@ -7,6 +7,8 @@ pub(super) struct StepError {
     /// The line of an earlier step whose demand lasts, such as `always`; `None` for the current step.
     pub(super) line: Option<usize>,
     pub(super) mismatch: Box<Mismatch>,
+    /// The index of the `always` condition that was seen to be false.
+    pub(super) broken_condition: Option<usize>,
     /// Neither a change of leader nor a busy machine excuses it.
     pub(super) is_final: bool,
     /// The step failed while it waited to begin, so what it says has not happened.
@@ -17,6 +19,12 @@ impl StepError {
     /// Returns the error of a step that could not see what it needs.
     pub(super) fn unobserved(why: String) -> StepError {
         Mismatch::from(why).unobserved().into()
+    }
+
+    /// Whether one of the first `earlier` conditions was false. Those began before the section, so no further attempt
+    /// of it can make up for that.
+    pub(super) fn breaks_earlier_condition(&self, earlier: usize) -> bool {
+        self.broken_condition.is_some_and(|index| index < earlier)
     }
 
     pub(super) fn at(self, position: usize) -> FailedStep {
@@ -32,6 +40,7 @@ impl From<Mismatch> for StepError {
         StepError {
             line: None,
             mismatch: Box::new(mismatch),
+            broken_condition: None,
             is_final: false,
             is_before_action: false,
         }

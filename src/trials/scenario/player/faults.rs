@@ -3,7 +3,8 @@
 //! Each fault enters the record of the run with its start and its end. The player also keeps the faults that are still
 //! active, so that a later step can heal them by their label: the `name` that the file gives them.
 //!
-//! Durations count [`Player::node_time`], which a step can stop. The record has the time of the driver.
+//! Durations count [`Player::node_time`], which a step can stop. The record has the time of the driver. It
+//! has each fault for the time in which it was certainly in place: from after its injection to before its healing.
 
 use std::time::{Duration, Instant};
 
@@ -15,9 +16,7 @@ use crate::base::text::join;
 use crate::base::types::NodeId;
 use crate::model::faults::target::Target;
 use crate::model::faults::{DiskDamage, Fault, LinkExtras};
-use crate::model::plan::Micros;
-use crate::model::wire::time::TimePace;
-use crate::model::wire::triggers::TriggerState;
+use crate::model::plan::{AdminOperation, Micros};
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::{ClusterObservation, Liveness, NodeObservation};
 use crate::trials::harness::recorded_run::RecordedFault;
@@ -68,7 +67,6 @@ impl<D: ClusterDriver> Player<'_, D> {
     ) -> Result<String, StepError> {
         let number = self.recorder.lock().run.faults.len() as u64;
         let seed = mix(self.seed ^ mix(number));
-        let began = self.driver.now();
         let ends = step.duration.map(|duration| self.node_time() + duration);
 
         let injected = match self.driver.live() {
@@ -79,39 +77,13 @@ impl<D: ClusterDriver> Player<'_, D> {
             None => self.driver.inject(&fault, seed, step.duration).await?,
         };
 
-        let record = self.begin_fault(fault.clone(), &injected.description, began);
+        let record = self.begin_fault(fault.clone(), &injected.description, self.driver.now());
         self.track_fault(&fault, record, step.name.clone(), injected.names, ends);
         Ok(injected.description)
     }
 
-    /// Takes over the fault of a trigger that has fired at `node`, so that later steps can heal it.
-    pub(super) fn adopt_fault(&mut self, label: &str, state: &TriggerState, node: &NodeId) {
-        // A fault has names only once it is in place.
-        let Some(names) = state.injected.clone() else {
-            return;
-        };
-        // A fault that is tracked already must not enter the record twice.
-        if self.active_faults.iter().any(|fault| fault.names == names) {
-            return;
-        }
-        // A trigger that affects at most its request leaves no fault behind.
-        let Some(fault) = state.trigger.fault.on(node) else {
-            return;
-        };
-
-        let record = self.begin_fault(fault.clone(), &state.to_string(), self.driver.now());
-        // A kill ends with the revival of its node, not by healing.
-        if fault.lasts() {
-            let ends = state
-                .trigger
-                .for_ms
-                .map(|time| self.node_time() + 1000 * time);
-            self.track_fault(&fault, record, Some(label.to_owned()), names, ends);
-        }
-    }
-
     /// Keeps a recorded fault until a step heals it or it expires.
-    fn track_fault(
+    pub(super) fn track_fault(
         &mut self,
         fault: &Fault,
         record: usize,
@@ -139,7 +111,7 @@ impl<D: ClusterDriver> Player<'_, D> {
     }
 
     /// Records the start of a fault and returns its index.
-    fn begin_fault(&mut self, fault: Fault, description: &str, from: Micros) -> usize {
+    pub(super) fn begin_fault(&mut self, fault: Fault, description: &str, from: Micros) -> usize {
         let faults = &mut self.recorder.lock().run.faults;
         let description = description.to_owned();
         let number = faults.len();
@@ -165,33 +137,33 @@ impl<D: ClusterDriver> Player<'_, D> {
     ) -> Result<(), StepError> {
         let matching = Vec::from_iter(self.active_faults.extract_if(.., |fault| matches(fault)));
 
+        let ends = Vec::from_iter(matching.iter().map(|fault| self.recorded_end(fault)));
+
         // Nodes that resume in one step should wake together.
         try_join_all(matching.iter().map(|fault| self.driver.heal(&fault.names))).await?;
 
-        for fault in matching {
-            self.end_fault(fault.record, self.recorded_end(&fault));
+        for (fault, end) in matching.iter().zip(ends) {
+            self.end_fault(fault.record, end);
         }
         Ok(())
     }
 
-    /// Returns when a fault that was just healed has ended, in the time of the driver.
-    ///
-    /// A fault with a duration may have ended by itself while the player waited for an operation. Only while the time
-    /// runs do both clocks advance alike, so only then can that delay be subtracted from the driver's time.
+    /// Returns when a fault that is healed now has ended, in the time of the driver. One with a duration may have ended
+    /// by itself while the player waited for an operation.
     fn recorded_end(&self, fault: &StepFault) -> Micros {
-        let overdue = match fault.ends {
-            Some(end) if self.time.pace == TimePace::Running => {
-                self.node_time().saturating_sub(end)
-            }
-            _ => 0,
-        };
-        self.driver.now().saturating_sub(overdue)
+        let now = self.driver.now();
+
+        match fault.ends {
+            Some(end) if end <= self.node_time() => self.time.clock.borrow().run_time(end).min(now),
+            _ => now,
+        }
     }
 
     pub(super) async fn resume(&mut self, targets: &[Target]) -> Result<String, StepError> {
         let observed = self.observe().await?;
         let nodes = self.selectors.resolve_all(targets, &observed)?;
 
+        self.adopt_fired_triggers().await?;
         let is_resumed = |node: &NodeId| nodes.contains(node);
         self.heal_matching(|fault| fault.paused_node.as_ref().is_some_and(is_resumed))
             .await?;
@@ -203,6 +175,7 @@ impl<D: ClusterDriver> Player<'_, D> {
     pub(super) async fn heal(&mut self, label: Option<&str>) -> Result<String, StepError> {
         match label {
             Some(label) => {
+                self.require_fired(label).await?;
                 self.heal_matching(|fault| fault.label.as_deref() == Some(label))
                     .await?;
                 Ok(format!("{label} is healed"))
@@ -215,10 +188,41 @@ impl<D: ClusterDriver> Player<'_, D> {
     }
 
     pub(super) async fn heal_all(&mut self) -> Result<(), StepError> {
-        self.driver.heal_all().await?;
         let now = self.driver.now();
-        for fault in std::mem::take(&mut self.active_faults) {
-            self.end_fault(fault.record, now);
+        let faults = self.active_faults.iter();
+        let ends = Vec::from_iter(faults.map(|fault| self.recorded_end(fault)));
+
+        // Healing disarms the triggers, so none can fire after this look at them.
+        self.driver.heal_all().await?;
+        self.adopt_fired_triggers().await?;
+
+        let ends = ends.into_iter().chain(std::iter::repeat(now));
+        for (fault, end) in std::mem::take(&mut self.active_faults).iter().zip(ends) {
+            self.end_fault(fault.record, end);
+        }
+        Ok(())
+    }
+
+    /// Changes the members, or hands the leadership over.
+    pub(super) async fn operate(
+        &mut self,
+        operation: AdminOperation,
+        node: Option<&NodeId>,
+    ) -> Result<(), StepError> {
+        let from = self.driver.now();
+        if let Some(simulated) = self.driver.simulated() {
+            simulated.operate_beside(operation, node, &|| self.watch_simulation())?;
+        } else {
+            let request = self.driver.operate(operation, node);
+            self.while_watching(request).await?;
+        }
+
+        // What counts as a majority depends on the members.
+        if operation != AdminOperation::Transfer {
+            self.recorder.lock().run.faults.push(RecordedFault {
+                until: Some(self.driver.now()),
+                ..RecordedFault::operation(operation, node.cloned(), from)
+            });
         }
         Ok(())
     }
@@ -236,12 +240,15 @@ impl<D: ClusterDriver> Player<'_, D> {
             DiskDamage::TearTail => "is killed, and the end of its log is torn",
         };
 
+        for node in &nodes {
+            self.driver.kill(node, damage).await?;
+        }
+
+        // The nodes of one step count as killed together, so that a majority is never taken for a minority.
+        let now = self.driver.now();
         let mut descriptions = Vec::new();
         for node in nodes {
-            self.driver.kill(&node, damage).await?;
-
             let description = format!("{node} {effect}");
-            let now = self.driver.now();
             let nodes = vec![node.into()];
             let fault = Fault::Kill {
                 nodes,
@@ -272,6 +279,7 @@ impl<D: ClusterDriver> Player<'_, D> {
             if !observed.nodes.iter().any(is_starting) {
                 break;
             }
+            self.poll_always(&observed).await?;
             tokio::time::sleep(START_INTERVAL).await;
         }
         Ok(())
@@ -294,18 +302,21 @@ impl<D: ClusterDriver> Player<'_, D> {
         observed: &ClusterObservation,
         force_voter: bool,
     ) -> Result<String, StepError> {
+        self.adopt_fired_triggers().await?;
+        let began = self.driver.now();
+
         // The nodes start together, because the processes of one may wait for those of another.
         let starts = nodes
             .iter()
             .map(|node| self.driver.revive(node, force_voter));
-        let results = join_few(starts).await;
+        let results = self.while_watching(join_few(starts)).await;
         // The errors come after the wait, so the other nodes get their time to start even if one revival has failed.
         self.await_start(&nodes).await?;
 
         let mut descriptions = Vec::new();
         for (node, result) in nodes.into_iter().zip(results) {
             result?;
-            self.end_untracked_faults(&node);
+            self.end_untracked_faults(&node, began);
 
             let was_up = observed.up().any(|running| running.id == node);
             if !was_up {
@@ -321,14 +332,13 @@ impl<D: ClusterDriver> Player<'_, D> {
 
     /// Ends the open records of a revived node that are not among the active faults: its kills, and faults whose
     /// healing has failed. An active fault, such as an isolation, goes on.
-    fn end_untracked_faults(&self, node: &NodeId) {
-        let now = self.driver.now();
+    fn end_untracked_faults(&self, node: &NodeId, at: Micros) {
         let records = &mut self.recorder.lock().run.faults;
 
         for (index, record) in records.iter_mut().enumerate() {
             let is_active = self.active_faults.iter().any(|fault| fault.record == index);
             if record.nodes == std::slice::from_ref(node) && !is_active {
-                record.until.get_or_insert(now);
+                record.until.get_or_insert(at);
             }
         }
     }

@@ -39,7 +39,12 @@ impl<D: ClusterDriver> Player<'_, D> {
         within: Micros,
     ) -> Result<String, StepError> {
         let observed = self.observe().await?;
-        for node in self.selectors.resolve_all(&[http.node()], &observed)? {
+        let nodes = self.selectors.resolve_all(&[http.node()], &observed)?;
+        if nodes.is_empty() {
+            return Err("the request names no node".to_owned().into());
+        }
+
+        for node in nodes {
             self.run_http_on(&node, http, within).await?;
         }
         Ok(format!("{}: {}", http.describe(), http.status))

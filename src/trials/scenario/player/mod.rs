@@ -5,7 +5,7 @@
 //! - `sections` and `schedules` choose the next step, and decide what a failed step means. For a lesson, `stepper`
 //!   leaves that to its caller.
 //! - `step` plays one step. Its action is in `faults`, `operations`, `http`, `workload`, `triggers`, `elections`,
-//!   `always` or `time`.
+//!   `always` or `time`. `compare_and_set` prepares that operation, and `triggered_faults` records what triggers did.
 //! - `waits` lets time pass, at the intervals of `pace`, and `observe` looks at the nodes. `response` waits for the
 //!   result of an operation.
 //!
@@ -14,6 +14,7 @@
 
 mod always;
 mod bad_answers;
+mod compare_and_set;
 mod elections;
 mod error;
 mod failover;
@@ -29,16 +30,22 @@ mod sections;
 mod step;
 pub(super) mod stepper;
 mod time;
+mod triggered_faults;
 mod triggers;
 mod waits;
 mod workload;
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
 use tokio_util::sync::CancellationToken;
 
+use crate::base::debug_log::OrLog;
 use crate::base::types::NodeId;
-use crate::model::plan::Micros;
+use crate::model::plan::history_check::FINAL_READER;
+use crate::model::plan::{Expect, Micros};
 use crate::stores::StoreClients;
-use crate::trials::harness::cluster_driver::ClusterDriver;
+use crate::trials::harness::cluster_driver::{ClusterDriver, Version};
 use crate::trials::harness::live::LiveDriver;
 use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::harness::recorder::{OperationRecorder, SharedRecorder};
@@ -56,6 +63,7 @@ use crate::trials::scenario::player::operations::Reply;
 use crate::trials::scenario::player::pace::Pace;
 use crate::trials::scenario::player::schedules::ScheduleAttempt;
 use crate::trials::scenario::player::time::PlayerTime;
+use crate::trials::scenario::player::triggered_faults::TriggeredFault;
 use crate::trials::scenario::player::triggers::ArmedTrigger;
 use crate::trials::scenario::player::workload::Workload;
 use crate::trials::scenario::script::{Scenario, Setup, StepAction};
@@ -93,6 +101,7 @@ struct Player<'l, D> {
     seed: u64,
     log: LogFn<'l>,
     is_check: bool,
+    promise: Expect,
     /// A lesson asks its question after a wait, and a takeover at that moment would leave no choice right.
     waits_for_takeover: bool,
     /// How many writes the cluster had lost before the first step. Conditions count from there.
@@ -113,8 +122,13 @@ struct Player<'l, D> {
     leadership: Leadership,
     active_faults: Vec<StepFault>,
     triggers: Vec<ArmedTrigger>,
+    triggered_faults: Vec<TriggeredFault>,
     /// The `always` conditions that currently apply.
     always: Vec<Always>,
+    /// What has broken while the current step waited for a response.
+    watched_error: RefCell<Option<StepError>>,
+    /// The version of each acknowledged write of a step, by its key and its value.
+    versions: BTreeMap<(String, String), Version>,
     workload: Workload,
     /// `None` outside schedules.
     attempt: Option<ScheduleAttempt>,
@@ -124,7 +138,7 @@ struct Player<'l, D> {
     // The record of the run.
     recorder: SharedRecorder,
     processes: Processes,
-    /// The player's own process in the history. After a write with an unknown outcome, it continues as another one.
+    /// The player's own process in the history. Its number changes after a write with an unknown outcome.
     process: usize,
     /// The answer to the latest operation.
     reply: Option<Reply>,
@@ -170,6 +184,7 @@ pub(super) async fn play<D: ClusterDriver>(
     let findings = Findings {
         failure,
         asked: recorder.asked,
+        clock: player.time.clock.take(),
         ..player.findings
     };
     (played, findings, player.driver)
@@ -190,6 +205,7 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             seed,
             log,
             is_check: script.check.is_some(),
+            promise: script.promise,
             waits_for_takeover: false,
             lost_before: 0,
 
@@ -203,7 +219,10 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             leadership: Leadership::default(),
             active_faults: Vec::new(),
             triggers: Vec::new(),
+            triggered_faults: Vec::new(),
             always: Vec::new(),
+            watched_error: RefCell::default(),
+            versions: BTreeMap::new(),
             workload: Workload::default(),
             attempt: None,
             attempts: 0,
@@ -248,6 +267,10 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
 
     async fn record_end(&mut self, script: &Script, ending: &Ending) -> OperationRecorder {
         let schedule_end = self.driver.now();
+        self.adopt_fired_triggers()
+            .await
+            .map_err(|error| error.mismatch.what)
+            .or_log("read the triggers");
 
         let is_completed = matches!(ending, Ending::Completed);
         let needs_final_reads = !self.is_check || (is_completed && script.is_judged());
@@ -260,6 +283,7 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
         recorder.run.final_state.is_interrupted = matches!(ending, Ending::Interrupted);
         recorder.run.schedule_end = schedule_end;
         recorder.run.events = self.driver.events().await;
+        self.date_triggered_faults(&mut recorder.run);
         recorder
     }
 
@@ -273,18 +297,30 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             return recorder;
         }
 
+        let reader = self.final_reader();
+        record_final_state(&self.driver, &mut recorder, self.setup.mode, reader).await;
+        recorder
+    }
+
+    fn final_reader(&self) -> FinalReader {
+        // The nodes of another store are compared while they settle.
+        if self.promise == Expect::Eventual && self.driver.subject().shows_logs() {
+            return FinalReader {
+                process: FINAL_READER,
+                reads_every_node: true,
+            };
+        }
+
         // The final reads also use the numbers after that of their process, so it must be the highest one.
         let process = if self.processes.latest() == self.process {
             self.process
         } else {
             self.processes.next()
         };
-        let reader = FinalReader {
+        FinalReader {
             process,
             reads_every_node: false,
-        };
-        record_final_state(&self.driver, &mut recorder, self.setup.mode, reader).await;
-        recorder
+        }
     }
 
     /// Logs a line with the current time.

@@ -2,31 +2,25 @@
 //!
 //! Each attempt chooses a node, sends the request, and records it in the history. After an unexpected answer,
 //! `bad_answers` decides whether it breaks the node's contract, and `retry` whether another attempt follows.
-//!
-//! # Caveat
-//!
-//! A `cas` first reads the version of its key. If that read fails or shows another value, no write is sent, and the
-//! step gets the outcome of the read. So `unmet` may come from a stale replica, and `unknown` from a read that has
-//! timed out.
 
 use crate::base::event::event_text::say;
 use crate::base::text::{MAX_ERROR_LINE, abridge_lines};
 use crate::base::types::NodeId;
-use crate::base::value::{Key, Value};
+use crate::base::value::Key;
 use crate::model::faults::target::Target;
-use crate::model::plan::Micros;
+use crate::model::plan::{Expect, Micros};
 use crate::model::wire::data::Consistency;
 use crate::stores::Badness;
-use crate::trials::harness::cluster_driver::{
-    ClusterDriver, OperationKind, OperationResult, Precondition,
-};
+use crate::trials::harness::cluster_driver::{ClusterDriver, OperationKind, OperationResult};
 use crate::trials::harness::cluster_observation::ClusterObservation;
-use crate::trials::scenario::clients::record_invocation;
+use crate::trials::harness::recorded_run::RecordedOperation;
+use crate::trials::scenario::clients::{history_call, record_invocation};
 use crate::trials::scenario::conditions::{has_linearizable_reads_only, reads_only_at_leader};
 use crate::trials::scenario::failure::{Concern, Mismatch, describe_expected, describe_result};
 use crate::trials::scenario::format::ExpectedReply;
 use crate::trials::scenario::narration::Narration;
 use crate::trials::scenario::player::bad_answers::Suspicion;
+use crate::trials::scenario::player::compare_and_set::write_of;
 use crate::trials::scenario::player::retry::{self, Attempt, Cause, Policy, Retry, Routing};
 use crate::trials::scenario::player::{Player, StepError, seconds};
 use crate::trials::scenario::script::{Call, ExpectedOperation};
@@ -71,6 +65,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         let mut suspicion = Suspicion::of(&operation.call);
         let mut unanswered_before = 0;
         let mut turn = 0;
+        let mut leaderless_since = None;
 
         loop {
             let observed = self.observe().await?;
@@ -78,10 +73,17 @@ impl<D: ClusterDriver> Player<'_, D> {
             let is_late = self.node_time() >= deadline;
             turn += 1;
 
+            if (node.is_some() || is_late)
+                && let Some(since) = leaderless_since.take()
+            {
+                self.record_wait_for_leader(operation, since);
+            }
+
             let reply = match node {
                 Some(node) => self.ask(&node, operation).await,
                 None if is_late => Reply::no_leader(within),
                 None => {
+                    leaderless_since.get_or_insert(self.driver.now());
                     suspicion.clear();
                     self.poll().await?;
                     continue;
@@ -182,32 +184,25 @@ impl<D: ClusterDriver> Player<'_, D> {
     async fn ask(&mut self, node: &NodeId, operation: &ExpectedOperation) -> Reply {
         self.forget_bad_answers();
 
-        let result = match self.request_for(node, operation).await {
-            Ok(request) => self.send(node, operation, &request).await,
-            Err(result) => result,
+        let result = match &operation.call {
+            Call::Read(level) => {
+                let request = OperationKind::Read(self.read_level(*level));
+                self.send(node, operation, &request).await
+            }
+            Call::Put(value) => {
+                let request = OperationKind::Put(value.clone(), None);
+                self.send(node, operation, &request).await
+            }
+            Call::Delete => self.send(node, operation, &OperationKind::Delete).await,
+            Call::Cas(from, value) => {
+                self.compare_and_set(node, operation, from.as_ref(), value)
+                    .await
+            }
         };
         Reply {
             node: node.to_string(),
             result,
         }
-    }
-
-    /// Returns the request of an operation, or the result of an operation that ends before its request.
-    async fn request_for(
-        &self,
-        node: &NodeId,
-        operation: &ExpectedOperation,
-    ) -> Result<OperationKind, OperationResult> {
-        Ok(match &operation.call {
-            Call::Read(level) => OperationKind::Read(self.read_level(*level)),
-            Call::Put(value) => OperationKind::Put(value.clone(), None),
-            Call::Delete => OperationKind::Delete,
-            Call::Cas(None, value) => OperationKind::Put(value.clone(), Some(Precondition::Absent)),
-            Call::Cas(Some(expected), value) => {
-                let precondition = self.look_up_version(node, operation, expected).await?;
-                OperationKind::Put(value.clone(), Some(precondition))
-            }
-        })
     }
 
     /// Replaces a level that the contract of a user's program does not offer, because a correct follower may lag.
@@ -221,39 +216,8 @@ impl<D: ClusterDriver> Player<'_, D> {
         }
     }
 
-    /// Finds the version that holds the `expected` value of a compare-and-set. A write can depend only on a version.
-    async fn look_up_version(
-        &self,
-        node: &NodeId,
-        operation: &ExpectedOperation,
-        expected: &Value,
-    ) -> Result<Precondition, OperationResult> {
-        // A follower of an engine may accept the write although its replica is stale.
-        let level = match self.driver.store().map(|store| store.offered_reads()) {
-            Some([.., Consistency::Linearizable]) => Consistency::Linearizable,
-            Some([weakest, ..]) => *weakest,
-            _ => Consistency::Local,
-        };
-        let read = OperationKind::Read(level);
-
-        match self.driver.execute(node, &operation.key, &read).await {
-            OperationResult::Value(Some((value, Some(version)))) if value == *expected => {
-                Ok(Precondition::Version(version))
-            }
-            OperationResult::Value(_) => {
-                // No write is sent, so the operation is recorded as one without effect.
-                let number = self.record_invocation(node, operation);
-                self.recorder
-                    .lock()
-                    .complete(number, None, self.driver.now());
-                Err(OperationResult::PreconditionFailed)
-            }
-            failure => Err(failure),
-        }
-    }
-
     /// Sends a request, and records the operation.
-    async fn send(
+    pub(super) async fn send(
         &mut self,
         node: &NodeId,
         operation: &ExpectedOperation,
@@ -261,18 +225,58 @@ impl<D: ClusterDriver> Player<'_, D> {
     ) -> OperationResult {
         let number = self.record_invocation(node, operation);
         let result = self.execute(node, &operation.key, request).await;
-        self.recorder
-            .lock()
-            .complete_with(number, &result, self.driver.now());
-
-        if matches!(result, OperationResult::Unknown(_)) && !operation.call.is_read() {
-            self.process = self.processes.next();
-        }
+        self.record_result(number, operation, &result);
         result
     }
 
+    pub(super) fn record_result(
+        &mut self,
+        number: usize,
+        operation: &ExpectedOperation,
+        result: &OperationResult,
+    ) {
+        self.recorder
+            .lock()
+            .complete_with(number, result, self.driver.now());
+
+        match (&operation.call, result) {
+            (Call::Put(value) | Call::Cas(_, value), OperationResult::Applied(Some(version))) => {
+                let write = write_of(&operation.key, value);
+                self.versions.insert(write, version.clone());
+            }
+            (call, OperationResult::Unknown(_)) if !call.is_read() => self.leave_behind(number),
+            _ => {}
+        }
+    }
+
+    /// Leaves the write `number`, whose outcome is unknown, in a process of its own, because it may take effect at any
+    /// time. The other operations of the steps stay together, so that the session guarantees span the whole file.
+    fn leave_behind(&mut self, number: usize) {
+        let next = self.processes.next();
+
+        for earlier in &mut self.recorder.lock().run.operations[..number] {
+            if earlier.process == self.process {
+                earlier.process = next;
+            }
+        }
+        self.process = next;
+    }
+
+    /// Records that a write has found no leader since `since`. No request was sent, but writes were unavailable.
+    fn record_wait_for_leader(&self, operation: &ExpectedOperation, since: Micros) {
+        if self.promise != Expect::Available || operation.call.is_read() {
+            return;
+        }
+
+        let mut recorder = self.recorder.lock();
+        let key = recorder.key_index(operation.key.as_str());
+        let call = history_call(&operation.call);
+        let number = recorder.invoke(RecordedOperation::new(self.process, key, call, None, since));
+        recorder.complete(number, None, self.driver.now());
+    }
+
     /// Returns the number of the operation.
-    fn record_invocation(&self, node: &NodeId, operation: &ExpectedOperation) -> usize {
+    pub(super) fn record_invocation(&self, node: &NodeId, operation: &ExpectedOperation) -> usize {
         let ExpectedOperation { key, call, .. } = operation;
         record_invocation(
             &self.recorder,

@@ -1,4 +1,4 @@
-//! Waits for the response to an operation.
+//! Waits for the response to an operation, and watches the `always` conditions meanwhile.
 //!
 //! While the time is stopped, the player advances it in strides until the response arrives. On a slow machine, one
 //! second of virtual time can take several real seconds. So the client gives up only when its timeout has passed on
@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use tokio::time::sleep;
 
 use crate::base::types::NodeId;
@@ -28,10 +29,17 @@ impl<D: ClusterDriver> Player<'_, D> {
         key: &Key,
         request: &OperationKind,
     ) -> OperationResult {
+        if let Some(simulated) = self.driver.simulated() {
+            return simulated.execute_beside(node, key, request, &|| self.watch_simulation());
+        }
+
         let needs_messages = self.needs_messages(request);
         let live = match self.driver.live() {
             Some(live) if needs_messages && self.is_time_stopped() => live,
-            _ => return self.driver.execute(node, key, request).await,
+            _ => {
+                let answer = self.driver.execute(node, key, request);
+                return self.while_watching(answer).await;
+            }
         };
 
         let timeout = response_timeout(&self.setup);
@@ -51,6 +59,31 @@ impl<D: ClusterDriver> Player<'_, D> {
         };
         self.await_answer(answer, needs_messages).await
     }
+
+    /// Does `work` on a live cluster, and watches the lasting demands until it is done.
+    pub(super) async fn while_watching<T>(&self, work: impl Future<Output = T>) -> T {
+        if !self.has_lasting_demands() || self.driver.live().is_none() {
+            return work.await;
+        }
+
+        let watching = async {
+            loop {
+                self.driver.advance(self.poll_interval()).await;
+                self.watch().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            done = work => done,
+            never = watching => never,
+        }
+    }
+
+    /// The simulator calls this while it lets time pass for a request.
+    pub(super) fn watch_simulation(&self) {
+        let watched = self.watch().now_or_never();
+        watched.expect("a future in virtual time is ready at once");
+    }
 }
 
 /// Completes when `span` has passed in real time and in virtual time.
@@ -68,7 +101,6 @@ mod tests {
     use std::cell::Cell;
     use std::pin::pin;
 
-    use futures_util::FutureExt;
     use tokio::time::timeout;
 
     use super::*;

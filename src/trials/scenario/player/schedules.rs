@@ -2,11 +2,11 @@
 //!
 //! Correct nodes may evade that, for example because another one wins an election. So a step that does not go as
 //! written ends only the attempt, and never counts against the nodes. Only what clients saw, two leaders of one term,
-//! a crash, an answer that breaks the contract, or a cluster that does not recover can do that. Even an `always` from
-//! before the schedule ends only the attempt if it breaks during one.
+//! a crash, an answer that breaks the contract, an `always` from before the schedule, or a cluster that does not
+//! recover can do that.
 //!
-//! After each attempt the player judges the history, and lets the cluster recover. [`Tally`] decides whether another
-//! attempt follows, and what the schedule has achieved.
+//! After each attempt the player judges the history, and lets the cluster recover. [`Attempts`] decides whether
+//! another attempt follows, and what the schedule has achieved.
 
 use std::ops::{ControlFlow, Range};
 
@@ -14,18 +14,17 @@ use crate::base::task;
 use crate::base::types::NodeId;
 use crate::base::value::Key;
 use crate::model::plan::Micros;
-use crate::trials::chaos::losses::Losses;
-use crate::trials::chaos::verdict::{Judge, Verdict};
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::{Agreement, ClusterObservation, Liveness};
 use crate::trials::scenario::extras::{Section, StepExtras};
-use crate::trials::scenario::findings::{PlayedSchedule, ScheduleOutcome};
+use crate::trials::scenario::findings::{Attempts, PlayedSchedule, ScheduleOutcome};
 use crate::trials::scenario::format::ConditionTable;
 use crate::trials::scenario::full_script::Script;
 use crate::trials::scenario::plan;
 use crate::trials::scenario::player::error::FailedStep;
 use crate::trials::scenario::player::{Player, StepError};
 use crate::trials::scenario::script::{Step, StepAction};
+use crate::trials::scenario::verdict::judge_for;
 
 /// A step of a schedule times out after so many failovers, because the next attempt is cheaper than a long wait.
 const TIMEOUT_FAILOVERS: Micros = 4;
@@ -49,43 +48,34 @@ pub(super) struct ScheduleAttempt {
     pub(super) latest_observation: Option<ClusterObservation>,
 }
 
-/// The outcomes of the attempts of one schedule.
-#[derive(Default)]
-struct Tally {
-    completed: usize,
-    abandoned: usize,
-    /// What stopped the latest attempt that failed at a step.
-    last_miss: Option<String>,
-}
-
-impl Tally {
+impl Attempts {
     fn add(&mut self, outcome: ScheduleOutcome) {
         match outcome {
             ScheduleOutcome::CameAbout => self.completed += 1,
             ScheduleOutcome::Abandoned => self.abandoned += 1,
-            ScheduleOutcome::Missed(why) => self.last_miss = Some(why),
+            ScheduleOutcome::Missed(why) => self.misses.push(why),
         }
     }
 
     /// Returns whether the schedule has come about often enough, or never will.
-    fn is_decided(&self, rounds: usize) -> bool {
-        self.completed == rounds || (self.completed == 0 && self.abandoned == MIN_ABANDONED)
+    fn is_decided(&self) -> bool {
+        self.completed == self.rounds || (self.completed == 0 && self.abandoned == MIN_ABANDONED)
     }
 
-    fn outcome(self) -> ScheduleOutcome {
+    fn outcome(&self) -> ScheduleOutcome {
         if self.completed > 0 {
             ScheduleOutcome::CameAbout
         } else if self.abandoned >= MIN_ABANDONED {
             ScheduleOutcome::Abandoned
         } else {
-            ScheduleOutcome::Missed(self.last_miss.unwrap_or_else(|| CLOSED.to_owned()))
+            let why = self.misses.last().map_or(CLOSED, String::as_str);
+            ScheduleOutcome::Missed(why.to_owned())
         }
     }
 }
 
 impl<D: ClusterDriver> Player<'_, D> {
-    /// Returns `Break` once the history violates the guarantee, because no later step can undo that. It does so even if
-    /// the script expects a violation, or its history does not count.
+    /// Returns `Break` once the history violates the guarantee, because no later step can undo that.
     pub(super) async fn play_schedule(
         &mut self,
         script: &Script,
@@ -93,7 +83,11 @@ impl<D: ClusterDriver> Player<'_, D> {
         steps: Range<usize>,
     ) -> Result<ControlFlow<()>, FailedStep> {
         let first_step = &script.steps[steps.start];
-        let mut tally = Tally::default();
+        let mut tally = Attempts {
+            rounds: section.rounds,
+            ..Attempts::default()
+        };
+        let earlier_triggers = self.triggers.len();
 
         for _ in 0..section.attempts.max(section.rounds) {
             let had_clients = self.workload.has_clients();
@@ -111,11 +105,13 @@ impl<D: ClusterDriver> Player<'_, D> {
             if let Err(error) = self.recover(first_step.timeout).await {
                 return Err(self.excuse_overload(error).at(steps.end - 1));
             }
+            self.triggers.truncate(earlier_triggers);
+
             // Clients from before the schedule keep running, and those of the attempt end with it.
             if !had_clients {
                 self.workload.stop_clients().await;
             }
-            if tally.is_decided(section.rounds) {
+            if tally.is_decided() {
                 break;
             }
         }
@@ -124,7 +120,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         Ok(ControlFlow::Continue(()))
     }
 
-    fn record_schedule(&mut self, section: Section, first_step: &Step, tally: Tally) {
+    fn record_schedule(&mut self, section: Section, first_step: &Step, tally: Attempts) {
         let mut outcome = tally.outcome();
         if outcome != ScheduleOutcome::CameAbout && self.pace.is_overloaded() {
             outcome = ScheduleOutcome::Missed(BUSY.to_owned());
@@ -134,6 +130,7 @@ impl<D: ClusterDriver> Player<'_, D> {
             line: first_step.line,
             say: first_step.narration.clone(),
             outcome,
+            attempts: tally,
         };
         if section.otherwise {
             self.findings.add_fallback(played);
@@ -155,19 +152,21 @@ impl<D: ClusterDriver> Player<'_, D> {
         });
 
         let earlier_conditions = self.always.len();
+        let earlier_triggers = self.triggers.len();
         let mut played = self.play_steps(script, steps.clone()).await;
-        // The conditions of the attempt end with it, whether or not a poll has shown them.
-        self.always.truncate(earlier_conditions);
         if played.is_ok() {
-            let fired = self.check_triggers().await;
-            played = fired.map_err(|error| error.at(steps.end - 1));
+            let shown = self.end_always(earlier_conditions);
+            let fired = self.check_triggers(earlier_triggers).await;
+            played = shown.and(fired).map_err(|error| error.at(steps.end - 1));
         }
+        self.always.truncate(earlier_conditions);
 
         let attempt = self.attempt.take().expect("no step ends the attempt");
         match played {
             Ok(()) if attempt.is_abandoned => Ok(ScheduleOutcome::Abandoned),
             Ok(()) => Ok(ScheduleOutcome::CameAbout),
             Err(failed) if failed.error.is_final => Err(failed),
+            Err(failed) if failed.error.breaks_earlier_condition(earlier_conditions) => Err(failed),
             Err(failed) => {
                 let why = format!(
                     "line {}: {}",
@@ -201,7 +200,6 @@ impl<D: ClusterDriver> Player<'_, D> {
     /// Heals all faults, revives all nodes, and waits until they follow one leader.
     async fn recover(&mut self, within: Micros) -> Result<(), StepError> {
         self.heal_all().await?;
-        self.triggers.clear();
 
         let observed = self.observe().await?;
         let dead = observed
@@ -224,20 +222,24 @@ impl<D: ClusterDriver> Player<'_, D> {
 
     /// Judges the operations so far. Those that still run count as unknown, so later events cannot undo a violation.
     async fn has_broken_promise(&self, script: &Script) -> bool {
+        if !script.is_judged() {
+            return false;
+        }
+
         let plan = plan(script, self.seed);
         let store = self.driver.store().cloned();
         let run = self.recorder.lock().run.clone();
 
-        let judge =
-            move || Judge::new(&plan, store.as_ref()).observations(&run, &Losses::default());
-        matches!(task::run_blocking(judge).await, Ok(Verdict::Broken(_)))
+        let judge = move || judge_for(&plan, store.as_ref()).has_violating_reads(&run);
+        task::run_blocking(judge).await.unwrap_or(false)
     }
 }
 
-/// Appends `suffix` to the keys of a step's operation, `after`, `eventually`, `always`, trigger and clients.
+/// Appends `suffix` to the keys of a step's operation, `after`, `given`, `eventually`, `always`, trigger and clients.
 fn append_to_keys(step: &mut Step, extras: &mut StepExtras, suffix: &str) {
     let mut keys: Vec<&mut String> = Vec::new();
     keys.extend(step.after.as_mut().and_then(ConditionTable::key_mut));
+    keys.extend(extras.given.as_mut().and_then(ConditionTable::key_mut));
     keys.extend(
         extras
             .trigger
@@ -287,12 +289,15 @@ mod tests {
             ),
             (vec![Abandoned], false, missed(CLOSED)),
         ] {
-            let mut tally = Tally::default();
+            let mut tally = Attempts {
+                rounds: 2,
+                ..Attempts::default()
+            };
             for outcome in attempts.clone() {
                 tally.add(outcome);
             }
 
-            assert_eq!(tally.is_decided(2), is_decided, "{attempts:?}");
+            assert_eq!(tally.is_decided(), is_decided, "{attempts:?}");
             assert_eq!(tally.outcome(), expected, "{attempts:?}");
         }
     }

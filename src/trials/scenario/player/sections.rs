@@ -2,8 +2,9 @@
 //!
 //! A section is played `rounds` times. A round often assumes that the remembered leader stays, but a correct cluster
 //! may elect another one at any time. So after such a change, or if a `given` does not hold, a failed round begins
-//! again, up to `attempts` times in all. A final error, such as a crash, and any other failure end the run. A section
-//! with `schedule = true` follows the rules of `schedules` instead.
+//! again, up to `attempts` times in all. The result names that failure. A final error, such as a crash, a false
+//! `always` from before the section, and any other failure end the run. A section with `schedule = true` follows the
+//! rules of `schedules` instead.
 
 use std::ops::Range;
 
@@ -15,7 +16,7 @@ use crate::trials::scenario::full_script::Script;
 use crate::trials::scenario::narration::Narration;
 use crate::trials::scenario::player::error::FailedStep;
 use crate::trials::scenario::player::observe::RememberedLeader;
-use crate::trials::scenario::player::{Player, StepError};
+use crate::trials::scenario::player::{Player, StepError, StepFailure};
 
 impl<D: ClusterDriver> Player<'_, D> {
     /// Plays all steps, or those up to the first one that does not go as written.
@@ -47,10 +48,10 @@ impl<D: ClusterDriver> Player<'_, D> {
 
     /// Fails if an `always` condition, the concurrent clients or a trigger have shown nothing by the last step.
     pub(super) async fn check_evidence(&mut self) -> Result<(), StepError> {
-        self.end_always()?;
+        self.end_always(0)?;
         self.workload.stop_clients().await;
         self.check_clients_were_served()?;
-        self.check_triggers().await
+        self.check_triggers(0).await
     }
 
     async fn play_round(
@@ -60,6 +61,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         mut attempts_left: usize,
     ) -> Result<(), FailedStep> {
         let earlier_conditions = self.always.len();
+        let earlier_triggers = self.triggers.len();
 
         loop {
             self.leadership.remembered = RememberedLeader::None;
@@ -75,7 +77,9 @@ impl<D: ClusterDriver> Player<'_, D> {
             };
 
             attempts_left -= 1;
-            if attempts_left == 0 || !may_begin_again(&error, self.leadership.remembered) {
+            let is_lasting = error.breaks_earlier_condition(earlier_conditions);
+            let may_retry = !is_lasting && may_begin_again(&error, self.leadership.remembered);
+            if attempts_left == 0 || !may_retry {
                 return Err(self.excuse_overload(error).at(position));
             }
 
@@ -83,8 +87,14 @@ impl<D: ClusterDriver> Player<'_, D> {
                 "{}; the leader or the term has changed, so the section begins again",
                 error.mismatch.what
             ));
+            self.findings.retried.push(StepFailure {
+                line: error.line.unwrap_or(script.steps[position].line),
+                what: error.mismatch.what,
+            });
+
             self.always.truncate(earlier_conditions);
             self.heal_all().await.map_err(|error| error.at(position))?;
+            self.triggers.truncate(earlier_triggers);
         }
     }
 
@@ -99,6 +109,8 @@ impl<D: ClusterDriver> Player<'_, D> {
                 .play_step(&script.steps[position], &script.extras[position])
                 .await;
             played.map_err(|error| error.at(position))?;
+
+            *self.findings.times_played.entry(position).or_default() += 1;
         }
         Ok(())
     }

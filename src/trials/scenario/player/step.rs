@@ -15,6 +15,7 @@ use crate::trials::scenario::format::ConditionTable;
 use crate::trials::scenario::narration::Narration;
 use crate::trials::scenario::player::{Player, StepError, StepReport, seconds};
 use crate::trials::scenario::script::{Step, StepAction};
+use crate::trials::scenario::truth::Truth;
 
 impl<D: ClusterDriver> Player<'_, D> {
     pub(super) async fn play_step(
@@ -41,7 +42,9 @@ impl<D: ClusterDriver> Player<'_, D> {
         if is_fault_or_operation(&step.action) {
             self.acted_at = began;
         }
-        let description = self.perform(&step, &extras).await?;
+        let performed = self.perform(&step, &extras).await;
+        self.check_watched()?;
+        let description = performed?;
 
         if extras.measure {
             self.measure_failover();
@@ -122,14 +125,12 @@ impl<D: ClusterDriver> Player<'_, D> {
     /// Fails if the cluster is not in the state that the step assumes.
     async fn check_given(&mut self, given: &ConditionTable) -> Result<(), StepError> {
         let observed = self.observe().await?;
-        let Some(unmet) = self.find_unmet(given, &observed).await else {
-            return Ok(());
+        let unmet = match self.evaluate(given, &observed).await {
+            Truth::True => return Ok(()),
+            // A correct program may give no status while one of its own requests waits.
+            Truth::Unobserved(_) if self.is_check => return Ok(()),
+            Truth::False(unmet) | Truth::Unobserved(unmet) => unmet,
         };
-
-        // A correct program may give no status while one of its own requests waits.
-        if self.silent_node(given, &observed).is_some() {
-            return Ok(());
-        }
 
         let mut error = StepError::unobserved(unmet.what);
         error.mismatch.is_missed = true;
@@ -150,21 +151,17 @@ impl<D: ClusterDriver> Player<'_, D> {
             StepAction::Heal(name) => self.heal(name.as_deref()).await?,
             StepAction::Revive(nodes, force_voter) => self.revive(nodes, *force_voter).await?,
             StepAction::Add => {
-                self.driver.operate(AdminOperation::Add, None).await?;
+                self.operate(AdminOperation::Add, None).await?;
                 "a node is added".to_owned()
             }
             StepAction::Remove(target) => {
                 let node = self.resolve_one(target).await?;
-                self.driver
-                    .operate(AdminOperation::Remove, Some(&node))
-                    .await?;
+                self.operate(AdminOperation::Remove, Some(&node)).await?;
                 format!("{node} is removed")
             }
             StepAction::Transfer(target) => {
                 let node = self.resolve_one(target).await?;
-                self.driver
-                    .operate(AdminOperation::Transfer, Some(&node))
-                    .await?;
+                self.operate(AdminOperation::Transfer, Some(&node)).await?;
                 format!("leadership is handed over to {node}")
             }
             StepAction::Operation(operation) if extras.background => {

@@ -20,6 +20,7 @@ use crate::trials::scenario::question::{Choice, Question};
 use crate::trials::scenario::script::StepAction;
 use crate::trials::scenario::selectors::OLD_LEADER;
 use crate::trials::scenario::time::TimeAction;
+use crate::trials::scenario::truth::Truth;
 
 /// A node that is still silent after so many observations in a row counts as silent.
 const MAX_OBSERVATIONS: u32 = 3;
@@ -154,7 +155,7 @@ impl<'s> Stepper<'s> {
         }
 
         match &choice.state {
-            Some(state) => self.player.find_unmet(state, observed).await.is_none(),
+            Some(state) => matches!(self.player.evaluate(state, observed).await, Truth::True),
             None => choice.can_be_right(),
         }
     }

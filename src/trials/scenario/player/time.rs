@@ -1,9 +1,10 @@
 //! The step `time`, and how the other steps wait while the time is stopped.
 //!
 //! A step that waits moves a stopped time itself, as each step does in the simulator. So the durations of a file count
-//! the time of the nodes, which [`Player::node_time`] returns. The history and the reports keep the time of the driver.
+//! the time of the nodes, which [`Player::node_time`] returns. The history and the reports keep the time of the driver,
+//! and a [`NodeClock`] lets the judge convert it.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,6 +18,7 @@ use crate::model::plan::Micros;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::time::{TimePace, TimeRequest, TimeState};
 use crate::trials::harness::cluster_driver::{ClusterDriver, OperationKind};
+use crate::trials::harness::node_clock::NodeClock;
 use crate::trials::harness::observer::describe_error;
 use crate::trials::scenario::player::{Player, StepError};
 use crate::trials::scenario::time::TimeAction;
@@ -45,6 +47,7 @@ pub(super) struct PlayerTime {
     pub(super) host: Option<Arc<dyn NodeHost>>,
     /// How often the time was stopped before the run, and by the player.
     pub(super) known_stops: u64,
+    pub(super) clock: RefCell<NodeClock>,
     reading: Cell<Reading>,
 }
 
@@ -83,9 +86,20 @@ impl<D: ClusterDriver> Player<'_, D> {
             driver: self.driver.now(),
             cluster: (self.time.pace != TimePace::Running).then_some(state.now_us),
         });
+        self.note_time();
+    }
+
+    fn note_time(&self) {
+        let mut clock = self.time.clock.borrow_mut();
+        clock.read(self.driver.now(), self.node_time());
     }
 
     async fn request_time(&self, request: TimeRequest) -> Result<(), StepError> {
+        // A stopped time has not moved since the last request. A slow one has, by an amount that only the answer tells.
+        if self.time.pace != TimePace::Slow {
+            self.note_time();
+        }
+
         let report = if let Some(host) = &self.time.host {
             let report = host.change_time(&Caller::default(), request, None).await;
             report.map_err(|error| error.to_string())?
@@ -166,14 +180,14 @@ impl<D: ClusterDriver> Player<'_, D> {
         self.setup.mode.replication != Replication::Async
     }
 
-    /// Waits for an answer. If that `needs_messages`, a stopped time moves meanwhile.
+    /// Waits for an answer, and watches the lasting demands. If it `needs_messages`, a stopped time moves meanwhile.
     pub(super) async fn await_answer<T>(
         &self,
         answer: impl Future<Output = T>,
         needs_messages: bool,
     ) -> T {
         if !self.is_time_stopped() || !needs_messages {
-            return answer.await;
+            return self.while_watching(answer).await;
         }
 
         let mut answer = pin!(answer);
@@ -188,6 +202,7 @@ impl<D: ClusterDriver> Player<'_, D> {
                 // The cluster is gone, and the request will say so.
                 return answer.await;
             }
+            self.watch().await;
         }
     }
 

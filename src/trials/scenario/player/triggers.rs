@@ -23,16 +23,50 @@ const EVENT_INTERVAL: Micros = 3_000;
 /// After so many queries the player also observes the nodes, which takes much longer.
 const QUERIES_PER_POLL: usize = 20;
 
+/// How long `heal` waits for the trigger that it names.
+const FIRING_TIME: Micros = 1_000_000;
+
 pub(super) struct ArmedTrigger {
     line: usize,
     /// Its name in the file.
-    label: Option<String>,
+    pub(super) label: Option<String>,
     /// Its name in the cluster.
-    name: String,
+    pub(super) name: String,
+    /// The trigger in words.
+    what: String,
+    pub(super) since: Micros,
+    pub(super) firing: Firing,
+}
+
+/// What the player knows of a trigger.
+#[derive(Debug, PartialEq)]
+pub(super) enum Firing {
+    Waiting,
+    /// It has fired, and its fault is not in place yet.
+    Injecting,
+    /// Its fault could not be injected. The text says why.
+    Failed(String),
+    /// Its fault is in the record of the run.
+    Adopted,
+}
+
+impl ArmedTrigger {
+    /// Fails if the run lacks the fault that this trigger names.
+    fn check_fired(&self) -> Result<(), StepError> {
+        let what = match &self.firing {
+            Firing::Waiting => format!("no request fired the trigger: {}", self.what),
+            Firing::Failed(why) => why.clone(),
+            Firing::Injecting | Firing::Adopted => return Ok(()),
+        };
+        Err(StepError {
+            line: Some(self.line),
+            ..what.into()
+        })
+    }
 }
 
 impl<D: ClusterDriver> Player<'_, D> {
-    fn control(&self) -> Result<ControlClient, StepError> {
+    pub(super) fn control(&self) -> Result<ControlClient, StepError> {
         Ok(self.live()?.observer.control.clone())
     }
 
@@ -48,6 +82,7 @@ impl<D: ClusterDriver> Player<'_, D> {
             }
         }
 
+        let since = self.driver.now();
         let armed = self
             .control()?
             .arm(&trigger)
@@ -57,6 +92,9 @@ impl<D: ClusterDriver> Player<'_, D> {
             line: step.line,
             label: step.name.clone(),
             name: armed.name,
+            what: armed.what.clone(),
+            since,
+            firing: Firing::Waiting,
         });
         Ok(armed.what)
     }
@@ -141,7 +179,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         self.report(&state.to_string());
 
         let event = state.fired.as_ref().ok_or_else(|| state.to_string())?;
-        self.adopt_fault(label, &state, &event.node);
+        self.adopt(&state);
         self.selectors
             .bound
             .insert(label.to_owned(), vec![event.node.clone()]);
@@ -218,26 +256,29 @@ impl<D: ClusterDriver> Player<'_, D> {
         Err(StepError::unobserved(why))
     }
 
-    /// Fails if a trigger still waits or has failed, because the run then lacked a fault that the file names.
-    ///
-    /// `heal = true` removes the waiting triggers from the cluster, so this misses one that had not fired by then.
-    pub(super) async fn check_triggers(&self) -> Result<(), StepError> {
-        if self.triggers.is_empty() {
+    /// Fails if `label` names a trigger that has not fired, so that there is nothing to heal.
+    pub(super) async fn require_fired(&mut self, label: &str) -> Result<(), StepError> {
+        let has_label = |armed: &ArmedTrigger| armed.label.as_deref() == Some(label);
+        let Some(index) = self.triggers.iter().rposition(has_label) else {
             return Ok(());
-        }
+        };
 
-        for state in self.control()?.triggers().await.map_err(describe_error)? {
-            let what = match (&state.fired, &state.error) {
-                (None, _) => format!("no request fired the trigger: {}", state.what),
-                (_, Some(_)) => state.to_string(),
-                _ => continue,
-            };
-            let armed = self.triggers.iter().find(|armed| armed.name == state.name);
-            return Err(StepError {
-                line: armed.map(|armed| armed.line),
-                ..what.into()
-            });
+        // The response to a request may overtake the fault that it has fired.
+        let deadline = self.driver.now() + FIRING_TIME;
+        loop {
+            self.adopt_fired_triggers().await?;
+            if self.triggers[index].firing == Firing::Adopted || self.driver.now() >= deadline {
+                return self.triggers[index].check_fired();
+            }
+            self.driver.advance(EVENT_INTERVAL).await;
         }
-        Ok(())
+    }
+
+    /// Fails if a trigger after the first `earlier` ones has not fired or has failed, even if healing has removed it.
+    pub(super) async fn check_triggers(&mut self, earlier: usize) -> Result<(), StepError> {
+        self.adopt_fired_triggers().await?;
+
+        let mut triggers = self.triggers[earlier..].iter();
+        triggers.try_for_each(ArmedTrigger::check_fired)
     }
 }

@@ -40,7 +40,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         self.check_always().await
     }
 
-    fn poll_interval(&self) -> Micros {
+    pub(super) fn poll_interval(&self) -> Micros {
         if self.time.pace == TimePace::Stopped {
             STRIDE
         } else if self.is_check {
@@ -102,7 +102,7 @@ impl<D: ClusterDriver> Player<'_, D> {
                 continue;
             }
 
-            let Some(unmet) = self.find_unmet(condition, &observed).await else {
+            let Some(unmet) = self.evaluate(condition, &observed).await.into_unmet() else {
                 return Ok(observed);
             };
             self.check_read_answer(condition, &unmet, &observed, &mut suspicion)?;

@@ -11,6 +11,7 @@ use crate::model::faults::Fault;
 use crate::model::faults::target::Target;
 use crate::trials::scenario::format::{ConditionTable, ExpectedTerm};
 use crate::trials::scenario::selectors::OLD_LEADER;
+use crate::trials::scenario::written_condition::Flag;
 
 /// The names that a step may use for nodes.
 pub(super) struct KnownNodes {
@@ -204,7 +205,7 @@ fn check_key_and_value(condition: &ConditionTable) -> Result<(), &'static str> {
         }
     } else if has_value && condition.absent {
         return Err("expected a value, or absent = true, not both");
-    } else if !has_value && !condition.absent {
+    } else if !has_value && condition.flag(Flag::Absent).is_none() {
         return Err("a key needs a value, or absent = true");
     }
     Ok(())

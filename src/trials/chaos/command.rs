@@ -2,7 +2,7 @@
 //! that it wrote.
 //!
 //! A command that talks to another store succeeds under any fault, so its success alone proves nothing. The proxy
-//! counts the requests of clients, and these counts must have grown.
+//! counts the requests of clients, and these counts must have grown since the first fault.
 
 use std::time::{Duration, Instant};
 
@@ -11,11 +11,11 @@ use crate::client::control::{ControlClient, ControlError};
 use crate::model::wire::messages::Traffic;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
-use crate::trials::chaos::not_checked::{Check, NotChecked};
 use crate::trials::chaos::trial::PlannedRun;
 use crate::trials::harness::condition::NOT_COMPARED;
 use crate::trials::harness::observer::describe_error;
 use crate::trials::harness::recorded_run::{FinalState, RecordedRun};
+use crate::trials::record::{Claim, Finding, Record, Role};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -30,13 +30,16 @@ const SERVER_UNUSED: &str = "the command did not use the proxy for each server; 
     check where it takes their addresses from, or leave the unused ones out";
 const ENDED_EARLY: &str =
     "the command sent no request after the first fault had begun; let it work longer";
+const IDLE_IN_FAULTS: &str = "it sent none between the first fault and the end of the last one";
 const MIXED_WITH_OURS: &str = "chaos cannot tell them from those of its own clients; \
     to be sure that it used the cluster: --clients 0";
 
-/// The counts of the proxy at two moments of a run. Each is `None` if the cluster gave none.
+/// The counts of the proxy at three moments of a run. Each is `None` if the cluster gave none.
+#[derive(Default)]
 pub(super) struct TrafficSamples {
     pub(super) before: Option<Traffic>,
     pub(super) at_first_fault: Option<Traffic>,
+    pub(super) after_last_fault: Option<Traffic>,
 }
 
 pub(super) struct CommandEvidence<'a> {
@@ -57,17 +60,17 @@ enum Comparison {
 
 impl CommandEvidence<'_> {
     /// Completes the final state of `run`. Returns what stays open although a verdict is possible.
-    pub(super) async fn collect(&self, run: &mut RecordedRun) -> Vec<NotChecked> {
+    pub(super) async fn collect(&self, run: &mut RecordedRun) -> Record {
         let state = &mut run.final_state;
-        let mut gaps = Vec::new();
+        let mut record = Record::default();
 
         if self.planned.has_clients {
-            gaps.push(NotChecked {
-                what: Check::Command,
-                why: MIXED_WITH_OURS.to_owned(),
-            });
+            let finding = Finding::unobserved(MIXED_WITH_OURS);
+            record.add(Claim::CommandRequests, Role::Optional, finding);
         } else if let Some(why) = self.why_no_contact().await {
             state.not_observed.get_or_insert(why.to_owned());
+        } else if self.traffic.was_idle_during_faults() {
+            record.note_untested(Claim::CommandRequests, IDLE_IN_FAULTS);
         }
 
         // On an engine, settling has compared only the keys of our own clients.
@@ -77,9 +80,9 @@ impl CommandEvidence<'_> {
             && has_settled
         {
             let comparison = self.compare_all_keys(store).await;
-            gaps.extend(self.record(comparison, state));
+            self.record(comparison, state, &mut record);
         }
-        gaps
+        record
     }
 
     async fn why_no_contact(&self) -> Option<&'static str> {
@@ -108,8 +111,8 @@ impl CommandEvidence<'_> {
         }
     }
 
-    /// Notes in `state` what keeps the run from a pass. Returns a gap that does not.
-    fn record(&self, comparison: Comparison, state: &mut FinalState) -> Option<NotChecked> {
+    /// Notes in `state` what keeps the run from a pass, and in `record` a gap that does not.
+    fn record(&self, comparison: Comparison, state: &mut FinalState, record: &mut Record) {
         match comparison {
             Comparison::Equal => {}
             Comparison::Different => {
@@ -119,14 +122,13 @@ impl CommandEvidence<'_> {
             Comparison::Impossible => {
                 let why = format!("for the keys of the command, {NOT_COMPARED}");
                 if self.planned.has_clients {
-                    let what = Check::Convergence;
-                    return Some(NotChecked { what, why });
+                    let finding = Finding::unsupported(why);
+                    return record.add(Claim::Convergence, Role::Optional, finding);
                 }
                 // Without our clients, no key at all was compared.
                 state.not_observed = Some(format!("{why}; use --clients 1"));
             }
         }
-        None
     }
 }
 
@@ -157,19 +159,19 @@ impl TrafficSamples {
             return Some(SERVER_UNUSED);
         }
 
-        // Only a command that is the sole judge must meet a fault. For another store, any contact is enough.
-        if subject.is_judged_by_command() && self.was_silent_since_first_fault(after) {
-            return Some(ENDED_EARLY);
+        // Without that sample, the run has ended before its first fault, or the request for it has failed.
+        match &self.at_first_fault {
+            Some(sample) if sample.of_clients == after.of_clients => Some(ENDED_EARLY),
+            _ => None,
         }
-        None
     }
 
-    /// Returns false without a sample. Then the request for it has failed, or the run has ended before its first fault,
-    /// for which `why_no_fault` makes the verdict unknown.
-    fn was_silent_since_first_fault(&self, after: &Traffic) -> bool {
-        self.at_first_fault
-            .as_ref()
-            .is_some_and(|sample| sample.of_clients == after.of_clients)
+    /// Such a command can still find that a write from before the faults is gone.
+    fn was_idle_during_faults(&self) -> bool {
+        match (&self.at_first_fault, &self.after_last_fault) {
+            (Some(first), Some(last)) => first.of_clients == last.of_clients,
+            _ => false,
+        }
     }
 }
 
@@ -210,7 +212,8 @@ mod tests {
     fn command_must_use_each_server_and_meet_a_fault() {
         for (subject, nodes, at_first_fault, after, expected) in [
             (Subject::Engine, 3, 0, 0, Some(CLUSTER_UNUSED)),
-            (Subject::Engine, 3, 5, 5, None),
+            (Subject::Engine, 3, 5, 5, Some(ENDED_EARLY)),
+            (Subject::Engine, 3, 5, 6, None),
             (Subject::Servers, 1, 0, 0, Some(PROXY_UNUSED)),
             (Subject::Servers, 2, 5, 9, Some(SERVER_UNUSED)),
             (Subject::Servers, 1, 5, 5, Some(ENDED_EARLY)),
@@ -219,6 +222,7 @@ mod tests {
             let samples = TrafficSamples {
                 before: Some(traffic(0)),
                 at_first_fault: Some(traffic(at_first_fault)),
+                after_last_fault: None,
             };
             assert_eq!(
                 samples.why_no_contact(&traffic(after), subject, nodes),
