@@ -60,4 +60,5 @@ mod stories;
 mod testing_page;
 mod time;
 mod values;
+mod verdicts;
 mod watched_exercise;

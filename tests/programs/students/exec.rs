@@ -266,6 +266,11 @@ fn node_without_a_status_neither_breaks_nor_fulfils_a_condition() {
             "could not be observed",
         ),
         (
+            run,
+            "eventually = { not-leading = 'node-3' }\nwithin = '100ms'",
+            "expected node-3 to give its status",
+        ),
+        (
             grade,
             hidden,
             "could not be observed: node-3 gives no status",
@@ -275,4 +280,8 @@ fn node_without_a_status_neither_breaks_nor_fulfils_a_condition() {
     }
     let seen = "always = { not-leading = 'node-1' }\nfor = '100ms'";
     assert_verdict(grade, &[mute, seen], 1, "node-1 leads term 1");
+
+    // Silence cannot take away a leader.
+    let none = "always = { leaders = 0 }\nfor = '100ms'";
+    assert_verdict(run, &[mute, none], 1, "node-1 leads term 1");
 }

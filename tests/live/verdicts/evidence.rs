@@ -1,0 +1,158 @@
+//! Each promise is unknown without its evidence, and kept with it.
+
+use super::{FAILED, PASSED, RAFT, UNKNOWN, run, simulate};
+
+const WAIT: &str = "after = 'leader'";
+const WRITE: &str = "after = 'leader', put = { key = 'k', value = 1 }";
+const READ: &str = "after = 'equal', get = { key = 'k' }";
+const READ_OTHER: &str = "after = 'leader', get = { key = 'other' }";
+const READ_AT_DEAD: &str = "get = { key = 'k', node = 'node-3' }";
+const KILL: &str = "after = 'leader', kill = 'node-3'";
+
+#[test]
+fn named_promise_is_unknown_without_its_evidence() {
+    let table: [(&str, &[&str], &str, &[&str]); 9] = [
+        (
+            "linearizable",
+            &[READ_OTHER],
+            "no write was acknowledged",
+            &[WRITE, READ],
+        ),
+        (
+            "sequential",
+            &[READ_OTHER],
+            "no write was acknowledged",
+            &[WRITE, READ],
+        ),
+        (
+            "read-your-writes",
+            &[WRITE, READ_OTHER],
+            "needs a read of a key",
+            &[WRITE, READ],
+        ),
+        (
+            "read-your-writes",
+            &[KILL, WRITE, READ_AT_DEAD],
+            "needs a read of a key",
+            &[KILL, WRITE, READ],
+        ),
+        (
+            "monotonic-reads",
+            &[WRITE, READ],
+            "reads a written key twice",
+            &[WRITE, READ, READ],
+        ),
+        (
+            "eventual",
+            &[READ_OTHER],
+            "no write was acknowledged",
+            &[WRITE],
+        ),
+        (
+            "no-lost-acks",
+            &[KILL],
+            "no write was acknowledged",
+            &[KILL, WRITE],
+        ),
+        ("available", &[WAIT], "no write was acknowledged", &[WRITE]),
+        (
+            "available",
+            &[WRITE, KILL, "at = '1s'"],
+            "while a minority",
+            &[KILL, WRITE],
+        ),
+    ];
+
+    for (promise, without, cause, with) in table {
+        let head = format!("promise = '{promise}'");
+        let not_shown = format!("the promise of {promise} is unknown");
+        let kept = format!("the promise of {promise} is kept");
+
+        simulate(&head, without).assert(UNKNOWN, &["UNKNOWN: own", &not_shown, cause]);
+        simulate(&head, with).assert(PASSED, &["AS WRITTEN", &kept, "checked: "]);
+    }
+}
+
+#[test]
+fn one_node_shows_no_eventual_consistency() {
+    let head = "promise = 'eventual'\ncluster = { nodes = 1 }";
+    simulate(head, &[WRITE]).assert(UNKNOWN, &["no other to be compared with"]);
+}
+
+#[test]
+fn pass_names_what_it_has_not_checked() {
+    let skipped = "only-in = ['raft'], get = { key = 'k', expect = 404 }";
+    simulate("", &[WRITE, skipped]).assert(PASSED, &["not checked: line 5: skipped by only-in"]);
+
+    let untested = "not checked: linearizable reads, lost writes: no write was acknowledged";
+    simulate(RAFT, &[WAIT]).assert(PASSED, &[untested]);
+
+    let none_away = "no minority of the nodes was ever down";
+    simulate("promise = 'available'", &[WRITE]).assert(PASSED, &[none_away]);
+}
+
+#[test]
+fn json_has_the_evidence_the_witness_or_the_cause_of_each_check() {
+    let steps = [
+        WRITE,
+        "get = { key = 'k', expect = 404 }",
+        "eventually = 'equal'",
+    ];
+    let report = run("promise = 'no-lost-acks'", &steps, "--sim --json").json();
+    let checks = report["checks"].as_array().expect("a list");
+    let find = |field: &str, value: serde_json::Value| {
+        let found = checks.iter().find(|check| check[field] == value);
+        found.unwrap_or_else(|| panic!("{report:#}"))
+    };
+
+    assert_eq!(report["result"], "failed");
+    assert_eq!(find("what", "lost writes".into())["evidence"], "1 write");
+    assert_eq!(find("line", 4.into())["result"], "held");
+    assert_eq!(find("line", 5.into())["witness"], report["failed"]["what"]);
+    assert_eq!(find("line", 6.into())["cause"], "the run ended earlier");
+}
+
+#[test]
+fn named_promise_covers_local_reads_under_raft() {
+    let steps = [
+        "after = 'leader', put = { key = 'k', value = 'old' }",
+        "after = 'equal', isolate = 'node-3'",
+        "after = { leaders = 1, not-leading = 'node-3' }, put = { key = 'k', value = 'new' }",
+        "get = { key = 'k', node = 'node-3', expect = { value = 'old' } }",
+    ];
+
+    let named = format!("promise = 'linearizable'\n{RAFT}");
+    simulate(&named, &steps).assert(FAILED, &["linearizability: no order explains"]);
+    simulate(RAFT, &steps).assert(PASSED, &["does not cover local reads"]);
+}
+
+#[test]
+fn expected_violation_fails_no_step_in_the_simulator() {
+    let head = "promise = 'one-leader'\nverdict = 'broken'";
+    let steps = [
+        "after = 'leader', partition = 'node-1 / node-2,node-3'",
+        "eventually = { leaders = 2 }",
+        "always = { leaders = 2 }, for = '2s'",
+    ];
+    simulate(head, &steps).assert(PASSED, &["the promise of one-leader is broken"]);
+
+    let head =
+        "verdict = 'lost'\ncluster = { nodes = 1, election = 'raft', replication = 'quorum' }";
+    let steps = [
+        WRITE,
+        "kill = { node = 'node-1', disk = 'wipe' }",
+        "revive = 'node-1'",
+    ];
+    simulate(head, &steps).assert(PASSED, &["lost: k = 1", "not checked: invariants"]);
+}
+
+#[test]
+fn two_leaders_count_in_the_time_of_the_nodes() {
+    let steps = [
+        "after = { settled = true, leads = 'node-1' }, time = 'stop'",
+        "partition = 'node-1 / node-2,node-3'",
+        "eventually = { leaders = 2 }",
+        "always = { leaders = 2 }, for = '2s'",
+    ];
+    run("promise = 'one-leader'", &steps, "").assert(FAILED, &["both lead"]);
+}
