@@ -11,6 +11,7 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
+use crate::base::order::Sort;
 use crate::check::collections::Map;
 use crate::check::history::{Call, History, JsonText, Operation};
 use crate::check::linearizable::operations_by_key;
@@ -90,34 +91,56 @@ fn losses(history: &History, operations: Vec<usize>) -> Option<PropertyVerdict> 
     Some(PropertyVerdict::Violated { operations, why })
 }
 
-/// The period in which clients wrote one value.
-#[derive(Clone, Copy)]
-struct Writes {
-    first_invoked: usize,
-    /// [`NEVER`] if the outcome of a write is unknown, because it can take effect at any later time.
-    last_returned: usize,
+/// The writes of one value, in the order of their invocations.
+#[derive(Default)]
+struct Writes(Vec<WritesSoFar>);
+
+struct WritesSoFar {
+    invoked: usize,
+    /// When this write and all earlier ones had completed. [`NEVER`] if the outcome of one is unknown, because it can
+    /// take effect at any later time.
+    all_returned: usize,
 }
 
 const NEVER: usize = usize::MAX;
 
+impl Writes {
+    fn push(&mut self, write: &Operation) {
+        let returned = write.returned.filter(|_| !write.is_unknown());
+        let earlier = self.0.last().map_or(0, |last| last.all_returned);
+
+        self.0.push(WritesSoFar {
+            invoked: write.invoked,
+            all_returned: earlier.max(returned.unwrap_or(NEVER)),
+        });
+    }
+
+    fn first_invoked(&self) -> usize {
+        self.0.first().map_or(NEVER, |first| first.invoked)
+    }
+
+    /// Whether the writes that were invoked before the event `seen` all completed before `event`.
+    fn precede(&self, event: usize, seen: usize) -> bool {
+        let count = self.0.partition_point(|write| write.invoked < seen);
+        let last = self.0[..count].last();
+        last.is_none_or(|last| last.all_returned < event)
+    }
+}
+
 fn writes_by_value<'a>(history: &'a History, operations: &[usize]) -> Map<&'a str, Writes> {
+    let mut operations = Vec::from_iter(operations.iter().map(|n| &history.operations[*n]));
+    operations.order_by_key(|operation| operation.invoked);
+
     let mut writes: Map<&str, Writes> = Map::default();
-    for operation in operations.iter().map(|n| &history.operations[*n]) {
+    for operation in operations {
         let value = match &operation.call {
             Call::Write(value) | Call::Cas(_, value) => value,
             Call::Delete => "null",
             Call::Read | Call::Append(_) | Call::Add(_) => continue,
         };
-        if !operation.may_change() {
-            continue;
+        if operation.may_change() {
+            writes.entry(value).or_default().push(operation);
         }
-        let returned = operation.returned.filter(|_| !operation.is_unknown());
-        let entry = writes.entry(value).or_insert(Writes {
-            first_invoked: operation.invoked,
-            last_returned: 0,
-        });
-        entry.first_invoked = entry.first_invoked.min(operation.invoked);
-        entry.last_returned = entry.last_returned.max(returned.unwrap_or(NEVER));
     }
     writes
 }
@@ -189,19 +212,20 @@ impl KeyOperations<'_> {
         a == b || (are_equal_sets() && is_set())
     }
 
-    /// Whether every operation that can have written `value` completed before the event `event`.
-    fn is_older(&self, value: &str, event: usize) -> bool {
+    /// Whether every operation that can have written `value` completed before the event `event`. A read has returned
+    /// that value at the event `seen`, so no later write can be its source.
+    fn is_older(&self, value: &str, event: usize, seen: usize) -> bool {
         let writes = self.writes.get(value);
-        writes.is_none_or(|writes| writes.last_returned < event)
+        writes.is_none_or(|writes| writes.precede(event, seen))
     }
 
-    /// Whether `value` is certainly older than `write`, which replaces the value of the key.
-    fn predates(&self, value: &JsonText, write: &Operation) -> bool {
+    /// Whether `value`, as read at the event `seen`, is certainly older than `write`, which replaces the key's value.
+    fn predates(&self, value: &JsonText, seen: usize, write: &Operation) -> bool {
         match &write.call {
             Call::Write(written) | Call::Cas(_, written) => {
-                written != value && self.is_older(value, write.invoked)
+                written != value && self.is_older(value, write.invoked, seen)
             }
-            Call::Delete => &**value != "null" && self.is_older(value, write.invoked),
+            Call::Delete => &**value != "null" && self.is_older(value, write.invoked, seen),
             Call::Read | Call::Append(_) | Call::Add(_) => false,
         }
     }
@@ -259,7 +283,7 @@ impl KeyOperations<'_> {
                 is_ambiguous |= shows == Shows::Maybe;
                 shows == Shows::No
             } else {
-                self.predates(value, write)
+                self.predates(value, read.returned?, write)
             };
             is_stale
                 .then(|| "the read shows what was there before the client's own write".to_owned())
@@ -281,7 +305,7 @@ impl KeyOperations<'_> {
                     (Some(before), Some(after)) => !before.is_subset(&after),
                     _ => !after.starts_with(before.trim_end_matches('"')) && &**before != "null",
                 },
-                false => self.is_replaced(before, after),
+                false => self.is_replaced(before, after, second.returned?),
             };
             is_stale.then(|| "the second read shows what was there before the first".to_owned())
         })
@@ -289,10 +313,10 @@ impl KeyOperations<'_> {
 
     /// Whether `after` is certainly older than `before`: all its writes completed before the first write of `before`
     /// was invoked. If no operation of the history wrote `before`, only the initial absence is certainly older.
-    fn is_replaced(&self, before: &JsonText, after: &JsonText) -> bool {
+    fn is_replaced(&self, before: &JsonText, after: &JsonText, seen: usize) -> bool {
         let is_older = match self.writes.get(&**before) {
-            Some(writes) => self.is_older(after, writes.first_invoked),
-            None => self.is_same_value(after, "null") && self.is_older(after, 0),
+            Some(writes) => self.is_older(after, writes.first_invoked(), seen),
+            None => self.is_same_value(after, "null") && self.is_older(after, 0, seen),
         };
         !self.is_same_value(before, "null") && !self.is_same_value(before, after) && is_older
     }
@@ -384,7 +408,7 @@ impl KeyOperations<'_> {
         for (read, contents) in reads {
             let shows = match contents {
                 Some(contents) => contents.show(&write.call, times),
-                None if self.predates(read.value, write) => Shows::No,
+                None if self.predates(read.value, read.returned, write) => Shows::No,
                 None => Shows::Yes,
             };
             match shows {
