@@ -18,11 +18,13 @@ pub(crate) enum Exemption {
     SyncNeedsAllNodes,
     NoMinority,
     NoKnownMajority,
+    NoOneWayCuts,
     AllowedLoss,
     UnreportedLoss,
     LostDisk,
     ChangedMembers,
     ReplacedLeaders,
+    NoRemoval,
 }
 
 impl Exemption {
@@ -38,6 +40,10 @@ impl Exemption {
             Exemption::NoKnownMajority => {
                 "writes at a bare majority, after changes of members or lost disks"
             }
+            Exemption::NoOneWayCuts => {
+                "writes beside a one-way cut, which the mode does not promise"
+            }
+            Exemption::NoRemoval => "the removal of a member, because no voter was known",
             Exemption::AllowedLoss => "lost writes, which the mode allows",
             Exemption::UnreportedLoss => {
                 "reports of writes that a lost disk or a delete has hidden"

@@ -124,12 +124,14 @@ impl World {
         });
     }
 
-    fn tolerated_outages(&self) -> Vec<Outage> {
+    fn tolerated_outages(&mut self) -> Vec<Outage> {
         let options = self.plan.raft_options;
         let mut outages = OUTAGES.to_vec();
 
         if self.plan.mode.election == Election::Raft && options.pre_vote && options.check_quorum {
             outages.extend(ONE_WAY_OUTAGES);
+        } else {
+            self.stats.exemptions.note(Exemption::NoOneWayCuts);
         }
         outages
     }

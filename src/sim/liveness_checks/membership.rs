@@ -5,6 +5,7 @@ use crate::base::rng::Rng;
 use crate::model::plan::{AdminOperation, MAX_NODES, NodeIndex, node_id};
 use crate::replica::protocol::Reply;
 use crate::sim::distributions::pick;
+use crate::sim::exemptions::Exemption;
 use crate::sim::liveness_checks::LivenessCheck;
 use crate::sim::roles::Leader;
 use crate::sim::time_limits::MEMBER_CHANGE_LIMIT;
@@ -42,6 +43,7 @@ impl World {
         // No node counts as a voter while none leads or a change is uncommitted. The removal is then not checked.
         let voters = self.nodes_where(|node| self.is_voter(node));
         if voters.is_empty() {
+            self.stats.exemptions.note(Exemption::NoRemoval);
             return self.writes_and_converges();
         }
         self.removes(pick(rng, &voters))

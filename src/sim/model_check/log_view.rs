@@ -16,7 +16,7 @@ pub(super) struct LogView {
     /// A fingerprint of each command; `None` if the entry is compacted.
     commands: Vec<Option<u128>>,
     pub(super) commit: Index,
-    applied: Index,
+    pub(super) applied: Index,
     /// A fingerprint of the store.
     store: u128,
 }

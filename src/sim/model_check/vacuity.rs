@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::types::Replication;
+use crate::base::types::{Election, Replication};
 use crate::sim::model_check::bounds::Bounds;
 use crate::sim::model_check::state_tables::StateTables;
 use crate::sim::safety::Invariant;
@@ -33,6 +33,9 @@ fn why_empty(invariant: Invariant, bounds: &Bounds, tables: &StateTables) -> Opt
     let led_terms = BTreeSet::from_iter(summaries().filter_map(|summary| summary.leads));
     let has_entry = views().any(|view| !view.ids.is_empty());
     let has_commit = views().any(|view| view.commit > 0);
+    let has_applied = views().any(|view| view.applied > 0);
+    let has_record = tables.outcomes.iter().any(|outcome| outcome.records > 0);
+    let has_one_candidate = bounds.mode.election == Election::Raft && bounds.timeouts < 2;
     let has_acknowledgement = tables
         .outcomes
         .iter()
@@ -47,11 +50,12 @@ fn why_empty(invariant: Invariant, bounds: &Bounds, tables: &StateTables) -> Opt
         Invariant::ElectionSafety | Invariant::LeaderAppendOnly if led_terms.is_empty() => {
             Some("no node leads")
         }
-        Invariant::LeaderAppendOnly | Invariant::LogMatching | Invariant::StateMachineSafety
-            if !has_entry =>
-        {
+        Invariant::ElectionSafety if has_one_candidate => Some("only one node stands for election"),
+        Invariant::LeaderAppendOnly | Invariant::LogMatching if !has_entry => {
             Some("no log has an entry")
         }
+        Invariant::StateMachineSafety if !has_commit && !has_applied => Some("no entry is applied"),
+        Invariant::Durability if !has_record => Some("no node writes to its disk"),
         Invariant::LeaderCompleteness if !has_commit => Some("no entry is committed"),
         Invariant::LeaderCompleteness if led_terms.len() < 2 => Some("only one term has a leader"),
         Invariant::Acknowledgement if bounds.mode.replication == Replication::Async => {

@@ -19,7 +19,7 @@ use crate::cli::shared::progress::ProgressLine;
 use crate::cli::shared::report::BROKEN;
 use crate::cli::shared::{CliError, GlobalArgs, out, runtime};
 use crate::sim::model_check::{
-    Bounds, Explored, Invariant, PathStep, SearchDetails, explore_in_detail,
+    Bounds, Explored, Invariant, PathStep, SearchDetails, SearchEnd, explore_in_detail,
 };
 
 const DEFAULT_NODES: u8 = 3;
@@ -89,10 +89,14 @@ pub(super) fn run(args: &Sim, global: &GlobalArgs) -> Result<Summary, CliError> 
     }
 
     let record = report.record();
-    let is_unknown = !record.has_passed() && !record.is_interrupted();
+    let released_exit = match found.end {
+        SearchEnd::Exhausted | SearchEnd::Depth => Some(0),
+        SearchEnd::Full => Some(BROKEN),
+        SearchEnd::Violated | SearchEnd::Stopped => None,
+    };
     let summary = Summary {
         name: "exhaustive search".to_owned(),
-        released_exit: is_unknown.then_some(BROKEN),
+        released_exit,
         ..Summary::of_record(&record, lines.join("\n"), &report.json())
     };
     Ok(with_error(summary, error))

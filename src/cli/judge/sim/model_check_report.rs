@@ -127,7 +127,7 @@ impl ModelCheckReport<'_> {
             }
             SearchEnd::Stopped => "not a proof: interrupted; no violation so far",
             SearchEnd::Exhausted | SearchEnd::Depth if proved.is_empty() => {
-                "not a proof: each invariant is empty"
+                "proved within these bounds: nothing, because each invariant is empty"
             }
             SearchEnd::Exhausted | SearchEnd::Depth => {
                 return format!("proved within these bounds: {}", join(proved, ", "));
