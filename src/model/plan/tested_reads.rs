@@ -4,10 +4,10 @@
 //!
 //! | requirement | a read counts if |
 //! |---|---|
-//! | linearizable | it began after a write of its key was acknowledged, or after a read had returned one |
-//! | sequential | its key was written, and its client had written or read a value before |
-//! | read-your-writes | its client had written its key before |
-//! | monotonic reads | its key was written, and its client had read that key before |
+//! | linearizable | it follows an acknowledged write of its key, or a read that may have returned a write |
+//! | sequential | it may have returned a write, and its client had written or read a value before |
+//! | read-your-writes | it follows an acknowledged write of its key by its client |
+//! | monotonic reads | its client had read a value of its key before |
 //! | any other | it was answered |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,22 +20,40 @@ use crate::model::plan::history_check::Requirement;
 type Group<'a> = (Option<&'a str>, Option<usize>);
 
 pub(crate) fn tested_reads(requirement: Requirement, history: &History) -> Vec<&Operation> {
+    let first_writes = first_writes(history);
+    let may_see_write = |operation: &Operation| {
+        let first = first_writes.get(&operation.key);
+        first.is_some_and(|first| Some(*first) < operation.returned)
+    };
+
     let mut reads = match requirement {
-        Requirement::Linearizable => reads_after(history, shows_write, same_key),
+        Requirement::Linearizable => {
+            let is_earlier = |operation: &Operation| is_ok(operation) && may_see_write(operation);
+            reads_after(history, is_earlier, same_key)
+        }
         Requirement::Sequential => reads_after(history, shows_write, same_client),
         Requirement::Has(Property::ReadYourWrites) => {
             reads_after(history, is_acknowledged, same_session)
         }
         Requirement::Has(Property::MonotonicReads) => {
-            reads_after(history, is_answered_read, same_session)
+            let is_earlier = |read: &Operation| is_answered_read(read) && shows_write(read);
+            reads_after(history, is_earlier, same_session)
         }
         Requirement::Has(_) | Requirement::Nothing => return answered_reads(history),
     };
 
-    let writes = history.operations.iter().filter(|write| may_write(write));
-    let written = BTreeSet::from_iter(writes.map(|write| write.key));
-    reads.retain(|read| written.contains(&read.key));
+    reads.retain(|read| may_see_write(read));
     reads
+}
+
+/// Returns when the first write of each key was invoked that may have taken effect.
+fn first_writes(history: &History) -> BTreeMap<usize, usize> {
+    let mut first_writes = BTreeMap::new();
+    for write in history.operations.iter().filter(|write| may_write(write)) {
+        let first = first_writes.entry(write.key).or_insert(write.invoked);
+        *first = write.invoked.min(*first);
+    }
+    first_writes
 }
 
 /// Whether a client has found a deleted key missing, and then found a value.
@@ -53,7 +71,7 @@ pub(crate) fn has_read_after_delete(history: &History) -> bool {
 /// Returns the answered reads that began after an operation of their `group` had completed that `is_earlier` selects.
 fn reads_after(
     history: &History,
-    is_earlier: fn(&Operation) -> bool,
+    is_earlier: impl Fn(&Operation) -> bool,
     group: fn(&Operation) -> Group<'_>,
 ) -> Vec<&Operation> {
     let mut first_completed = BTreeMap::new();

@@ -5,6 +5,7 @@
 //! | violated | clients waited for longer than any election takes, although the majority was healthy |
 //! | violated | with `sync`: a write was blocked while a minority was away for longer than a failover |
 //! | not shown | a long outage, in which the faults leave the majority unclear, or clients tried too few writes |
+//! | not shown | with `sync`: any other write got no acknowledgement beside a majority |
 //! | not shown | a minority was away, and no write was sent and acknowledged in that time |
 //! | held | such writes, or any acknowledged ones if no minority was ever away |
 //!
@@ -14,7 +15,6 @@
 use std::ops::Range;
 
 use crate::base::types::Replication;
-use crate::check::history::{Call, Completion};
 use crate::model::plan::{Expect, Micros};
 use crate::trials::chaos::ending::NO_WRITE;
 use crate::trials::chaos::majority::{self, Majority, Period, times_where};
@@ -29,6 +29,8 @@ use crate::trials::record::{BrokenPromise, Claim, Evidence, Finding, Record};
 const ALLOWED_ELECTIONS: u64 = 10;
 
 const NONE_AWAY: &str = "no minority of the nodes was ever down or cut off";
+const NONE_SEEN_AWAY: &str =
+    "the faults do not show that a minority of the nodes was ever down or cut off";
 const NO_WRITE_WHILE_AWAY: &str =
     "no write was sent and acknowledged while a minority of the nodes was down or cut off";
 
@@ -91,7 +93,8 @@ impl Judge<'_> {
             let witness = BrokenPromise::new("availability", description);
             return unless_disturbed_by_others(run, witness);
         }
-        if let Some(why) = self.why_outage_is_unclear(&timed) {
+        let unclear = self.why_outage_is_unclear(&timed);
+        if let Some(why) = unclear.or_else(|| self.describe_blocked_write(&timed)) {
             return Finding::unobserved(why);
         }
 
@@ -99,10 +102,10 @@ impl Judge<'_> {
         self.weigh_writes(run, &periods).leaving_out(allowed)
     }
 
-    /// A client of a scenario asks one node, which speaks for the cluster only if it leads the healthy majority. A
+    /// A client of a scenario asks one node, which speaks for the cluster only if it may lead the majority. A
     /// refused swap is no failure, and it shows no successful write either, because a leader can refuse it alone.
     fn is_telling(&self, write: &RecordedOperation, run: &RecordedRun, periods: &[Period]) -> bool {
-        if !write.is_write() || is_refused_swap(write) {
+        if !write.is_write() || write.is_refused_swap() {
             return false;
         }
         if write.is_acknowledged() || !write.asked_one_node {
@@ -120,7 +123,9 @@ impl Judge<'_> {
         let leads = spans.iter().any(|span| {
             matches!(span.state, ObservedState::Leading(_)) && (span.from..span.until).contains(&at)
         });
-        leads && period.is_some_and(|period| period.healthy.contains(node))
+        let may_lead_majority =
+            |period: &Period| period.majority == Majority::Unclear || period.healthy.contains(node);
+        leads && period.is_some_and(may_lead_majority)
     }
 
     fn allowed_outage(&self) -> Micros {
@@ -146,9 +151,28 @@ impl Judge<'_> {
         None
     }
 
+    fn needs_all_nodes(&self) -> bool {
+        self.store.is_none() && self.plan.mode.replication == Replication::Sync
+    }
+
+    /// Other faults, such as those of a single link, block `sync` too. They do not show that a node was away.
+    fn describe_blocked_write(&self, run: &TimedRun) -> Option<String> {
+        let with_majority = times_where(&run.periods, |period| period.majority > Majority::Missing);
+        let blocked = run.writes.iter().find(|write| {
+            write.is_ambiguous() && with_majority.iter().any(|time| is_within(write, time))
+        });
+
+        let blocked = blocked.filter(|_| self.needs_all_nodes())?;
+        Some(format!(
+            "the write at {:.3} s was not acknowledged although a majority may have been available, \
+            and sync waits for all nodes",
+            seconds(blocked.invoked_at)
+        ))
+    }
+
     /// Finds a time in which `sync` has blocked a write, although only a minority was away.
     fn blocked_by_minority(&self, run: &TimedRun) -> Option<String> {
-        if self.store.is_some() || self.plan.mode.replication != Replication::Sync {
+        if !self.needs_all_nodes() {
             return None;
         }
 
@@ -228,7 +252,12 @@ impl Judge<'_> {
         if away.is_empty() {
             let acknowledged = writes.iter().filter(|write| write.is_acknowledged());
             let evidence = Evidence::of(acknowledged.count(), "write", "writes");
-            return Finding::held_if(evidence, NO_WRITE).leaving_out([NONE_AWAY.to_owned()]);
+
+            let is_clear = periods
+                .iter()
+                .all(|period| period.majority == Majority::Healthy);
+            let limit = if is_clear { NONE_AWAY } else { NONE_SEEN_AWAY };
+            return Finding::held_if(evidence, NO_WRITE).leaving_out([limit.to_owned()]);
         }
 
         let count: usize = away
@@ -240,7 +269,11 @@ impl Judge<'_> {
             "write while a minority was away",
             "writes while a minority was away",
         );
-        Finding::held_if(evidence, NO_WRITE_WHILE_AWAY)
+        let advice = match self.scenario {
+            Some(_) => "add a write there",
+            None => "give a longer --for",
+        };
+        Finding::held_if(evidence, format!("{NO_WRITE_WHILE_AWAY}; {advice}"))
     }
 
     /// Counts the writes that were certainly sent and acknowledged during `time`.
@@ -277,11 +310,6 @@ fn is_within(operation: &RecordedOperation, time: &Range<Micros>) -> bool {
     operation.returned.is_some()
         && time.start <= operation.invoked_at
         && operation.returned_at <= time.end
-}
-
-/// Whether a compare-and-set has found another value than it expected.
-fn is_refused_swap(write: &RecordedOperation) -> bool {
-    matches!(write.call, Call::Cas(..)) && write.end == Completion::Fail && write.is_answered()
 }
 
 /// Splits an outage wherever no client waited for a write for longer than `max_idle`.
@@ -323,6 +351,7 @@ mod tests {
     use super::*;
     use crate::base::event::Event;
     use crate::base::types::NodeId;
+    use crate::check::history::{Call, Completion};
     use crate::model::faults::{DiskDamage, Fault};
     use crate::model::plan::AdminOperation;
     use crate::trials::chaos::verdict::tests::plan;

@@ -51,7 +51,10 @@ impl Judge<'_> {
             .iter()
             .filter(|timed| matches!(timed.event, Event::Leader { .. }));
         let count = elected.count() + usize::from(run.first_leader.is_some());
-        let finding = match (Evidence::of(count, "leader", "leaders"), self.store) {
+        let finding = match (
+            Evidence::of(count, "leader", "successive leaders"),
+            self.store,
+        ) {
             (Some(evidence), _) => Finding::Held(evidence),
             (None, Some(_)) => Finding::unobserved("no probe saw a leader"),
             (None, None) => Finding::untested("no node ever led"),

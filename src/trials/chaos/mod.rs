@@ -48,7 +48,7 @@ mod operations;
 pub mod plan_generator;
 mod premises;
 pub(crate) mod reach;
-mod reads;
+pub(crate) mod reads;
 pub(crate) mod replication;
 pub(crate) mod run_facts;
 mod siblings;

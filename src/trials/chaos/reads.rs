@@ -5,6 +5,7 @@
 
 use std::time::Instant;
 
+use crate::check::history::Call;
 use crate::check::{Budget, History, Property};
 use crate::model::plan::history_check::{self, HistoryVerdict, Requirement};
 use crate::model::plan::tested_reads::{has_read_after_delete, tested_reads};
@@ -18,9 +19,11 @@ use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
 use crate::trials::record::{Claim, Evidence, Finding, Record, Role};
 
 const ONLY_FINAL_READS: &str = "only the final reads followed a write, so no read met a fault";
-const NO_OWN_READ: &str = "read-your-writes needs a read of a key that the same client has written, and none was answered";
+const NO_OWN_READ: &str = "read-your-writes needs a read of a written key: \
+    an acknowledged write, and then an answered read by the same client";
 const NO_SECOND_READ: &str =
-    "monotonic reads need a client that reads a written key twice, and gets both answers";
+    "monotonic reads need a client that reads a value, and then reads that key again";
+const BLIND_SWAP: &str = "a cas was unmet, but the version of its value was not known, so it shows nothing about the key";
 const READ_AFTER_DELETE: &str = "a read that found no key may precede the writes or follow \
     a delete, so later reads were not compared with it";
 const SIBLINGS: &str =
@@ -157,7 +160,15 @@ impl Judge<'_> {
         let scheduled = run.history_of(|operation| self.covers(operation) && !operation.is_final);
         let has_only_final_reads = tested_reads(requirement, &scheduled).is_empty();
         let limit = uncovered.or_else(|| has_only_final_reads.then(|| ONLY_FINAL_READS.to_owned()));
-        Finding::Held(evidence).leaving_out(limit)
+
+        let is_blind_swap = |operation: &RecordedOperation| {
+            operation.is_refused_swap() && matches!(operation.call, Call::Write(_))
+        };
+        let blind = run.scheduled().any(is_blind_swap);
+        let limits = limit
+            .into_iter()
+            .chain(blind.then(|| BLIND_SWAP.to_owned()));
+        Finding::Held(evidence).leaving_out(limits)
     }
 
     fn describe_uncovered_reads(&self, run: &RecordedRun) -> Option<String> {
@@ -179,7 +190,7 @@ impl Judge<'_> {
     }
 }
 
-fn orders_reads(expect: Expect) -> bool {
+pub(crate) fn orders_reads(expect: Expect) -> bool {
     matches!(
         expect,
         Expect::Linearizable | Expect::Sequential | Expect::ReadYourWrites | Expect::MonotonicReads

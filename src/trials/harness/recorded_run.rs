@@ -155,6 +155,11 @@ impl RecordedOperation {
         self.is_write() && matches!(self.end, Completion::Ok(_)) && !self.is_rejected
     }
 
+    /// Whether the precondition of a compare-and-set has failed.
+    pub(crate) fn is_refused_swap(&self) -> bool {
+        self.end == Completion::Fail && self.is_answered()
+    }
+
     /// Records which node of an engine answered, if the outcome is known.
     pub(crate) fn set_answered_by(&mut self, node: NodeId) {
         // The leader of a site names its write in its answer.

@@ -9,6 +9,7 @@ use crate::base::event::event_text::Lang;
 use crate::base::text::format_count;
 use crate::model::plan::Expect;
 use crate::trials::chaos::losses::Losses;
+use crate::trials::chaos::reads::orders_reads;
 use crate::trials::record::{
     BrokenPromise, Claim, Entry, Evidence, Finding, Record, Role, Verdict,
 };
@@ -25,6 +26,7 @@ const ABANDONED: &str =
     "the nodes always closed their connections before the held messages arrived";
 const UNAWAITED: &str =
     "an operation in the background is not awaited, so its expect has no effect";
+const POLLED_READS: &str = "the promise does not cover the polls of a condition; use get";
 const NO_INVARIANTS: &str = "the file expects a violation after a disk is wiped, \
     so the simulator did not check the invariants inside the nodes";
 
@@ -136,6 +138,11 @@ impl ScenarioJudge<'_> {
         for StepFailure { line, what } in &self.findings.retried {
             let why = format!("an attempt failed, and its section began again: {what}");
             record.note_untested(Claim::Step(*line), why);
+        }
+        if orders_reads(self.script.promise) {
+            for step in self.script.steps.iter().filter(|step| polls_key(step)) {
+                record.note_untested(Claim::Step(step.line), POLLED_READS);
+            }
         }
         if self.findings.ignores_invariants {
             record.note_untested(Claim::Invariants, NO_INVARIANTS);
@@ -284,6 +291,11 @@ fn expects(step: &Step, extras: &StepExtras) -> bool {
         || step.at_least.is_some()
         || expects_response
         || expects_event
+        || extras.one_leader_per_term
+}
+
+fn polls_key(step: &Step) -> bool {
+    step.conditions().any(|condition| condition.key.is_some())
 }
 
 /// Whether a step expects an exact number of lost writes.

@@ -27,19 +27,19 @@ fn named_promise_is_unknown_without_its_evidence() {
         (
             "read-your-writes",
             &[WRITE, READ_OTHER],
-            "needs a read of a key",
+            "needs a read of a written key",
             &[WRITE, READ],
         ),
         (
             "read-your-writes",
             &[KILL, WRITE, READ_AT_DEAD],
-            "needs a read of a key",
+            "needs a read of a written key",
             &[KILL, WRITE, READ],
         ),
         (
             "monotonic-reads",
             &[WRITE, READ],
-            "reads a written key twice",
+            "reads that key again",
             &[WRITE, READ, READ],
         ),
         (
@@ -74,6 +74,63 @@ fn named_promise_is_unknown_without_its_evidence() {
 }
 
 #[test]
+fn reads_before_the_first_write_are_no_evidence() {
+    simulate("promise = 'monotonic-reads'", &[READ, READ, WRITE]).assert(UNKNOWN, &[]);
+}
+
+#[test]
+fn reads_after_a_write_with_an_unknown_outcome_test_linearizability() {
+    let steps = [
+        "after = 'leader', remember = true, isolate = 'leader'",
+        "put = { key = 'k', value = 1, node = 'old-leader', expect = 'unknown' }",
+        "after = { leaders = 1 }, get = { key = 'k', consistency = 'linearizable', expect = 404 }",
+    ];
+    simulate(&format!("promise = 'linearizable'\n{RAFT}"), &steps).assert(PASSED, &[]);
+}
+
+#[test]
+fn later_delete_does_not_excuse_a_stale_read() {
+    let steps = [
+        "after = 'equal', isolate = 'node-3'",
+        "put = { key = 'k', value = 1, node = 'node-1' }",
+        "get = { key = 'k', node = 'node-3', expect = 404 }",
+        "delete = { key = 'k', node = 'node-1' }",
+    ];
+    simulate("promise = 'read-your-writes'", &steps).assert(FAILED, &["is broken"]);
+}
+
+#[test]
+fn unmet_compare_and_set_is_a_read_and_no_outage() {
+    let stale = [
+        WRITE,
+        "after = 'equal', isolate = 'node-1'",
+        "after = { leaders = 2 }, put = { key = 'k', value = 2, node = 'node-2' }",
+        "cas = { key = 'k', from = 2, value = 3, node = 'node-1', expect = 'unmet' }",
+    ];
+    simulate("promise = 'linearizable'", &stale).assert(FAILED, &["no order explains"]);
+
+    let idle = [
+        WRITE,
+        "cas = { key = 'k', from = 2, value = 3, expect = 'unmet' }",
+        "at = '8s'",
+    ];
+    simulate(&format!("promise = 'available'\n{RAFT}"), &idle).assert(PASSED, &[]);
+}
+
+#[test]
+fn sync_that_blocks_at_one_link_is_not_available() {
+    let head = "promise = 'available'\ncluster = { replication = 'sync' }";
+    let blocked = "put = { key = 'k', value = 2, expect = 'unknown' }";
+
+    for fault in [
+        "cut = ['node-1', 'node-3']",
+        "link = { to = 'node-3', only = ['replicate'], loss = '100%' }",
+    ] {
+        simulate(head, &[WRITE, fault, blocked]).assert(UNKNOWN, &["sync waits for all nodes"]);
+    }
+}
+
+#[test]
 fn one_node_shows_no_eventual_consistency() {
     let head = "promise = 'eventual'\ncluster = { nodes = 1 }";
     simulate(head, &[WRITE]).assert(UNKNOWN, &["no other to be compared with"]);
@@ -86,6 +143,10 @@ fn pass_names_what_it_has_not_checked() {
 
     let untested = "not checked: linearizable reads, lost writes: no write was acknowledged";
     simulate(RAFT, &[WAIT]).assert(PASSED, &[untested]);
+
+    let polled = [WRITE, READ, "eventually = { key = 'k', value = 1 }"];
+    let not_covered = "not checked: line 6: the promise does not cover the polls";
+    simulate("promise = 'linearizable'", &polled).assert(PASSED, &[not_covered]);
 
     let none_away = "no minority of the nodes was ever down";
     simulate("promise = 'available'", &[WRITE]).assert(PASSED, &[none_away]);

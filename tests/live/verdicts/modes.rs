@@ -1,7 +1,7 @@
 //! The nine modes and each promise. Where a partition is known to break the promise, neither `run`, `chaos` nor `sim`
 //! passes. Where the mode gives it, all three pass.
 
-use super::{FAILED, PASSED, cluster, simulate};
+use super::{FAILED, Outcome, PASSED, cluster, run};
 
 const PROMISES: [&str; 9] = [
     "promised",
@@ -131,7 +131,7 @@ fn assert_verdict(mode: Mode, promise: &str, expected: i32) {
     let faults = format!("--faults partition,delay --expect {promise}");
     let seeds = if expected == PASSED { 3 } else { 500 };
 
-    let scenario = simulate(&mode.head(promise), &mode.steps(promise));
+    let scenario = run(&mode.head(promise), &mode.steps(promise), "--sim --json");
     let chaos = cluster(&format!(
         "chaos --sim --up '{flags}' {faults} --target leader --seed 1 --for 10s --rate 100"
     ));
@@ -140,15 +140,12 @@ fn assert_verdict(mode: Mode, promise: &str, expected: i32) {
     ));
 
     // A scenario must fail by its promise, and not by a step.
-    let verdict = if expected == PASSED {
-        "is kept"
-    } else {
-        "is broken"
-    };
-    for (outcome, part) in [(scenario, verdict), (chaos, ""), (sim, "")] {
-        let text = &outcome.text;
-        assert_eq!(outcome.code, expected, "{flags} {promise}: {text}");
-        assert!(text.contains(part), "{flags} {promise}: {text}");
+    let report = scenario.json();
+    let failed_line = report["failed"]["line"].as_u64().unwrap_or(0);
+    assert_eq!(failed_line, 0, "{flags} {promise}: {}", report["failed"]);
+
+    for Outcome { code, text } in [scenario, chaos, sim] {
+        assert_eq!(code, expected, "{flags} {promise}: {text}");
     }
 }
 

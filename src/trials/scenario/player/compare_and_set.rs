@@ -11,10 +11,12 @@
 
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
+use crate::check::history::Call;
 use crate::model::wire::data::Consistency;
 use crate::trials::harness::cluster_driver::{
     ClusterDriver, OperationKind, OperationResult, Precondition,
 };
+use crate::trials::harness::recorded_run::RecordedOperation;
 use crate::trials::scenario::player::Player;
 use crate::trials::scenario::script::ExpectedOperation;
 
@@ -51,24 +53,38 @@ impl<D: ClusterDriver> Player<'_, D> {
 
         let known = self.versions.get(&write_of(&operation.key, from)).cloned();
         let is_blind = known.is_none() && !matches!(read, OperationResult::Value(_));
+
+        // A write with an unknown outcome, or one of an earlier round, may have given the value another version.
+        let is_exact = self.count_writes(&operation.key, from) == usize::from(known.is_some());
         let version = known.unwrap_or_else(|| UNUSED_VERSION.to_owned());
 
         let number = self.record_invocation(node, operation);
         let request = put_if(Precondition::Version(version));
         let result = self.execute(node, &operation.key, &request).await;
-        if result != OperationResult::PreconditionFailed {
-            self.record_result(number, operation, &result);
+        self.record_result(number, operation, &result);
+        if result != OperationResult::PreconditionFailed || is_exact {
             return result;
         }
 
-        // The key may have the value in a version that the player has not seen, so the history learns nothing.
-        self.recorder
-            .lock()
-            .complete(number, None, self.driver.now());
+        // In a history, a compare-and-set that has observed nothing is a failed write.
+        self.recorder.lock().run.operations[number].call = Call::Write(value.as_str().into());
         if is_blind {
             return OperationResult::Refused("the version of the key could not be read".to_owned());
         }
         result
+    }
+
+    /// Counts the writes of `value` that may have taken effect.
+    fn count_writes(&self, key: &Key, value: &Value) -> usize {
+        let run = &self.recorder.lock().run;
+        let is_counted = |write: &&RecordedOperation| {
+            let (Call::Write(written) | Call::Cas(_, written)) = &write.call else {
+                return false;
+            };
+            let is_same = run.keys[write.key] == key.as_str() && &**written == value.as_str();
+            is_same && (write.is_acknowledged() || write.is_ambiguous())
+        };
+        run.operations.iter().filter(is_counted).count()
     }
 
     async fn read_version(&self, node: &NodeId, key: &Key) -> OperationResult {
