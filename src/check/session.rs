@@ -11,7 +11,6 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-use crate::base::order::Sort;
 use crate::check::collections::Map;
 use crate::check::history::{Call, History, JsonText, Operation};
 use crate::check::linearizable::operations_by_key;
@@ -129,7 +128,7 @@ impl Writes {
 
 fn writes_by_value<'a>(history: &'a History, operations: &[usize]) -> Map<&'a str, Writes> {
     let mut operations = Vec::from_iter(operations.iter().map(|n| &history.operations[*n]));
-    operations.order_by_key(|operation| operation.invoked);
+    operations.sort_unstable_by_key(|operation| operation.invoked);
 
     let mut writes: Map<&str, Writes> = Map::default();
     for operation in operations {

@@ -75,7 +75,11 @@ fn reads_after(
     group: fn(&Operation) -> Group<'_>,
 ) -> Vec<&Operation> {
     let mut first_completed = BTreeMap::new();
-    for earlier in history.operations.iter().filter(|it| is_earlier(it)) {
+    for earlier in history
+        .operations
+        .iter()
+        .filter(|operation| is_earlier(operation))
+    {
         let completed = earlier.returned.unwrap_or(usize::MAX);
         let first = first_completed.entry(group(earlier)).or_insert(completed);
         *first = completed.min(*first);

@@ -112,7 +112,9 @@ impl Judge<'_> {
             return true;
         }
 
-        let asked = self.scenario.and_then(|it| it.asked.get(&write.invoked));
+        let asked = self
+            .scenario
+            .and_then(|facts| facts.asked.get(&write.invoked));
         let Some(node) = asked else {
             return false;
         };
@@ -157,12 +159,15 @@ impl Judge<'_> {
 
     /// Other faults, such as those of a single link, block `sync` too. They do not show that a node was away.
     fn describe_blocked_write(&self, run: &TimedRun) -> Option<String> {
+        if !self.needs_all_nodes() {
+            return None;
+        }
+
         let with_majority = times_where(&run.periods, |period| period.majority > Majority::Missing);
         let blocked = run.writes.iter().find(|write| {
             write.is_ambiguous() && with_majority.iter().any(|time| is_within(write, time))
-        });
+        })?;
 
-        let blocked = blocked.filter(|_| self.needs_all_nodes())?;
         Some(format!(
             "the write at {:.3} s was not acknowledged although a majority may have been available, \
             and sync waits for all nodes",
@@ -407,6 +412,7 @@ mod tests {
 
             let mut writes = failing_writes(8);
             writes[0].end = Completion::Ok(None);
+            writes[1].end = Completion::Ok(None);
             let finding = judged(replication, &run(kill(&[1, 2]), 8, writes));
             assert!(finding.is_held(), "{finding:?}");
         }

@@ -82,12 +82,12 @@ impl Judge<'_> {
             };
         }
 
-        if let Some(witness) = check_acknowledging_leaders(run).filter(|_| overlap.is_none()) {
-            return Finding::Violated(witness);
-        }
-        match overlap {
+        if let Some(overlap) = overlap {
             // The leader may have been paused.
-            Some(overlap) => unless_disturbed_by_others(run, overlap),
+            return unless_disturbed_by_others(run, overlap);
+        }
+        match check_acknowledging_leaders(run) {
+            Some(witness) => Finding::Violated(witness),
             None => by_terms.leaving_out(describe_brief_overlap(&timed)),
         }
     }

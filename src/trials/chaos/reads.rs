@@ -18,12 +18,13 @@ use crate::trials::chaos::verdict::{JUDGING_TIMEOUT, Judge};
 use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
 use crate::trials::record::{Claim, Evidence, Finding, Record, Role};
 
-const ONLY_FINAL_READS: &str = "only the final reads followed a write, so no read met a fault";
+const ONLY_FINAL_READS: &str = "only the final reads followed a write";
 const NO_OWN_READ: &str = "read-your-writes needs a read of a written key: \
     an acknowledged write, and then an answered read by the same client";
 const NO_SECOND_READ: &str =
     "monotonic reads need a client that reads a value, and then reads that key again";
-const BLIND_SWAP: &str = "a cas was unmet, but the version of its value was not known, so it shows nothing about the key";
+const BLIND_SWAP: &str =
+    "an unmet cas shows nothing, because the version of its value was not known";
 const READ_AFTER_DELETE: &str = "a read that found no key may precede the writes or follow \
     a delete, so later reads were not compared with it";
 const SIBLINGS: &str =
@@ -49,6 +50,9 @@ impl Judge<'_> {
         let finding = self
             .check_history(requirement, run)
             .unwrap_or_else(|| self.weigh_reads(requirement, run));
+        if finding.is_held() && self.has_only_final_reads(requirement, run) {
+            record.note_untested(Claim::ReadsDuringFaults, ONLY_FINAL_READS);
+        }
         if requirement != Requirement::Nothing {
             return self.add_part(promise, claim, finding, record);
         }
@@ -157,18 +161,28 @@ impl Judge<'_> {
             };
         };
 
-        let scheduled = run.history_of(|operation| self.covers(operation) && !operation.is_final);
-        let has_only_final_reads = tested_reads(requirement, &scheduled).is_empty();
-        let limit = uncovered.or_else(|| has_only_final_reads.then(|| ONLY_FINAL_READS.to_owned()));
-
         let is_blind_swap = |operation: &RecordedOperation| {
             operation.is_refused_swap() && matches!(operation.call, Call::Write(_))
         };
         let blind = run.scheduled().any(is_blind_swap);
-        let limits = limit
+        let limits = uncovered
             .into_iter()
             .chain(blind.then(|| BLIND_SWAP.to_owned()));
         Finding::Held(evidence).leaving_out(limits)
+    }
+
+    /// Returns `false` if the result already names reads that the promise does not cover.
+    fn has_only_final_reads(&self, requirement: Requirement, run: &RecordedRun) -> bool {
+        let uses_final_reads = matches!(
+            requirement,
+            Requirement::Linearizable | Requirement::Sequential
+        );
+        if !uses_final_reads || self.describe_uncovered_reads(run).is_some() {
+            return false;
+        }
+
+        let scheduled = run.history_of(|operation| !operation.is_final);
+        tested_reads(requirement, &scheduled).is_empty()
     }
 
     fn describe_uncovered_reads(&self, run: &RecordedRun) -> Option<String> {

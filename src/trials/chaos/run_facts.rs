@@ -37,12 +37,12 @@ pub(super) fn unless_disturbed_by_others(run: &RecordedRun, witness: BrokenPromi
         .iter()
         .find_map(|timed| foreign_fault(run, timed));
 
-    match foreign.filter(|_| run.is_shared) {
-        Some(fault) => Finding::unobserved(format!(
+    match foreign {
+        Some(fault) if run.is_shared => Finding::unobserved(format!(
             "{}, but another client has injected a fault: {fault}",
             witness.description
         )),
-        None => Finding::Violated(witness),
+        _ => Finding::Violated(witness),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Fills the [`Record`] of a run with what can be observed from outside. The checks come in this order:
+//! Fills the `Record` of a run with what can be observed from outside. The checks come in this order:
 //!
 //! | claim | evidence | module |
 //! |---|---|---|

@@ -220,7 +220,9 @@ impl Hunt<'_> {
         let (mut record, losses) = judge.assess();
 
         let is_broken = matches!(record.verdict(), Verdict::Broken(_));
-        if let (false, None, Some(store)) = (is_broken, why_unobserved(&record), &store)
+        let is_kept = !is_broken && why_unobserved(&record).is_none();
+        if is_kept
+            && let Some(store) = &store
             && shows_replication(script, &played)
             && let Some(doubt) = find_doubt(&cluster.control, store, &played.run).await
         {
@@ -280,7 +282,11 @@ impl Run {
     }
 
     fn why_unknown(&self) -> Option<String> {
-        let why = why_unobserved(&self.record).filter(|_| !self.is_broken())?;
+        if self.is_broken() {
+            return None;
+        }
+
+        let why = why_unobserved(&self.record)?;
         Some(self.crash().unwrap_or(why))
     }
 
@@ -341,12 +347,13 @@ impl Search {
         let mut record = Record::default();
         record.require(Claim::Faults, self.schedules());
 
-        let writes = Evidence::of(self.total(|it| it.acknowledged), "write", "writes");
+        let writes = Evidence::of(self.total(|tally| tally.acknowledged), "write", "writes");
         let why = "no write was acknowledged: none could be lost";
         record.require(Claim::Workload, Finding::held_if(writes, why));
 
         if expects_failover {
-            let failovers = Evidence::of(self.total(|it| it.failovers), "failover", "failovers");
+            let failovers =
+                Evidence::of(self.total(|tally| tally.failovers), "failover", "failovers");
             let why = "in no schedule did a new leader acknowledge a write; give a longer --for";
             record.require(Claim::Failover, Finding::held_if(failovers, why));
         }
@@ -364,8 +371,8 @@ impl Search {
             return Finding::unobserved(why);
         }
 
-        let played = self.total(|it| it.played);
-        let came_about = self.total(|it| it.came_about);
+        let played = self.total(|tally| tally.played);
+        let came_about = self.total(|tally| tally.came_about);
         let evidence = Evidence::of(came_about, "schedule", "schedules");
         Finding::held_if(
             evidence.filter(|_| 2 * came_about >= played),

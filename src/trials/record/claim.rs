@@ -26,6 +26,8 @@ pub(crate) enum Claim {
     Reach,
     Faults,
     Failover,
+    /// Not only the final reads have tested the promise.
+    ReadsDuringFaults,
     /// Enough operations were answered.
     Workload,
     /// The writes went from node to node over the network.
@@ -72,6 +74,7 @@ impl Claim {
             Claim::Reach => "reach of the faults",
             Claim::Faults => "faults",
             Claim::Failover => "failover",
+            Claim::ReadsDuringFaults => "reads during faults",
             Claim::Workload => "workload",
             Claim::Replication => "replication",
             Claim::FinalState => "final state",

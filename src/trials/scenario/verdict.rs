@@ -1,9 +1,9 @@
-//! Judges a scenario: fills the [`Record`] of its run, and gives the released [`ScenarioOutcome`] as a view of it.
+//! Judges a scenario: fills the `Record` of its run, and gives the released [`ScenarioOutcome`] as a view of it.
 //!
 //! A failure must not blame a correct store, so one that may come from the test is taken back. `cluster run` takes
 //! these stages, of which hunts and checks use only some:
 //!
-//! 1. [`ScenarioJudge::assess`] records the steps and the schedules, the promise, and the verdict that the file expects.
+//! 1. `ScenarioJudge::assess` records the steps, the schedules, the promise, and the expected verdict.
 //! 2. `weigh_openings` asks whether the failure may come from what the proxy does differently than a real network. If
 //!    so, `withdraw_failure` takes it back.
 //! 3. `doubt_duplicates` adds a caveat to the text, and decides nothing.

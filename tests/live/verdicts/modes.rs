@@ -100,7 +100,8 @@ fn outvoted_write(mode: Mode) -> Vec<&'static str> {
     let isolate_successor = match mode.election {
         "bully" => "after = { settled = true, leads = 'node-3' }, isolate = 'node-2'",
         _ => {
-            "after = { settled = true, leads = 'node-1' }, link = { from = 'node-1', to = 'node-2', only = ['replicate'], loss = '100%' }"
+            "after = { settled = true, leads = 'node-1' }, \
+            link = { from = 'node-1', to = 'node-2', only = ['replicate'], loss = '100%' }"
         }
     };
     vec![

@@ -1,7 +1,8 @@
 //! The report of a search or of a single run, as text. `report_json.rs` has the same as JSON.
 //!
-//! The result comes from [`SearchReport::record`]: a search passes only if it ran to its end, found no violation, decided
-//! every history, and enough happened in its runs. The first failing run is shrunk, and shown with the command that repeats it.
+//! The result comes from [`SearchReport::record`]: a search passes only if it ran to its end, found no violation,
+//! decided every history, and enough happened in its runs. The first failing run is shrunk, and shown with the command
+//! that repeats it.
 
 use std::sync::Arc;
 use std::time::Duration;

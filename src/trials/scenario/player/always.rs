@@ -43,7 +43,12 @@ struct Gap {
 
 impl Always {
     /// Fails if the condition is false.
-    fn add(&self, truth: Truth, now: Micros) -> Result<(), StepError> {
+    fn add(
+        &self,
+        truth: Truth,
+        observed: &ClusterObservation,
+        now: Micros,
+    ) -> Result<(), StepError> {
         let mut seen = self.seen.borrow_mut();
 
         match truth {
@@ -52,7 +57,14 @@ impl Always {
                 seen.gap = None;
             }
             Truth::Unobserved(unmet) => {
-                let why = Narration::new(|lang| unmet.summary(lang));
+                let why = Narration::new(|lang| match observed.silent.first() {
+                    Some(node) => say!(
+                        lang,
+                        "{node} gives no status",
+                        "{node} ne donne pas son statut"
+                    ),
+                    None => unmet.summary(lang),
+                });
                 seen.polls.hidden += 1;
                 seen.gap.get_or_insert(Gap { since: now, why });
             }
@@ -140,7 +152,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         for (index, always) in self.always.iter().enumerate() {
             let truth = self.evaluate(&always.condition, observed).await;
 
-            if let Err(mut error) = always.add(truth, self.node_time()) {
+            if let Err(mut error) = always.add(truth, observed, self.node_time()) {
                 error.broken_condition = Some(index);
                 return Err(error);
             }
