@@ -117,6 +117,17 @@ pub(super) fn why_terms_prove_nothing(store: &StoreInfo, run: &RecordedRun) -> O
     }
 }
 
+/// The events may or may not begin with the election of the first leader.
+fn count_leaders(run: &RecordedRun) -> usize {
+    let events = run.events.iter();
+    let elections = events.filter(|timed| matches!(timed.event, Event::Leader { .. }));
+
+    let mut leaders = Vec::from_iter(&run.first_leader);
+    leaders.extend(elections.filter_map(|timed| timed.node.as_ref()));
+    leaders.dedup();
+    leaders.len()
+}
+
 fn check_terms(run: &RecordedRun) -> Option<BrokenPromise> {
     let mut leaders: BTreeMap<Term, &NodeId> = BTreeMap::new();
 

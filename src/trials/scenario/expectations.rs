@@ -98,7 +98,10 @@ impl ScenarioJudge<'_> {
 
         for position in positions {
             let step = &self.script.steps[position];
-            if failed_line != Some(step.line) && expects(step, &self.script.extras[position]) {
+            let has_entry = failed_line == Some(step.line)
+                || self.findings.hidden_waits.contains_key(&step.line);
+
+            if !has_entry && expects(step, &self.script.extras[position]) {
                 let finding = self.played_step(step, position);
                 record.add(Claim::Step(step.line), Role::Optional, finding);
             }
@@ -134,6 +137,10 @@ impl ScenarioJudge<'_> {
         }
         for line in &self.script.unawaited_lines {
             record.note_untested(Claim::Step(*line), UNAWAITED);
+        }
+        for (line, node) in &self.findings.hidden_waits {
+            let why = format!("{node} gave no status, so only the other nodes met the condition");
+            record.add(Claim::Step(*line), Role::Optional, Finding::unobserved(why));
         }
         for StepFailure { line, what } in &self.findings.retried {
             let why = format!("an attempt failed, and its section began again: {what}");

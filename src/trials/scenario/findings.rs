@@ -28,6 +28,8 @@ pub(crate) struct Findings {
     pub(super) times_played: BTreeMap<usize, usize>,
     /// The polls of the `always` conditions that have ended, by their lines.
     pub(super) polls: BTreeMap<usize, Polls>,
+    /// The waits that ended although a silent node hid their conditions: that node, by their lines.
+    pub(super) hidden_waits: BTreeMap<usize, NodeId>,
     /// The failures after which a section began again.
     pub(super) retried: Vec<StepFailure>,
     /// The simulator has not checked the invariants inside the nodes.

@@ -281,6 +281,15 @@ fn node_without_a_status_neither_breaks_nor_fulfils_a_condition() {
     let seen = "always = { not-leading = 'node-1' }\nfor = '100ms'";
     assert_verdict(grade, &[mute, seen], 1, "node-1 leads term 1");
 
+    // A wait before an action goes on, and the result says so.
+    let wait = "after = { leaders = 1 }\nheal = true";
+    assert_verdict(
+        run,
+        &[mute, wait],
+        4,
+        "node-3 gave no status, so only the other nodes",
+    );
+
     // Silence cannot take away a leader.
     let none = "always = { leaders = 0 }\nfor = '100ms'";
     assert_verdict(run, &[mute, none], 1, "node-1 leads term 1");

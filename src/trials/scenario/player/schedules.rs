@@ -22,6 +22,7 @@ use crate::trials::scenario::format::ConditionTable;
 use crate::trials::scenario::full_script::Script;
 use crate::trials::scenario::plan;
 use crate::trials::scenario::player::error::FailedStep;
+use crate::trials::scenario::player::waits::Silence;
 use crate::trials::scenario::player::{Player, StepError};
 use crate::trials::scenario::script::{Step, StepAction};
 use crate::trials::scenario::verdict::judge_for;
@@ -216,7 +217,7 @@ impl<D: ClusterDriver> Player<'_, D> {
             up: Some(observed.nodes.len()),
             ..ConditionTable::default()
         };
-        self.wait_for(&recovered, within).await?;
+        self.wait_for(&recovered, within, Silence::Blocks).await?;
         Ok(())
     }
 

@@ -80,12 +80,17 @@ impl<D: ClusterDriver> Player<'_, D> {
             self.wait_until(self.node_time() + self.step_time(wait.micros(), extras))
                 .await?;
         }
+
+        // Without an action, `after` asserts its condition, as `eventually` does.
+        let has_action = step.action != StepAction::Nothing || extras.action().is_some();
+        let names_nodes = step.remember || !extras.bind.is_empty();
+        let silence = self.silence(step, !has_action && !names_nodes);
         let awaited = match &step.after {
-            Some(after) => Some(self.wait_for(after, step.timeout).await?),
+            Some(after) => Some(self.wait_for(after, step.timeout, silence).await?),
             None => None,
         };
 
-        if step.remember || !extras.bind.is_empty() {
+        if names_nodes {
             self.name_nodes(step, extras, awaited).await?;
         }
         if let Some(given) = &extras.given {
@@ -168,7 +173,7 @@ impl<D: ClusterDriver> Player<'_, D> {
                 self.start_operation(operation).await?
             }
             StepAction::Operation(operation) => self.run_operation(operation, step.timeout).await?,
-            StepAction::Eventually(condition) => self.eventually(condition, step.timeout).await?,
+            StepAction::Eventually(condition) => self.eventually(condition, step).await?,
             StepAction::Always(condition) => return self.always(condition, step).await,
         };
         Ok(Some(description))

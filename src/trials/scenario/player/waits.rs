@@ -1,6 +1,10 @@
 //! Waits for a time or for a condition.
 //!
 //! Every wait is a series of polls. So while any step waits, faults end on time and `always` conditions are checked.
+//!
+//! An isolated leader may give no status for as long as it is isolated. A step that only waits for the failover, before
+//! its action, must not depend on that node. So it goes on if the other nodes fulfil its condition, and the record has
+//! that condition as not shown ([`Silence`]).
 
 use crate::model::plan::Micros;
 use crate::model::wire::time::TimePace;
@@ -14,11 +18,21 @@ use crate::trials::scenario::player::bad_answers::Suspicion;
 use crate::trials::scenario::player::pace::POLL_INTERVAL;
 use crate::trials::scenario::player::time::STRIDE;
 use crate::trials::scenario::player::{Player, StepError};
+use crate::trials::scenario::script::Step;
+use crate::trials::scenario::written_condition::Flag;
 
 /// In a schedule, a shorter wait does not observe the nodes, which could make it several times as long.
 const BRIEF_WAIT: Micros = 50_000;
 /// The time that a write gets to reach followers which cannot be asked. The chapter's heartbeat takes 2 s.
 const REPLICATION_TIME: Micros = 3_000_000;
+
+/// What a wait does if only silent nodes keep its condition from being true.
+#[derive(Clone, Copy)]
+pub(super) enum Silence {
+    Blocks,
+    /// The wait ends, and the result names the step in this line.
+    IsNoted(usize),
+}
 
 impl<D: ClusterDriver> Player<'_, D> {
     /// Waits for one poll interval. Then it heals expired faults, and checks the invariants and `always` conditions.
@@ -70,15 +84,26 @@ impl<D: ClusterDriver> Player<'_, D> {
     pub(super) async fn eventually(
         &mut self,
         condition: &ConditionTable,
-        within: Micros,
+        step: &Step,
     ) -> Result<String, StepError> {
         let is_about_replicas = condition.key.is_some() && condition.node.is_some();
         if is_about_replicas && reads_only_at_leader(&self.driver) {
             self.wait_until(self.acted_at + REPLICATION_TIME).await?;
         }
 
-        let observed = self.wait_for(condition, within).await?;
+        let is_assertion = true;
+        let silence = self.silence(step, is_assertion);
+        let observed = self.wait_for(condition, step.timeout, silence).await?;
         Ok(format!("the condition holds: {}", observed.describe()))
+    }
+
+    /// A correct program may give no status while one of its own requests waits, so a check never waits for that.
+    pub(super) fn silence(&self, step: &Step, is_assertion: bool) -> Silence {
+        if is_assertion && !self.is_check {
+            Silence::Blocks
+        } else {
+            Silence::IsNoted(step.line)
+        }
     }
 
     /// Waits until a condition holds, and returns the state at that time.
@@ -86,6 +111,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         &mut self,
         condition: &ConditionTable,
         within: Micros,
+        silence: Silence,
     ) -> Result<ClusterObservation, StepError> {
         let deadline = self.node_time() + within;
         let mut suspicion = Suspicion::of_read();
@@ -105,12 +131,39 @@ impl<D: ClusterDriver> Player<'_, D> {
             let Some(unmet) = self.evaluate(condition, &observed).await.into_unmet() else {
                 return Ok(observed);
             };
+            if let Silence::IsNoted(line) = silence
+                && unmet.is_unobserved
+                && self.holds_for_other_nodes(condition, &observed).await
+            {
+                let silent = observed.silent[0].clone();
+                self.findings.hidden_waits.insert(line, silent);
+                return Ok(observed);
+            }
+
             self.check_read_answer(condition, &unmet, &observed, &mut suspicion)?;
             if self.node_time() >= deadline {
                 return Err(unmet.after_waiting(within).into());
             }
             self.poll().await?;
         }
+    }
+
+    /// Whether some nodes are silent, and the others fulfil the condition. `equal` needs the data of all.
+    async fn holds_for_other_nodes(
+        &self,
+        condition: &ConditionTable,
+        observed: &ClusterObservation,
+    ) -> bool {
+        if observed.silent.is_empty() || condition.flag(Flag::Equal).is_some() {
+            return false;
+        }
+
+        let others = ClusterObservation {
+            silent: Vec::new(),
+            ..observed.clone()
+        };
+        let truth = self.evaluate(condition, &others).await;
+        truth.into_unmet().is_none()
     }
 
     /// Fails if a node has answered the read of a condition in a way that breaks its contract.
