@@ -46,11 +46,7 @@ impl Judge<'_> {
             return Finding::Violated(witness);
         }
 
-        let elected = run
-            .events
-            .iter()
-            .filter(|timed| matches!(timed.event, Event::Leader { .. }));
-        let count = elected.count() + usize::from(run.first_leader.is_some());
+        let count = count_leaders(run);
         let finding = match (
             Evidence::of(count, "leader", "successive leaders"),
             self.store,
