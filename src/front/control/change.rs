@@ -135,6 +135,7 @@ mod tests {
             is_load_wanted: watch::Sender::new(false),
             is_wipe_tip_taken: Arc::default(),
             replays: mpsc::unbounded_channel().0,
+            replay_count: 0,
             down: CancellationToken::new(),
             stop: CancellationToken::new(),
         });

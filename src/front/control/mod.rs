@@ -97,6 +97,7 @@ pub(crate) struct ControlState {
     is_wipe_tip_taken: Arc<AtomicBool>,
     /// Takes the cluster that replaces this one.
     replays: mpsc::UnboundedSender<Replay>,
+    replay_count: u64,
     down: CancellationToken,
     stop: CancellationToken,
 }
@@ -107,6 +108,7 @@ struct Server {
     access: Arc<Access>,
     classroom: Option<Arc<Desk>>,
     is_wipe_tip_taken: Arc<AtomicBool>,
+    replay_count: u64,
     down: CancellationToken,
     stop: CancellationToken,
 }
@@ -123,6 +125,7 @@ impl Server {
             access: Arc::new(access),
             classroom: None,
             is_wipe_tip_taken: Arc::default(),
+            replay_count: 0,
             down,
             stop,
         }
@@ -177,7 +180,7 @@ pub(crate) async fn serve_host(
     down: CancellationToken,
     stop: CancellationToken,
 ) -> io::Result<()> {
-    let server = Server {
+    let mut server = Server {
         classroom,
         ..Server::new(listener, access, down, stop)
     };
@@ -189,6 +192,7 @@ pub(crate) async fn serve_host(
             return Ok(());
         };
 
+        server.replay_count += 1;
         host = next.host.clone();
         replay = Some((next, &present));
     }
@@ -228,6 +232,7 @@ async fn serve_with(
         is_load_wanted: watch::Sender::new(false),
         is_wipe_tip_taken: server.is_wipe_tip_taken.clone(),
         replays,
+        replay_count: server.replay_count,
         down: server.down.clone(),
         stop: closing.clone(),
     });

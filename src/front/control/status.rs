@@ -14,10 +14,13 @@ use crate::model::wire::pace::WithTime;
 use crate::model::wire::time::TimeState;
 
 pub(super) async fn info(State(shared): Shared) -> Response {
-    let info = shared.host.info();
-    let options = shared.host.node_options();
+    let info = InfoWithOptions {
+        info: shared.host.info(),
+        options: shared.host.node_options(),
+        replays: shared.replay_count,
+    };
 
-    json(StatusCode::OK, &InfoWithOptions { info, options })
+    json(StatusCode::OK, &info)
 }
 
 pub(super) async fn status(State(shared): Shared) -> Response {

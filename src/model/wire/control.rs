@@ -57,6 +57,9 @@ pub(crate) struct InfoWithOptions {
     /// Only the built-in store with one leader has this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) options: Option<NodeOptions>,
+    /// How often the cluster has gone back in time. Its log begins again each time.
+    #[serde(default)]
+    pub(crate) replays: u64,
 }
 
 /// The options of `up` that decide how the nodes behave, besides their mode and their timers.

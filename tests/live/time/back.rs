@@ -8,7 +8,7 @@ use std::thread;
 use super::{await_waiting, refusal, seeded, state, stopped};
 use crate::support::{
     BINARY, Home, Up, ask, ask_with, assert_has, await_that, clean, cluster_in, connect, exit_code,
-    quoted,
+    quoted, shown_on_failure,
 };
 
 #[test]
@@ -250,6 +250,40 @@ fn foreground_up_and_a_reader_of_the_log_go_on() {
     });
     up.play("down");
     assert_eq!((up.ended(), exit_code(&mut reader)), (Some(0), Some(0)));
+}
+
+#[test]
+fn reader_of_events_notices_each_of_several_quick_replays() {
+    let up = stopped(&[]);
+    let state_file = up.state();
+    let control = state_file["control"].as_str().expect("a URL");
+    let log = up.home.path().join("events.out");
+
+    let mut follow = Command::new(BINARY);
+    clean(&mut follow, up.home.path());
+    follow
+        .args(["logs", "-f", "--json"])
+        .stderr(shown_on_failure())
+        .stdout(File::create(&log).expect("a file"));
+    let mut reader = follow.spawn().expect("the binary");
+
+    // Each kill gets the same number in its log, so a reader that missed the replay would skip it.
+    for (replays, node) in ["node-1", "node-2", "node-3"].into_iter().enumerate() {
+        if replays > 0 {
+            up.play("time back");
+        }
+        let (_, _, info) = ask(control, "GET", "/api/info", b"");
+        assert_has(&info, &format!("\"replays\":{replays}"));
+
+        up.play(&format!("kill {node}"));
+        let event = format!("\"node\":\"{node}\",\"event\":\"killed\"");
+        await_that(&event, || {
+            fs::read_to_string(&log).expect("text").contains(&event)
+        });
+    }
+
+    up.play("down");
+    assert_eq!(exit_code(&mut reader), Some(0));
 }
 
 #[test]

@@ -57,6 +57,7 @@ impl ClusterConfig {
         let InfoWithOptions {
             info,
             options: reported,
+            ..
         } = control.info_with_options().await?;
         let store = control.store().await?;
 

@@ -26,7 +26,10 @@ impl<'a> FactPrinter<'a> {
         nodes: &'a [NodeId],
         global: &GlobalArgs,
     ) -> Result<Option<FactPrinter<'a>>, CliError> {
-        let info = running.ask(running.control.info()).await?;
+        let full_info = running.ask(running.control.info_with_options()).await?;
+        let replays = ReplayWatch::since(&full_info);
+        let info = full_info.info;
+
         let store = running.store().await?;
         let is_built_in = store.is_none_or(|store| store.subject().has_sites());
         if global.json || info.course || !is_built_in {
@@ -40,7 +43,7 @@ impl<'a> FactPrinter<'a> {
             style,
             nodes,
             position,
-            replays: ReplayWatch::since(info.started_at),
+            replays,
         }))
     }
 

@@ -199,11 +199,10 @@ async fn follow_while_read(
 /// if the cluster ends without a `Stopping` event.
 async fn follow(
     running: &RunningCluster,
+    mut replays: ReplayWatch,
     mut seq: u64,
     mut on_event: impl FnMut(&EventRecord) -> Result<(), CliError>,
 ) -> Result<(), CliError> {
-    let mut replays = ReplayWatch::default();
-
     loop {
         if let Ok(mut events) = running.control.events(seq, true).await {
             if exercise::is_replaced(running).await {
@@ -379,7 +378,8 @@ async fn follow_with_output(
     mut printer: LogPrinter<'_>,
 ) -> Result<(), CliError> {
     let events = RefCell::new(Vec::new());
-    let mut following = std::pin::pin!(follow(running, seq, |record| {
+    let replays = printer.replays.clone();
+    let mut following = std::pin::pin!(follow(running, replays, seq, |record| {
         events.borrow_mut().push(record.clone());
         Ok(())
     }));
@@ -400,6 +400,8 @@ struct LogPrinter<'a> {
     formatter: EventFormatter,
     /// The output of the services says how each has ended, which is more than the event knows.
     hides_kills: bool,
+    /// Knows which log the printer began with.
+    replays: ReplayWatch,
     global: &'a GlobalArgs,
 }
 
@@ -410,20 +412,25 @@ impl LogPrinter<'_> {
         nodes: Vec<NodeId>,
         global: &'a GlobalArgs,
     ) -> Result<LogPrinter<'a>, CliError> {
-        let info = running.ask(running.control.info()).await?;
-        let lang = LogStyle::of(&info, global.verbose).lang();
+        let full_info = running.ask(running.control.info_with_options()).await?;
+        let info = &full_info.info;
+        let lang = LogStyle::of(info, global.verbose).lang();
+
         Ok(LogPrinter {
             nodes,
             formatter: EventFormatter::new(lang, info.course),
             hides_kills: false,
+            replays: ReplayWatch::since(&full_info),
             global,
         })
     }
 
     /// Prints the events after `seq` as they happen.
     async fn print_events(mut self, running: &RunningCluster, seq: u64) -> Result<(), CliError> {
+        let replays = self.replays.clone();
         let show = |record: &EventRecord| self.print(std::slice::from_ref(record), &[]);
-        follow_while_read(follow(running, seq, show)).await
+
+        follow_while_read(follow(running, replays, seq, show)).await
     }
 
     /// Returns the selected lines with their times. Both lists keep their own order, even if the clock was set back.

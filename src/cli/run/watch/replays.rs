@@ -2,29 +2,47 @@
 
 use crate::cli::shared::out;
 use crate::cli::shared::target::RunningCluster;
+use crate::model::wire::control::InfoWithOptions;
 
-#[derive(Default)]
+/// Tells the logs of one cluster apart.
+#[derive(Clone, PartialEq)]
+struct LogId {
+    replays: u64,
+    /// A server of 0.6.0 does not count its replays. This time has whole seconds, so two replays can share it.
+    started_at: String,
+}
+
+impl LogId {
+    fn of(info: &InfoWithOptions) -> LogId {
+        LogId {
+            replays: info.replays,
+            started_at: info.info.started_at.clone(),
+        }
+    }
+}
+
+#[derive(Clone)]
 pub(super) struct ReplayWatch {
-    /// When the cluster began whose log the reader has seen.
-    started_at: Option<String>,
+    /// The log that the reader has seen.
+    seen: LogId,
 }
 
 impl ReplayWatch {
-    pub(super) fn since(started_at: String) -> ReplayWatch {
+    pub(super) fn since(info: &InfoWithOptions) -> ReplayWatch {
         ReplayWatch {
-            started_at: Some(started_at),
+            seen: LogId::of(info),
         }
     }
 
     /// Call it after each connection. If it returns true, the reader must begin again at the start of the log.
     pub(super) async fn has_gone_back(&mut self, running: &RunningCluster) -> bool {
-        let info = running.control.info().await.ok();
-        let Some(info) = info.filter(|info| info.nonce == running.state.nonce) else {
+        let info = running.control.info_with_options().await.ok();
+        let Some(info) = info.filter(|info| info.info.nonce == running.state.nonce) else {
             return false;
         };
 
-        let earlier = self.started_at.replace(info.started_at);
-        let has_gone_back = earlier.is_some() && earlier != self.started_at;
+        let earlier = std::mem::replace(&mut self.seen, LogId::of(&info));
+        let has_gone_back = earlier != self.seen;
         if has_gone_back {
             out::warn("note: the cluster has gone back in time, so its log begins again");
         }
