@@ -25,6 +25,7 @@ pub(crate) enum Exemption {
     ChangedMembers,
     ReplacedLeaders,
     NoRemoval,
+    UntimedAnswer,
 }
 
 impl Exemption {
@@ -44,11 +45,14 @@ impl Exemption {
                 "writes beside a one-way cut, which the mode does not promise"
             }
             Exemption::NoRemoval => "the removal of a member, because no voter was known",
+            Exemption::UntimedAnswer => "the latency of an operation that did not succeed",
             Exemption::AllowedLoss => "lost writes, which the mode allows",
             Exemption::UnreportedLoss => {
                 "reports of writes that a lost disk or a delete has hidden"
             }
-            Exemption::LostDisk => "some rules of elections and of copies, after a lost disk",
+            Exemption::LostDisk => {
+                "some rules of elections, copies and recovery, after a lost disk"
+            }
             Exemption::ChangedMembers => "exact quorums, after a change of members",
             Exemption::ReplacedLeaders => "that a leader stays, under membership faults",
         }

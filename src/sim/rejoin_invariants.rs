@@ -270,7 +270,7 @@ impl RejoinCheck {
         )?;
 
         // The leader may name too early an entry, so the simulator's own goal counts as well. The goal is a position in
-        // the log of one leader, and is not checked under another.
+        // the log of one leader, and is not checked under another. The result names that as `Exemption::LostDisk`.
         let misses_goal = self.goal.as_ref().is_some_and(|goal| {
             let is_same_leader = header.leader_term().as_ref() == Some(&goal.leader);
             is_same_leader && node.log().last_index() < goal.commit

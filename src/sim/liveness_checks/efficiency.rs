@@ -3,9 +3,11 @@
 
 use crate::base::rng::Rng;
 use crate::base::types::Replication;
+use crate::check::history::Completion;
 use crate::model::faults::target::Target;
 use crate::model::faults::{Fault, LinkFault};
 use crate::model::plan::{ClientCall, Micros, ReadConsistency};
+use crate::sim::exemptions::Exemption;
 use crate::sim::liveness_checks::load::round_trip;
 use crate::sim::liveness_checks::{KEY, LivenessCheck, plain_put};
 use crate::sim::queue::Nanos;
@@ -220,8 +222,8 @@ impl World {
     /// Returns the total time of several operations, or `None` if one cannot begin within the limit for an operation,
     /// because the client is still busy with an earlier one.
     ///
-    /// Caveat: the outcomes are ignored, and an operation that is still open at that limit counts as taking no time. So
-    /// this finds slow answers, but not missing ones. `requests.rs` checks that operations succeed.
+    /// This finds slow answers; `requests.rs` checks that operations succeed. An operation without success says nothing
+    /// about the time of an answer, so the run notes an exemption.
     fn time_operations(&mut self, call: ClientCall) -> Option<Micros> {
         let client = self.clients.checking_client();
         let mut total = 0;
@@ -234,8 +236,14 @@ impl World {
                 world.clients.has_completed_since(client, number)
             });
 
+            let operation = self.clients.operations.get(number);
+            let completion = operation.map(|operation| &operation.completion);
+            if !matches!(completion, Some(Completion::Ok(_))) {
+                self.stats.exemptions.note(Exemption::UntimedAnswer);
+            }
+
             // `returned_at` is 0 while the operation is open.
-            let operation = self.clients.operations.get(number)?;
+            let operation = operation?;
             let nanos = operation.returned_at.saturating_sub(operation.invoked_at);
             total += nanos / 1000;
         }
