@@ -236,6 +236,8 @@ mod tests {
     use super::*;
     use crate::base::types::EntryId;
     use crate::check::history::{Call, Completion};
+    use crate::trials::chaos::verdict::tests::plan;
+    use crate::trials::record::Cause;
 
     fn write(term: Term, invoked: usize, returned: usize) -> RecordedOperation {
         RecordedOperation {
@@ -250,6 +252,21 @@ mod tests {
             }),
             ..RecordedOperation::new(0, 0, Call::Delete, None, 0)
         }
+    }
+
+    #[test]
+    fn run_without_a_leader_does_not_test_that_there_is_only_one() {
+        let plan = Plan {
+            expect: Expect::OneLeader,
+            ..plan()
+        };
+        let judge = Judge::new(&plan, None);
+
+        let mut run = RecordedRun::default();
+        assert_eq!(judge.one_leader(&run).cause(), Some(Cause::Untested));
+
+        run.first_leader = Some(NodeId::nth(1));
+        assert!(judge.one_leader(&run).is_held());
     }
 
     #[test]

@@ -16,9 +16,9 @@
 //! # Caveats
 //!
 //! - The same seed gives the same schedule, but a live cluster also depends on the machine.
-//! - The final reads show only the last write of each key. An older lost write is noticed only if a
-//!   node reports it ([`Loss`](crate::base::event::Loss)) or if its log entry contradicts another
-//!   acknowledged one. Engines give no such evidence, so their clients also write keys only once.
+//! - The final reads show only the last write of each key. The host of our own nodes tracks each acknowledged write,
+//!   and reports an older one that is lost ([`Loss`](crate::base::event::Loss)); the simulator searches the final
+//!   log. Engines give no such evidence, so their clients also write keys only once.
 //! - The number of messages per operation includes messages that other users of the same cluster
 //!   caused.
 

@@ -305,6 +305,15 @@ mod tests {
     }
 
     #[test]
+    fn pass_of_a_second_run_names_the_first() {
+        let mut record = record(vec![(Required, held())]);
+        record.note_first_run();
+
+        assert_eq!(result(&record), "passed");
+        assert!(record.gaps()[0].to_string().contains("a second run"));
+    }
+
+    #[test]
     fn waived_violation_breaks_the_promise_but_not_the_run() {
         let mut record = record(vec![(Required, violated())]);
         record.waive(|_| true);

@@ -100,6 +100,24 @@ fn later_delete_does_not_excuse_a_stale_read() {
 }
 
 #[test]
+fn later_write_does_not_hide_a_lost_one() {
+    let steps = [
+        "after = 'equal', isolate = 'node-1'",
+        "put = { key = 'k', value = 1, node = 'node-1' }",
+        "kill = { node = 'node-1', disk = 'wipe' }",
+        "heal = true",
+        "after = { leads = 'node-2' }, put = { key = 'k', value = 2, node = 'node-2' }",
+        "revive = 'node-1'",
+    ];
+    let one_leader = "promise = 'no-lost-acks'";
+    let sites = format!("{one_leader}\ncluster = {{ leaders = 2, nodes = 2 }}");
+
+    for (head, flags) in [(one_leader, "--sim"), (one_leader, ""), (&sites, "")] {
+        run(head, &steps, flags).assert(FAILED, &["lost: k = 1"]);
+    }
+}
+
+#[test]
 fn unmet_compare_and_set_is_a_read_and_no_outage() {
     let stale = [
         WRITE,
