@@ -44,6 +44,7 @@ mod node_data;
 mod node_numbers;
 mod open;
 mod output;
+mod output_files;
 mod own_engine;
 mod platform;
 mod recorded_messages;

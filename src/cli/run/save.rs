@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
-use crate::cli::shared::{CliError, GlobalArgs, out, target};
+use crate::cli::shared::{CliError, GlobalArgs, out, output_file, target};
 use crate::front::page;
 use crate::front::sequence::{Diagram, DiagramOptions, MAX_CHARACTERS};
 
@@ -77,7 +77,7 @@ pub(crate) async fn run(args: &Save, global: &GlobalArgs) -> Result<(), CliError
         return Err(CliError::usage(why));
     }
 
-    out::check_writable(Some(&args.file))?;
+    output_file::check_writable(Some(&args.file))?;
     let running = target::find_running(global)?;
     let recording = || running.ask(running.control.recorded_text(Duration::MAX));
     let content = match format {
@@ -90,10 +90,10 @@ pub(crate) async fn run(args: &Save, global: &GlobalArgs) -> Result<(), CliError
         Format::Script => running.ask(running.control.script()).await?,
     };
 
-    // Ctrl-C would leave half a page in place of the old file, so the command finishes. A pipe may block for ever.
+    // Ctrl-C would leave a draft behind, so the command finishes. A pipe may block for ever.
     let is_pipe_or_device = args.file.exists() && !args.file.is_file();
     let _ignored_signals = (!is_pipe_or_device).then(ShutdownSignal::new).transpose()?;
-    out::write(&args.file, &content)?;
+    output_file::write(&args.file, &content)?;
 
     if format == Format::MisnamedPage {
         warn_of_page(&args.file, global);

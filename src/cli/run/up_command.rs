@@ -7,11 +7,12 @@ use crate::base::notes;
 use crate::cli::run::stop;
 use crate::cli::run::up::CLIENTS_REACH;
 use crate::cli::shared::client_command::{ClientCommand, Signals, exit_code};
+use crate::cli::shared::files::Output;
 use crate::cli::shared::notices::announce_servers;
 use crate::cli::shared::serving::ControlPort;
 use crate::cli::shared::temporary_cluster::{claim_unique_name, reserve_control_port};
 use crate::cli::shared::up_args::Up;
-use crate::cli::shared::{CliError, GlobalArgs, kept_data, out};
+use crate::cli::shared::{CliError, GlobalArgs, kept_data, out, output_file};
 use crate::client::registry;
 use crate::front::page;
 use crate::front::views::log_lines::LogStyle;
@@ -28,7 +29,11 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
         |error: CliError| error.with_exit(ClientCommand::exit_code_of_shell(&up.command));
     let command = ClientCommand::new(&up.command).map_err(not_started)?;
     let command = command.expect("the caller has seen a command");
-    out::check_writable(up.html.as_ref())?;
+    output_file::check_writable(up.html.as_ref())?;
+    if let Some(file) = &up.html {
+        Output::HTML.warn_if_misnamed(file);
+    }
+
     let mut signals = Signals::listen()?;
     up.warn(global);
     let launch = up.recorded_launch(global)?;
@@ -70,7 +75,7 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     let recording = cluster.recording(up.html.is_some()).await;
     cluster.stop_gently().await;
     let saved = up.html.as_ref().map(|file| match &recording {
-        Some(recording) => out::write(file, &page::saved_in_its_language(recording)),
+        Some(recording) => output_file::write(file, &page::saved_in_its_language(recording)),
         None => Err(CliError::new(
             ErrorCode::NoRecording,
             "the cluster has no recording for --html",

@@ -19,7 +19,7 @@ use crate::base::secrets::mask_passwords;
 use crate::base::text::join;
 use crate::cli::shared::files::{Files, Output};
 use crate::cli::shared::report::{BROKEN, INTERRUPTED, REPEAT, UNKNOWN};
-use crate::cli::shared::{CliError, GlobalArgs, notices, out};
+use crate::cli::shared::{CliError, GlobalArgs, notices, out, output_file};
 use crate::external::launch::Launch;
 pub(crate) use crate::external::sweep::result::Verdict;
 use crate::front::views::junit::{self, Outcome, TestCase};
@@ -188,18 +188,27 @@ pub(crate) fn judge(
         ending.fail(error);
     }
     process::left_behind().into_iter().for_each(notices::notify);
-    let written = junit.map(|file| out::write(file, &ending.junit()));
+    let written = junit.map(|file| output_file::write(file, &ending.junit()));
     CliError::after_verdict(ending.exit(), global.json, written)
 }
 
 fn begin(file: &Path, suite: &str, files: &Files) -> Result<(), CliError> {
     files.check_one(Output::JUNIT, file)?;
-    out::check_writable(Some(&file.to_owned()))?;
+    output_file::check_writable(Some(&file.to_owned()))?;
+
     // A pipe may be opened only once, and keeps no earlier result.
-    match file.exists() && !file.is_file() {
-        true => Ok(()),
-        false => out::write(file, &only_error(suite, UNFINISHED)),
+    if file.exists() && !file.is_file() {
+        return Ok(());
     }
+    write_early_error(file, suite, UNFINISHED)
+}
+
+/// An earlier result must not stay, even on a full disk: CI would show it as the result of this run.
+fn write_early_error(file: &Path, suite: &str, message: &str) -> Result<(), CliError> {
+    let document = only_error(suite, message);
+
+    output_file::write(file, &document)
+        .or_else(|error| std::fs::write(file, &document).map_err(|_| error))
 }
 
 fn only_error(suite: &str, message: &str) -> String {
@@ -221,7 +230,7 @@ pub(crate) fn refuse(name: &str, words: &[OsString], message: &str) {
         if is_new || file.is_file() && std::fs::read_to_string(file).is_ok_and(is_junit) {
             // The wrong command line is the error to report.
             let suite = format!("cluster {name}");
-            let _ = out::write(file, &only_error(&suite, &mask_passwords(message)));
+            let _ = write_early_error(file, &suite, &mask_passwords(message));
         }
     }
 }

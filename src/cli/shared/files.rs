@@ -11,7 +11,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use crate::cli::shared::subject_args::SubjectArgs;
-use crate::cli::shared::{CliError, up_option};
+use crate::cli::shared::{CliError, out, up_option};
 
 /// An earlier output has its mark within so many bytes.
 const MARKED_BYTES: u64 = 64 << 10;
@@ -23,35 +23,79 @@ pub(crate) struct Output {
     example: &'static str,
     /// Each file of this option contains this text.
     mark: &'static str,
+    /// What the file holds, and the extensions that say so.
+    format: &'static str,
+    extensions: &'static [&'static str],
 }
+
+/// A name with one of these extensions promises a format.
+const KNOWN_EXTENSIONS: [&str; 24] = [
+    "bash", "csv", "edn", "gif", "htm", "html", "jpeg", "jpg", "json", "jsonl", "markdown", "md",
+    "mermaid", "mmd", "ndjson", "pdf", "png", "py", "sh", "svg", "toml", "xml", "yaml", "yml",
+];
 
 impl Output {
     pub(super) const JUNIT: Output = Output {
         option: "--junit",
         example: "results.xml",
         mark: "<testsuite",
+        format: "JUnit XML",
+        extensions: &["xml"],
     };
     pub(crate) const HTML: Output = Output {
         option: "--html",
         example: "page.html",
         // Any page has a doctype. Only ours have this line without quotes.
         mark: "\n<meta http-equiv=content-security-policy content=",
+        format: "an HTML page",
+        extensions: &["html", "htm"],
     };
     pub(crate) const HISTORY: Output = Output {
         option: "--history",
         example: "history.jsonl",
         mark: "\"process\"",
+        format: "JSON lines",
+        extensions: &["jsonl", "ndjson", "json"],
     };
     pub(crate) const SCENARIO: Output = Output {
         option: "--scenario",
         example: "found.toml",
         mark: "[[step]]",
+        format: "a scenario in TOML",
+        extensions: &["toml"],
     };
     pub(crate) const KEEP: Output = Output {
         option: "--keep",
         example: "failure.json",
         mark: "\"plan\"",
+        format: "JSON for --replay (only --exhaustive keeps a shell script)",
+        extensions: &["json"],
     };
+    pub(crate) const KEEP_SCRIPT: Output = Output {
+        option: "--keep",
+        example: "found.sh",
+        mark: "#!/bin/sh",
+        format: "a shell script (only random search keeps JSON for --replay)",
+        extensions: &["sh", "bash"],
+    };
+
+    /// Warns if the name of `file` promises another format.
+    pub(crate) fn warn_if_misnamed(self, file: &Path) {
+        let extension = file
+            .extension()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .to_lowercase();
+        let extension = extension.as_str();
+
+        if KNOWN_EXTENSIONS.contains(&extension) && !self.extensions.contains(&extension) {
+            let Output { option, format, .. } = self;
+            out::warn(&format!(
+                "warning: {option} writes {format} into {}, despite its name",
+                file.display()
+            ));
+        }
+    }
 
     fn may_have_written(self, file: &Path) -> bool {
         let mut start = Vec::new();
@@ -134,7 +178,7 @@ impl Files {
         self.outputs.extend(named);
     }
 
-    /// Fails if an output would replace an input.
+    /// Fails if an output would replace an input, and warns of a misleading name.
     pub(super) fn check(&self) -> Result<(), CliError> {
         let mut outputs = self.outputs.iter();
         outputs.try_for_each(|(output, file)| self.check_one(*output, file))
@@ -142,6 +186,7 @@ impl Files {
 
     pub(super) fn check_one(&self, output: Output, file: &Path) -> Result<(), CliError> {
         if !self.is_input(output, file) {
+            output.warn_if_misnamed(file);
             return Ok(());
         }
 

@@ -13,6 +13,7 @@ pub(super) mod mode_args;
 mod node_numbers;
 pub(super) mod notices;
 pub(super) mod out;
+pub(super) mod output_file;
 pub(super) mod progress;
 pub(super) mod report;
 pub(super) mod runtime;

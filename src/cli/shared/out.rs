@@ -3,24 +3,20 @@
 //! A command that only shows something ends when it cannot print. A command that changes something calls
 //! [`defer_errors`] first. It then finishes its change, and reports a failed write at its end.
 
-use std::fs::OpenOptions;
 use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::Path;
 
 use serde::Serialize;
 use serde_json::{Map, Value};
-use signal_hook::consts::SIGXFSZ;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
-use crate::base::debug_log::OrLog;
 use crate::base::notes;
 use crate::base::sync::Mutex;
 use crate::base::text::{for_terminal, safe, safe_json};
 use crate::base::waiting::Wait;
-use crate::cli::shared::{CliError, GlobalArgs};
+use crate::cli::shared::{CliError, GlobalArgs, shutdown_signal};
 
 /// What happens if a write to stdout fails.
 enum OnError {
@@ -35,9 +31,7 @@ static ON_ERROR: Mutex<OnError> = Mutex::new(OnError::Return);
 /// Lets all later prints succeed, so that a closed pipe or a full disk cannot stop a change halfway.
 pub(crate) fn defer_errors() {
     *ON_ERROR.lock() = OnError::Defer(None);
-
-    // Without a handler, a write beyond `ulimit -f` ends the process. If this fails, only that rare case remains.
-    signal_hook::flag::register(SIGXFSZ, Arc::default()).or_log("catch SIGXFSZ");
+    shutdown_signal::survive_file_size_limit();
 }
 
 /// Returns the first error that [`defer_errors`] has hidden. A closed pipe is no error.
@@ -165,11 +159,6 @@ fn camel_case(name: &str) -> String {
     joined
 }
 
-pub(crate) fn write(file: &Path, text: &str) -> Result<(), CliError> {
-    let written = std::fs::write(file, text);
-    written.map_err(|error| CliError::system(&cannot_write(file), &error))
-}
-
 /// Writes a page with a new name into `directory` or the temporary directory, and returns its path.
 pub(crate) fn write_new_page(
     directory: Option<&Path>,
@@ -177,6 +166,8 @@ pub(crate) fn write_new_page(
     html: &str,
 ) -> Result<String, CliError> {
     let directory = directory.map_or_else(std::env::temp_dir, Path::to_owned);
+    shutdown_signal::survive_file_size_limit();
+
     let write = || -> std::io::Result<String> {
         std::fs::create_dir_all(&directory)?;
         let prefix = format!("cluster-{name}-");
@@ -194,28 +185,6 @@ pub(crate) fn write_new_page(
         )
         .hint("choose another directory with --pages")
     })
-}
-
-/// Fails if a file cannot be written, so that the user learns it before a long run and not after it.
-pub(crate) fn check_writable(file: Option<&PathBuf>) -> Result<(), CliError> {
-    let Some(file) = file else { return Ok(()) };
-    let mut options = OpenOptions::new();
-    let opened = match std::fs::metadata(file) {
-        // The contents must survive if the run is interrupted.
-        Ok(found) if found.is_file() || found.is_dir() => options.append(true).open(file),
-        // A pipe may be opened only once, for the output itself.
-        Ok(_) => return Ok(()),
-        Err(_) => {
-            let created = options.write(true).create_new(true).open(file);
-            created.inspect(|_| drop(std::fs::remove_file(file)))
-        }
-    };
-    let usage_error = |error| CliError::usage(format!("{}: {error}", cannot_write(file)));
-    opened.map(drop).map_err(usage_error)
-}
-
-fn cannot_write(file: &Path) -> String {
-    format!("cannot write {}", file.display())
 }
 
 /// Prints a note to stderr, unless `-q` was given.

@@ -10,7 +10,7 @@ use crate::base::types::NodeId;
 use crate::check::Explanation;
 use crate::check::history::Operation;
 use crate::cli::shared::command_line::name_of;
-use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::cli::shared::{CliError, GlobalArgs, out, output_file};
 use crate::front::views::intervals;
 use crate::model::plan::{Expect, Plan};
 use crate::model::wire::store::StoreInfo;
@@ -98,7 +98,7 @@ pub(crate) fn shortened(points: &[String]) -> String {
 
 /// Writes an HTML page, and notes the name of the file.
 pub(crate) fn write_page(file: &Path, html: &str, global: &GlobalArgs) -> Result<(), CliError> {
-    out::write(file, html)?;
+    output_file::write(file, html)?;
     out::note(global, &format!("drawn in {}", file.display()));
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! The signals that stop a server.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Once};
 
 use futures_util::future::OptionFuture;
 use signal_hook::consts::{SIGINT, SIGTERM, SIGXFSZ};
@@ -9,12 +9,20 @@ use signal_hook::{flag, low_level};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
+use crate::base::debug_log::OrLog;
 use crate::base::task;
 use crate::cli::shared::CliError;
 use crate::os::signals::IGNORES_HANGUP;
 
 /// Environment variable that `up --detach` sets for the background process: the name of its log file.
 pub(crate) const DETACHED: &str = "CLUSTER_DETACHED";
+
+/// Lets a write beyond `ulimit -f` fail with an error. By default, SIGXFSZ ends the process.
+pub(crate) fn survive_file_size_limit() {
+    static REGISTERED: Once = Once::new();
+
+    REGISTERED.call_once(|| flag::register(SIGXFSZ, Arc::default()).or_log("catch SIGXFSZ"));
+}
 
 /// Waits for Ctrl-C, SIGTERM, or the end of the terminal.
 pub(crate) struct ShutdownSignal {
@@ -29,10 +37,9 @@ pub(crate) struct ShutdownSignal {
 
 impl ShutdownSignal {
     pub(crate) fn new() -> Result<ShutdownSignal, CliError> {
-        // A node that writes beyond the file size limit causes SIGXFSZ, which would end the process with all nodes.
-        // With a handler, only the write fails, and only this node stops.
-        flag::register(SIGXFSZ, Arc::default())
-            .map_err(|error| CliError::system("cannot listen for signals", &error))?;
+        // Otherwise one node that reaches the limit would end the process with all nodes.
+        survive_file_size_limit();
+
         let listen = |kind| {
             signal(kind).map_err(|error| CliError::system("cannot listen for signals", &error))
         };

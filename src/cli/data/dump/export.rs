@@ -1,6 +1,6 @@
 //! `export`: writes the keys of a cluster as JSON lines.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
@@ -13,9 +13,10 @@ use super::{Cluster, is_standard_stream, progress_of};
 use crate::base::error_code::ErrorCode;
 use crate::base::text::{format_count, safe_json};
 use crate::base::value::Key;
+use crate::cli::shared::output_file::OutputFile;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::target::Peers;
-use crate::cli::shared::{CliError, GlobalArgs, candidates, out};
+use crate::cli::shared::{CliError, GlobalArgs, candidates, out, output_file};
 use crate::client::data::encode_key;
 use crate::model::wire::dump::{Entry, MAX_ENTRY_BYTES, too_large};
 
@@ -96,7 +97,7 @@ pub(crate) async fn run(args: &Export, global: &GlobalArgs) -> Result<(), CliErr
 
     let file = Some(&args.file)
         .filter(|file| !is_standard_stream(file) && *file != Path::new("/dev/stdout"));
-    out::check_writable(file)?;
+    output_file::check_writable(file)?;
     let prefix = args.prefix.as_deref().unwrap_or_default();
     check_prefix(prefix)?;
 
@@ -104,7 +105,16 @@ pub(crate) async fn run(args: &Export, global: &GlobalArgs) -> Result<(), CliErr
     let mut source = Source::choose(&cluster, args.from.as_deref(), prefix).await?;
 
     let Some(file) = file else {
-        let count = copy(&mut source, &mut io::stdout(), CliError::from, global).await?;
+        let mut stdout = io::stdout();
+        let is_terminal = stdout.is_terminal();
+        let count = copy(
+            &mut source,
+            &mut stdout,
+            is_terminal,
+            CliError::from,
+            global,
+        )
+        .await?;
         source.warn_of_other_nodes().await?;
         if !global.json {
             out::note(global, &exported(count));
@@ -161,57 +171,42 @@ fn exported(count: usize) -> String {
     format!("exported {}", format_count(count, "key", "keys"))
 }
 
-/// Writes beside `file` and renames at the end, so that a failure leaves an earlier export whole.
+/// A failure or an interruption leaves an earlier export whole.
 async fn save(
     source: &mut Source<'_>,
     file: &Path,
     global: &GlobalArgs,
 ) -> Result<usize, CliError> {
-    let failed =
-        |error: io::Error| CliError::system(&format!("cannot write {}", file.display()), &error);
+    let failed = |error: io::Error| CliError::system(&output_file::cannot_write(file), &error);
 
-    let existing = fs::metadata(file).ok();
-    if existing.as_ref().is_some_and(|found| !found.is_file()) {
-        let mut device = File::create(file).map_err(failed)?;
-        return copy(source, &mut device, failed, global).await;
+    let mut output = OutputFile::open(file, output_file::PRIVATE).map_err(failed)?;
+    let is_terminal = output.is_terminal();
+    if output.is_stream() {
+        return copy(source, &mut output, is_terminal, failed, global).await;
     }
 
-    let path = fs::canonicalize(file)
-        .or_else(|_| std::path::absolute(file))
-        .map_err(failed)?;
     let mut signal = ShutdownSignal::new()?;
-    let mut partial =
-        tempfile::NamedTempFile::with_prefix_in(".export-", path.parent().unwrap_or(&path))
-            .map_err(failed)?;
-
     let interrupted = async {
         if !signal.is_received() {
             signal.wait().await;
         }
     };
     let count = tokio::select! {
-        count = copy(source, partial.as_file_mut(), failed, global) => count,
+        count = copy(source, &mut output, is_terminal, failed, global) => count,
         () = interrupted => Err(CliError::new(ErrorCode::Interrupted, "interrupted").with_exit(130)),
     };
     let count =
         count.map_err(|error| error.context(&format!("{} was not written", file.display())))?;
 
-    if let Some(existing) = existing {
-        let permissions = existing.permissions();
-        partial
-            .as_file()
-            .set_permissions(permissions)
-            .map_err(failed)?;
-    }
-    partial.as_file().sync_all().map_err(failed)?;
-    partial.persist(path).map_err(|error| failed(error.error))?;
+    output.finish().map_err(failed)?;
     Ok(count)
 }
 
 /// Writes all pages to `output`, and returns the number of keys. `failed` explains an error of `output`.
 async fn copy(
     source: &mut Source<'_>,
-    output: &mut (impl Write + IsTerminal),
+    output: &mut impl Write,
+    is_terminal: bool,
     failed: impl Fn(io::Error) -> CliError,
     global: &GlobalArgs,
 ) -> Result<usize, CliError> {
@@ -224,7 +219,7 @@ async fn copy(
         count += page.entries.len();
 
         let lines = to_lines(page.entries)?;
-        if output.is_terminal() {
+        if is_terminal {
             for line in lines.lines() {
                 writeln!(output, "{}", safe_json(line)).map_err(&failed)?;
             }

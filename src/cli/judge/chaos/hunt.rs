@@ -20,7 +20,7 @@ use crate::cli::shared::ending::{Ending, Summary};
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::subject_args::StoreArgs;
 use crate::cli::shared::up_args::Up;
-use crate::cli::shared::{CliError, GlobalArgs, out, temporary_cluster, up_option};
+use crate::cli::shared::{CliError, GlobalArgs, out, output_file, temporary_cluster, up_option};
 use crate::external::launch::{Launch, Nodes};
 use crate::external::processes::EngineSpec;
 use crate::model::plan::Expect;
@@ -187,11 +187,11 @@ fn check_files(args: &Chaos) -> Result<(), CliError> {
         // The seed is not chosen yet, but any new name shows whether we may write to this directory.
         let probe = new_file(u64::from(std::process::id()));
         let hint = "say where the hunt may write its file: --scenario FILE";
-        out::check_writable(Some(&probe)).map_err(|error| error.hint(hint))?;
+        output_file::check_writable(Some(&probe)).map_err(|error| error.hint(hint))?;
     }
 
     for file in [&args.history, &args.html, &args.scenario] {
-        out::check_writable(file.as_ref())?;
+        output_file::check_writable(file.as_ref())?;
     }
     Ok(())
 }
@@ -231,7 +231,7 @@ async fn shrink_and_save(
     let file = chosen_file.unwrap_or_else(|| new_file(hunt.seed));
     let save = |schedule: &Schedule| {
         let scenario = report.scenario(&file, &hunt.text(schedule, ROUNDS));
-        out::write(&file, &scenario)
+        output_file::write(&file, &scenario)
     };
 
     // The file exists from here on, even if the user ends the command. The second call reports what goes wrong.

@@ -15,7 +15,7 @@ use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
 use crate::cli::shared::ending::Summary;
 use crate::cli::shared::report::{broken_promise, repeat_line, to_sentence, verdict_reason};
 use crate::cli::shared::subject_args::StoreArgs;
-use crate::cli::shared::{CliError, out, report};
+use crate::cli::shared::{CliError, out, output_file, report};
 use crate::external::launch::{Launch, Nodes};
 use crate::front::views::chaos::RunPage;
 use crate::front::views::intervals;
@@ -240,7 +240,7 @@ impl<'a> HuntReport<'a> {
             Err(error) => errors.push(error),
         }
         if let Some(history) = &self.args.history {
-            errors.extend(out::write(history, &found.run.played.run.to_json_lines()).err());
+            errors.extend(output_file::write(history, &found.run.played.run.to_json_lines()).err());
         }
 
         let text = self.violation_text(search, found, file, page.as_deref());
@@ -313,7 +313,7 @@ impl<'a> HuntReport<'a> {
             return out::write_new_page(None, "hunt", &html);
         };
 
-        out::write(chosen, &html)?;
+        output_file::write(chosen, &html)?;
         Ok(chosen.display().to_string())
     }
 

@@ -38,7 +38,7 @@ use crate::cli::shared::runtime::serve;
 use crate::cli::shared::starting::await_cluster;
 use crate::cli::shared::time_watch::require_running;
 use crate::cli::shared::{
-    CliError, GlobalArgs, out, slow_build, target, temporary_cluster, up_option,
+    CliError, GlobalArgs, output_file, slow_build, target, temporary_cluster, up_option,
 };
 use crate::client::registry;
 use crate::external::launch::{Launch, Nodes};
@@ -83,8 +83,8 @@ async fn run_chaos(
 ) -> Result<(), CliError> {
     given.check_clients()?;
     let command = ClientCommand::new(&given.command)?;
-    out::check_writable(given.history.as_ref())?;
-    out::check_writable(given.html.as_ref())?;
+    output_file::check_writable(given.history.as_ref())?;
+    output_file::check_writable(given.html.as_ref())?;
 
     let args = with_default_cluster(given, global);
     let launch = parse_launch(&args, global, ending)?;

@@ -21,7 +21,7 @@ use crate::cli::judge::sim::search_config::format_kinds;
 use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
 use crate::cli::shared::ending::Summary;
 use crate::cli::shared::report::{broken_promise, repeat_line, verdict_reason};
-use crate::cli::shared::{CliError, GlobalArgs, out, report};
+use crate::cli::shared::{CliError, GlobalArgs, out, output_file, report};
 use crate::front::views::intervals;
 use crate::model::faults::target::Target;
 use crate::model::plan::Expect;
@@ -79,7 +79,7 @@ impl ChaosReport<'_> {
     }
 
     fn write_history(&self, file: &Path) -> Result<(), CliError> {
-        out::write(file, &self.result.run.to_json_lines())?;
+        output_file::write(file, &self.result.run.to_json_lines())?;
 
         let note = format!(
             "the operations of all clients are in {}; to check them again: {}",

@@ -26,7 +26,7 @@ use crate::cli::shared::report::run_name;
 use crate::cli::shared::runtime::serve;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::subject_args::{StoreArgs, with_needs};
-use crate::cli::shared::{CliError, GlobalArgs, out, temporary_cluster};
+use crate::cli::shared::{CliError, GlobalArgs, out, output_file, temporary_cluster};
 use crate::external::launch::Nodes;
 use crate::model::plan::Plan;
 use crate::model::wire::store::StoreInfo;
@@ -134,7 +134,7 @@ async fn play(
     if args.check {
         return print_checked(file, &script, global);
     }
-    out::check_writable(args.html.as_ref())?;
+    output_file::check_writable(args.html.as_ref())?;
 
     let seed = seed_or_random(args.seed.or(args.sim.then_some(DEFAULT_SIM_SEED)))?;
     let experiment = Experiment {

@@ -133,7 +133,13 @@ fn files(args: &Sim) -> Files {
     files.reads(&args.resume);
 
     files.writes(Output::HTML, args.html.as_ref());
-    files.writes(Output::KEEP, args.keep.as_ref());
+
+    let kept = if args.exhaustive.is_enabled() {
+        Output::KEEP_SCRIPT
+    } else {
+        Output::KEEP
+    };
+    files.writes(kept, args.keep.as_ref());
     files
 }
 

@@ -17,7 +17,7 @@ use crate::cli::judge::sim::{Sim, live_counterexample, stop_flag, with_error};
 use crate::cli::shared::ending::Summary;
 use crate::cli::shared::progress::ProgressLine;
 use crate::cli::shared::report::BROKEN;
-use crate::cli::shared::{CliError, GlobalArgs, out, runtime};
+use crate::cli::shared::{CliError, GlobalArgs, out, output_file, runtime};
 use crate::sim::model_check::{
     Bounds, Explored, Invariant, PathStep, SearchDetails, SearchEnd, explore_in_detail,
 };
@@ -194,7 +194,7 @@ fn keep(
 
         match translation.await? {
             Ok(script) => {
-                out::write(file, &script)?;
+                output_file::write(file, &script)?;
                 let file = quote_path(file);
                 line = Some(format!("  to open it in a live cluster: sh {file}"));
             }

@@ -4,7 +4,7 @@
 //! saves the whole plan of a run, so `--replay` does not depend on how a later version makes plans from seeds.
 
 use std::fs;
-use std::io::{BufReader, Write};
+use std::io::BufReader;
 use std::ops::Range;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -12,10 +12,9 @@ use std::time::{Duration, Instant};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::base::debug_log::OrLog;
 use crate::cli::judge::sim::search_config::SearchConfig;
 use crate::cli::shared::command_line::CommandLine;
-use crate::cli::shared::{CliError, out};
+use crate::cli::shared::{CliError, out, output_file};
 use crate::model::plan::Plan;
 use crate::sim::Tally;
 
@@ -229,19 +228,9 @@ fn parse<T: DeserializeOwned>(file: &Path) -> Result<T, CliError> {
     })
 }
 
-/// Writes a new file and renames it, so that an interruption leaves the old file intact.
 fn save(file: &Path, what: &impl Serialize) -> Result<(), CliError> {
-    let failed = |error: &dyn std::fmt::Display| {
-        CliError::system(&format!("cannot write {}", file.display()), error)
-    };
-    let text = serde_json::to_vec(what).map_err(|error| failed(&error))?;
+    let text = serde_json::to_string(what)
+        .map_err(|error| CliError::system(&output_file::cannot_write(file), &error))?;
 
-    let temporary = file.with_extension("part");
-    // In a shared directory such as /tmp, another user may have created a link with this name: never write through it.
-    fs::remove_file(&temporary).or_log("remove a temporary file");
-    let created = fs::File::create_new(&temporary);
-    let written = created.and_then(|mut file| file.write_all(&text));
-    written.map_err(|error| failed(&error))?;
-
-    fs::rename(&temporary, file).map_err(|error| failed(&error))
+    output_file::write(file, &text)
 }

@@ -21,8 +21,9 @@ use crate::cli::learn::exercise::cluster::{ExerciseCluster, NAME};
 use crate::cli::learn::exercise::prompt::Prompt;
 use crate::cli::learn::exercise::terminal::{Terminal, WIDTH, paragraphs};
 use crate::cli::shared::command_line::CommandLine;
+use crate::cli::shared::files::Output;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
-use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::cli::shared::{CliError, GlobalArgs, out, output_file};
 use crate::front::lessons::catalog::{Lesson, all_lessons};
 use crate::front::lessons::desk::{Desk, MenuItem};
 use crate::front::lessons::{self, LessonError, saved};
@@ -186,7 +187,10 @@ fn check_options(args: &Exercise, global: &GlobalArgs) -> Result<(), CliError> {
     {
         return Err(CliError::usage("--html would replace the scenario").hint("name another file"));
     }
-    out::check_writable(args.html.as_ref())
+    if let Some(file) = &args.html {
+        Output::HTML.warn_if_misnamed(file);
+    }
+    output_file::check_writable(args.html.as_ref())
 }
 
 /// Returns the lessons that the page offers. While the terminal leads the exercise, it offers none.
@@ -284,7 +288,7 @@ async fn save(
     let page = saved::record(lesson, lang, cluster).await;
     cluster.down().await;
 
-    out::write(file, &page.map_err(|error| lesson_error(error, lang))?)?;
+    output_file::write(file, &page.map_err(|error| lesson_error(error, lang))?)?;
     out::print(&format!("saved in {}", file.display()))
 }
 

@@ -1,15 +1,16 @@
 //! Reads and writes a teacher's folder of checks.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
+use crate::base::debug_log::OrLog;
 use crate::base::error_code::ErrorCode;
 use crate::base::shell::quote_path;
 use crate::cli::judge::run::read_file;
-use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::cli::shared::{CliError, GlobalArgs, out, output_file};
 use crate::external::grade::Check;
 use crate::external::grade::suite::{self, BUILT_IN};
 use crate::external::processes::EngineSpec;
@@ -73,11 +74,8 @@ pub(super) fn write_built_in(directory: &Path, global: &GlobalArgs) -> Result<()
     let folder = quote_path(directory);
     let failed = |error| CliError::system(&format!("cannot write into {folder}"), &error);
     fs::create_dir_all(directory).map_err(failed)?;
-    for (path, (_, text)) in paths.iter().zip(BUILT_IN) {
-        File::create_new(path)
-            .and_then(|mut file| file.write_all(text.as_bytes()))
-            .map_err(failed)?;
-    }
+    write_all_or_none(&paths).map_err(failed)?;
+
     if global.json {
         let files: Vec<_> = paths.iter().map(|path| path.to_string_lossy()).collect();
         return out::print_json(&json!({ "files": files }));
@@ -86,4 +84,19 @@ pub(super) fn write_built_in(directory: &Path, global: &GlobalArgs) -> Result<()
         "wrote {} checks; to use them: cluster grade --checks {folder} --exec CMD",
         paths.len()
     ))
+}
+
+/// A part of the checks would pass for the whole suite, and would block the next attempt.
+fn write_all_or_none(paths: &[PathBuf]) -> io::Result<()> {
+    for (index, (path, (_, text))) in paths.iter().zip(BUILT_IN).enumerate() {
+        let Err(error) = output_file::write_new(path, text) else {
+            continue;
+        };
+
+        for written in &paths[..index] {
+            fs::remove_file(written).or_log("remove a check");
+        }
+        return Err(error);
+    }
+    Ok(())
 }

@@ -1,17 +1,16 @@
 //! `init`: writes a node for a student to complete.
 
-use std::fs::{self, File};
-use std::io::{self, ErrorKind, Write};
+use std::fs;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use serde_json::json;
 
-use crate::base::debug_log::OrLog;
 use crate::base::error_code::ErrorCode;
 use crate::base::shell::quote_path;
 use crate::cli::shared::command_line::{CommandLine, name_of};
-use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::cli::shared::{CliError, GlobalArgs, out, output_file};
 use crate::external::stores::routes;
 
 /// Generate a template for your own node
@@ -58,7 +57,9 @@ pub(crate) fn run(args: &Init, global: &GlobalArgs) -> Result<(), CliError> {
     let file = directory.join(name);
     let written = fs::create_dir_all(&directory)
         .map_err(|error| cannot_create(&directory, &error))
-        .and_then(|()| write_new(&file, source));
+        .and_then(|()| {
+            output_file::write_new(&file, source).map_err(|error| cannot_create(&file, &error))
+        });
     let elsewhere = format!("cluster init {} DIR", name_of(args.language));
     written.map_err(|error| error.hint(format!("name another directory: {elsewhere}")))?;
 
@@ -82,15 +83,6 @@ pub(crate) fn run(args: &Init, global: &GlobalArgs) -> Result<(), CliError> {
         CommandLine::new("grade").option("exec", &exec),
         CommandLine::for_cluster(global, "up").option("exec", &exec),
     ))
-}
-
-fn write_new(path: &Path, source: &str) -> Result<(), CliError> {
-    let mut file = File::create_new(path).map_err(|error| cannot_create(path, &error))?;
-    file.write_all(source.as_bytes()).map_err(|error| {
-        // Half a file would block the next attempt.
-        fs::remove_file(path).or_log("remove a file");
-        cannot_create(path, &error)
-    })
 }
 
 fn cannot_create(path: &Path, error: &io::Error) -> CliError {

@@ -1,0 +1,241 @@
+//! Writes an output file so that a failure leaves the old file whole.
+//!
+//! The contents go to a draft in the same directory, and a rename then puts the draft in the place of the file. A
+//! symbolic link stays, and the file behind it is replaced. There are two exceptions:
+//!
+//! - A pipe or a device has no old contents, and gets the bytes at once.
+//! - A file is overwritten in place if a rename is impossible, or would lose its owner, its other hard links, its ACL
+//!   or the descriptor that names it. The contents then wait in memory until they are complete.
+
+use std::fs::{self, File, Metadata, OpenOptions};
+use std::io::{self, ErrorKind, IsTerminal, Write};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, fchown};
+use std::path::{Path, PathBuf};
+
+use tempfile::NamedTempFile;
+
+use crate::base::debug_log::OrLog;
+use crate::cli::shared::{CliError, shutdown_signal};
+
+/// The mode of a new file, before the umask.
+pub(crate) const SHARED: u32 = 0o666;
+pub(crate) const PRIVATE: u32 = 0o600;
+
+/// Linux follows no more symbolic links in one path.
+const MAX_LINKS: usize = 40;
+
+/// Replaces the contents of `file`, or creates it.
+pub(crate) fn write(file: &Path, text: &str) -> Result<(), CliError> {
+    let written = OutputFile::open(file, SHARED).and_then(|mut output| {
+        output.write_all(text.as_bytes())?;
+        output.finish()
+    });
+
+    written.map_err(|error| CliError::system(&cannot_write(file), &error))
+}
+
+/// Creates `file`, and fails if it exists.
+pub(crate) fn write_new(file: &Path, text: &str) -> io::Result<()> {
+    shutdown_signal::survive_file_size_limit();
+    let mut created = File::create_new(file)?;
+
+    // Half a file would block the next attempt.
+    let written = created.write_all(text.as_bytes());
+    if written.is_err() {
+        fs::remove_file(file).or_log("remove half a file");
+    }
+    written
+}
+
+/// Fails if a file cannot be written, so that the user learns it before a long run and not after it.
+pub(crate) fn check_writable(file: Option<&PathBuf>) -> Result<(), CliError> {
+    let Some(file) = file else { return Ok(()) };
+
+    let mut options = OpenOptions::new();
+    let opened = match fs::metadata(file) {
+        // The contents must survive if the run is interrupted.
+        Ok(found) if found.is_file() || found.is_dir() => options.append(true).open(file),
+        // A pipe may be opened only once, for the output itself.
+        Ok(_) => return Ok(()),
+        Err(_) => {
+            let created = options.write(true).create_new(true).open(file);
+            created.inspect(|_| fs::remove_file(file).or_log("remove a probe"))
+        }
+    };
+
+    let usage_error = |error| CliError::usage(format!("{}: {error}", cannot_write(file)));
+    opened.map(drop).map_err(usage_error)
+}
+
+pub(crate) fn cannot_write(file: &Path) -> String {
+    format!("cannot write {}", file.display())
+}
+
+/// The new contents of a file. If it is dropped before [`OutputFile::finish`], the old file stays as it is.
+pub(crate) enum OutputFile {
+    Stream(File),
+    Beside {
+        draft: NamedTempFile,
+        target: PathBuf,
+    },
+    InPlace {
+        file: File,
+        contents: Vec<u8>,
+    },
+}
+
+impl OutputFile {
+    /// An existing file keeps its mode, and a new one gets `new_mode`.
+    pub(crate) fn open(path: &Path, new_mode: u32) -> io::Result<OutputFile> {
+        shutdown_signal::survive_file_size_limit();
+
+        // A rename would also replace a file that the user may not write, so the system checks that here.
+        let file = match OpenOptions::new().write(true).open(path) {
+            Ok(file) => file,
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                let target = follow_links(path).ok_or(error)?;
+                let draft = draft_beside(&target, new_mode)?;
+                return Ok(OutputFile::Beside { draft, target });
+            }
+            Err(error) => return Err(error),
+        };
+
+        let old = file.metadata()?;
+        if !old.is_file() {
+            return Ok(OutputFile::Stream(file));
+        }
+
+        let can_be_replaced = old.nlink() == 1 && !has_attributes(&file);
+        if can_be_replaced
+            && let Some(target) = follow_links(path)
+            && let Ok(draft) = draft_like(&target, &old)
+        {
+            return Ok(OutputFile::Beside { draft, target });
+        }
+
+        let contents = Vec::new();
+        Ok(OutputFile::InPlace { file, contents })
+    }
+
+    pub(crate) fn is_stream(&self) -> bool {
+        matches!(self, OutputFile::Stream(_))
+    }
+
+    pub(crate) fn is_terminal(&self) -> bool {
+        matches!(self, OutputFile::Stream(file) if file.is_terminal())
+    }
+
+    /// Puts the new contents in the place of the old ones.
+    pub(crate) fn finish(self) -> io::Result<()> {
+        match self {
+            OutputFile::Stream(_) => Ok(()),
+            OutputFile::Beside { draft, target } => rename(draft, &target),
+            OutputFile::InPlace { file, contents } => overwrite(&file, &contents),
+        }
+    }
+}
+
+impl Write for OutputFile {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        match self {
+            OutputFile::Stream(file) => file.write(bytes),
+            OutputFile::Beside { draft, .. } => draft.as_file_mut().write(bytes),
+            OutputFile::InPlace { contents, .. } => contents.write(bytes),
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Returns the path behind all symbolic links, which need not exist. Returns `None` if a descriptor is on the way, as
+/// with `/dev/stdout`: its holder would go on writing to the old file.
+fn follow_links(path: &Path) -> Option<PathBuf> {
+    let mut path = path.to_owned();
+
+    for _ in 0..MAX_LINKS {
+        let directory = directory_of(&path).canonicalize().ok()?;
+        if directory.starts_with("/proc") || directory == Path::new("/dev/fd") {
+            return None;
+        }
+
+        match fs::read_link(&path) {
+            Ok(next) => path = directory.join(next),
+            Err(_) => return Some(path),
+        }
+    }
+    None
+}
+
+fn directory_of(file: &Path) -> &Path {
+    let parent = file.parent().filter(|it| !it.as_os_str().is_empty());
+    parent.unwrap_or(Path::new("."))
+}
+
+/// Returns whether the file has an ACL, or extended attributes of its user.
+fn has_attributes(file: &File) -> bool {
+    let mut names = vec![0_u8; 64 << 10];
+    let length = rustix::fs::flistxattr(file, &mut names[..]).unwrap_or(0);
+
+    let mut names = names[..length].split(|byte| *byte == 0);
+    names.any(|name| name.starts_with(b"system.") || name.starts_with(b"user."))
+}
+
+fn draft_beside(target: &Path, mode: u32) -> io::Result<NamedTempFile> {
+    let mut options = OpenOptions::new();
+    options.write(true).create_new(true).mode(mode);
+
+    // The errors of `tempfile_in` would name the draft, which the user does not know.
+    tempfile::Builder::new()
+        .prefix(".cluster-")
+        .make_in(directory_of(target), |path| options.open(path))
+}
+
+/// Creates a draft with the owner, the group and the mode of the old file.
+fn draft_like(target: &Path, old: &Metadata) -> io::Result<NamedTempFile> {
+    let draft = draft_beside(target, PRIVATE)?;
+    let file = draft.as_file();
+
+    let new = file.metadata()?;
+    if (new.uid(), new.gid()) != (old.uid(), old.gid()) {
+        fchown(file, Some(old.uid()), Some(old.gid()))?;
+    }
+
+    file.set_permissions(old.permissions())?;
+    Ok(draft)
+}
+
+fn rename(draft: NamedTempFile, target: &Path) -> io::Result<()> {
+    // Some file systems report a full disk only now.
+    draft.as_file().sync_all()?;
+
+    let Err(refused) = draft.persist(target) else {
+        return Ok(());
+    };
+
+    // No rename replaces a mount point, such as a single file that is mounted into a container.
+    let Ok(file) = OpenOptions::new().write(true).open(target) else {
+        return Err(refused.error);
+    };
+    let contents = fs::read(refused.file.path())?;
+    refused.file.close()?;
+    overwrite(&file, &contents)
+}
+
+/// Writes the end first, because only the end needs more space or can exceed `ulimit -f`. If that fails, the old bytes
+/// are still whole. A copy-on-write file system can also run out of space in the second write.
+fn overwrite(file: &File, contents: &[u8]) -> io::Result<()> {
+    let old_length = file.metadata()?.len();
+    let last_byte = contents.len().saturating_sub(1) as u64;
+    let (start, end) = contents.split_at(old_length.min(last_byte) as usize);
+
+    if let Err(error) = file.write_all_at(end, start.len() as u64) {
+        file.set_len(old_length)
+            .or_log("restore the length of a file");
+        return Err(error);
+    }
+
+    file.write_all_at(start, 0)?;
+    file.set_len(contents.len() as u64)
+}

@@ -1,0 +1,191 @@
+//! A command that cannot write its file leaves the old one whole. `ulimit -f` stands for a full disk.
+
+use std::collections::BTreeSet;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
+use std::path::PathBuf;
+use std::process::{Command, Output};
+
+use crate::support::{BINARY, Up, assert_has, clean};
+
+/// A cluster, and an empty directory for its files.
+struct Desk {
+    up: Up,
+    directory: PathBuf,
+}
+
+impl Desk {
+    fn new() -> Desk {
+        let up = Up::stopped(&[]);
+        up.put_at(1, "long", &format!("\"{}\"", "x".repeat(5_000)));
+        up.play("put a 1; put b 2; put c 3; time step 100ms");
+
+        let directory = up.home.path().join("files");
+        fs::create_dir(&directory).unwrap();
+        Desk { up, directory }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.directory.join(name)
+    }
+
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.path(name)).unwrap()
+    }
+
+    fn names(&self) -> BTreeSet<PathBuf> {
+        let entries = fs::read_dir(&self.directory).unwrap();
+        entries.map(|entry| entry.unwrap().path()).collect()
+    }
+
+    fn shell(&self, script: &str) -> Output {
+        let mut shell = Command::new("sh");
+        clean(&mut shell, self.up.home.path());
+
+        let script = format!("cluster() {{ \"$CLUSTER\" \"$@\"; }}; {script}");
+        shell.env("CLUSTER", BINARY).current_dir(&self.directory);
+        shell.args(["-c", &script]).output().unwrap()
+    }
+
+    #[track_caller]
+    fn run(&self, script: &str) -> String {
+        let output = self.shell(script);
+        assert!(output.status.success(), "{script}: {output:?}");
+
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    #[track_caller]
+    fn fail_to_write(&self, blocks: u32, command: &str) {
+        let before = self.names();
+        let output = self.shell(&format!("ulimit -f {blocks}; cluster {command}"));
+
+        assert!(!output.status.success(), "{command}");
+        assert_has(&String::from_utf8_lossy(&output.stderr), "cannot ");
+        assert_eq!(self.names(), before, "{command}");
+    }
+}
+
+const FAILING_SIM: &str = "sim --seed 1 --for 10s --expect no-lost-acks";
+
+#[test]
+fn failed_write_leaves_the_old_file_and_no_other() {
+    let desk = Desk::new();
+
+    for (command, name) in [
+        ("save", "run.html"),
+        ("save", "run.md"),
+        ("save", "run.sh"),
+        ("export", "keys.jsonl"),
+        (&format!("{FAILING_SIM} --keep"), "run.json"),
+        (&format!("{FAILING_SIM} --html"), "sim.html"),
+        ("chaos --sim --for 1s --history", "history.jsonl"),
+    ] {
+        let command = format!("{command} {name}");
+        desk.fail_to_write(1, &command);
+
+        fs::write(desk.path(name), "old").unwrap();
+        desk.fail_to_write(1, &command);
+        assert_eq!(desk.read(name), "old", "{command}");
+    }
+}
+
+#[test]
+fn failed_write_leaves_no_part_of_new_files() {
+    let desk = Desk::new();
+
+    desk.fail_to_write(1, "init python");
+    desk.fail_to_write(1, "grade --write-checks .");
+}
+
+#[test]
+fn hard_link_stays_and_survives_a_failed_write() {
+    let desk = Desk::new();
+
+    // One old file is shorter than the new one, and the other longer.
+    for old in ["old".to_owned(), "old".repeat(10_000)] {
+        fs::write(desk.path("run.sh"), &old).unwrap();
+        desk.run("ln -f run.sh other.sh");
+
+        desk.fail_to_write(1, "save run.sh");
+        assert!(desk.read("other.sh") == old);
+
+        desk.run("cluster save run.sh && cluster save new.sh");
+        assert_eq!(desk.read("other.sh"), desk.read("new.sh"));
+    }
+}
+
+#[test]
+fn modes_and_symbolic_links_stay() {
+    let desk = Desk::new();
+    let mode = |name| fs::metadata(desk.path(name)).unwrap().mode() & 0o777;
+
+    fs::write(desk.path("real.sh"), "old").unwrap();
+    fs::set_permissions(desk.path("real.sh"), Permissions::from_mode(0o751)).unwrap();
+    symlink("real.sh", desk.path("link.sh")).unwrap();
+    desk.run(
+        "umask 027 && cluster save link.sh && cluster save new.sh && cluster export new.jsonl",
+    );
+
+    assert!(desk.path("link.sh").is_symlink());
+    assert_eq!(desk.read("real.sh"), desk.read("new.sh"));
+    assert_eq!(
+        ["real.sh", "new.sh", "new.jsonl"].map(mode),
+        [0o751, 0o640, 0o600]
+    );
+}
+
+#[test]
+fn pipe_and_descriptor_get_the_contents() {
+    let desk = Desk::new();
+
+    let piped =
+        desk.run("mkfifo pipe.sh && { cluster save pipe.sh >/dev/null & cat pipe.sh; wait; }");
+    assert_has(&piped, "cluster put a 1");
+
+    desk.run("{ cluster export /dev/fd/3 && echo end >&3; } 3>>keys.jsonl");
+    assert_has(&desk.read("keys.jsonl"), "\"long\"");
+    assert!(desk.read("keys.jsonl").ends_with("end\n"));
+}
+
+#[test]
+fn junit_file_never_keeps_an_earlier_result() {
+    let desk = Desk::new();
+
+    // With one block, only the early error fits. With none, nothing does.
+    for (blocks, start) in [(1, "<?xml"), (0, "")] {
+        fs::write(desk.path("results.xml"), "<testsuite name='earlier'/>").unwrap();
+        desk.fail_to_write(
+            blocks,
+            &format!("{FAILING_SIM} --explain --junit results.xml"),
+        );
+
+        let left = desk.read("results.xml");
+        assert!(
+            left.starts_with(start) && !left.contains("earlier"),
+            "{left}"
+        );
+        assert_eq!(left.contains("<error"), blocks > 0, "{left}");
+    }
+}
+
+#[test]
+fn name_that_promises_another_format_gets_a_warning() {
+    let desk = Desk::new();
+
+    for (flags, is_misnamed) in [
+        ("--keep found.sh", true),
+        ("--html run.SVG", true),
+        ("--junit results.json", true),
+        ("--keep found.json --html run --junit results.xml", false),
+    ] {
+        let output = desk.shell(&format!("cluster {FAILING_SIM} {flags}"));
+        let notes = String::from_utf8_lossy(&output.stderr);
+
+        assert_eq!(
+            notes.contains("despite its name"),
+            is_misnamed,
+            "{flags}: {notes}"
+        );
+    }
+}
