@@ -1,17 +1,18 @@
 //! The options with which `time deliver` and `time drop` select a message without its number.
 
+use std::ffi::OsStr;
 use std::num::NonZeroUsize;
+use std::sync::LazyLock;
 
-use clap::Args;
-use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use clap::{Arg, Args, Command};
 use clap_complete::engine::ArgValueCandidates;
 
 use crate::base::types::NodeId;
 use crate::cli::shared::target::{RunningCluster, resolve_node};
 use crate::cli::shared::{CliError, candidates};
-use crate::model::wire::selection::{
-    CLIENT, MessageChoice, MessageSelection, RequestSelection, kind_name,
-};
+use crate::model::faults::MessageName;
+use crate::model::wire::selection::{CLIENT, MessageChoice, MessageSelection, RequestSelection};
 use crate::model::wire::time::TimeRequest;
 use crate::replica::protocol::MessageKind;
 
@@ -25,17 +26,47 @@ pub(super) struct SelectionArgs {
     #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(candidates::one_node))]
     to: Option<String>,
     /// Its kind; append carries entries, probe is a ping, and -ack marks a response
-    #[arg(long, value_name = "KIND", value_parser = kind_parser())]
-    kind: Option<MessageKind>,
+    ///
+    /// The names of `link --only`, of a diagram and of the Raft paper work too, such as replicate, 'vote granted' or
+    /// AppendEntries.
+    #[arg(long, value_name = "KIND", value_parser = KindParser)]
+    kind: Option<MessageName>,
     /// Its position among those that fit; 1 is the oldest
     #[arg(long, value_name = "N")]
     position: Option<NonZeroUsize>,
 }
 
-fn kind_parser() -> impl TypedValueParser<Value = MessageKind> {
-    // Clap takes only static names.
-    let names = MessageKind::ALL.map(|kind| &*kind_name(kind).leak());
-    PossibleValuesParser::new(names).try_map(|name| serde_json::from_value(name.into()))
+/// Takes any name of a message. Its help and its error list only those of JSON.
+#[derive(Clone)]
+struct KindParser;
+
+static LISTED_NAMES: LazyLock<[MessageName; MessageKind::ALL.len()]> =
+    LazyLock::new(|| MessageKind::ALL.map(MessageName::of_kind));
+
+fn listed_names() -> impl Iterator<Item = PossibleValue> {
+    LISTED_NAMES.iter().map(|name| name.as_str().into())
+}
+
+impl TypedValueParser for KindParser {
+    type Value = MessageName;
+
+    fn parse_ref(
+        &self,
+        command: &Command,
+        arg: Option<&Arg>,
+        value: &OsStr,
+    ) -> Result<MessageName, clap::Error> {
+        if let Some(name) = value.to_str().and_then(MessageName::find) {
+            return Ok(name);
+        }
+
+        let listed = PossibleValuesParser::new(listed_names()).parse_ref(command, arg, value);
+        Err(listed.expect_err("each listed name is known"))
+    }
+
+    fn possible_values(&self) -> Option<Box<dyn Iterator<Item = PossibleValue> + '_>> {
+        Some(Box::new(listed_names()))
+    }
 }
 
 impl SelectionArgs {
@@ -56,7 +87,7 @@ impl SelectionArgs {
         Ok(MessageChoice::Selection(MessageSelection {
             from: resolve(self.from.as_deref(), running).await?,
             to: resolve(self.to.as_deref(), running).await?,
-            kind: self.kind,
+            kind: self.kind.clone(),
             position: self.position,
         }))
     }

@@ -7,13 +7,13 @@ use clap_complete::ArgValueCandidates;
 
 use crate::base::error_code::ErrorCode;
 use crate::base::text::clean;
-use crate::cli::faults::inject::{class_candidates, parse_names, request_error};
+use crate::cli::faults::inject::{class_candidates, parse_names, request_error, selectors_of};
 use crate::cli::shared::args::duration;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::time_watch::TimeWatch;
 use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
-use crate::model::faults::MessageSelector;
+use crate::model::faults::selector::OnlyWord;
 use crate::model::wire::triggers::{self, Moment, RequestFault, TriggerList, TriggerState};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -70,7 +70,7 @@ pub(crate) struct Trigger {
     from: Option<String>,
     /// With --at delivered, match only these message types, or these HTTP paths of your own program
     #[arg(long, value_name = "KIND", value_delimiter = ',', requires = "fault", add = ArgValueCandidates::new(class_candidates))]
-    only: Vec<MessageSelector>,
+    only: Vec<OnlyWord>,
     /// Fire on the Nth matching request that reaches the moment given by --at
     #[arg(long, value_name = "N", default_value_t = 1, requires = "fault")]
     nth: u64,
@@ -97,7 +97,7 @@ pub(crate) async fn run(args: &Trigger, global: &GlobalArgs) -> Result<(), CliEr
     let trigger = triggers::Trigger {
         node: nodes(&args.node)?,
         from: nodes(&args.from)?,
-        only: args.only.clone(),
+        only: selectors_of(&args.only, global),
         method: args.method.clone(),
         key: args.key.clone(),
         nth: args.nth,

@@ -11,9 +11,10 @@ mod extras;
 mod fault;
 pub mod fault_text;
 mod json;
+mod message_name;
 pub mod partitions;
 pub(crate) mod prediction;
-mod selector;
+pub(crate) mod selector;
 pub mod target;
 
 pub(crate) use delivery::Topic;
@@ -23,6 +24,7 @@ pub use delivery::{
 };
 pub(crate) use extras::{Cargo, Hold, LinkExtras};
 pub use fault::{AffectedLinks, Direction, Fault, Link, endpoints, list_links};
+pub(crate) use message_name::MessageName;
 pub(crate) use selector::MessageSelector;
 
 pub(crate) use fault::{of_links, of_nodes};

@@ -2,9 +2,10 @@
 
 use std::str::FromStr;
 
-use serde::{Deserialize, Serialize};
+use serde::de::IntoDeserializer;
+use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::model::faults::{MessageClass, Topic};
+use crate::model::faults::{MessageClass, MessageName, Topic};
 
 const MAX_PATH_BYTES: usize = 256;
 
@@ -78,6 +79,79 @@ impl TryFrom<String> for MessageSelector {
     fn try_from(text: String) -> Result<MessageSelector, String> {
         text.parse()
     }
+}
+
+/// A word of `--only` as a user writes it. It can also be any [`MessageName`], which stands for its classes.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(try_from = "String")]
+pub(crate) enum OnlyWord {
+    Exact(MessageSelector),
+    Widened(MessageName),
+}
+
+impl OnlyWord {
+    /// Two names of one class give it once.
+    pub(crate) fn selectors(words: &[OnlyWord]) -> Vec<MessageSelector> {
+        let mut selectors = Vec::new();
+
+        for word in words {
+            match word {
+                OnlyWord::Exact(selector) => selectors.push(selector.clone()),
+                OnlyWord::Widened(name) => {
+                    let mut classes =
+                        Vec::from_iter(name.classes().into_iter().map(MessageSelector::Class));
+                    classes.retain(|class| !selectors.contains(class));
+                    selectors.extend(classes);
+                }
+            }
+        }
+        selectors
+    }
+}
+
+impl FromStr for OnlyWord {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<OnlyWord, String> {
+        let widened = |why| MessageName::find(text).map(OnlyWord::Widened).ok_or(why);
+
+        text.parse().map(OnlyWord::Exact).or_else(widened)
+    }
+}
+
+impl TryFrom<String> for OnlyWord {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<OnlyWord, String> {
+        text.parse()
+    }
+}
+
+/// Reads a list of [`OnlyWord`].
+pub(crate) fn deserialize_selectors<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Vec<MessageSelector>, D::Error> {
+    Ok(OnlyWord::selectors(&Vec::deserialize(deserializer)?))
+}
+
+/// Like [`deserialize_selectors`], where no path is possible.
+pub(crate) fn deserialize_classes<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Vec<MessageClass>, D::Error> {
+    let mut words = Vec::new();
+
+    for text in Vec::<String>::deserialize(deserializer)? {
+        // The error of an unknown word lists the classes.
+        let class: Result<_, D::Error> =
+            MessageClass::deserialize(text.as_str().into_deserializer());
+        let exact = class.map(|class| OnlyWord::Exact(MessageSelector::Class(class)));
+        words.push(
+            exact.or_else(|error| MessageName::find(&text).map(OnlyWord::Widened).ok_or(error))?,
+        );
+    }
+
+    let (classes, _) = MessageSelector::split(&OnlyWord::selectors(&words));
+    Ok(classes)
 }
 
 /// Whether `path` is `selected` or lies below it.

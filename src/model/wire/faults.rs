@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use crate::base::types::NodeId;
+use crate::model::faults::selector::deserialize_selectors;
 use crate::model::faults::target::{ResolvedRole, Target};
 use crate::model::faults::{Fault, Link, LinkExtras, MessageSelector, fault_text};
 
@@ -48,7 +49,7 @@ impl FaultRequest {
         let mut request: Map<String, Value> = serde_json::from_slice(json)?;
         let mut extras = LinkExtras::default();
         if let Some(only) = request.get_mut("only") {
-            let (classes, paths) = MessageSelector::split(&Vec::deserialize(&*only)?);
+            let (classes, paths) = MessageSelector::split(&deserialize_selectors(&*only)?);
             (*only, extras.paths) = (json!(classes), paths);
         }
         if request.get("kind") == Some(&json!("links")) {

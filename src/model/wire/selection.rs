@@ -3,16 +3,18 @@
 
 use std::num::NonZeroUsize;
 
-use serde::{Deserialize, Serialize};
+use serde::de::{DeserializeOwned, Error};
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::{Map, Value};
 
 use crate::base::types::NodeId;
-use crate::replica::protocol::MessageKind;
+use crate::model::faults::MessageName;
 
 /// The sender of a request, in place of a node.
 pub(crate) const CLIENT: &str = "client";
 
 /// A message, by its number or by a selection.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub(crate) enum MessageChoice {
@@ -20,6 +22,29 @@ pub(crate) enum MessageChoice {
     Number(u64),
     /// It must fit exactly one message.
     Selection(MessageSelection),
+}
+
+/// A derived implementation would take a list for a selection, and its error would name no cause.
+impl<'de> Deserialize<'de> for MessageChoice {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<MessageChoice, D::Error> {
+        let json = Value::deserialize(deserializer)?;
+
+        let choice = if json.is_object() {
+            MessageSelection::deserialize(json).map(MessageChoice::Selection)
+        } else {
+            u64::deserialize(json).map(MessageChoice::Number)
+        };
+        choice.map_err(D::Error::custom)
+    }
+}
+
+/// Reads a struct only from an object. Serde would also fill its fields from a list, and give `[]` all defaults.
+pub(crate) fn from_object<'de, D: Deserializer<'de>, T: DeserializeOwned>(
+    deserializer: D,
+) -> Result<T, D::Error> {
+    let object = Map::deserialize(deserializer)?;
+
+    T::deserialize(object).map_err(D::Error::custom)
 }
 
 /// A field that is missing fits any message.
@@ -31,9 +56,9 @@ pub(crate) struct MessageSelection {
     pub(crate) from: Option<NodeId>,
     /// The node that it goes to.
     pub(crate) to: Option<NodeId>,
-    /// The `type` of the message, such as `append`.
+    /// The `type` of the message, such as `append`, or another name of it, such as `replicate`.
     #[cfg_attr(test, schemars(with = "Option<String>"))]
-    pub(crate) kind: Option<MessageKind>,
+    pub(crate) kind: Option<MessageName>,
     /// Its position among those that fit. The oldest has position 1.
     pub(crate) position: Option<NonZeroUsize>,
 }
@@ -57,7 +82,10 @@ impl MessageSelection {
         given([
             ("from", self.from.as_ref().map(NodeId::to_string)),
             ("to", self.to.as_ref().map(NodeId::to_string)),
-            ("kind", self.kind.map(kind_name)),
+            (
+                "kind",
+                self.kind.as_ref().map(|name| name.as_str().to_owned()),
+            ),
             (
                 "position",
                 self.position.map(|position| position.to_string()),
@@ -84,12 +112,6 @@ fn given(options: impl IntoIterator<Item = (&'static str, Option<String>)>) -> S
     options
         .filter_map(|(name, value)| Some((name, value?)))
         .collect()
-}
-
-/// Returns the name that the kind has in JSON.
-pub(crate) fn kind_name(kind: MessageKind) -> String {
-    let name = serde_json::to_value(kind).unwrap_or_default();
-    name.as_str().unwrap_or_default().to_owned()
 }
 
 /// Returns the item at `position`, or without a position the only item.

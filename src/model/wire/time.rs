@@ -11,7 +11,7 @@ use crate::base::event::message_outcome::{MessageOutcome, Reason};
 use crate::base::rng::mix;
 use crate::base::types::NodeId;
 use crate::model::wire::log::LogItem;
-use crate::model::wire::selection::{MessageChoice, RequestSelection};
+use crate::model::wire::selection::{MessageChoice, RequestSelection, from_object};
 use crate::model::wire::waiting::{ReadAnswer, RequestSummary, WriteAnswer};
 
 /// A step with conditions gives up after this many election timeouts.
@@ -209,6 +209,7 @@ pub(crate) enum TimeRequest {
     /// Lets the client of a waiting request give up. The request may still take effect.
     Abandon {
         /// The request.
+        #[serde(deserialize_with = "from_object")]
         request: RequestSelection,
     },
     /// Moves the clock of a node to the end of its election timeout.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::text::cut;
 use crate::base::types::{NodeId, Term};
+use crate::model::faults::selector::deserialize_selectors;
 use crate::model::faults::target::{Target, join};
 use crate::model::faults::{
     Direction, DiskDamage, Fault, LinkFault, MessageClass, MessageSelector, Topic,
@@ -126,6 +127,7 @@ pub(crate) struct Trigger {
     pub(crate) from: Vec<Target>,
     /// At `delivered`: kinds of messages, or paths; empty: all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(deserialize_with = "deserialize_selectors")]
     #[cfg_attr(test, schemars(with = "Vec<String>"))]
     pub(crate) only: Vec<MessageSelector>,
     /// At `term`: the highest term of the nodes when the trigger was armed.

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
+use crate::model::faults::selector::{deserialize_classes, deserialize_selectors};
 use crate::model::faults::target::Target;
 use crate::model::faults::{Fault, Hold, LinkExtras, LinkFault, MessageClass, MessageSelector};
 use crate::model::wire::triggers::{self, Moment, RequestFault, Trigger};
@@ -164,6 +165,7 @@ pub(super) struct HoldTable {
     from: Option<NodeNames>,
     to: Option<NodeNames>,
     pub(super) messages: Hold,
+    #[serde(deserialize_with = "deserialize_classes")]
     only: Vec<MessageClass>,
 }
 
@@ -215,6 +217,7 @@ pub(super) struct TriggerTable {
     node: Option<NodeNames>,
     from: Option<NodeNames>,
     #[serde(default)]
+    #[serde(deserialize_with = "deserialize_selectors")]
     only: Vec<MessageSelector>,
 }
 

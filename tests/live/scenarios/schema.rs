@@ -87,7 +87,9 @@ fn schema_has_the_same_keys_as_the_parser() {
 fn schema_has_the_same_values_as_the_parser() {
     let schema = schema();
     let words = |schema: &Json| -> BTreeSet<String> {
-        let words = schema["enum"].as_array().expect("words");
+        // `only` also takes the names of single messages, which its error does not list.
+        let words = schema.get("enum").unwrap_or(&schema["examples"]);
+        let words = words.as_array().expect("words");
         words
             .iter()
             .map(|word| word.as_str().expect("a word").to_owned())

@@ -1,5 +1,7 @@
 //! `time deliver` and `time drop` without the number of a message.
 
+use serde_json::json;
+
 use super::{refusal, state, stopped};
 use crate::support::{Up, assert_has};
 
@@ -40,4 +42,72 @@ fn selection_without_exactly_one_message_lists_the_candidates() {
         assert_has(&error, "--to node-2 --kind append --position 2: ");
         assert_eq!(state(&up), before);
     }
+}
+
+#[test]
+fn kind_takes_each_name_that_we_print() {
+    let up = with_held_writes();
+
+    for name in ["replicate", "copy", "AppendEntries", "append-entries"] {
+        let error = refusal(&up, &format!("time drop --kind {name}"));
+        assert_has(&error, "4 messages fit");
+    }
+    for name in [
+        "heartbeats",
+        "votes",
+        "ping",
+        "RequestVote",
+        "acknowledge",
+        "commit-index",
+    ] {
+        let error = refusal(&up, &format!("time drop --kind {name}"));
+        assert_has(&error, "no message fits");
+    }
+
+    assert_has(
+        &up.play("time drop --to 2 --kind replicate --position 1"),
+        "a = 1",
+    );
+}
+
+#[test]
+fn name_of_a_label_selects_only_the_messages_with_that_label() {
+    let up = stopped(&["--raft"]);
+    up.play("time expire 2; time deliver --to 3 --kind pre-vote-request");
+
+    for name in ["pre-vote-granted", "vote-refused", "RequestVoteResponse"] {
+        let error = refusal(&up, &format!("time drop --kind {name}"));
+        assert_has(&error, "no message fits");
+    }
+    assert_has(
+        &up.play("time drop --kind pre-vote-refused"),
+        "refusal of a pre-vote",
+    );
+}
+
+#[test]
+fn only_takes_the_name_of_a_message_for_its_classes() {
+    let up = stopped(&["--raft"]);
+
+    let link = [
+        "link",
+        "all",
+        "--only",
+        "AppendEntries,append",
+        "--delay=1ms",
+    ];
+    let output = up.run(&link).output().expect("the binary");
+    assert_has(
+        &String::from_utf8_lossy(&output.stderr),
+        "`append` stands for replicate",
+    );
+
+    let faults = up.json(&["faults", "--json"]);
+    assert_eq!(
+        faults["faults"][0]["only"],
+        json!(["replicate", "heartbeats"])
+    );
+
+    let trigger = up.json(&["trigger", "none", "--at=delivered", "--only=vote", "--json"]);
+    assert_eq!(trigger["trigger"]["only"], json!(["votes"]));
 }

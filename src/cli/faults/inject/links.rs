@@ -5,11 +5,13 @@ use std::time::Duration;
 use clap::Args;
 use clap_complete::engine::{ArgValueCandidates, CompletionCandidate};
 
+use crate::base::text::join;
 use crate::cli::faults::inject::args::{DurationArgs, NodeArgs, parse_names};
 use crate::cli::faults::inject::{inject_with, request};
 use crate::cli::shared::args::{duration, percent};
-use crate::cli::shared::{CliError, GlobalArgs, candidates};
+use crate::cli::shared::{CliError, GlobalArgs, candidates, out};
 use crate::model::faults::fault_text::parse_bandwidth;
+use crate::model::faults::selector::OnlyWord;
 use crate::model::faults::target::Target;
 use crate::model::faults::{
     Fault, Hold, LinkExtras, LinkFault, MessageClass, MessageSelector, Permille,
@@ -59,9 +61,10 @@ pub(crate) struct Link {
     /// Apply the fault only to these message types
     ///
     /// The types are replicate (replication messages), heartbeats, votes, snapshots and reads. If the nodes run your
-    /// own program, you can also specify an HTTP request path.
+    /// own program, you can also specify an HTTP request path. The name of a single message, such as append or
+    /// RequestVote, stands for its whole type.
     #[arg(long, value_name = "KIND", value_delimiter = ',', add = ArgValueCandidates::new(class_candidates))]
-    only: Vec<MessageSelector>,
+    only: Vec<OnlyWord>,
     /// Seed for the random choices of this fault [default: follows from the seed of the cluster]
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
@@ -73,6 +76,25 @@ pub(crate) fn class_candidates() -> Vec<CompletionCandidate> {
     MessageClass::ALL
         .map(|class| CompletionCandidate::new(class.as_str()))
         .into()
+}
+
+/// Returns what `--only` selects, and says so if that is more than a word names.
+pub(crate) fn selectors_of(words: &[OnlyWord], global: &GlobalArgs) -> Vec<MessageSelector> {
+    for word in words {
+        if let OnlyWord::Widened(name) = word {
+            let classes = join(
+                name.classes().into_iter().map(MessageClass::as_str),
+                " and ",
+            );
+            let note = format!(
+                "note: --only selects whole classes of messages, with their responses, so `{}` stands for {classes}",
+                name.as_str()
+            );
+            out::note(global, &note);
+        }
+    }
+
+    OnlyWord::selectors(words)
 }
 
 impl Link {
@@ -104,7 +126,7 @@ pub(crate) async fn link(args: &Link, global: &GlobalArgs) -> Result<(), CliErro
         return Err(CliError::usage("no fault given")
             .hint("use --delay, --jitter, --loss, --duplicate, --reorder, --bandwidth or --hold"));
     }
-    let (only, paths) = MessageSelector::split(&args.only);
+    let (only, paths) = MessageSelector::split(&selectors_of(&args.only, global));
     let fault = Fault::Links {
         from,
         to,

@@ -25,7 +25,7 @@ use crate::model::wire::faults::{ActiveFault, FaultRequest, InjectedFaults};
 pub(crate) use args::parse_names;
 pub(crate) use hardware::{Disk, Skew, disk, skew};
 pub(crate) use heal::{Faults, Heal, heal, list};
-pub(crate) use links::{Client, Link, class_candidates, client, link};
+pub(crate) use links::{Client, Link, class_candidates, client, link, selectors_of};
 pub(crate) use partitions::{Cut, Isolate, Partition, cut, isolate, partition};
 pub(crate) use pause::{Pause, Resume, pause, pause_nodes, resume, resume_nodes};
 

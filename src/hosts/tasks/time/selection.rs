@@ -8,6 +8,7 @@ use crate::base::text::join;
 use crate::hosts::cluster::time::{QueuedMessage, WaitingRequest};
 use crate::hosts::tasks::Cluster;
 use crate::model::engine::EngineError;
+use crate::model::faults::MessageName;
 use crate::model::recording::outcome_text::request_text;
 use crate::model::wire::selection::{
     MessageChoice, MessageSelection, RequestSelection, SelectionOptions, pick, position_among,
@@ -24,7 +25,9 @@ impl Cluster {
         messages.retain(|QueuedMessage { envelope, .. }| {
             from.as_ref().is_none_or(|from| *from == envelope.from)
                 && to.as_ref().is_none_or(|to| *to == envelope.to)
-                && kind.is_none_or(|kind| kind == envelope.message.kind())
+                && kind
+                    .as_ref()
+                    .is_none_or(|name| name.selects(&envelope.message))
         });
         messages.order_by_key(|message| message.number);
         messages
@@ -35,7 +38,7 @@ impl Cluster {
         let mut selection = MessageSelection {
             from: Some(message.envelope.from.clone()),
             to: Some(message.envelope.to.clone()),
-            kind: Some(message.envelope.message.kind()),
+            kind: Some(MessageName::of_kind(message.envelope.message.kind())),
             position: None,
         };
 

@@ -3,6 +3,7 @@
 use serde::Deserialize;
 
 use crate::model::faults::MessageClass;
+use crate::model::faults::selector::deserialize_classes;
 use crate::model::faults::target::Target;
 use crate::trials::scenario::format::values::{
     Chance, FromShorthand, NodeNames, Rate, Shorthand, Span,
@@ -117,6 +118,7 @@ pub struct LinkTable {
     pub reorder: Chance,
     pub bandwidth: Option<Rate>,
     /// The classes of messages to which the fault applies. Default: all.
+    #[serde(deserialize_with = "deserialize_classes")]
     pub only: Vec<MessageClass>,
 }
 
