@@ -11,8 +11,8 @@ use crate::base::text::is_hidden;
 pub(crate) const NO_VALUE: &str = "\0";
 
 /// A command substitution drops the newlines at its end, so a script keeps one in a variable.
-pub(crate) const NEWLINE: &str = "\"$newline\"";
-pub(crate) const NEWLINE_DEFINITION: &str = "newline=$(printf '\\n.') && newline=${newline%.}";
+pub(crate) const NEWLINE: &str = "$nl";
+pub(crate) const NEWLINE_DEFINITION: &str = "nl=$(printf '\\n.') && nl=${nl%.}";
 
 /// A command of this program that can be pasted into a shell.
 #[derive(Debug, Clone)]
@@ -210,26 +210,51 @@ fn quote(word: &str) -> String {
 }
 
 /// Quotes a word on one line, and without the `$'…'` that dash lacks.
-pub(crate) fn quote_for_script(word: &str) -> String {
+///
+/// A word has at most one command substitution, because dash overflows its stack on a few hundred.
+fn quote_for_script(word: &str) -> String {
     if !word.contains(is_hidden) {
         return quote(word);
     }
 
-    let mut quoted = String::new();
-    for piece in word.split_inclusive(is_hidden) {
-        let (text, hidden) = piece.split_at(piece.find(is_hidden).unwrap_or(piece.len()));
-        if !text.is_empty() {
-            quoted += &quote(text);
-        }
+    let text = word.trim_end_matches('\n');
+    let newlines = NEWLINE.repeat(word.len() - text.len());
+    format!("\"$({}){newlines}\"", printf_command(text))
+}
 
-        if hidden == "\n" {
-            quoted += NEWLINE;
-        } else if !hidden.is_empty() {
-            let escapes: String = hidden.bytes().map(|byte| format!("\\{byte:03o}")).collect();
-            quoted += &format!("\"$(printf '{escapes}')\"");
+/// Returns a command on one line that prints exactly `text`. Each byte of it takes at most four.
+///
+/// Shells have `printf` built in, so the limit on the length of an argument does not apply.
+pub(crate) fn printf_command(text: &str) -> String {
+    let mut command = String::from("printf '");
+
+    for (offset, character) in text.char_indices() {
+        let begins_option = offset == 0 && character == '-';
+
+        match character {
+            '%' => command.push_str("%%"),
+            '\\' => command.push_str("\\\\"),
+            '\n' => command.push_str("\\n"),
+            '\r' => command.push_str("\\r"),
+            '\t' => command.push_str("\\t"),
+            _ if character == '\'' || begins_option || is_hidden(character) => {
+                push_octal(&mut command, character);
+            }
+            _ => command.push(character),
         }
     }
-    quoted
+
+    command.push('\'');
+    command
+}
+
+fn push_octal(format: &mut String, character: char) {
+    for byte in character.encode_utf8(&mut [0; 4]).bytes() {
+        let digits = [byte >> 6, (byte >> 3) & 7, byte & 7];
+
+        format.push('\\');
+        format.extend(digits.map(|digit| char::from(b'0' + digit)));
+    }
 }
 
 /// Writes bytes that cannot be copied from a terminal as `$'a\012b'`, which bash and zsh read.
@@ -269,26 +294,6 @@ mod tests {
             let script = format!("cluster() {{ printf '[%s]' \"$@\"; }}; {command}");
             let output = Command::new("bash").args(["-c", &script]).output();
             let words = String::from_utf8(output.expect("bash").stdout).expect("text");
-            assert_eq!(words, format!("[get][{text}]"));
-        }
-    }
-
-    #[test]
-    fn posix_shell_reads_each_operand_of_a_script_back() {
-        for text in [
-            "it's \"$HOME\" `pwd` \\ !",
-            "\n",
-            "a\n\n",
-            "\t=é\r\u{202e}%s'",
-            "~\u{1b}#",
-        ] {
-            let command = CommandLine::for_script("get").operand(text).to_string();
-            assert!(!command.contains(is_hidden), "{command}");
-
-            let script =
-                format!("{NEWLINE_DEFINITION}; cluster() {{ printf '[%s]' \"$@\"; }}; {command}");
-            let output = Command::new("sh").args(["-c", &script]).output();
-            let words = String::from_utf8(output.expect("sh").stdout).expect("text");
             assert_eq!(words, format!("[get][{text}]"));
         }
     }

@@ -2,7 +2,7 @@
 
 use reqwest::Method;
 
-use super::{ControlClient, ControlError};
+use super::{ControlClient, ControlError, LONG_REQUEST_TIMEOUT};
 use crate::model::wire::entries::LogTails;
 use crate::model::wire::replay::{BackRequest, SavedScript, WentBack};
 use crate::model::wire::time::{TimeReport, TimeRequest, TimeState};
@@ -28,7 +28,11 @@ impl ControlClient {
     }
 
     pub(crate) async fn script(&self) -> Result<String, ControlError> {
-        let saved: SavedScript = self.call(Method::GET, "/api/script").await?;
+        // A script can have 64 MiB.
+        let client = self.with_timeout(LONG_REQUEST_TIMEOUT);
+        self.ping().await?;
+
+        let saved: SavedScript = client.call(Method::GET, "/api/script").await?;
         Ok(saved.script)
     }
 }

@@ -17,7 +17,7 @@ use crate::base::server::{ClientConnection, READ_TIMEOUT};
 use crate::base::sync::Mutex;
 use crate::front::control::change::ACTION_ID;
 use crate::front::control::response::{error_response, json};
-use crate::front::control::{Shared, replay};
+use crate::front::control::{ControlState, Shared, replay};
 use crate::model::wire::control::{Session, Ticket};
 use crate::model::wire::replay::action_id;
 
@@ -189,6 +189,11 @@ pub(super) async fn authorize(State(shared): Shared, request: Request, next: Nex
 pub(super) fn missing_token(request: &str) -> Response {
     let hint = "send `Authorization: Bearer TOKEN`, with the token in the state file";
     unauthorized(format!("{request} needs its token"), hint)
+}
+
+/// `--record 0` keeps past keys and values from those who lack the token.
+pub(super) fn may_see_past(shared: &ControlState, request: &Request) -> bool {
+    shared.host.recorder().is_some() || has_token(request, &shared.access.token)
 }
 
 pub(super) fn has_token(request: &Request, token: &str) -> bool {

@@ -548,7 +548,7 @@ fn control_document() -> String {
         .body::<BackRequest>()
         .ok::<WentBack>();
     api.control("script", "GET /api/script", "The run as a shell script")
-        .rules("A run that is not repeatable gets 409.")
+        .rules("With `--record 0`, the request needs the token. A run that is not repeatable gets 409.")
         .ok::<SavedScript>();
     api.control(
         "entries",

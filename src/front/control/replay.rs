@@ -25,19 +25,23 @@ use tokio::time::timeout;
 
 use crate::base::error_code::ErrorCode;
 use crate::base::shell::CommandLine;
+use crate::base::task;
 use crate::base::text::{cut, format_count};
 use crate::client::data::encode_key;
 use crate::front::control::change::run_change;
-use crate::front::control::response::{engine_error, error_response, json, unknown_route};
-use crate::front::control::{ControlState, Shared, time};
+use crate::front::control::response::{
+    engine_error, error_response, json, panicked, unknown_route,
+};
+use crate::front::control::{ControlState, Shared, auth, time};
 use crate::hosts::cluster::actions;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::journal::REPLAY;
 use crate::model::engine::{Caller, EngineError};
-use crate::model::journal::script::{Script, unwritable_key};
+use crate::model::journal::script::{Script, UnwritableRequest, unwritable_request};
 use crate::model::journal::{Call, ClientRequest, Effect, Entry, Input};
 use crate::model::wire::data::NO_WAIT_HEADER;
 use crate::model::wire::replay::{ACTION_HEADER, BackRequest, SavedScript, WentBack};
+use crate::model::wire::selection::from_object;
 
 /// The longest command in an answer, in characters.
 const MAX_COMMAND: usize = 200;
@@ -97,30 +101,51 @@ async fn read_journal(host: &dyn NodeHost) -> Result<(CommandLine, Vec<Entry>), 
     host.core().net.journal().read()
 }
 
-pub(super) async fn script(State(shared): Shared) -> Response {
+pub(super) async fn script(State(shared): Shared, request: axum::extract::Request) -> Response {
     if !shared.host.uses_core() {
         return unknown_route().await;
     }
-    let host = &shared.host;
 
-    match write_script(&**host).await {
-        Ok(script) => json(StatusCode::OK, &SavedScript { script }),
-        Err(error) => engine_error(&shared, &error),
+    if !auth::may_see_past(&shared, &request) {
+        return auth::missing_token("with --record 0, a request for the script");
     }
+
+    let (up, entries) = match read_journal(&*shared.host).await {
+        Ok(journal) => journal,
+        Err(error) => return engine_error(&shared, &error),
+    };
+    if let Some(request) = unwritable_request(&entries) {
+        return refuse_script(&*shared.host, &request);
+    }
+
+    // Quoting 16 MiB must not keep the nodes from running.
+    let written = task::run_blocking(move || {
+        let script = write_script(&up, &entries);
+        json(StatusCode::OK, &SavedScript { script })
+    });
+    written.await.unwrap_or_else(|_| panicked("save"))
 }
 
-async fn write_script(host: &dyn NodeHost) -> Result<String, EngineError> {
-    let (up, entries) = read_journal(host).await?;
-    if let Some(key) = unwritable_key(&entries) {
-        let why = format!(
-            "no command can name the key {key:?}, which a request has used; go back to before that request"
-        );
-        return Err(EngineError::Refused(why));
-    }
-
+fn write_script(up: &CommandLine, entries: &[Entry]) -> String {
     let mut script = Script::default();
-    script.add_entries(&entries);
-    Ok(script.text(&up, &[]))
+    script.add_entries(entries);
+    script.text(up, &[])
+}
+
+fn refuse_script(host: &dyn NodeHost, request: &UnwritableRequest) -> Response {
+    let key = request.key.as_str();
+    let message = format!(
+        "no command can name the key {key:?}, which a request has used; go back to before that request"
+    );
+
+    let back = host.core().command("time").arg("back").arg(request.actions);
+    let hint = format!("to undo it and all later actions: {back}");
+    error_response(
+        StatusCode::CONFLICT,
+        ErrorCode::Refused,
+        message,
+        Some(hint),
+    )
 }
 
 pub(super) async fn back(State(shared): Shared, body: Bytes) -> Response {
@@ -130,7 +155,7 @@ pub(super) async fn back(State(shared): Shared, body: Bytes) -> Response {
     let host = shared.host.clone();
 
     let body = if body.is_empty() { b"{}" } else { &body[..] };
-    let request: BackRequest = match serde_json::from_slice(body) {
+    let request = match parse_back_request(body) {
         Ok(request) => request,
         Err(error) => {
             let message = format!("the body is not a request such as {{\"actions\":1}}: {error}");
@@ -158,6 +183,13 @@ pub(super) async fn back(State(shared): Shared, body: Bytes) -> Response {
         went_back.await.map_err(|_| EngineError::Stopping)
     })
     .await
+}
+
+fn parse_back_request(body: &[u8]) -> serde_json::Result<BackRequest> {
+    // This comes first, because only its errors have a line and a column.
+    serde_json::from_slice::<BackRequest>(body)?;
+
+    from_object(&mut serde_json::Deserializer::from_slice(body))
 }
 
 /// Returns the index of the entry that begins the last `count` actions.

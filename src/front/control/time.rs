@@ -1,7 +1,7 @@
 //! `/api/time`: shows the time of the built-in nodes, stops it, and steps through it. `/api/entries` shows their logs.
 
 use axum::body::Bytes;
-use axum::extract::State;
+use axum::extract::{Request, State};
 use axum::response::Response;
 use http::StatusCode;
 
@@ -10,7 +10,7 @@ use crate::base::task::{BoxFuture, boxed};
 use crate::front::control::change::spawn_change;
 use crate::front::control::response::{engine_error, error_response, json, unknown_route};
 use crate::front::control::status::query_status;
-use crate::front::control::{ControlState, Shared, wait};
+use crate::front::control::{ControlState, Shared, auth, wait};
 use crate::front::views::log_lines::LogStyle;
 use crate::front::views::step::{step_lines, step_sentences};
 use crate::hosts::cluster::host::{NodeHost, StepCondition};
@@ -33,14 +33,17 @@ pub(super) async fn state(State(shared): Shared) -> Response {
     }
 }
 
-pub(super) async fn entries(State(shared): Shared) -> Response {
+pub(super) async fn entries(State(shared): Shared, request: Request) -> Response {
     if !shared.host.uses_core() {
         return unknown_route().await;
     }
     let host = &shared.host;
 
+    let may_see_past = auth::may_see_past(&shared, &request);
+
     match host.log_tails().await {
-        Ok(logs) => json(StatusCode::OK, &logs),
+        Ok(logs) if may_see_past => json(StatusCode::OK, &logs),
+        Ok(logs) => json(StatusCode::OK, &logs.without_commands()),
         Err(error) => engine_error(&shared, &error),
     }
 }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use crate::base::shell::{CommandLine, quote_for_script};
+use crate::base::shell::{CommandLine, printf_command};
 use crate::base::text::{format_duration, is_hidden};
-use crate::base::value::{InvalidValue, Value};
+use crate::base::value::{InvalidValue, Key, Value};
 use crate::model::faults::DiskDamage;
 use crate::model::journal::{Call, ClientRequest, Input, faults};
 use crate::model::wire::data::Consistency;
@@ -107,7 +107,7 @@ fn client_request(request: &ClientRequest) -> String {
     let mut pipe = String::new();
     let command = match &request.call {
         Call::Put(key, value) if value.as_str().len() > MAX_ARGUMENT => {
-            pipe = format!("printf %s {} | ", quote_for_script(value.as_str()));
+            pipe = printf_command(value.as_str()) + " | ";
             write(CommandLine::for_script("put").operands([key.as_str(), "-"]))
         }
         Call::Put(key, value) => {
@@ -115,12 +115,18 @@ fn client_request(request: &ClientRequest) -> String {
             write(CommandLine::for_script("put").operands([key.as_str(), &text]))
         }
         Call::Delete(key) => write(CommandLine::for_script("delete").operand(key.as_str())),
-        Call::Get(key, consistency) => read(key.as_str(), *consistency),
-        // The nodes do the same for any linearizable read, and `export` would wait for its response.
+        Call::Get(key, consistency) if can_name(key) => read(key.as_str(), *consistency),
+        // The nodes do the same for any key. In place of a list, `export` would wait for its response.
+        Call::Get(_, consistency) => read("", *consistency),
         Call::List => read("", Consistency::Linearizable),
     };
 
-    format!("{pipe}{}", command.flag("no-wait", request.is_detached))
+    pipe + &command.flag("no-wait", request.is_detached).to_string()
+}
+
+/// An argument cannot contain NUL, and a URL takes dots for a directory.
+pub(super) fn can_name(key: &Key) -> bool {
+    !key.as_str().contains('\0') && !matches!(key.as_str(), "." | "..")
 }
 
 /// Returns a JSON string without its quotes, if `put` makes the same value of that.

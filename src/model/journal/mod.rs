@@ -15,6 +15,8 @@
 
 mod commands;
 mod faults;
+#[cfg(test)]
+mod quoting_tests;
 pub(crate) mod script;
 
 use std::sync::Arc;

@@ -1,30 +1,51 @@
 //! Writes a run as a POSIX shell script of ordinary commands, one on each line.
 
 use crate::base::shell::{CommandLine, NEWLINE, NEWLINE_DEFINITION};
-use crate::model::journal::{Call, Entry, Input};
+use crate::base::value::Key;
+use crate::model::journal::commands::can_name;
+use crate::model::journal::{Call, Effect, Entry, Input};
 use crate::model::wire::time::{MAX_STEP, TimeRequest};
 
 /// Follows a write or a step that has failed. If it succeeds instead, the run differs.
 const MUST_FAIL: &str = " && stop_if_it_succeeds";
 const MUST_FAIL_DEFINITION: &str = "stop_if_it_succeeds() { echo \"$0: the last command failed in the saved run, but not in this one\" >&2; exit 1; }";
 
-/// The lines after `up`.
+/// The lines after `up`. They can have 64 MiB, so they are one text that is copied once.
 #[derive(Default)]
-pub(crate) struct Script(Vec<String>);
+pub(crate) struct Script {
+    body: String,
+    has_failure: bool,
+    ends_with_failure: bool,
+}
 
 impl Script {
     pub(crate) fn add_comment(&mut self, text: &str) {
-        self.0.extend([String::new(), format!("# {text}")]);
+        self.body += &format!("\n# {text}\n");
     }
 
     pub(crate) fn add_command(&mut self, command: &CommandLine) {
-        self.0.push(command.to_string());
+        self.add_line(&command.to_string(), "");
     }
 
+    /// The caller has made sure that there is no [`unwritable_request`].
     pub(crate) fn add_entries(&mut self, entries: &[Entry]) {
         for entry in with_merged_steps(entries) {
-            self.0.push(entry.input.command() + ending(&entry));
+            if unnameable_key_of_write(&entry).is_some() {
+                self.add_comment(
+                    "Left out: a write that changed nothing. No command can name its key.",
+                );
+                continue;
+            }
+
+            self.add_line(&entry.input.command(), ending(&entry));
         }
+    }
+
+    fn add_line(&mut self, command: &str, ending: &str) {
+        self.body.extend([command, ending, "\n"]);
+
+        self.ends_with_failure = ending == MUST_FAIL;
+        self.has_failure |= self.ends_with_failure;
     }
 
     /// `about` are the first lines of the comment.
@@ -44,23 +65,21 @@ impl Script {
             "set -e".to_owned(),
             "export CLUSTER_NAME=\"${CLUSTER_NAME:-default}\"".to_owned(),
         ]);
-        if self.0.iter().any(|line| line.contains(NEWLINE)) {
+        if self.body.contains(NEWLINE) {
             lines.push(NEWLINE_DEFINITION.to_owned());
         }
 
-        if self.0.iter().any(|line| line.ends_with(MUST_FAIL)) {
+        if self.has_failure {
             lines.push(MUST_FAIL_DEFINITION.to_owned());
         }
 
         lines.push(String::new());
         lines.push(up.clone().flag("port-fallback", true).to_string());
-        lines.extend_from_slice(&self.0);
+        let head = lines.join("\n");
 
         // A script exits with the code of its last line.
-        if lines.last().is_some_and(|line| line.ends_with(MUST_FAIL)) {
-            lines.push("true".to_owned());
-        }
-        lines.join("\n") + "\n"
+        let last_line = if self.ends_with_failure { "true\n" } else { "" };
+        [&head, "\n", &self.body, last_line].concat()
     }
 }
 
@@ -73,21 +92,41 @@ fn ending(entry: &Entry) -> &'static str {
 
     match call {
         Some(Call::List) => " || true  # in place of a list of keys",
+        Some(Call::Get(key, _)) if !can_name(key) => {
+            " || true  # in place of a key that no command can name"
+        }
         _ if !entry.has_failed => "",
         Some(Call::Get(..)) => " || true",
         _ => MUST_FAIL,
     }
 }
 
-/// Returns a key that no command can name: an argument cannot contain NUL, and a URL takes dots for a directory.
-pub(crate) fn unwritable_key(entries: &[Entry]) -> Option<&str> {
-    let mut keys = entries.iter().filter_map(|entry| match &entry.input {
-        Input::Request(request) => request.call.key(),
-        _ => None,
-    });
+/// A write that has changed the cluster, and whose key no command can name.
+pub(crate) struct UnwritableRequest<'a> {
+    pub(crate) key: &'a Key,
+    /// `time back` with this number undoes it.
+    pub(crate) actions: usize,
+}
 
-    let key = keys.find(|key| key.as_str().contains('\0') || matches!(key.as_str(), "." | ".."))?;
-    Some(key.as_str())
+/// Returns the first request that keeps a run from being saved.
+pub(crate) fn unwritable_request(entries: &[Entry]) -> Option<UnwritableRequest<'_>> {
+    let mut changes = entries.iter().filter(|entry| entry.effect != Effect::None);
+    let key = changes.find_map(unnameable_key_of_write)?;
+
+    let later = changes.filter(|entry| entry.effect == Effect::BeginsAction);
+    let actions = 1 + later.count();
+    Some(UnwritableRequest { key, actions })
+}
+
+fn unnameable_key_of_write(entry: &Entry) -> Option<&Key> {
+    let Input::Request(request) = &entry.input else {
+        return None;
+    };
+
+    match &request.call {
+        Call::Put(key, _) | Call::Delete(key) => Some(key).filter(|key| !can_name(key)),
+        Call::Get(..) | Call::List => None,
+    }
 }
 
 /// Makes one step of consecutive steps that have durations.

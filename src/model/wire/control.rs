@@ -51,6 +51,8 @@ pub struct ClusterInfo {
 /// The fixed properties of the cluster, its present nodes, and the options of the built-in store.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
+// Generated clients have a type with this name.
+#[cfg_attr(test, schemars(rename = "ClusterInfo"))]
 pub(crate) struct InfoWithOptions {
     #[serde(flatten)]
     pub(crate) info: ClusterInfo,

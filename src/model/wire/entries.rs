@@ -12,6 +12,15 @@ pub(crate) struct LogTails {
     pub(crate) logs: Vec<LogTail>,
 }
 
+impl LogTails {
+    pub(crate) fn without_commands(mut self) -> LogTails {
+        for entry in self.logs.iter_mut().flat_map(|log| &mut log.entries) {
+            entry.command = "…".to_owned();
+        }
+        self
+    }
+}
+
 /// The end of a node's log.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -38,7 +47,7 @@ pub(crate) struct LogEntry {
     pub(crate) index: Index,
     /// The term of the leader that created it.
     pub(crate) term: Term,
-    /// Its command in a few words, such as `name = "Alice"`.
+    /// Its command in a few words, such as `name = "Alice"`. With `--record 0`, a request without the token gets `…`.
     pub(crate) command: String,
     /// Whether this node knows that the entry is committed.
     pub(crate) is_committed: bool,

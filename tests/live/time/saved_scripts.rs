@@ -78,6 +78,7 @@ fn scripts_of_0_6_0_print_what_they_printed() {
 fn keys_and_values_stay_text() {
     let up = stopped(&[]);
     let long = format!("\"{}\"", "'".repeat(200_000));
+    let lines = format!("[{}0]", "\r\n\t1,".repeat(2_000));
     for (key, value) in [
         ("%24(touch%20planted)", r#""`touch planted`; $HOME \\ \"""#),
         ("--json", r#""--help""#),
@@ -85,6 +86,7 @@ fn keys_and_values_stay_text() {
         ("%23%20%2A", r#"{"a": [1.50, "\n"]}"#),
         ("-", r#""-""#),
         ("long", &long),
+        ("lines", &lines),
     ] {
         up.put_at(1, key, value);
     }
@@ -114,12 +116,61 @@ fn keys_and_values_stay_text() {
 }
 
 #[test]
-fn key_that_no_command_can_name_is_refused() {
+fn write_whose_key_no_command_can_name_is_refused_with_a_way_out() {
     let up = stopped(&[]);
     up.put_at(1, "a%00b", "1");
+    up.play("get name; kill 2 3");
+    up.put_at(1, "%2E", "1");
 
-    let command = format!("save {}/lab.sh", up.home.path().display());
-    assert_has(&refusal(&up, &command), "no command can name the key");
+    let error = refusal(&up, &format!("save {}/lab.sh", up.home.path().display()));
+    assert_has(&error, "no command can name the key");
+    assert_has(&error, "cluster time back 3");
+
+    up.play("time back 3");
+    assert_has(&save(&up), "cluster put name Alice");
+}
+
+#[test]
+fn request_that_changes_no_key_never_blocks_the_script() {
+    let up = stopped(&["--raft"]);
+    ask_with(&up.url(1), "GET", "/key/%00", "", b"");
+    ask_with(&up.url(2), "PUT", "/key/%2E%2E", "", b"1");
+
+    let waiting = "X-Cluster-No-Wait: yes\r\n";
+    let linearizable = "/key/%00?consistency=linearizable";
+    assert_eq!(
+        ask_with(&up.url(1), "GET", linearizable, waiting, b"").0,
+        202
+    );
+
+    let home = Home::new();
+    play(&home, &save(&up));
+
+    let messages = |state: String| {
+        let state: serde_json::Value = serde_json::from_str(&state).expect("JSON");
+        state["messages"].clone()
+    };
+    assert_eq!(
+        messages(says(&home, &["time", "--json"])),
+        messages(up.play("time --json"))
+    );
+}
+
+#[test]
+fn past_values_need_the_token_only_without_a_recording() {
+    for (flags, status) in [(&[][..], 200), (&["--record=0"], 401)] {
+        let up = stopped(flags);
+        let state = up.state();
+        let control = state["control"].as_str().expect("a URL");
+
+        assert_eq!(ask_with(control, "GET", "/api/script", "", b"").0, status);
+        assert_has(&save(&up), "Alice");
+
+        let (_, _, entries) = ask_with(control, "GET", "/api/entries", "", b"");
+        assert_has(&entries, "isCommitted");
+        assert_eq!(entries.contains("Alice"), status == 200);
+        assert_has(&up.play("status --entries"), "Alice");
+    }
 }
 
 #[test]
