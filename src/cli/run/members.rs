@@ -9,6 +9,8 @@ use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
 /// Add a node (raft)
 ///
 /// The new node first replicates the existing data. The command returns once the node has caught up and can vote.
+///
+/// A refused `add` changes nothing. If the port of the next node is taken, a second `add` skips that node.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster add

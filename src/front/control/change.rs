@@ -35,14 +35,28 @@ where
     spawn_change(shared, request, takes_turn, change)
 }
 
-/// Performs a change in a separate task, so that it is completed even if the client leaves. Its result then goes to the
-/// event log, together with `request`.
+/// Like [`try_change`], and turns an error into its response.
 pub(super) async fn spawn_change<T: Serialize + Send + 'static, F>(
     shared: &Arc<ControlState>,
     request: String,
     takes_turn: bool,
     change: impl FnOnce(Arc<ControlState>, Caller) -> F,
 ) -> Response
+where
+    F: Future<Output = Result<T, EngineError>> + Send + 'static,
+{
+    let result = try_change(shared, request, takes_turn, change).await;
+    result.unwrap_or_else(|error| engine_error(shared, &error))
+}
+
+/// Performs a change in a separate task, so that it is completed even if the client leaves. Its result then goes to the
+/// event log, together with `request`.
+pub(super) async fn try_change<T: Serialize + Send + 'static, F>(
+    shared: &Arc<ControlState>,
+    request: String,
+    takes_turn: bool,
+    change: impl FnOnce(Arc<ControlState>, Caller) -> F,
+) -> Result<Response, EngineError>
 where
     F: Future<Output = Result<T, EngineError>> + Send + 'static,
 {
@@ -67,11 +81,7 @@ where
         result.map(|changed| json(StatusCode::OK, &changed))
     });
 
-    match result.await {
-        Ok(Ok(response)) => response,
-        Ok(Err(error)) => engine_error(shared, &error),
-        Err(_) => panicked(&what),
-    }
+    result.await.unwrap_or_else(|_| Ok(panicked(&what)))
 }
 
 /// Call it in the task of the request.

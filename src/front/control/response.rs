@@ -13,6 +13,15 @@ use crate::model::wire::control::{ErrorBody, ErrorDetail, VERSION_HEADER};
 
 /// Returns the response for an error of the host.
 pub(super) fn engine_error(shared: &ControlState, error: &EngineError) -> Response {
+    engine_error_with_hint(shared, error, None)
+}
+
+/// `hint` applies unless the error has one of its own.
+pub(super) fn engine_error_with_hint(
+    shared: &ControlState,
+    error: &EngineError,
+    hint: Option<String>,
+) -> Response {
     let (status, code) = match error {
         EngineError::UnknownNode(name) => return unknown_node(shared, name),
         EngineError::UnknownFaults { .. } => (StatusCode::NOT_FOUND, ErrorCode::UnknownFault),
@@ -33,7 +42,7 @@ pub(super) fn engine_error(shared: &ControlState, error: &EngineError) -> Respon
         EngineError::UnknownFaults { .. } => {
             Some("list the active faults: cluster faults".to_owned())
         }
-        _ => None,
+        _ => hint,
     };
     error_response(status, code, error.to_string(), hint)
 }

@@ -1,6 +1,6 @@
 //! All nodes of a cluster in this process, each in a slot that keeps its disk and its port while the node is dead.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, MutexGuard, PoisonError, Weak};
@@ -57,8 +57,8 @@ pub struct Cluster {
     pub(super) identity: ClusterId,
     /// The URLs of all nodes, which the nodes share.
     urls: PeerUrls,
-    /// Held while members change.
-    pub(super) membership_lock: Mutex<()>,
+    /// Held while members change. It guards the names for which `add` has failed to create a node.
+    pub(super) membership_lock: Mutex<BTreeSet<NodeId>>,
     pub(super) disk_faults: SyncMutex<BTreeMap<NodeId, DiskFaults>>,
     /// Nodes that cannot start because of their disks, with the reason and the remedy.
     unreadable: SyncMutex<BTreeMap<NodeId, String>>,
@@ -474,11 +474,6 @@ impl Cluster {
         urls.remove(id);
         self.unreadable().remove(id);
         self.slots.lock().remove(id)
-    }
-
-    /// Returns an id that no node ever had, so that old events of a removed node do not seem to concern the new one.
-    pub(super) fn next_id(&self) -> NodeId {
-        NodeId::nth(self.highest_number.fetch_add(1, Ordering::Relaxed) + 1)
     }
 }
 

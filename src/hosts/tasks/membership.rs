@@ -1,7 +1,11 @@
 //! Adding and removing members, and transferring leadership. The [`Cluster`] starts and stops nodes; the leader changes
 //! the members in its log.
 
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -9,14 +13,16 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use crate::base::debug_log::OrLog;
 use crate::base::event::Event;
 use crate::base::types::{NodeId, Role, Term};
-use crate::hosts::cluster::boot::reserve_node_port;
+use crate::hosts::cluster::boot::{node_number, reserve_node_port};
 use crate::hosts::cluster::clock::timestamp;
+use crate::hosts::cluster::faults::members::FaultLinks;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::tasks::cluster::Cluster;
 use crate::hosts::tasks::node_task::RunningNode;
 use crate::hosts::tasks::slot::{Slot, SlotState};
 use crate::model::engine::{Caller, EngineError};
 use crate::model::wire::control::NodeAddress;
+use crate::replica::disk::files::mark_path;
 use crate::replica::disk::meta;
 use crate::replica::protocol::{MemberChange, Rejection, Reply};
 
@@ -67,6 +73,21 @@ impl From<ChangeError> for EngineError {
     fn from(error: ChangeError) -> EngineError {
         EngineError::Refused(error.reason)
     }
+}
+
+struct NewNode {
+    id: NodeId,
+    slot: Arc<Slot>,
+    has_old_directory: bool,
+}
+
+/// The state before an `add`, to which a refusal returns.
+struct Addition {
+    id: NodeId,
+    /// Such a directory may hold files of the user, so it is only renamed. The name of the node is then used up.
+    has_old_directory: bool,
+    highest_number: usize,
+    fault_links: FaultLinks,
 }
 
 fn creation_error(
@@ -212,18 +233,29 @@ impl Cluster {
     /// because a member that is missing still counts for every majority.
     pub(super) async fn add_node(&self, caller: &Caller) -> Result<NodeAddress, EngineError> {
         self.check_members_can_change()?;
-        let _membership_lock = caller.wait_for(self.membership_lock.lock()).await?;
+        let mut unusable = caller.wait_for(self.membership_lock.lock()).await?;
         self.make_room_for_node().map_err(|few| {
             let advice = format!("start the cluster again after: ulimit -n {}", few.needed);
             EngineError::Refused(format!("{few}; {advice}"))
         })?;
 
-        let id = self.next_id();
-        let slot = self.create_slot(&id).await?;
+        let NewNode {
+            id,
+            slot,
+            has_old_directory,
+        } = self.create_next_node(&mut unusable)?;
+        let addition = Addition {
+            id: id.clone(),
+            has_old_directory,
+            highest_number: self.use_up(&id),
+            fault_links: self.join_faults(&id, &slot).await,
+        };
+
         if let Err(error) = self.start_node(&id, &slot).await {
-            self.retire(&id).await;
+            self.undo(addition).await;
             return Err(error);
         }
+
         let url = slot.url.clone();
         let change = MemberChange::Add(id.clone());
         match self.change_members(caller, change).await {
@@ -236,24 +268,98 @@ impl Cluster {
                 self.command("remove").operand(&id)
             ))),
             Err(error) => {
-                self.retire(&id).await;
+                self.undo(addition).await;
                 Err(error.into())
             }
         }
     }
 
-    async fn create_slot(&self, id: &NodeId) -> Result<Arc<Slot>, EngineError> {
+    /// The name decides the port and the directory. A name for which they are taken fails one `add`, and enters
+    /// `unusable`. Later ones skip it, unless it has become free.
+    fn create_next_node(&self, unusable: &mut BTreeSet<NodeId>) -> Result<NewNode, EngineError> {
+        let mut number = self.highest_number.load(Ordering::Relaxed);
+
+        loop {
+            number += 1;
+            let id = NodeId::nth(number);
+            let has_old_directory = self.directory_of(&id).is_some_and(|path| path.exists());
+
+            match self.create_slot(&id) {
+                Ok(slot) => {
+                    return Ok(NewNode {
+                        id,
+                        slot,
+                        has_old_directory,
+                    });
+                }
+                Err(_) if unusable.contains(&id) => {}
+                Err(error) => {
+                    unusable.insert(id);
+                    return Err(error);
+                }
+            }
+        }
+    }
+
+    /// No later node gets this name, so that the events of a removed node do not seem to concern a new one. Returns the
+    /// highest number before it.
+    fn use_up(&self, id: &NodeId) -> usize {
+        let number = node_number(id).expect("an added node has a number");
+        self.highest_number.swap(number, Ordering::Relaxed)
+    }
+
+    fn create_slot(&self, id: &NodeId) -> Result<Arc<Slot>, EngineError> {
         let reserved = reserve_node_port(self.options(), &self.extras, id, self.slots().len());
         let (reserved, address) = reserved.map_err(|error| creation_error(id, error))?;
+
         let disk = self.new_disk(id, false);
         let disk = disk.map_err(|error| creation_error(id, error))?;
         let clock = self.context.clock.accurate_copy();
-        let slot = Arc::new(Slot::new(disk, reserved, address, clock));
-        // Active partitions must include the node before it sends its first message.
+        Ok(Arc::new(Slot::new(disk, reserved, address, clock)))
+    }
+
+    /// Lists a new node, and extends the active faults to it before it sends its first message. Returns their earlier
+    /// links.
+    async fn join_faults(&self, id: &NodeId, slot: &Arc<Slot>) -> FaultLinks {
         let _fault_lock = self.core.fault_registry.change_lock.lock().await;
+        let earlier = self.core.fault_links();
+
         self.insert_slot(id, slot.clone());
-        self.core.update_partitions();
-        Ok(slot)
+        self.core.adapt_link_faults();
+        earlier
+    }
+
+    /// Takes back an addition that no log knows of, so that the next `add` gets the same name and port.
+    async fn undo(&self, addition: Addition) {
+        let id = &addition.id;
+        self.end_node(id).await;
+
+        if addition.has_old_directory {
+            self.write_node_list().or_log("write the list of nodes");
+            self.move_data_aside(id);
+        } else {
+            self.highest_number
+                .store(addition.highest_number, Ordering::Relaxed);
+            self.write_node_list().or_log("write the list of nodes");
+            self.delete_new_directory(id);
+        }
+
+        let _fault_lock = self.core.fault_registry.change_lock.lock().await;
+        self.core.remove_faults_of(id);
+        self.core.restore_link_faults(&addition.fault_links);
+    }
+
+    fn directory_of(&self, id: &NodeId) -> Option<PathBuf> {
+        let directory = self.options().data_dir.as_ref()?;
+        Some(directory.join(id.as_str()))
+    }
+
+    /// Deletes a directory that this `add` has created, and that has no entry of the log.
+    fn delete_new_directory(&self, id: &NodeId) {
+        if let Some(directory) = self.directory_of(id) {
+            fs::remove_file(mark_path(&directory)).or_log("remove the mark of a refused node");
+            fs::remove_dir_all(directory).or_log("remove the directory of a refused node");
+        }
     }
 
     async fn start_node(&self, id: &NodeId, slot: &Slot) -> Result<(), EngineError> {
@@ -298,6 +404,19 @@ impl Cluster {
 
     /// Ends a node permanently: frees its port and moves its data aside.
     async fn retire(&self, id: &NodeId) {
+        self.end_node(id).await;
+
+        // If this fails, the node starts again with the cluster, but is not a member.
+        self.write_node_list().or_log("write the list of nodes");
+        self.move_data_aside(id);
+
+        let _fault_lock = self.core.fault_registry.change_lock.lock().await;
+        self.core.remove_faults_of(id);
+        self.core.adapt_link_faults();
+    }
+
+    /// Stops a node, and frees its port and its disk.
+    async fn end_node(&self, id: &NodeId) {
         let Some(slot) = self.remove_slot(id) else {
             return;
         };
@@ -310,12 +429,6 @@ impl Cluster {
         };
         drop(disk);
         self.report_lost_disk(id, None);
-        // If this fails, the node starts again with the cluster, but is not a member.
-        self.write_node_list().or_log("write the list of nodes");
-        self.move_data_aside(id);
-        let _fault_lock = self.core.fault_registry.change_lock.lock().await;
-        self.core.remove_faults_of(id);
-        self.core.update_partitions();
     }
 
     /// Renames the directory of a removed node, so that the node does not start with the cluster again.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::types::NodeId;
 use crate::model::faults::partitions::{self, BlockedLinks};
-use crate::model::faults::target::Target;
+use crate::model::faults::target::{Target, targets};
 use crate::model::faults::{DiskDamage, LinkFault, MessageClass, json};
 
 /// A fault. In JSON an object with `"kind"` beside its fields.
@@ -412,10 +412,10 @@ impl Fault {
         self.nodes().is_none() || matches!(self, Fault::Isolate { .. })
     }
 
-    /// Whether the fault also affects nodes that join later.
+    /// Whether the fault also affects nodes that join later. A link fault does if an end of its links is `all`.
     pub fn applies_to_new_nodes(&self) -> bool {
         match self {
-            Fault::Links { .. } => false,
+            Fault::Links { .. } => self.has_open_end(),
             Fault::Partition { .. }
             | Fault::Split { .. }
             | Fault::Bridge { .. }
@@ -442,6 +442,55 @@ impl Fault {
             | Fault::Ring
             | of_nodes!()) => other.clone(),
         }
+    }
+
+    /// Returns this resolved fault with `all` at each end of its links at which `requested` has it. That word also
+    /// stands for later members, while a role has chosen its nodes for good.
+    pub(crate) fn with_open_ends_of(&self, requested: &Fault) -> Fault {
+        let mut fault = self.clone();
+
+        if let Fault::Links { from, to, .. } = &mut fault
+            && let Fault::Links {
+                from: requested_from,
+                to: requested_to,
+                ..
+            } = requested
+        {
+            for (end, requested) in [(from, requested_from), (to, requested_to)] {
+                if requested.contains(&Target::All) {
+                    *end = vec![Target::All];
+                }
+            }
+        }
+        fault
+    }
+
+    /// Returns what a fault of links does to messages, and to which classes of them; none means all.
+    pub(crate) fn effect_on_links(&self) -> (LinkFault, &[MessageClass]) {
+        match self {
+            Fault::Links { fault, only, .. } => (*fault, only),
+            _ => (LinkFault::CUT, &[]),
+        }
+    }
+
+    pub(crate) fn has_open_end(&self) -> bool {
+        matches!(self, Fault::Links { from, to, .. } if from.contains(&Target::All) || to.contains(&Target::All))
+    }
+
+    /// Like [`Fault::with_all_groups`], and also names the nodes at the ends of links.
+    pub(crate) fn with_members(&self, all: &[NodeId]) -> Fault {
+        let mut fault = self.with_all_groups(all);
+
+        if let Fault::Links { from, to, .. } = &mut fault {
+            for end in [from, to] {
+                *end = if end.contains(&Target::All) {
+                    targets(all)
+                } else {
+                    existing(end, all)
+                };
+            }
+        }
+        fault
     }
 
     /// Updates the affected `links` after the nodes changed from `before` to `now`. New nodes are affected as the shape
@@ -472,6 +521,14 @@ impl Fault {
             Fault::Bridge { .. } => {
                 for node in now.iter().filter(|node| !before.contains(node)) {
                     join_bridge_half(&mut affected, node, now);
+                }
+            }
+            Fault::Links { .. } if self.has_open_end() => {
+                let is_new =
+                    |link: &Link| !before.contains(&link.from) || !before.contains(&link.to);
+
+                if let Ok((blocks, ..)) = self.with_members(now).blocks(now) {
+                    affected.extend(list_links(&blocks).into_iter().filter(is_new));
                 }
             }
             Fault::Links { .. } | Fault::Split { .. } | of_nodes!() => {}
@@ -548,7 +605,6 @@ impl Fault {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::faults::target::targets;
 
     fn nodes(numbers: &[usize]) -> Vec<NodeId> {
         numbers.iter().copied().map(NodeId::nth).collect()

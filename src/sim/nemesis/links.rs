@@ -1,7 +1,7 @@
 //! Faults of links. They become delivery rules, which `network` asks for each message.
 
 use crate::base::types::NodeId;
-use crate::model::faults::{self, Direction, Fault, Link, LinkFault, of_nodes};
+use crate::model::faults::{self, Direction, Fault, Link, of_nodes};
 use crate::model::plan::{NodeIndex, node_index};
 use crate::sim::stats::Coverage;
 use crate::sim::world::World;
@@ -29,8 +29,8 @@ impl World {
         Ok(faults::list_links(&blocks).into_iter().collect())
     }
 
-    /// Extends partitions to a node that is about to join, so that it cannot send any message across them.
-    pub(super) fn extend_partitions(&mut self, joining: NodeIndex) {
+    /// Extends the faults of links to a node that is about to join, so that none of its messages escapes them.
+    pub(super) fn extend_link_faults(&mut self, joining: NodeIndex) {
         let nodes = &self.ids[..=usize::from(joining)];
 
         for active in &mut self.active_faults {
@@ -44,9 +44,11 @@ impl World {
             for (from, to) in difference(&active.links, &links) {
                 self.faults.exempt_link(active.number, &from, &to);
             }
+
+            let (effect, classes) = fault.effect_on_links();
             for (from, to) in difference(&links, &active.links) {
                 self.faults
-                    .inject(active.number, &[from], &[to], LinkFault::CUT);
+                    .inject_for(active.number, &[from], &[to], effect, classes);
             }
 
             active.links = links;

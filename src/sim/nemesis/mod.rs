@@ -77,17 +77,22 @@ impl World {
     }
 
     /// Injects a fault. `seed` decides which nodes roles select. An error says why the fault is impossible now.
-    pub(super) fn inject(&mut self, number: u32, fault: &Fault, seed: u64) -> Result<(), String> {
-        let fault = match self.resolver(seed).fault(fault.clone()) {
+    pub(super) fn inject(
+        &mut self,
+        number: u32,
+        requested: &Fault,
+        seed: u64,
+    ) -> Result<(), String> {
+        let fault = match self.resolver(seed).fault(requested.clone()) {
             Ok((resolved, _)) => resolved,
             // A plan may name nodes that join later, and a shrunk plan nodes that it lacks.
-            Err(TargetError::Unknown(_)) => fault.clone(),
+            Err(TargetError::Unknown(_)) => requested.clone(),
             Err(error) => return Err(error.to_string()),
         };
 
         if fault.nodes().is_none() {
             let links = self.inject_on_links(number, &fault)?;
-            self.add_active_fault(number, fault, 0, links);
+            self.add_active_fault(number, fault, requested, 0, links);
             return Ok(());
         }
 
@@ -98,10 +103,10 @@ impl World {
 
             if fault.affects_links() {
                 let links = self.inject_on_links(number, &fault)?;
-                self.add_active_fault(number, fault, node, links);
+                self.add_active_fault(number, fault, requested, node, links);
             } else if self.can_affect(node, &fault) {
                 self.inject_on_node(node, &fault);
-                self.add_active_fault(number, fault, node, Vec::new());
+                self.add_active_fault(number, fault, requested, node, Vec::new());
             }
         }
         Ok(())
@@ -111,7 +116,14 @@ impl World {
         node_index(id).filter(|&node| usize::from(node) < self.replicas.len())
     }
 
-    fn add_active_fault(&mut self, number: u32, fault: Fault, node: NodeIndex, links: Vec<Link>) {
+    fn add_active_fault(
+        &mut self,
+        number: u32,
+        fault: Fault,
+        requested: &Fault,
+        node: NodeIndex,
+        links: Vec<Link>,
+    ) {
         // Crashes do not excuse the replacement of a healthy leader, but all other faults do.
         if !fault.kills() {
             self.faulty_until = Nanos::MAX;
@@ -126,7 +138,7 @@ impl World {
 
         self.active_faults.push(InjectedFault {
             number,
-            fault,
+            fault: fault.with_open_ends_of(requested),
             node,
             links,
             known_nodes,

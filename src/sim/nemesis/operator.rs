@@ -87,7 +87,7 @@ impl World {
         let new = self.replicas.len() as NodeIndex;
         let voters = self.running_node(leader)?.members().voters.clone();
 
-        self.extend_partitions(new);
+        self.extend_link_faults(new);
         self.add_replica(new, voters);
         self.restart(new);
         Some(new)

@@ -136,7 +136,7 @@ impl Nemesis {
         let resolved = self.driver.observer.resolver(seed).fault(planned.clone());
         let (fault, result) = match resolved {
             Ok((mut fault, _)) => {
-                let result = self.request_fault(number, &mut fault).await;
+                let result = self.request_fault(number, &mut fault, &planned).await;
                 (fault, result)
             }
             Err(error) => (planned, Err(error.to_string())),
@@ -168,6 +168,7 @@ impl Nemesis {
         &self,
         number: u32,
         fault: &mut Fault,
+        planned: &Fault,
     ) -> Result<Vec<String>, SkipReason> {
         let nodes = fault.node_ids();
         if let Fault::Kill { disk, .. } = fault {
@@ -179,10 +180,11 @@ impl Nemesis {
         let duration = end.saturating_sub(self.driver.now()) + EXTRA_DURATION;
         let seed = mix(self.seed ^ mix(u64::from(number)));
         let extras = extras_of(self.driver.subject(), self.duplicates, fault);
+        let request = fault.with_open_ends_of(planned);
 
         match self
             .driver
-            .inject_with(fault, &extras, seed, Some(duration))
+            .inject_with(&request, &extras, seed, Some(duration))
             .await
         {
             Ok(injected) => {

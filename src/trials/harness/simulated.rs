@@ -325,7 +325,7 @@ impl ClusterDriver for SimulatedDriver {
         }
         Ok(FaultHandle {
             names: names.iter().map(ToString::to_string).collect(),
-            description: fault_text::describe(&fault.with_all_groups(&all), all.len()),
+            description: fault_text::describe(&fault.with_members(&all), all.len()),
         })
     }
 

@@ -6,6 +6,7 @@ mod expectations;
 mod healing;
 mod links;
 mod losses;
+mod new_members;
 mod nodes;
 mod old_messages;
 mod outcomes;

@@ -4,18 +4,14 @@ use crate::base::rng::mix;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::faults::nodes::check_burst;
-use crate::hosts::cluster::faults::{FaultContext, NewFault};
+use crate::hosts::cluster::faults::{Amendment, FaultContext, NewFault};
 use crate::hosts::cluster::journal::Outcome;
 use crate::model::engine::EngineError;
 use crate::model::faults::partitions::BlockedLinks;
 use crate::model::faults::target::Target;
-use crate::model::faults::{
-    self, DeliveryRules, Fault, Hold, Link, LinkFault, fault_text, of_nodes,
-};
+use crate::model::faults::{self, DeliveryRules, Fault, Hold, Link, LinkFault, of_nodes};
 use crate::model::journal::Input;
 use crate::model::wire::faults::{ActiveFault, Healed, HoldState};
-
-const LATER_PASS: &str = "; later messages pass";
 
 /// Groups `links` by sender, for one rule each. A fault with bursts gets a rule for each link, because each link has
 /// its own bursts.
@@ -28,11 +24,19 @@ fn group_links(links: &[Link], fault: LinkFault) -> Vec<BlockedLinks<NodeId>> {
     links.chunk_by(shares_rule).map(block).collect()
 }
 
-/// Replaces the links that the fault `number` cuts.
-fn replace_cut(faults: &mut DeliveryRules, number: u32, links: &[Link]) {
-    faults.remove(number);
-    for (from, to) in group_links(links, LinkFault::CUT) {
-        faults.inject(number, &from, &to, LinkFault::CUT);
+/// Adds the rules that let `fault`, which has this `number`, affect `links`.
+pub(super) fn add_rules(
+    rules: &mut DeliveryRules,
+    number: u32,
+    fault: &Fault,
+    links: &[Link],
+    seed: u64,
+) {
+    let (effect, only) = fault.effect_on_links();
+
+    for (position, (from, to)) in group_links(links, effect).iter().enumerate() {
+        let seed = mix(seed ^ mix(position as u64));
+        rules.inject_seeded(number, seed, from, to, effect, only);
     }
 }
 
@@ -43,7 +47,7 @@ impl ClusterCore {
         context: &FaultContext,
     ) -> Result<ActiveFault, EngineError> {
         let links = fault.blocks(&context.nodes);
-        let (blocks, effect, only) = links.map_err(EngineError::InvalidRequest)?;
+        let (blocks, effect, _) = links.map_err(EngineError::InvalidRequest)?;
         let links: Vec<Link> = faults::list_links(&blocks).into_iter().collect();
         if links.is_empty() {
             let why = match fault {
@@ -66,12 +70,8 @@ impl ClusterCore {
         }
         check_burst(&effect)?;
         let number = self.fault_registry.next_number();
-        let rules = group_links(&links, effect);
         self.net.change(|faults| {
-            for (position, (from, to)) in rules.iter().enumerate() {
-                let seed = mix(context.seed ^ mix(position as u64));
-                faults.inject_seeded(number, seed, from, to, effect, &only);
-            }
+            add_rules(faults, number, &fault, &links, context.seed);
             faults.extend(number, &context.extras, self.net.now());
         });
         let entry = NewFault {
@@ -117,8 +117,8 @@ impl ClusterCore {
             )));
         };
         self.net.change(|faults| faults.let_pass(number));
-        if !registered.active.description.ends_with(LATER_PASS) {
-            registered.active.description += LATER_PASS;
+        if !registered.lets_pass() {
+            registered.amend(Amendment::LetPass);
             self.fault_registry.update(&registered);
             self.report_injected(&registered.active);
             self.net
@@ -126,46 +126,6 @@ impl ClusterCore {
                 .add(Input::LetPass(name.to_owned()), Outcome::CHANGED);
         }
         Ok(state)
-    }
-
-    /// Adapts partitions to the present nodes after one was added or removed. The caller holds `change_lock`.
-    pub(in crate::hosts) fn update_partitions(&self) {
-        let now = self.ids();
-        for mut registered in self
-            .fault_registry
-            .all()
-            .into_iter()
-            .filter(|registered| registered.fault.applies_to_new_nodes())
-        {
-            let before = std::mem::replace(&mut registered.known_nodes, now.clone());
-            let active = &mut registered.active;
-            let links = registered
-                .fault
-                .links_after_change(&active.links, &before, &now);
-            if links.is_empty() {
-                self.net.change(|faults| {
-                    faults.remove(registered.number);
-                });
-                self.fault_registry.remove(&active.name);
-                self.report_healed(active, "the node was removed");
-                continue;
-            }
-            if links != active.links {
-                self.net
-                    .change(|faults| replace_cut(faults, registered.number, &links));
-                let plain = fault_text::describe(&active.fault, before.len());
-                let exemptions = active
-                    .description
-                    .strip_prefix(&plain)
-                    .unwrap_or_default()
-                    .to_owned();
-                active.fault = registered.fault.with_all_groups(&now);
-                active.description = fault_text::describe(&active.fault, now.len()) + &exemptions;
-                (active.affected_nodes, active.links) = (faults::endpoints(&links), links);
-                self.report_injected(active);
-            }
-            self.fault_registry.update(&registered);
-        }
     }
 
     /// Heals all faults of the links between two nodes. Faults that also affect other links remain there.
@@ -203,8 +163,8 @@ impl ClusterCore {
                 faults.exempt_link(registered.number, &b, &a);
             });
             registered.active.links.retain(|link| !is_between(link));
-            registered.active.description =
-                fault_text::describe_without_link(&registered.active.description, &a, &b);
+            registered.active.affected_nodes = faults::endpoints(&registered.active.links);
+            registered.amend(Amendment::Exempt(a.clone(), b.clone()));
             self.fault_registry.update(&registered);
             self.report_injected(&registered.active);
             reduced.push(registered.active);

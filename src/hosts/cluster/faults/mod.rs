@@ -1,6 +1,7 @@
 //! Injects and heals the faults of a running cluster, and keeps a registry of the active ones.
 
 mod links;
+pub(in crate::hosts) mod members;
 pub(in crate::hosts) mod nodes;
 mod triggers;
 
@@ -48,15 +49,58 @@ struct RegistryState {
 struct RegisteredFault {
     /// Identifies the fault in the network.
     number: u32,
-    /// The requested fault with node ids in place of roles. Determines what the fault does to nodes that are added
-    /// later.
+    /// The requested fault with node ids in place of roles, but with `all` at the ends of its links. Determines what
+    /// the fault does to nodes that are added later.
     fault: Fault,
+    extras: LinkExtras,
+    seed: u64,
+    /// What `heal` has changed since the injection, oldest first.
+    amendments: Vec<Amendment>,
     /// The nodes for which the fault was last computed.
     known_nodes: Vec<NodeId>,
     active: ActiveFault,
     /// When the fault began, and when it heals by itself, in the time of the cluster.
     began: Time,
     ends: Option<Time>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+enum Amendment {
+    /// The links between these two nodes are healed.
+    Exempt(NodeId, NodeId),
+    /// A hold keeps its messages, and lets later ones pass.
+    LetPass,
+}
+
+impl RegisteredFault {
+    fn describe(&self) -> String {
+        let plain = fault_text::describe(&self.active.fault, self.known_nodes.len());
+        let mut text = self.extras.describe(&self.fault, &plain);
+
+        for amendment in &self.amendments {
+            match amendment {
+                Amendment::Exempt(a, b) => text = fault_text::describe_without_link(&text, a, b),
+                Amendment::LetPass => text += "; later messages pass",
+            }
+        }
+        text
+    }
+
+    fn amend(&mut self, amendment: Amendment) {
+        self.amendments.push(amendment);
+        self.active.description = self.describe();
+    }
+
+    fn lets_pass(&self) -> bool {
+        self.amendments.contains(&Amendment::LetPass)
+    }
+
+    fn is_exempt(&self, link: &Link) -> bool {
+        let ends = [(&link.from, &link.to), (&link.to, &link.from)];
+        let exempts = |amendment: &Amendment| matches!(amendment, Amendment::Exempt(a, b) if ends.contains(&(a, b)));
+
+        self.amendments.iter().any(exempts)
+    }
 }
 
 /// A fault that is to be registered.
@@ -68,6 +112,8 @@ struct NewFault {
 
 /// What all faults of one request share.
 struct FaultContext {
+    /// The fault with its roles.
+    requested: Fault,
     /// `None` for the built-in store.
     store: Option<StoreInfo>,
     /// Only the built-in store has one.
@@ -155,7 +201,10 @@ impl FaultRegistry {
         if active.lasts {
             state.faults.push(RegisteredFault {
                 number,
-                fault: entry.fault,
+                fault: entry.fault.with_open_ends_of(&context.requested),
+                extras: context.extras.clone(),
+                seed: context.seed,
+                amendments: Vec::new(),
                 known_nodes: context.nodes.clone(),
                 active: active.clone(),
                 began: context.began,
@@ -387,6 +436,7 @@ impl ClusterCore {
         let (fault, roles) = resolver.fault(request.fault)?;
         let duration = request.for_ms.map(Duration::from_millis);
         let context = FaultContext {
+            requested: as_requested.fault.clone(),
             nodes: self.ids_for(&fault, store.as_ref()),
             store,
             prediction: self.predict(&fault, &extras, duration).await?,

@@ -14,7 +14,7 @@ use crate::hosts::cluster::faults::nodes::invalid_request;
 use crate::hosts::cluster::journal::Unrepeatable;
 use crate::hosts::cluster::requests::MAX_TRIGGERS;
 use crate::model::engine::{Caller, EngineError};
-use crate::model::faults::target::targets;
+use crate::model::faults::target::{Target, targets};
 use crate::model::faults::{Hold, LinkExtras, MessageSelector};
 use crate::model::wire::faults::{FaultRequest, NO_PATHS};
 use crate::model::wire::triggers::{
@@ -74,7 +74,11 @@ impl ClusterCore {
         for names in [&mut trigger.node, &mut trigger.from] {
             if !names.is_empty() {
                 let seed = self.seeds().draw();
-                *names = targets(&self.resolver(seed).await?.nodes(names)?);
+                let nodes = self.resolver(seed).await?.nodes(names)?;
+
+                // An empty list also selects the nodes that are added later.
+                let is_all = names.contains(&Target::All);
+                *names = if is_all { Vec::new() } else { targets(&nodes) };
             }
         }
         if trigger.from.len() == 1 && trigger.from == trigger.node {

@@ -61,12 +61,17 @@ fn decode(bytes: &[u8]) -> Option<(DiskId, Synced)> {
     (crc32fast::hash(content).to_le_bytes() == *sum).then_some((DiskId(disk_id), synced))
 }
 
+/// Returns the file with the mark of the disk in `directory`.
+pub(crate) fn mark_path(directory: &Path) -> PathBuf {
+    let mut path = directory.as_os_str().to_owned();
+    path.push(".synced");
+    path.into()
+}
+
 impl Mark {
     pub(super) fn new(directory: &Path) -> Mark {
-        let mut path = directory.as_os_str().to_owned();
-        path.push(".synced");
         Mark {
-            path: path.into(),
+            path: mark_path(directory),
             file: None,
             is_synced: true,
         }

@@ -43,6 +43,7 @@ use std::thread::JoinHandle;
 
 use crate::base::types::{ClusterId, DiskId, Index, Mode, index_of};
 use crate::replica::disk::codec::{LogRecord, Writer};
+pub(crate) use crate::replica::disk::files::mark::mark_path;
 use crate::replica::disk::files::mark::{Mark, Synced};
 use crate::replica::disk::files::recovery::{is_used, remove_before};
 use crate::replica::disk::frame::{LONGEST, frame};

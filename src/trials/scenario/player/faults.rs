@@ -50,11 +50,11 @@ impl<D: ClusterDriver> Player<'_, D> {
         extras: &LinkExtras,
     ) -> Result<String, StepError> {
         let observed = self.observe_for(&targets_of(fault)).await?;
-        let fault = self.selectors.resolve_fault(fault, &observed)?;
+        let resolved = self.selectors.resolve_fault(fault, &observed)?;
 
         let mut descriptions = Vec::new();
-        for part in healable_parts(fault) {
-            descriptions.push(self.inject_resolved(part, step, extras).await?);
+        for part in healable_parts(resolved) {
+            descriptions.push(self.inject_resolved(part, fault, step, extras).await?);
         }
         Ok(descriptions.join("; "))
     }
@@ -62,6 +62,7 @@ impl<D: ClusterDriver> Player<'_, D> {
     async fn inject_resolved(
         &mut self,
         fault: Fault,
+        written: &Fault,
         step: &Step,
         extras: &LinkExtras,
     ) -> Result<String, StepError> {
@@ -69,12 +70,13 @@ impl<D: ClusterDriver> Player<'_, D> {
         let seed = mix(self.seed ^ mix(number));
         let ends = step.duration.map(|duration| self.node_time() + duration);
 
+        let request = fault.with_open_ends_of(written);
         let injected = match self.driver.live() {
             Some(live) => {
-                live.inject_with(&fault, extras, seed, step.duration)
+                live.inject_with(&request, extras, seed, step.duration)
                     .await?
             }
-            None => self.driver.inject(&fault, seed, step.duration).await?,
+            None => self.driver.inject(&request, seed, step.duration).await?,
         };
 
         let record = self.begin_fault(fault.clone(), &injected.description, self.driver.now());
