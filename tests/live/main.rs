@@ -23,6 +23,7 @@ mod debug_log;
 mod differing_copies;
 mod dump;
 mod durability;
+mod earlier_releases;
 mod everyday;
 mod exercise;
 mod faults;

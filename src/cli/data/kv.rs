@@ -25,7 +25,7 @@ use crate::cli::shared::target::{NODE_TIMEOUT, Peers};
 use crate::cli::shared::time_watch::{
     STEP_PATIENCE, TimeWatch, pending_text, require_stopped_time,
 };
-use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
+use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target, typed_command};
 use crate::client::cluster_status::needs_majority_to_lead;
 use crate::client::data::{
     DataClient, NO_ANSWER, RequestError, Submitted, WriteOptions, WriteOutcome, outcome_of,
@@ -546,7 +546,8 @@ impl Writer<'_> {
         let error = no_such_key(key, node);
         if looks_like_flag(key.as_str()) {
             let keys = CommandLine::new("keys");
-            return taken_as_key(error).suggest("`delete` takes one key; to list the keys", keys);
+            return taken_as_key(error, key)
+                .suggest("`delete` takes one key; to list the keys", keys);
         }
         if self
             .nodes
@@ -689,6 +690,15 @@ pub(super) fn looks_like_flag(text: &str) -> bool {
     name != text && name.starts_with(|first: char| first.is_ascii_alphabetic())
 }
 
-pub(super) fn taken_as_key(error: CliError) -> CliError {
+/// Returns whether the command that the user has typed has the flag in `word`.
+pub(super) fn is_own_flag(word: &str) -> bool {
+    let name = word.split('=').next().unwrap_or_default();
+    name.starts_with("--") && !name.contains(' ') && typed_command::accepts(name)
+}
+
+pub(super) fn taken_as_key(error: CliError, key: &Key) -> CliError {
+    if is_own_flag(key.as_str()) {
+        return error.hint("the command got no other key, so it took this word as the key");
+    }
     error.hint("the command has no such flag, so it took this word as the key")
 }

@@ -7,6 +7,7 @@ use std::io::Read;
 use crate::base::error_code::ErrorCode;
 use crate::base::text::{format_number, without_line_ending};
 use crate::base::value::{InvalidValue, MAX_VALUE, Value};
+use crate::cli::data::kv::is_own_flag;
 use crate::cli::shared::{CliError, out};
 
 /// Returns the value to write: JSON if the text is valid JSON, otherwise a string.
@@ -71,20 +72,28 @@ pub(super) fn warn_of_flags(key: &str, value: &str) {
     let escaped = Vec::from_iter(std::env::args_os().skip_while(|word| word != "--"));
     let is_doubtful = |word: &str| has_form_of_flag(word) && !escaped.contains(&word.into());
 
-    // The rest of `--password=…` may be a secret.
-    let name = |word: &str| word.split('=').next().unwrap_or_default().to_owned();
     if is_doubtful(key) {
         out::warn(&format!(
-            "warning: `put` has no flag {}, so it took that word as the key; a preceding -- avoids this warning",
-            name(key)
+            "warning: {}, so it took that word as the key; a preceding -- avoids this warning",
+            why_no_flag(key)
         ));
     }
     if is_doubtful(value) {
         out::warn(&format!(
-            "warning: `put` has no flag {}, so it stored that word as the value; the value - reads stdin, and a preceding -- avoids this warning",
-            name(value)
+            "warning: {}, so it stored that word as the value; the value - reads stdin, and a preceding -- avoids this warning",
+            why_no_flag(value)
         ));
     }
+}
+
+fn why_no_flag(word: &str) -> String {
+    // The rest of `--password=…` may be a secret.
+    let name = word.split('=').next().unwrap_or_default();
+
+    if is_own_flag(name) {
+        return format!("`put` would lack an argument if {name} were a flag");
+    }
+    format!("`put` has no flag {name}")
 }
 
 /// `-f` and `--file=a.json` have that form. `-1`, `- a list` and `-----BEGIN` do not.

@@ -36,9 +36,9 @@ use crate::model::wire::time::TimePace;
 const ELECTION_WAIT: Duration = WRITE_TIMEOUT;
 
 /// Tells a user who has typed `get --all` how to read several keys or several nodes.
-fn explain_flag_to_get(error: CliError) -> CliError {
+fn explain_flag_to_get(error: CliError, key: &Key) -> CliError {
     let from_all = CommandLine::new("get").arg("KEY").option("from", "all");
-    taken_as_key(error)
+    taken_as_key(error, key)
         .suggest("to read all keys", CommandLine::new("export"))
         .suggest("to read all nodes", from_all)
 }
@@ -226,7 +226,7 @@ pub(crate) async fn get(args: &Get, global: &GlobalArgs) -> Result<(), CliError>
     let Some(value) = values.last() else {
         let error = no_such_key(&key, &node.id);
         if looks_like_flag(key.as_str()) {
-            return Err(explain_flag_to_get(error));
+            return Err(explain_flag_to_get(error, &key));
         }
         return Err(error);
     };
@@ -356,10 +356,8 @@ async fn get_from_all(
     }
     if looks_like_flag(key.as_str()) {
         let message = format!("found no key {:?}", key.as_str());
-        return Err(explain_flag_to_get(CliError::new(
-            ErrorCode::NoSuchKey,
-            message,
-        )));
+        let error = CliError::new(ErrorCode::NoSuchKey, message);
+        return Err(explain_flag_to_get(error, key));
     }
     Err(CliError::silent(1))
 }

@@ -28,6 +28,7 @@ use crate::trials::harness::temporary_cluster::TemporaryCluster;
 
 use crate::client::registry::stopped::{self, StartOptions};
 use crate::client::registry::{self, StateFile, StateFileLock};
+use crate::external::launch::Launch;
 use crate::front::views::lines::EventFormatter;
 use crate::front::views::table::describe_sites;
 use crate::hosts::cluster::boot::{self};
@@ -51,8 +52,7 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     let mut launch = up.recorded_launch(global)?;
     announce_servers(&launch, CLIENTS_REACH);
     if super::detach::is_in_background() {
-        // The caller may wait for a lock or a pipe. Until now, an option could name a file such as `/dev/fd/3`.
-        inherited::close_descriptors();
+        inherited::close_descriptors(&named_descriptors(up, &launch));
     } else {
         up.announce_stopped_time(&launch, global)?;
     }
@@ -71,6 +71,18 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     };
     let host = Box::pin(launch.boot(notify).err_into());
     serve(global, address, lines, shutdown, origin, host).await
+}
+
+fn named_descriptors(up: &Up, launch: &Launch) -> inherited::Named {
+    let mut named = inherited::Named::by_caller();
+
+    if let Some(command) = up.subject.exec_command() {
+        named.add_from_command(command);
+    }
+    if let Some(spec) = launch.engine() {
+        named.add_from_script(&spec.text);
+    }
+    named
 }
 
 /// Where a cluster comes from.

@@ -325,6 +325,10 @@ impl StoreArgs {
 }
 
 impl SubjectArgs {
+    pub(crate) fn exec_command(&self) -> Option<&str> {
+        self.store.program.exec.as_deref()
+    }
+
     pub(super) fn list_inputs(&self, files: &mut Files) {
         files.reads(&self.files);
         self.store.list_inputs(files);

@@ -146,6 +146,9 @@ pub(crate) struct Up {
     #[arg(long)]
     record_inputs: bool,
     /// Run in the background; return once a leader is elected
+    ///
+    /// The background process closes the file descriptors of its caller, except those that an option, an environment
+    /// variable or a recipe names, as in /dev/fd/3 or --exec './node.sh 3>&3'.
     #[arg(short, long, alias = "wait", overrides_with = "detach")]
     pub(crate) detach: bool,
     /// Save the recording as an HTML page when COMMAND exits

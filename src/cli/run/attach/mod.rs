@@ -70,7 +70,7 @@ pub(crate) struct Attach {
 
 pub(crate) async fn run(args: &Attach, global: &GlobalArgs) -> Result<(), CliError> {
     if args.background {
-        inherited::close_descriptors();
+        inherited::close_descriptors(&inherited::Named::by_caller());
 
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, args.control_port));
         let lines = EventFormatter::new(Lang::En, false);

@@ -1,0 +1,141 @@
+//! Input that version 0.5.0 ran still runs, and input that it refused is not misread.
+
+use std::fs;
+use std::process::Command;
+
+use crate::support::{BINARY, Home, Up, ask_with, assert_has, clean, cluster_in, quoted};
+
+#[test]
+fn later_flag_is_a_key_or_a_value_where_one_is_missing() {
+    let up = Up::stopped(&["--nodes=1"]);
+
+    assert_eq!(up.play("put k --header; get k"), "--header");
+    assert_eq!(
+        up.play("put k --header=If-Match:* --to 1; get k"),
+        "--header=If-Match:*"
+    );
+    assert_eq!(up.play("put --header v; get --header"), "v");
+    assert_has(&up.play("delete --header"), "--header deleted");
+    assert_eq!(up.play("put -- --no-wait 1; get --no-wait --from 1"), "1");
+
+    // With all operands, they are flags.
+    up.run(&["put", "k", "v", "--header", "If-None-Match: *"])
+        .assert()
+        .code(1);
+    up.run(&["put", "k", "--header", "If-Match: *"])
+        .assert()
+        .code(2);
+    up.run(&["put", "k", "--string"]).assert().code(2);
+}
+
+#[test]
+fn malformed_selection_changes_nothing_and_names_its_cause() {
+    let up = Up::stopped(&["--nodes=2", "--replication=quorum"]);
+    up.play("put a 1 --no-wait");
+    let before = up.play("time");
+
+    let state = up.state();
+    let control = state["control"].as_str().unwrap();
+    let token = format!(
+        "Authorization: Bearer {}\r\n",
+        state["token"].as_str().unwrap()
+    );
+
+    for (route, body, cause) in [
+        (
+            "time",
+            r#"{"do":"drop","message":[]}"#,
+            "invalid type: sequence, expected u64",
+        ),
+        (
+            "time",
+            r#"{"do":"deliver","message":[null,null,null,1]}"#,
+            "invalid type: sequence",
+        ),
+        ("time", r#"["drop",[]]"#, "invalid type: sequence"),
+        (
+            "time",
+            r#"{"do":"abandon","request":[]}"#,
+            "invalid type: sequence",
+        ),
+        (
+            "time",
+            r#"{"do":"drop","message":"7"}"#,
+            r#"invalid type: string \"7\", expected u64"#,
+        ),
+        (
+            "time",
+            r#"{"do":"drop","message":-1}"#,
+            "invalid value: integer `-1`",
+        ),
+        (
+            "time",
+            r#"{"do":"drop","message":{"id":7}}"#,
+            "unknown field `id`",
+        ),
+        (
+            "time",
+            r#"{"do":"drop","message":{"kind":"x"}}"#,
+            "unknown variant `x`",
+        ),
+        ("time/back", "[]", "invalid type: sequence"),
+    ] {
+        let (status, _, error) = ask_with(
+            control,
+            "POST",
+            &format!("/api/{route}"),
+            &token,
+            body.as_bytes(),
+        );
+
+        assert_eq!(status, 400, "{body}");
+        assert_has(&error, cause);
+    }
+    assert_eq!(up.play("time"), before);
+}
+
+/// Starts one node in the background, with the shell's `redirection`.
+fn up_in_background(home: &Home, flags: &str, redirection: &str) {
+    let mut shell = Command::new("sh");
+    clean(&mut shell, home.path());
+
+    let up = format!("\"$0\" up -d --nodes 1 --port 0 --control-port 0 {flags} {redirection}");
+    shell.current_dir(home.path()).args(["-c", &up, BINARY]);
+    let output = shell.output().unwrap();
+
+    assert!(output.status.success(), "{output:?}");
+}
+
+#[test]
+fn background_process_keeps_the_descriptor_that_exec_names() {
+    let home = Home::new();
+
+    let node = format!(
+        "{} node --host 127.0.0.1 --port $PORT --peers http://127.0.0.1:$PORT",
+        quoted(BINARY)
+    );
+    let flags = format!(
+        "--contract none --exec {}",
+        quoted(format!("echo started >&7 && exec {node}"))
+    );
+    up_in_background(&home, &flags, "7>log");
+
+    assert_eq!(
+        fs::read_to_string(home.path().join("log")).unwrap(),
+        "started\n"
+    );
+    cluster_in(home.path(), &["down"]).assert().success();
+}
+
+/// Only Linux has paths below a descriptor.
+#[cfg(target_os = "linux")]
+#[test]
+fn background_process_keeps_the_descriptor_that_an_option_names() {
+    let home = Home::new();
+    let directory = home.path().join("data");
+    fs::create_dir(&directory).unwrap();
+
+    up_in_background(&home, "--data-dir /dev/fd/3/below", "3<data");
+
+    assert!(directory.join("below/node-1").is_dir());
+}
