@@ -21,6 +21,7 @@
 //! | `types` | node ids, terms, log positions, modes, configuration |
 //! | `value` | keys and values |
 //! | `encoding` | recognizes JSON that is not plain UTF-8 |
+//! | `pasted` | names the odd spaces and quotes of pasted text |
 //! | `memory` | how much memory an allocation takes |
 //! | `order` | sorts slices, and collects maps |
 //! | `rng` | a seeded random generator |
@@ -37,6 +38,7 @@ pub mod mutants;
 pub(crate) mod notes;
 pub(crate) mod order;
 pub(crate) mod own_connections;
+pub(crate) mod pasted;
 pub(crate) mod query;
 pub mod rng;
 pub(crate) mod secrets;

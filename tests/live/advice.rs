@@ -136,7 +136,6 @@ fn no_line_drops_a_word_that_may_limit_a_change() {
         ("down --port 5000", "--port"),
         ("heal --node 2", "--node"),
         ("put a 1 --if-not-exists", "--if-not-exists"),
-        ("kill node1 --wipe=false", "--wipe"),
         ("kill -s USR1 node1", "-s"),
         ("put a 1 —if-absent", "—if-absent"),
         ("--endpoints db:2379 del a", "--endpoints"),

@@ -11,6 +11,7 @@ mod advice;
 mod api;
 mod board;
 mod bounds;
+mod causes;
 mod chaos;
 mod cli_errors;
 mod commands;

@@ -26,7 +26,9 @@ use clap::Command;
 use clap::error::{ContextKind, ErrorKind};
 
 use crate::base::order::Sort;
+use crate::base::pasted;
 use crate::base::secrets::mask_passwords;
+use crate::base::text::join;
 use crate::cli::shared::CliError;
 use crate::cli::shared::error::clap_message;
 use crate::cli::up_flags;
@@ -48,6 +50,11 @@ pub(super) fn explain(error: &clap::Error, mut root: Command, words: &[OsString]
         None => clap_message(error),
     };
 
+    // The words of a correction would have the same invisible mistake.
+    if let Some(mistake) = pasted_mistake(words) {
+        return CliError::usage(message).hint(mistake);
+    }
+
     let hint = match habits::take(&typed.command, &mut typed.words) {
         Some(habit) => for_habit(&root, &habit, &typed),
         None => match root.find_subcommand(&typed.command) {
@@ -56,6 +63,16 @@ pub(super) fn explain(error: &clap::Error, mut root: Command, words: &[OsString]
         },
     };
     CliError::usage(message).hint(hint.join("\n  "))
+}
+
+/// Finds a space that the shell has not split at, in the name of a command or of a flag.
+fn pasted_mistake(words: &[OsString]) -> Option<String> {
+    let words = Vec::from_iter(words.iter().map(|word| word.to_string_lossy()));
+    let flags = words.iter().filter(|word| word.starts_with('-'));
+    let mut names = words.first().into_iter().chain(flags);
+
+    let space = names.find_map(|word| pasted::odd_space(word.split('=').next()?))?;
+    Some(format!("the command line has {space}"))
 }
 
 fn unknown(message: String) -> CliError {
@@ -83,6 +100,14 @@ fn for_command(
     typed: &Typed,
     error: &clap::Error,
 ) -> Vec<String> {
+    if let Some(verb) = typed
+        .words
+        .iter()
+        .find_map(|word| command.find_subcommand(word))
+    {
+        return for_verb(command, verb, error);
+    }
+
     let line = match corrected(root, command, "", call::ALL_OPERANDS, typed) {
         Ok(line) => line,
         Err(dropped) => return without_line(command, &dropped),
@@ -97,17 +122,48 @@ fn for_command(
     hint
 }
 
+/// Explains a line such as `time drop …`, whose flags belong to its second word.
+fn for_verb(command: &Command, verb: &Command, error: &clap::Error) -> Vec<String> {
+    let advice = close_flag(verb, error).map(|flag| format!("did you mean --{flag}?"));
+    let name = format!("{} {}", command.get_name(), verb.get_name());
+
+    let mut hint = Vec::from_iter(advice);
+    hint.push(only_help(&name));
+    hint
+}
+
+fn only_help(name: &str) -> String {
+    format!("nothing was changed; for all options: cluster {name} --help")
+}
+
 /// Shows no example either, because the plainest one changes the most.
 fn without_line(command: &Command, Dropped(word): &Dropped) -> Vec<String> {
     let name = command.get_name();
     if command.find_subcommand(word).is_some() {
-        return vec![format!(
-            "nothing was changed; for all options: cluster {name} {word} --help"
-        )];
+        return vec![only_help(&format!("{name} {word}"))];
     }
 
     // The value of a flag may be a secret.
     let word = mask_passwords(word.split('=').next().unwrap_or_default());
+
+    let has_flag = |command: &Command| {
+        let flag = word.strip_prefix("--");
+        flag.is_some_and(|flag| call::long_flag(command, flag).is_some())
+    };
+    if has_flag(command) {
+        return vec![only_help(name)];
+    }
+
+    let verbs = Vec::from_iter(command.get_subcommands().filter(|verb| has_flag(verb)));
+    if let Some(first) = verbs.first() {
+        let quoted = verbs
+            .iter()
+            .map(|verb| format!("`{name} {}`", verb.get_name()));
+        return vec![
+            format!("{word} belongs to {}", join(quoted, " and ")),
+            only_help(&format!("{name} {}", first.get_name())),
+        ];
+    }
 
     vec![
         format!(

@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde::{Deserialize, Deserializer};
 
 use crate::base::order::Sort;
+use crate::base::pasted::describe_toml_error;
 use crate::base::template;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::{ClientCapabilities, Promise, Timers};
@@ -302,7 +303,7 @@ fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::E
 impl Recipe {
     pub(super) fn parse(text: &str) -> Result<Recipe, String> {
         let recipe: Recipe =
-            toml::from_str(text).map_err(|error| error.to_string().trim_end().to_owned())?;
+            toml::from_str(text).map_err(|error| describe_toml_error(text, &error))?;
         check_names("engine", [&recipe.name])?;
         check_names(
             "process",

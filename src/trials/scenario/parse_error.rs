@@ -3,6 +3,8 @@
 use std::fmt;
 use std::ops::Range;
 
+use crate::base::pasted;
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ParseError {
     /// The first line is 1.
@@ -38,10 +40,15 @@ impl ParseError {
         let written = text.lines().nth(line - 1).unwrap_or_default();
         let key = written.split_once('=').map(|(key, _)| key.trim());
 
+        let message = match pasted::behind_toml_error(text, error) {
+            Some(mistake) => format!("this line has {}", mistake.advice),
+            None => error.message().trim().replace('\n', ": "),
+        };
+
         ParseError {
             line,
             key: key.filter(|key| !key.is_empty()).map(str::to_owned),
-            message: error.message().trim().replace('\n', ": "),
+            message,
         }
     }
 }

@@ -14,6 +14,7 @@ use toml::Spanned;
 use super::description::{AnswerList, Around, Pointer, Routes};
 use super::pattern::Pattern;
 use super::request::{Body, Route, Values};
+use crate::base::pasted::describe_toml_error;
 use crate::base::sync::Mutex;
 
 /// The HTTP client sets these itself.
@@ -93,8 +94,7 @@ impl RouteKind {
 impl Routes {
     /// `name` stands for the file in later messages.
     pub(crate) fn parse(name: &str, text: &str) -> Result<Routes, String> {
-        let file: File =
-            toml::from_str(text).map_err(|error| error.to_string().trim_end().to_owned())?;
+        let file: File = toml::from_str(text).map_err(|error| describe_toml_error(text, &error))?;
         let source = Source(text);
         let status = file.status.as_ref();
 
