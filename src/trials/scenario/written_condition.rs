@@ -9,8 +9,8 @@
 //! | `log = { … }` | that table, and the condition has no `key` |
 //! | `equal = false` | `[null, ["equal"]]`, followed by one of the above if there is one |
 //!
-//! TOML has no null, so no file can write the last form itself. Other modules do not read that field, but ask the
-//! methods here.
+//! TOML's `nan` becomes null, so a list that begins with it is wrapped too. Other modules do not read that field, but
+//! ask the methods here.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
@@ -67,7 +67,7 @@ impl WrittenCondition {
 
         let denied = self.denied_flags();
         let mut value = self.value.or(self.log.map(|log| json!(log)));
-        if !denied.is_empty() {
+        if !denied.is_empty() || value.as_ref().is_some_and(is_wrapper) {
             let parts = [Json::Null, json!(denied)].into_iter().chain(value);
             value = Some(parts.collect());
         }
@@ -172,6 +172,14 @@ mod tests {
 
     fn condition(text: &str) -> ConditionTable {
         toml::from_str(text).expect("a condition")
+    }
+
+    #[test]
+    fn list_that_begins_with_nan_is_a_value() {
+        let of_key = condition("key = 'k' \n value = [nan, ['equal']]");
+
+        assert_eq!(of_key.flag(Flag::Equal), None);
+        assert_eq!(of_key.expected_value(), Some(&json!([null, ["equal"]])));
     }
 
     #[test]
