@@ -27,6 +27,7 @@ impl MessageOutcome {
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(
     tag = "code",
     rename_all = "kebab-case",

@@ -26,6 +26,8 @@ mod nodes;
 mod openapi;
 mod output;
 mod recording;
+#[cfg(test)]
+mod released_enums;
 mod replay;
 mod response;
 mod roles;
