@@ -16,7 +16,7 @@ use std::time::SystemTime;
 use std::{fs, io};
 
 use super::containers::remove_if_present;
-use super::down::parts_of;
+use super::inventory::parts_of;
 use super::manifest::Content;
 use super::places::Use;
 use super::records::List;

@@ -1,22 +1,21 @@
 //! Removes the containers and the volumes that a plan names.
+//!
+//! A container may have data among its files that must outlive it. So the steps first move such data out, and only then
+//! remove whole folders. [`Teardown::run`] has their order, and each step says what it may remove and what it depends on.
+//!
+//! `inventory` finds the folders, and changes none.
 
-use std::ffi::OsStr;
-use std::path::{Path, PathBuf};
-use std::{fs, io};
+use std::io;
 
-use percent_encoding::percent_decode;
-
+use super::Volumes;
 use super::containers::remove_if_present;
-use super::folders::WAITING;
+use super::inventory::Remains;
 use super::places::{Use, uses};
 use super::records::{List, State};
-use super::{ANONYMOUS, KEPT, NAMED, Volumes};
-use crate::external::compose::plan::{Command, File, Names, Plan};
+use crate::external::compose::plan::{Command, File, Names, Plan, Records};
 use crate::external::processes::EngineSpec;
 use crate::external::programs::Program;
-use crate::external::programs::Source;
 use crate::external::programs::files::remove_all;
-use crate::external::programs::mounts::is_empty;
 use crate::external::programs::removal::{StoredVolume, remove_volumes};
 use crate::hosts::cluster::StartError;
 
@@ -29,15 +28,160 @@ pub(crate) struct Removal {
     pub(in crate::external::compose) volumes: Vec<String>,
 }
 
-/// What is left of a project after `down`.
-#[derive(Default)]
-pub(crate) struct Remains {
-    /// The command was not meant to remove these.
-    pub(crate) volumes: Vec<String>,
-    /// These stay only because of a container.
-    pub(crate) used_volumes: Vec<String>,
-    /// The folder with what no command removes.
-    pub(crate) kept: Option<PathBuf>,
+/// One `down` or `rm` on the folders of a project that does not run.
+struct Teardown<'a> {
+    volumes: &'a Volumes,
+    state: &'a State,
+    plan: &'a Plan,
+    /// Empty unless the containers of an earlier version have copies of bind mounts.
+    services: &'a [Program],
+    /// The mounts of `services`.
+    uses: Vec<Use<'a>>,
+    say: &'a dyn Fn(&str),
+}
+
+impl Teardown<'_> {
+    fn run(&self) -> io::Result<Remains> {
+        if !self.volumes.folder.exists() {
+            return Ok(Remains::default());
+        }
+        let _lock = self.volumes.lock()?;
+
+        let mut list = self.take_containers_apart()?;
+        self.move_out_former_mounts()?;
+        self.remove_unlisted_folders()?;
+
+        let records = self.state.records_after(self.plan);
+        let has_containers = !records.is_empty();
+        let gone = self.services_without(&records);
+
+        self.save_written_copies(&gone, &list)?;
+        self.remove_containers(&gone, &mut list)?;
+        self.remove_anonymous_volumes(&gone)?;
+        self.write_records(records, &mut list)?;
+
+        self.remove_named_volumes()?;
+        self.remove_unchanged_copies()?;
+
+        let remains = self.volumes.remains(&self.state.file)?;
+        if !has_containers && remains.volumes.is_empty() && remains.kept.is_none() {
+            self.remove_project_folder()?;
+        }
+        Ok(remains)
+    }
+
+    /// Moves each lent volume back to its folder, and each listed container to `waiting`.
+    ///
+    /// May remove: links that stand for `DATA_DIR`, the rest of a wiped container, what a mount such as a tmpfs has left
+    /// in place of hidden files, the folder of a container that already waits, and the list of version 0.3.
+    ///
+    /// Comes first, because a lent volume lies among the files of its container, and would go with them.
+    fn take_containers_apart(&self) -> io::Result<List> {
+        self.volumes.take_apart(self.state, &[])
+    }
+
+    /// Moves the mounts that an earlier version has kept inside a container to their own folders: the copy of a bind
+    /// mount in a shared network, and the `/data` of a Redis.
+    ///
+    /// May remove: only an empty folder or a link at the destination.
+    ///
+    /// The list does not name these mounts, so the first step has left them in the containers, which wait by now.
+    fn move_out_former_mounts(&self) -> io::Result<()> {
+        self.volumes.move_out_of_containers(self.state, &self.uses)
+    }
+
+    /// May remove: each folder in the data directory, whatever the plan says. The files at the top of that directory
+    /// stay. They have the ports, by which the nodes may know each other.
+    ///
+    /// Follows the first step, which has moved out each container and each volume that the list names.
+    fn remove_unlisted_folders(&self) -> io::Result<()> {
+        for folder in self.volumes.containers() {
+            remove_all(&folder)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the services that have files, but none of `records`. A container counts only once it waits.
+    fn services_without(&self, records: &Records) -> Names {
+        let mut services = self.volumes.services_with_files();
+        services.retain(|name| !records.contains_key(name));
+        services
+    }
+
+    /// Moves to `kept` what the containers that are `gone` may have written to copies of bind mounts: each writable copy
+    /// in a private network, and in a shared one the whole container of an earlier version, if nothing says where it has
+    /// copies. A container that stays keeps its copies.
+    ///
+    /// May remove: nothing.
+    ///
+    /// Precedes the removal of the containers, which may have the only copy of those files.
+    fn save_written_copies(&self, gone: &Names, list: &List) -> io::Result<()> {
+        let in_private_network = self.uses.iter().filter(|used| !used.is_shared);
+        let of_gone = in_private_network.filter(|used| gone.contains(used.service));
+        self.volumes.save_bind_copies(of_gone)?;
+
+        self.volumes
+            .save_unknown_containers(gone, self.state, self.services, list)
+    }
+
+    /// May remove: `waiting/SERVICE` of each service that is `gone`. The copies of bind mounts that an earlier version
+    /// has noted in `list` move to `kept` before that.
+    ///
+    /// Follows each step that moves data out of a container.
+    fn remove_containers(&self, gone: &Names, list: &mut List) -> io::Result<()> {
+        self.volumes.remove_containers(gone, list)
+    }
+
+    /// May remove: `anonymous/SERVICE@TARGET` of each service that is `gone`, even without `-v`.
+    ///
+    /// Follows the first two steps, which bring these volumes to their folders.
+    fn remove_anonymous_volumes(&self, gone: &Names) -> io::Result<()> {
+        self.volumes.remove_anonymous_volumes(gone, self.say)
+    }
+
+    /// Stores the `records` of the containers that stay. Without any, the list also forgets the copies and the Compose
+    /// file.
+    ///
+    /// May remove: only the files in which earlier versions have noted their volumes and their builds.
+    ///
+    /// Follows the removal of the containers, which takes their entries out of `list`.
+    fn write_records(&self, records: Records, list: &mut List) -> io::Result<()> {
+        if records.is_empty() {
+            list.has_copies = false;
+            list.file = None;
+        }
+
+        self.volumes
+            .write_records(self.state, self.plan, records, list)
+    }
+
+    /// May remove: `volumes/NAME` and each `volumes/NAME@…` of the volumes that the plan names, which only `down -v`
+    /// does. With any of those go the volumes of version 0.3 that have no name yet, if the file has their service.
+    ///
+    /// Follows the first step, because the folder of a lent volume does not have its data.
+    fn remove_named_volumes(&self) -> io::Result<()> {
+        let names = &self.plan.removed_volumes;
+        let volumes = self.volumes.stored_volumes(names, &self.state.file)?;
+
+        remove_with_folders(&volumes, self.say)
+    }
+
+    /// May remove: each `kept/copy@SERVICE@SOURCE` that has nothing but the user's files, even if its container stays.
+    ///
+    /// Follows the first two steps, which bring the copies there. Precedes the look at what remains, for which such a
+    /// copy would count as kept data.
+    fn remove_unchanged_copies(&self) -> io::Result<()> {
+        self.volumes.remove_unchanged_copies()
+    }
+
+    /// May remove: all of `.cluster-build/projects/NAME`, with the ports and the list.
+    ///
+    /// Comes last, because only the other steps show whether a container, a volume or kept data is left.
+    fn remove_project_folder(&self) -> io::Result<()> {
+        // Without its list, the data directory would be unusable, so it goes first.
+        remove_if_present(&self.volumes.data())?;
+        remove_all(&self.volumes.folder)
+    }
 }
 
 impl Volumes {
@@ -51,8 +195,16 @@ impl Volumes {
         say: &dyn Fn(&str),
     ) -> Result<Remains, StartError> {
         let services = spec.map(EngineSpec::services).unwrap_or_default();
-        let remains = self.try_remove(state, plan, &services, say);
-        remains.map_err(|error| self.failed(&error))
+        let teardown = Teardown {
+            volumes: self,
+            state,
+            plan,
+            services: &services,
+            uses: uses(&services),
+            say,
+        };
+
+        teardown.run().map_err(|error| self.failed(&error))
     }
 
     /// Removes what a failed first start has left, so that the next one may have another kind of network.
@@ -76,56 +228,6 @@ impl Volumes {
         remove_if_present(&self.data()).map_err(|error| self.failed(&error))
     }
 
-    fn try_remove(
-        &self,
-        state: &State,
-        plan: &Plan,
-        services: &[Program],
-        say: &dyn Fn(&str),
-    ) -> io::Result<Remains> {
-        if !self.folder.exists() {
-            return Ok(Remains::default());
-        }
-        let _lock = self.lock()?;
-
-        let uses = uses(services);
-        let mut list = self.take_apart(state, &[])?;
-        self.move_out_of_containers(state, &uses)?;
-
-        // The files at the top of the data directory stay. They have the ports, by which the nodes may know each other.
-        for rest in self.containers() {
-            remove_all(&rest)?;
-        }
-
-        let records = state.records_after(plan);
-        let has_containers = !records.is_empty();
-        let mut gone = self.services_with_files();
-        gone.retain(|name| !records.contains_key(name));
-
-        self.save_bind_copies(
-            uses.iter()
-                .filter(|used| !used.is_shared && gone.contains(used.service)),
-        )?;
-        self.save_unknown_containers(&gone, state, services, &list)?;
-        self.remove_containers(&gone, &mut list)?;
-        self.remove_anonymous_volumes(&gone, say)?;
-
-        list.has_copies &= has_containers;
-        list.file.take_if(|_| !has_containers);
-        self.write_records(state, plan, records, &mut list)?;
-
-        self.remove_named_volumes(&state.file, plan, say)?;
-        self.remove_unchanged_copies()?;
-
-        let remains = self.remains(&state.file)?;
-        if !has_containers && remains.volumes.is_empty() && remains.kept.is_none() {
-            // Without its list, the data directory would be unusable.
-            remove_if_present(&self.data())?;
-            remove_all(&self.folder)?;
-        }
-        Ok(remains)
-    }
-
     /// These containers must wait, so they have no volume among their files.
     pub(super) fn remove_containers(&self, services: &Names, list: &mut List) -> io::Result<()> {
         for service in services {
@@ -143,138 +245,6 @@ impl Volumes {
     ) -> io::Result<()> {
         remove_with_folders(&self.anonymous_volumes(services), say)
     }
-
-    fn remove_named_volumes(&self, file: &File, plan: &Plan, say: &dyn Fn(&str)) -> io::Result<()> {
-        let names = self.folder_names_of(&plan.removed_volumes)?;
-        let named = self.named_volumes().into_iter();
-
-        let volumes = Vec::from_iter(named.filter_map(|named| named.if_in(&names, file)));
-        remove_with_folders(&volumes, say)
-    }
-
-    fn folder_names_of(&self, volumes: &Names) -> io::Result<Vec<String>> {
-        let mut names = self.folder_names()?;
-        Ok(volumes
-            .iter()
-            .filter_map(|full| names.remove(full))
-            .collect())
-    }
-
-    fn remains(&self, file: &File) -> io::Result<Remains> {
-        let own = self.folder_names_of(&file.volumes)?;
-        let all = Names::from_iter(self.named_volumes().iter().map(Named::shown));
-        let (used_volumes, volumes) = all.into_iter().partition(|name| own.contains(name));
-
-        let kept = Some(self.folder.join(KEPT)).filter(|kept| !is_empty(kept));
-        Ok(Remains {
-            volumes,
-            used_volumes,
-            kept,
-        })
-    }
-
-    /// Returns the services with a container that waits, or with an anonymous volume.
-    pub(super) fn services_with_files(&self) -> Names {
-        let folders = [self.folders_in(WAITING), self.folders_in(ANONYMOUS)].concat();
-        let service = |folder: &PathBuf| {
-            let [service] = parts_of(folder);
-            service
-        };
-
-        folders.iter().map(service).collect()
-    }
-
-    /// Names the volumes with data that none of `uses` mounts. The user may have renamed one, and expect its data.
-    pub(super) fn describe_unused_volumes(&self, uses: &[Use]) -> Option<String> {
-        let mounted = uses
-            .iter()
-            .filter(|used| matches!(used.mount.source, Source::Named(_)));
-        let mounted = mounted.filter_map(|used| used.mount.full_name.clone());
-        let mounted = self.folder_names_of(&mounted.collect()).ok()?;
-        let is_used = |named: &Named| mounted.contains(&named.name);
-
-        let mut unused = self.named_volumes();
-        unused.retain(|it| !it.name.is_empty() && !is_used(it) && !is_empty(&it.folder));
-
-        let folders = Vec::from_iter(unused.iter().map(|named| self.shown(&named.folder)));
-        let folders = Some(folders.join(", ")).filter(|text| !text.is_empty())?;
-        Some(format!(
-            "note: no service mounts these volumes now, and their data stays: {folders}"
-        ))
-    }
-
-    fn anonymous_volumes(&self, services: &Names) -> Vec<StoredVolume> {
-        let volume = |folder: PathBuf| {
-            let [service, target] = parts_of(&folder);
-            let volume = StoredVolume::anonymous(&service, Path::new(&target), folder);
-            services.contains(&service).then_some(volume)
-        };
-
-        let folders = self.folders_in(ANONYMOUS).into_iter();
-        folders.filter_map(volume).collect()
-    }
-
-    fn named_volumes(&self) -> Vec<Named> {
-        let volume = |folder: PathBuf| {
-            let [name, service] = parts_of(&folder);
-            Named {
-                name,
-                service,
-                folder,
-            }
-        };
-
-        self.folders_in(NAMED).into_iter().map(volume).collect()
-    }
-
-    pub(super) fn folders_in(&self, kind: &str) -> Vec<PathBuf> {
-        let entries = fs::read_dir(self.folder.join(kind)).into_iter().flatten();
-        let mut folders = Vec::from_iter(entries.flatten().map(|entry| entry.path()));
-
-        // Such a name is that of an interrupted copy, because the name of a volume has its first dot encoded.
-        folders.retain(|folder| !name_of(folder).starts_with(b"."));
-        folders.sort();
-        folders
-    }
-}
-
-/// A folder of a named volume.
-struct Named {
-    /// Empty for a volume of version 0.3 that has no name yet.
-    name: String,
-    /// Empty for the folder that all services share.
-    service: String,
-    folder: PathBuf,
-}
-
-impl Named {
-    fn shown(&self) -> String {
-        if self.name.is_empty() {
-            return format!("one of {}", self.service);
-        }
-        self.name.clone()
-    }
-
-    fn if_in(self, volumes: &[String], file: &File) -> Option<StoredVolume> {
-        let source = Source::Named(self.name.clone());
-        let is_declared = if self.name.is_empty() {
-            file.services.contains_key(&self.service) && !volumes.is_empty()
-        } else {
-            volumes.contains(&self.name)
-        };
-
-        let description = match (self.name.as_str(), self.service.as_str()) {
-            ("", service) => format!("a volume of {service}"),
-            (name, "") => format!("volume {name}"),
-            (name, service) => format!("volume {name} of {service}"),
-        };
-
-        is_declared.then_some(StoredVolume {
-            source,
-            description,
-            folder: self.folder,
-        })
-    }
 }
 
 fn remove_with_folders(volumes: &[StoredVolume], say: &dyn Fn(&str)) -> io::Result<()> {
@@ -282,22 +252,4 @@ fn remove_with_folders(volumes: &[StoredVolume], say: &dyn Fn(&str)) -> io::Resu
     volumes
         .iter()
         .try_for_each(|volume| remove_if_present(&volume.folder))
-}
-
-fn name_of(folder: &Path) -> &[u8] {
-    folder
-        .file_name()
-        .unwrap_or(OsStr::new(""))
-        .as_encoded_bytes()
-}
-
-/// Returns the first parts of a name such as `orders@node2`.
-pub(super) fn parts_of<const N: usize>(folder: &Path) -> [String; N] {
-    let mut parts = name_of(folder).split(|byte| *byte == b'@');
-    let mut next = || {
-        let part = parts.next().unwrap_or_default();
-        percent_decode(part).decode_utf8_lossy().into_owned()
-    };
-
-    std::array::from_fn(|_| next())
 }

@@ -15,7 +15,8 @@
 //! its own, such as `volumes/orders@node2`. A service that has such a folder goes on using it.
 //!
 //! [`Volumes`] owns all these folders, and carries out the part of a plan that concerns them: `containers` before a start,
-//! and `down` for a removal. `records` stores what the next plan needs, and `images` follows the names of images.
+//! and `down` for a removal. `inventory` tells which folders exist, `records` stores what the next plan needs, and `images`
+//! follows the names of images.
 //!
 //! `folders` and `names` say where a container and a volume lie, and `places` where a service has its mounts. `copies`
 //! keeps what a service writes to a bind mount, and `hidden` what a mount covers. `migration`, with `former` and
@@ -31,6 +32,7 @@ mod folders;
 mod former;
 mod hidden;
 mod images;
+mod inventory;
 mod manifest;
 mod migration;
 mod names;
@@ -45,8 +47,9 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 
 use super::runs::RESULTS;
 use crate::external::programs::{Mount, Source};
-pub(crate) use down::{Remains, Removal};
+pub(crate) use down::Removal;
 pub(crate) use images::ImageUses;
+pub(crate) use inventory::Remains;
 pub(crate) use records::State;
 
 const DATA: &str = "data";
