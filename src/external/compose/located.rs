@@ -4,6 +4,8 @@
 //!
 //! A file that cannot be read does not tell the name of its project. It then stands only for the project that was
 //! started from it, so that the user can still end that one.
+//!
+//! Only the functions whose names begin with `remove_` or `assign_` change anything on the disk.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -12,12 +14,12 @@ use anyhow::{Result, anyhow, bail};
 use serde_json::Value;
 
 use super::keys::is_misspelling;
-use super::volumes::{Removal, Volumes};
+use super::volumes::{Removal, VolumeName, Volumes};
 use super::{FILE_NAMES, PROJECT_NAME, Project, file_in, read, refusal, shell_variables, yaml};
 use crate::base::order::CollectMap;
 use crate::base::shell::quote_path;
 use crate::client::registry::ClusterName;
-use crate::external::compose::plan::{File, Service};
+use crate::external::compose::plan::{File, Names, Service};
 use crate::external::compose::scalars;
 use crate::hosts::cluster::StartError;
 
@@ -29,21 +31,18 @@ const OVERRIDES: [&str; 4] = [
 ];
 const ONE_FILE: &str = "put all settings into one file";
 
-pub(crate) struct Located {
-    pub(crate) file: PathBuf,
-    pub(crate) name: ClusterName,
+/// The file of a project whose name is not known yet.
+pub(crate) struct ComposeFile {
+    file: PathBuf,
     /// The file that Compose would merge with `file`.
     merged: Option<PathBuf>,
-    pub(crate) volumes: Volumes,
+    /// Without any links in its path.
+    folder: PathBuf,
 }
 
-impl Located {
-    /// `given` has the files of `-f`, and `name` is that of `-p`. `running` has the running projects with their files.
-    pub(crate) fn find(
-        given: &[PathBuf],
-        name: Option<ClusterName>,
-        running: &[(String, PathBuf)],
-    ) -> Result<Located, StartError> {
+impl ComposeFile {
+    /// `given` has the files of `-f`.
+    pub(crate) fn find(given: &[PathBuf]) -> Result<ComposeFile, StartError> {
         let here = std::env::current_dir().map_err(|error| invalid(error.into()))?;
         let named = named_file(given, &here)?;
 
@@ -58,7 +57,39 @@ impl Located {
         };
 
         let folder = folder_of(&file).map_err(invalid)?;
-        super::building::remove_left_settings(&folder);
+        Ok(ComposeFile {
+            file,
+            merged,
+            folder,
+        })
+    }
+
+    /// Removes the copies of the user's settings that an interrupted build of version 0.3 has left in `.cluster-build`.
+    pub(crate) fn remove_left_settings(&self) {
+        super::building::remove_left_settings(&self.folder);
+    }
+}
+
+pub(crate) struct Located {
+    pub(crate) file: PathBuf,
+    pub(crate) name: ClusterName,
+    /// The file that Compose would merge with `file`.
+    merged: Option<PathBuf>,
+    pub(crate) volumes: Volumes,
+}
+
+impl Located {
+    /// `name` is that of `-p`. `running` has the running projects with their files.
+    pub(crate) fn find(
+        found: ComposeFile,
+        name: Option<ClusterName>,
+        running: &[(String, PathBuf)],
+    ) -> Result<Located, StartError> {
+        let ComposeFile {
+            file,
+            merged,
+            folder,
+        } = found;
 
         let given = name.clone();
         let given = given.or_else(|| std::env::var(PROJECT_NAME).ok()?.parse().ok());
@@ -173,36 +204,57 @@ impl Located {
         }
     }
 
-    /// Returns the file for a plan that only removes. Such a plan needs nothing but names.
-    pub(crate) fn file_to_remove(&self, removal: &Removal) -> Result<File, StartError> {
-        self.name_former_volumes()?;
-
-        let project = self.with_volumes(&self.file);
-        let declared = project.volume_names();
-        let volumes = Vec::from_iter(removal.volumes.iter().map(|written| {
-            let found = declared.iter().find(|name| name.written == *written);
-            found
-                .cloned()
-                .unwrap_or_else(|| project.volume_name(written))
-        }));
-        let assigned = self.volumes.assign_folders(&volumes);
-        assigned.map_err(|error| self.volumes.failed(&error))?;
-
+    /// Returns the file for a plan that only removes. Such a plan needs nothing but names. `volumes` has the full ones.
+    pub(crate) fn file_to_remove(&self, volumes: Names) -> File {
         let services = self.active_services().into_iter();
         let services = services.map(|name| (name, Service::default()));
-        let mut file = self.file_with(services.collect_map());
-        file.volumes
-            .extend(volumes.into_iter().map(|name| name.full));
-        Ok(file)
+
+        File {
+            volumes,
+            ..self.file_with(services.collect_map())
+        }
     }
 
-    /// Earlier versions did not note the full names of the volumes. The file of the last start tells them best, and
-    /// then the main file of the project.
-    pub(crate) fn name_former_volumes(&self) -> Result<(), StartError> {
+    /// Notes which folder each volume of `removal` has, because a removal finds no other. Returns their full names.
+    pub(crate) fn assign_folders_to_remove(&self, removal: &Removal) -> Result<Names, StartError> {
+        // A folder goes to the first volume that asks for it.
+        self.assign_former_folders()?;
+
+        let volumes = self.volume_names_of(removal);
+        self.assign_folders(&volumes)?;
+
+        Ok(volumes.into_iter().map(|name| name.full).collect())
+    }
+
+    /// Notes which volume each folder of an earlier version holds, because that version did not note the full names.
+    pub(crate) fn assign_former_folders(&self) -> Result<(), StartError> {
         if !self.volumes.lacks_names() {
             return Ok(());
         }
 
+        self.assign_folders(&self.former_volume_names())
+    }
+
+    fn assign_folders(&self, volumes: &[VolumeName]) -> Result<(), StartError> {
+        let assigned = self.volumes.assign_folders(volumes);
+        assigned.map_err(|error| self.volumes.failed(&error))
+    }
+
+    fn volume_names_of(&self, removal: &Removal) -> Vec<VolumeName> {
+        let project = self.with_volumes(&self.file);
+        let declared = project.volume_names();
+
+        let name_of = |written: &String| {
+            let found = declared.iter().find(|name| name.written == *written);
+            found
+                .cloned()
+                .unwrap_or_else(|| project.volume_name(written))
+        };
+        removal.volumes.iter().map(name_of).collect()
+    }
+
+    /// The file of the last start tells these names best, and then the main file of the project.
+    fn former_volume_names(&self) -> Vec<VolumeName> {
         let has_our_name = |file: &PathBuf| {
             let name = open(file).and_then(|(mut project, settings)| project.name(&settings));
             name.is_ok_and(|name| name == self.name.as_str())
@@ -210,9 +262,7 @@ impl Located {
         let main = file_in(self.folder()).filter(has_our_name);
         let files = self.volumes.last_file().into_iter().chain(main);
 
-        let names = Vec::from_iter(files.flat_map(|file| self.with_volumes(&file).volume_names()));
-        let assigned = self.volumes.assign_folders(&names);
-        assigned.map_err(|error| self.volumes.failed(&error))
+        Vec::from_iter(files.flat_map(|file| self.with_volumes(&file).volume_names()))
     }
 
     /// Reads the volumes that `file` declares, up to its first mistake.

@@ -56,7 +56,7 @@ use crate::hosts::cluster::StartError;
 use crate::os::text_file;
 pub(crate) use building::{Building, OUTDATED, forget_images};
 pub(crate) use loading::{BuildOrder, BuildScope, Built, build};
-pub(crate) use located::{Located, is_same_file};
+pub(crate) use located::{ComposeFile, Located, is_same_file};
 pub(crate) use network::{Mounts, PlainRun, Request};
 use project::Project;
 pub(crate) use volumes::{ImageUses, Remains, State};

@@ -112,7 +112,7 @@ impl Project {
         setup: &Setup,
         running: Option<&RunningProject>,
     ) -> Result<Reading, CliError> {
-        self.located.name_former_volumes()?;
+        self.located.assign_former_folders()?;
 
         let network = self.network()?;
         let read_with = |mounts| self.read_with(command, setup, running, network, mounts);

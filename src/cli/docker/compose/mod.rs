@@ -28,7 +28,6 @@ use crate::cli::run::watch;
 use crate::cli::shared::runtime::block_on;
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::client::registry::ClusterName;
-use crate::external::compose::Located;
 use crate::model::wire::programs::Networking;
 use project::Project;
 pub(super) use start::{build_deferred, prepare_stopped, without_container};
@@ -236,7 +235,7 @@ pub(super) fn run_line(
         .project_name
         .or_else(|| project_of_flag(&line.file, global));
     let is_name_given = name.is_some();
-    let located = Located::find(&line.file, name, &project::running_files())?;
+    let located = project::clean_up_and_locate(&line.file, name, &project::running_files())?;
     let global = GlobalArgs {
         cluster: Some(located.name.clone()),
         ..global.clone()
@@ -264,7 +263,7 @@ fn project_of_flag(files: &[PathBuf], global: &GlobalArgs) -> Option<ClusterName
         .clone()
         .filter(|name| Some(name.as_str()) != inherited.as_deref())?;
 
-    let located = Located::find(files, Some(name.clone()), &[]).ok()?;
+    let located = project::clean_up_and_locate(files, Some(name.clone()), &[]).ok()?;
     if located.volumes.has_data() {
         return Some(name);
     }

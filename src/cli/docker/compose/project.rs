@@ -19,10 +19,11 @@ use crate::cli::run::wait::Deadline;
 use crate::cli::run::{turn, watch};
 use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
-use crate::client::registry;
 use crate::client::registry::stopped::StartOptions;
+use crate::client::registry::{self, ClusterName};
 use crate::external::compose::plan::{File, Names};
-use crate::external::compose::{self, BuildOrder, Built, Located, State};
+use crate::external::compose::{self, BuildOrder, Built, ComposeFile, Located, State};
+use crate::hosts::cluster::StartError;
 use crate::model::wire::programs::Networking;
 use crate::model::wire::services::{ServiceRow, ServiceState};
 
@@ -68,6 +69,20 @@ pub(super) fn running_files() -> Vec<(String, PathBuf)> {
         Some((state.name, file))
     });
     with_files.collect()
+}
+
+/// Removes the settings that an interrupted build has left in the folder of a project, and returns that project.
+pub(super) fn clean_up_and_locate(
+    given_files: &[PathBuf],
+    name: Option<ClusterName>,
+    running: &[(String, PathBuf)],
+) -> Result<Located, StartError> {
+    let file = ComposeFile::find(given_files)?;
+
+    // The settings may have passwords, so they go even if the file does not tell a valid name.
+    file.remove_left_settings();
+
+    Located::find(file, name, running)
 }
 
 /// Returns the folder of the Compose file with which a cluster was started.

@@ -24,10 +24,9 @@ impl Project {
         args: &Rm,
         running: Option<&RunningProject>,
     ) -> Result<(), CliError> {
-        let file = self
-            .located
-            .file_to_remove(&self.located.removal_of_services())?;
-        let mut state = self.state(file, running)?;
+        let removal = self.located.removal_of_services();
+        let volumes = self.located.assign_folders_to_remove(&removal)?;
+        let mut state = self.state(self.located.file_to_remove(volumes), running)?;
 
         let mut services = Names::new();
         for name in &args.services {
@@ -79,7 +78,9 @@ impl Project {
         };
         self.end(args.grace).await?;
 
-        let state = self.state(self.located.file_to_remove(&removal)?, None)?;
+        let volumes = self.located.assign_folders_to_remove(&removal)?;
+        let state = self.state(self.located.file_to_remove(volumes), None)?;
+
         let command = Command::Down {
             volumes: args.volumes,
             remove_orphans: args.remove_orphans,

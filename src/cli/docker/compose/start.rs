@@ -8,7 +8,7 @@ use std::ffi::OsString;
 use super::Dialect;
 use super::apply::Outcome;
 use super::boot::Setup;
-use super::project::{Project, RunningProject, file_of, values_of};
+use super::project::{Project, RunningProject, clean_up_and_locate, file_of, values_of};
 use crate::cli::docker::{Change, Nodes};
 use crate::cli::run::detach::Awaited;
 use crate::cli::run::started::Place;
@@ -17,8 +17,8 @@ use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, GlobalArgs};
 use crate::client::registry::stopped::StartOptions;
 use crate::client::registry::{self, Turn};
+use crate::external::compose::State;
 use crate::external::compose::plan::{Command, File, Names, Service};
-use crate::external::compose::{Located, State};
 use crate::model::wire::services::{ServiceRow, ServiceState};
 
 /// Prepares the start of a cluster that `cluster stop` has ended. Returns further flags for its process, if it is a
@@ -96,7 +96,7 @@ impl Project {
 
         let given_files = vec![file];
         Ok(Some(Project {
-            located: Located::find(&given_files, Some(name), &[])?,
+            located: clean_up_and_locate(&given_files, Some(name), &[])?,
             given_files,
             is_name_given: true,
             network: None,

@@ -50,6 +50,7 @@ use crate::external::programs::{Mount, Source};
 pub(crate) use down::Removal;
 pub(crate) use images::ImageUses;
 pub(crate) use inventory::Remains;
+pub(super) use names::VolumeName;
 pub(crate) use records::State;
 
 const DATA: &str = "data";
