@@ -16,7 +16,7 @@ use crate::base::waiting::explain_wait;
 use crate::external::compose::dockerfile::is_in_bin;
 use crate::external::compose::dockerfile::mode::{self, Mode};
 use crate::external::compose::dockerfile::steps::{CopyStep, is_base_directory};
-use crate::external::compose::layers::{Layers, Omissions};
+use crate::external::compose::layers::{BuildContext, Omissions};
 use crate::external::compose::service::Build;
 use crate::external::compose::{paths, patterns};
 use crate::external::namespaces::resolve_in;
@@ -73,8 +73,12 @@ impl Selection {
             }
 
             for path in found {
-                let context = Layers::for_context(build)?;
-                if is_pattern && context.leaves_out(&path, &mut selection.omissions) {
+                let context = BuildContext::load(build)?;
+                if is_pattern && context.is_ignored(&path) {
+                    continue;
+                }
+                if is_pattern && context.is_needless(&path) {
+                    selection.omissions.add_skipped(path);
                     continue;
                 }
 
@@ -86,10 +90,11 @@ impl Selection {
                 }
 
                 selection.items.push(if path.is_dir() {
+                    let contents = context.list(&path, !is_ignored)?;
+                    selection.omissions.extend(contents.omissions);
+
                     Item::Directory {
-                        contents: context
-                            .list(&path, !is_ignored, &mut selection.omissions)?
-                            .into(),
+                        contents: contents.files.into(),
                         origin: path,
                     }
                 } else {

@@ -23,7 +23,7 @@ use super::{
 };
 use crate::base::shell::quote_path;
 use crate::base::text::clean_lines;
-use crate::external::compose::layers::{Layers, Omissions};
+use crate::external::compose::layers::{BuildContext, Omissions};
 use crate::external::compose::runs::RESULTS;
 use crate::external::compose::service::Build;
 use crate::external::compose::{Project, dockerfile};
@@ -49,7 +49,11 @@ fn has_lines(build: &Build) -> bool {
 }
 
 fn context_of(build: &Build, omissions: &mut Omissions) -> Result<Files, StartError> {
-    Layers::of_context(build, omissions).map_err(|why| invalid_context(&why))
+    let listed = BuildContext::load(build).and_then(|context| context.list_all());
+    let contents = listed.map_err(|why| invalid_context(&why))?;
+
+    omissions.extend(contents.omissions);
+    Ok(contents.files)
 }
 
 fn checksum_of_sources(build: &Build, context: &Files) -> String {

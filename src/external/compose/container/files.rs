@@ -11,7 +11,7 @@ use anyhow::{Result, anyhow};
 use super::{Container, Unfit};
 use crate::base::event::event_text::Lang;
 use crate::external::compose::dockerfile::Image;
-use crate::external::compose::layers::Layers;
+use crate::external::compose::layers::ImageFiles;
 use crate::external::compose::private::images;
 use crate::external::compose::service::{Build, DeclaredService};
 use crate::external::compose::{Project, building, paths};
@@ -28,13 +28,15 @@ impl Container {
         service: &DeclaredService,
         image: &Image,
         project: &mut Project,
-    ) -> Result<Layers, Unfit> {
-        let mut layers = Layers::default();
+    ) -> Result<ImageFiles, Unfit> {
+        let mut mentions = String::new();
         for text in self.command.iter().chain(self.env.values()) {
-            layers.mentions.push_str(text);
-            layers.mentions.push(' ');
+            mentions.push_str(text);
+            mentions.push(' ');
         }
-        layers.runs_cargo = self.names_in_command().any(|name| name == "cargo");
+
+        let runs_cargo = self.names_in_command().any(|name| name == "cargo");
+        let mut layers = ImageFiles::new(mentions, runs_cargo);
 
         let machine_has_program =
             self.server.is_some() || (project.is_private && images::is_plain(service));
@@ -58,7 +60,7 @@ impl Container {
         service: &DeclaredService,
         build: &Build,
         image: &Image,
-        layers: &mut Layers,
+        layers: &mut ImageFiles,
         project: &mut Project,
     ) -> Result<()> {
         if let Some(built) = &build.image {
@@ -77,23 +79,23 @@ impl Container {
         // Docker would not find the program, but the user can only mean the one in the context.
         let has_bind_mount = service.volumes.iter().any(|volume| volume.source.is_some());
         if !has_bind_mount && !self.has_copied_program(build, image, layers) {
-            layers.add(&self.workdir, &build.context, 0, true)?;
+            layers.add_context(build, &self.workdir)?;
         }
 
         let is_built = build.tools.is_some() || build.image.is_some();
         if !is_built {
             self.build_lines = BuildLines::new(&build.context, image.build_lines());
         }
-        self.note_missing(&layers.missing, project);
+        self.note_missing(layers.missing(), project);
         project.ignored.extend(image.ignored.iter().cloned());
         Ok(())
     }
 
     /// Whether the Dockerfile brings files that may be the program.
-    fn has_copied_program(&self, build: &Build, image: &Image, layers: &Layers) -> bool {
+    fn has_copied_program(&self, build: &Build, image: &Image, layers: &ImageFiles) -> bool {
         let copies_sources = image.copies.iter().any(|copy| !copy.is_result);
         let has_filled_workdir = build.image.is_some()
-            && layers.files.has_contents(&self.workdir)
+            && layers.files().has_contents(&self.workdir)
             && self.workdir.parent().is_some();
         copies_sources || has_filled_workdir
     }

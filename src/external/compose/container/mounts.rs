@@ -9,7 +9,7 @@ use anyhow::Result;
 
 use super::{CODE_ENDINGS, Container};
 use crate::base::order::Sort;
-use crate::external::compose::layers::Layers;
+use crate::external::compose::layers::{ContainerFiles, ImageFiles};
 use crate::external::compose::runs::RESULTS;
 use crate::external::compose::service::{DeclaredService, Volume};
 use crate::external::compose::{Project, paths, patterns};
@@ -25,18 +25,18 @@ enum Holds {
 }
 
 impl Container {
-    /// Gives the container its files: those of `layers`, with the volumes over them.
+    /// Gives the container its files: those of `image`, with the volumes over them.
     pub(super) fn mount(
         &mut self,
         service: &DeclaredService,
-        mut layers: Layers,
+        image: ImageFiles,
         project: &mut Project,
     ) -> Result<()> {
         let volumes = &service.volumes;
         let mut mounts = self.mounts_of_image(service);
 
         let own_folder = project.directory.join(RESULTS);
-        layers.own_folder = Some(own_folder.clone());
+        let mut layers = ContainerFiles::new(image, own_folder.clone());
 
         let managed = volumes.iter().filter(|volume| volume.source.is_none());
         let managed = Vec::from_iter(managed.map(|volume| volume.target.as_path()));
@@ -108,15 +108,15 @@ impl Container {
         volume: &Volume,
         source: &Path,
         managed: &[&Path],
-        layers: &mut Layers,
+        layers: &mut ContainerFiles,
     ) -> Holds {
         let contents = patterns::expand(&source.join("*"));
         if self.may_hold_data(volume, source) && !has_code(&contents) {
-            layers.files.hide(&volume.target, managed);
+            layers.hide(&volume.target, managed);
             return Holds::Data;
         }
 
-        layers.list_real_mount(&volume.target, source, managed);
+        layers.add_real_bind(&volume.target, source, managed);
         Holds::ProjectFiles
     }
 
@@ -128,7 +128,7 @@ impl Container {
         volume: &Volume,
         source: &Path,
         managed: &[&Path],
-        layers: &mut Layers,
+        layers: &mut ContainerFiles,
         project: &mut Project,
     ) -> Result<Holds> {
         let contents = patterns::expand(&source.join("*"));
@@ -141,7 +141,7 @@ impl Container {
         let is_data =
             contents.is_empty() || has_data_dir || (looks_like_data && !has_code(&contents));
         if !is_data || !self.may_hold_data(volume, source) {
-            layers.mount(&volume.target, source, managed)?;
+            layers.add_copied_bind(&volume.target, source, managed)?;
             return Ok(Holds::ProjectFiles);
         }
 
@@ -151,7 +151,7 @@ impl Container {
                 volume.target.display()
             ));
         }
-        layers.files.empty(&volume.target);
+        layers.make_empty(&volume.target);
         Ok(Holds::Data)
     }
 

@@ -44,7 +44,7 @@ impl Container {
         let image = dockerfile::image(build)?;
         let mut container = Container::without_files(service, &image, None, project)?;
         let layers = container.gather_layers(service, &image, project)?;
-        Ok(hash_image(service, &image, &layers.files))
+        Ok(hash_image(service, &image, layers.files()))
     }
 }
 

@@ -6,10 +6,13 @@
 
 use std::fs::{self, Metadata};
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use super::{BUILT_DIRECTORIES, Layers};
+use anyhow::Result;
+
+use super::BUILT_DIRECTORIES;
 use crate::external::compose::dockerfile::Image;
+use crate::external::compose::patterns::Ignore;
 use crate::external::compose::runs::RESULTS;
 use crate::external::compose::service::Build;
 use crate::external::compose::{paths, patterns};
@@ -19,7 +22,42 @@ const BUILT_ENDINGS: [&str; 8] = ["class", "dll", "jar", "js", "mjs", "py", "pyc
 /// Cargo keeps gigabytes in these, beside the finished program.
 const CARGO_DIRECTORIES: [&str; 4] = [".fingerprint", "build", "deps", "incremental"];
 
-impl Layers {
+/// What is known of a service and of its context. The default knows nothing, and keeps out only needless directories.
+#[derive(Default)]
+pub(super) struct Chooser {
+    /// The text that may name a result of the build: commands, variables and build lines.
+    pub(super) mentions: String,
+    /// Whether the command runs Cargo, which would build everything again without its intermediate files.
+    pub(super) runs_cargo: bool,
+    /// Whether the context may hold results of a build.
+    pub(super) has_runs: bool,
+    pub(super) context: PathBuf,
+    original_context: PathBuf,
+    ignore: Ignore,
+}
+
+impl Chooser {
+    pub(super) fn of_service(mentions: String, runs_cargo: bool) -> Chooser {
+        Chooser {
+            mentions,
+            runs_cargo,
+            ..Chooser::default()
+        }
+    }
+
+    pub(super) fn use_context(&mut self, build: &Build) -> Result<()> {
+        self.ignore = Ignore::load(&build.context, &build.file_name)?;
+        self.context.clone_from(&build.context);
+        self.original_context.clone_from(&build.original_context);
+        Ok(())
+    }
+
+    /// Names a path for the user, who must not edit our copy of it.
+    pub(super) fn shown(&self, path: &Path) -> String {
+        let original = paths::moved(path, &self.context, &self.original_context);
+        original.display().to_string()
+    }
+
     /// Whether the lines of `.dockerignore` exclude `path`.
     pub(super) fn is_excluded(&self, path: &Path) -> bool {
         path.strip_prefix(&self.context)
@@ -27,7 +65,7 @@ impl Layers {
     }
 
     /// Whether `path` is excluded, and we have no reason to take it or to look into it.
-    pub(in crate::external::compose) fn is_ignored(&self, path: &Path) -> bool {
+    pub(super) fn is_ignored(&self, path: &Path) -> bool {
         self.is_excluded(path) && !self.is_built(path) && !self.may_hold_exception(path)
     }
 
@@ -86,7 +124,7 @@ pub(in crate::external::compose) fn may_be_built_by_hand(build: &Build, image: &
         .any(|path| is_plainly_built(path, &lines, &command))
 }
 
-/// This is stricter than [`Layers::is_built`], which also takes source files.
+/// This is stricter than [`Chooser::is_built`], which also takes source files.
 fn is_plainly_built(path: &Path, lines: &str, command: &str) -> bool {
     let Ok(found) = fs::metadata(path) else {
         return false;

@@ -6,8 +6,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use super::Layers;
 use super::choosing::{holds_dependencies, is_executable};
+use super::image::ImageFiles;
 use crate::external::compose::dockerfile::mode::{self, Mode, OWNER_KEEPS_RIGHTS};
 use crate::external::compose::{Project, paths};
 use crate::external::programs::Entry;
@@ -20,17 +20,17 @@ pub(super) struct Added<'a> {
     pub(super) is_in_old_directory: bool,
 }
 
-impl Layers {
+impl ImageFiles {
     pub(super) fn apply_modes(&mut self, modes: &[Mode], added: &Added, project: &mut Project) {
         if modes.is_empty() {
             return;
         }
 
         for (path, origin) in self.targets_of(added) {
-            if self.linked.contains(&origin) {
+            if self.listing.linked.contains(&origin) {
                 project.note(format!(
                     "warning: {} is too large to copy, so --chmod does not apply to it",
-                    self.shown(&origin)
+                    self.chooser.shown(&origin)
                 ));
                 continue;
             }
@@ -50,24 +50,27 @@ impl Layers {
             if given != asked {
                 project.note(OWNER_KEEPS_RIGHTS.to_owned());
             }
-            self.files.set_mode(&path, given);
+            self.listing.files.set_mode(&path, given);
         }
     }
 
     /// Returns each path of the image that has come from this source, with its origin.
     fn targets_of(&self, added: &Added) -> Vec<(PathBuf, PathBuf)> {
-        let own = self.files.get(added.inside);
+        let own = self.listing.files.get(added.inside);
         let own = own.filter(|_| !added.is_in_old_directory);
         let own = own.map(|entry| (added.inside, entry));
 
         let mut targets = Vec::new();
-        for (path, entry) in own.into_iter().chain(self.files.entries_in(added.inside)) {
+        for (path, entry) in own
+            .into_iter()
+            .chain(self.listing.files.entries_in(added.inside))
+        {
             let rest = path.strip_prefix(added.inside).unwrap_or(path);
             let origin = paths::join(added.origin, rest);
             let is_from_source = match entry {
                 Entry::File(file) => *file == origin,
                 Entry::Directory => origin.is_dir(),
-                _ => self.linked.contains(&origin),
+                _ => self.listing.linked.contains(&origin),
             };
             if is_from_source {
                 targets.push((path.to_owned(), origin));
@@ -80,10 +83,11 @@ impl Layers {
     /// stay executable.
     fn may_be_later_program(&self, origin: &Path, added: &Added) -> bool {
         let mut below_source = origin.ancestors().take_while(|path| *path != added.origin);
-        let is_result =
-            |path: &Path| holds_dependencies(path) || path == origin && self.is_mentioned(path);
+        let is_result = |path: &Path| {
+            holds_dependencies(path) || path == origin && self.chooser.is_mentioned(path)
+        };
         let may_be_result = below_source.any(is_result);
 
-        self.has_runs && (may_be_result || self.mentions.contains("chmod "))
+        self.chooser.has_runs && (may_be_result || self.chooser.mentions.contains("chmod "))
     }
 }

@@ -21,6 +21,16 @@ pub(in crate::external::compose) struct Omissions {
 }
 
 impl Omissions {
+    pub(in crate::external::compose) fn add_skipped(&mut self, path: PathBuf) {
+        self.skipped.insert(path);
+    }
+
+    pub(in crate::external::compose) fn extend(&mut self, other: Omissions) {
+        self.too_large.extend(other.too_large);
+        self.unreadable.extend(other.unreadable);
+        self.skipped.extend(other.skipped);
+    }
+
     /// Describes the omissions that a service is likely to notice. The user must read these at each start.
     pub(in crate::external::compose) fn warnings(&self, context: &Path) -> Vec<String> {
         let mut warnings = Vec::new();

@@ -2,17 +2,18 @@
 //!
 //! It counts the files and their bytes, and fails beyond the limits. A directory of dependencies is counted separately.
 //! If that one is too large, it becomes a link, and the walk goes on.
+//!
+//! A [`Layer`] has the rules in which the walks differ.
 
-use std::fs::{self, File};
+use std::collections::BTreeSet;
+use std::fs::{self, File, Metadata};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail};
 
-use super::Layers;
-use super::choosing::{holds_dependencies, is_executable};
+use super::choosing::{Chooser, holds_dependencies, is_executable};
 use crate::external::compose::paths;
-use crate::external::programs::Entry;
-use crate::external::programs::mounts::leads_into_own_folder;
+use crate::external::programs::{Entry, Files};
 
 /// What each node may get. A grading copies it for every check.
 pub(super) const MAX_BYTES: u64 = 512 << 20;
@@ -24,17 +25,66 @@ pub(super) struct Size {
     entries: usize,
 }
 
-impl Layers {
+/// What the walks have found so far.
+#[derive(Default)]
+pub(super) struct Listing {
+    pub(super) files: Files,
+    pub(super) unreadable: BTreeSet<PathBuf>,
+    /// The directories of dependencies that are too large to copy.
+    pub(super) linked: BTreeSet<PathBuf>,
+    /// What Docker would copy, and we have no use for or cannot copy.
+    pub(super) skipped: BTreeSet<PathBuf>,
+    /// What has been added so far to the image, to the current mount, or to the current directory of dependencies.
+    pub(super) size: Size,
+}
+
+/// The rules for one kind of layer.
+pub(super) trait Layer {
+    fn chooser(&self) -> &Chooser;
+
+    /// Whether `origin` stays out, even if the chooser takes it or it is the source of the layer.
+    fn keeps_out(&self, _origin: &Path, _found: &Metadata, _depth: usize) -> bool {
+        false
+    }
+
+    /// Returns how much of the limit a file takes.
+    fn copied_bytes(&self, file: &Metadata) -> u64 {
+        file.len()
+    }
+}
+
+/// A layer from the context has no rules but those of its chooser.
+impl Layer for Chooser {
+    fn chooser(&self) -> &Chooser {
+        self
+    }
+}
+
+pub(super) struct Walk<'a> {
+    layer: &'a dyn Layer,
+    listing: &'a mut Listing,
+    is_in_dependencies: bool,
+}
+
+impl<'a> Walk<'a> {
+    pub(super) fn new(layer: &'a dyn Layer, listing: &'a mut Listing) -> Walk<'a> {
+        Walk {
+            layer,
+            listing,
+            is_in_dependencies: false,
+        }
+    }
+
     /// Counts one more file or directory, and fails if that is too much.
     fn count(&mut self, origin: &Path, bytes: u64) -> Result<()> {
-        self.size.bytes += bytes;
-        self.size.entries += 1;
+        self.listing.size.bytes += bytes;
+        self.listing.size.entries += 1;
 
-        if self.size.bytes > MAX_BYTES || self.size.entries > MAX_ENTRIES {
+        if self.listing.size.bytes > MAX_BYTES || self.listing.size.entries > MAX_ENTRIES {
             bail!(
                 "each node gets a copy of its files, and at {} they exceed {} MiB or {MAX_ENTRIES} files; \
                 list what the program does not need in .dockerignore, or mount less",
-                self.shown(origin),
+                self.layer.chooser().shown(origin),
                 MAX_BYTES >> 20
             );
         }
@@ -43,7 +93,7 @@ impl Layers {
 
     /// Puts `origin` of this machine at `inside`. `depth` says how far `origin` is below the source of its layer. With
     /// `is_filtered`, `.dockerignore` applies.
-    pub(in crate::external::compose) fn add(
+    pub(super) fn add(
         &mut self,
         inside: &Path,
         origin: &Path,
@@ -51,29 +101,26 @@ impl Layers {
         is_filtered: bool,
     ) -> Result<()> {
         if let Some(target) = harmless_link(origin, depth) {
-            self.files.insert(inside, Entry::Link(target));
+            self.listing.files.insert(inside, Entry::Link(target));
             return Ok(());
         }
         let Ok(found) = fs::metadata(origin) else {
             // It may be a link to something that this machine lacks.
-            self.skipped.insert(origin.to_owned());
+            self.listing.skipped.insert(origin.to_owned());
             return Ok(());
         };
 
-        if let Some(own_folder) = &self.own_folder
-            && (depth == 0 || found.is_dir() || origin.is_symlink())
-            && leads_into_own_folder(origin, own_folder)
-        {
+        if self.layer.keeps_out(origin, &found, depth) {
             return Ok(());
         }
 
         if found.is_file() {
-            let bytes = if self.copies_nothing { 0 } else { found.len() };
+            let bytes = self.layer.copied_bytes(&found);
             return self.add_file(inside, origin, bytes);
         }
         // A socket or a device cannot be copied.
         if !found.is_dir() {
-            self.skipped.insert(origin.to_owned());
+            self.listing.skipped.insert(origin.to_owned());
             return Ok(());
         }
 
@@ -86,12 +133,12 @@ impl Layers {
 
     fn add_file(&mut self, inside: &Path, origin: &Path, bytes: u64) -> Result<()> {
         if File::open(origin).is_err() {
-            self.unreadable.insert(origin.to_owned());
+            self.listing.unreadable.insert(origin.to_owned());
             return Ok(());
         }
 
         let entry = Entry::File(origin.to_owned());
-        let replaced = self.files.insert(inside, entry.clone());
+        let replaced = self.listing.files.insert(inside, entry.clone());
         // Several layers often have the same file, and it counts only once.
         if replaced != Some(entry) {
             self.count(origin, bytes)?;
@@ -100,19 +147,21 @@ impl Layers {
     }
 
     fn add_dependencies(&mut self, inside: &Path, origin: &Path, depth: usize, is_filtered: bool) {
-        let size_outside = std::mem::take(&mut self.size);
+        let size_outside = std::mem::take(&mut self.listing.size);
         self.is_in_dependencies = true;
 
-        let is_too_large = self.linked.contains(origin)
+        let is_too_large = self.listing.linked.contains(origin)
             || self
                 .add_directory(inside, origin, depth, is_filtered)
                 .is_err();
         if is_too_large {
-            self.files.insert(inside, Entry::Link(origin.to_owned()));
-            self.linked.insert(origin.to_owned());
+            self.listing
+                .files
+                .insert(inside, Entry::Link(origin.to_owned()));
+            self.listing.linked.insert(origin.to_owned());
         }
 
-        self.size = size_outside;
+        self.listing.size = size_outside;
         self.is_in_dependencies = false;
     }
 
@@ -123,27 +172,30 @@ impl Layers {
         depth: usize,
         is_filtered: bool,
     ) -> Result<()> {
-        let replaced = self.files.insert(inside, Entry::Directory);
+        let replaced = self.listing.files.insert(inside, Entry::Directory);
         if replaced.is_none() {
             self.count(origin, 0)?;
         }
 
         let Ok(entries) = fs::read_dir(origin) else {
-            self.unreadable.insert(origin.to_owned());
+            self.listing.unreadable.insert(origin.to_owned());
             return Ok(());
         };
+
+        let chooser = self.layer.chooser();
         for entry in entries.flatten() {
             let path = entry.path();
-            if is_filtered && self.is_ignored(&path) {
+            if is_filtered && chooser.is_ignored(&path) {
                 continue;
             }
-            if path.is_dir() && self.is_needless(&path) {
-                self.skipped.insert(path);
+            if path.is_dir() && chooser.is_needless(&path) {
+                self.listing.skipped.insert(path);
                 continue;
             }
 
             // The lines of `.dockerignore` were not written for the inside of a result.
-            let is_filtered = is_filtered && !(self.is_excluded(&path) && self.is_built(&path));
+            let is_filtered =
+                is_filtered && !(chooser.is_excluded(&path) && chooser.is_built(&path));
             let place = inside.join(entry.file_name());
             self.add(&place, &path, depth + 1, is_filtered)?;
         }

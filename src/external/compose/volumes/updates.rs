@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 use super::containers::move_folder;
 use super::manifest::{Content, Copied, Manifest};
 use super::{Volumes, encoded};
-use crate::external::compose::layers::Layers;
+use crate::external::compose::layers::refresh_copied_binds;
 use crate::external::programs::files::within;
 use crate::external::programs::{
     Copier, Entry, Files, Mount, OutputPath, Program, Scope, is_newer,
@@ -58,7 +58,7 @@ impl Copier for Volumes {
     ) -> io::Result<Vec<SavedFile>> {
         let service = program.alias.as_deref().unwrap_or_default();
         let mut files = program.files.as_deref().cloned().unwrap_or_default();
-        Layers::list_mounts_again(&mut files);
+        refresh_copied_binds(&mut files);
 
         // No service starts without these, even if it has removed them.
         let needed = [program.directory.clone(), "/tmp".into()];
