@@ -127,6 +127,9 @@ fn modes_and_symbolic_links_stay() {
         "umask 027 && cluster save link.sh && cluster save new.sh && cluster export new.jsonl",
     );
 
+    desk.run("ln -s later.sh dangling.sh && cluster save dangling.sh");
+
+    assert_eq!(desk.read("later.sh"), desk.read("new.sh"));
     assert!(desk.path("link.sh").is_symlink());
     assert_eq!(desk.read("real.sh"), desk.read("new.sh"));
     assert_eq!(
@@ -149,24 +152,18 @@ fn pipe_and_descriptor_get_the_contents() {
 }
 
 #[test]
-fn junit_file_never_keeps_an_earlier_result() {
+fn junit_file_keeps_its_early_error() {
     let desk = Desk::new();
+    let earlier = "<testsuite name='earlier'/>";
+    let command = format!("{FAILING_SIM} --explain --junit results.xml");
+    fs::write(desk.path("results.xml"), earlier).unwrap();
 
-    // With one block, only the early error fits. With none, nothing does.
-    for (blocks, start) in [(1, "<?xml"), (0, "")] {
-        fs::write(desk.path("results.xml"), "<testsuite name='earlier'/>").unwrap();
-        desk.fail_to_write(
-            blocks,
-            &format!("{FAILING_SIM} --explain --junit results.xml"),
-        );
+    desk.fail_to_write(0, &command);
+    assert_eq!(desk.read("results.xml"), earlier);
 
-        let left = desk.read("results.xml");
-        assert!(
-            left.starts_with(start) && !left.contains("earlier"),
-            "{left}"
-        );
-        assert_eq!(left.contains("<error"), blocks > 0, "{left}");
-    }
+    // One block has room for the early error, but not for the result.
+    desk.fail_to_write(1, &command);
+    assert_has(&desk.read("results.xml"), "the command has no result");
 }
 
 #[test]

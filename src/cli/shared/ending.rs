@@ -208,7 +208,7 @@ fn write_early_error(file: &Path, suite: &str, message: &str) -> Result<(), CliE
     let document = only_error(suite, message);
 
     output_file::write(file, &document)
-        .or_else(|error| std::fs::write(file, &document).map_err(|_| error))
+        .or_else(|error| output_file::write_in_place(file, &document).map_err(|_| error))
 }
 
 fn only_error(suite: &str, message: &str) -> String {

@@ -24,6 +24,9 @@ pub(crate) const PRIVATE: u32 = 0o600;
 /// Linux follows no more symbolic links in one path.
 const MAX_LINKS: usize = 40;
 
+/// Linux lists at most so many bytes of the names of extended attributes.
+const MAX_ATTRIBUTE_NAMES: usize = 64 << 10;
+
 /// Replaces the contents of `file`, or creates it.
 pub(crate) fn write(file: &Path, text: &str) -> Result<(), CliError> {
     let written = OutputFile::open(file, SHARED).and_then(|mut output| {
@@ -32,6 +35,11 @@ pub(crate) fn write(file: &Path, text: &str) -> Result<(), CliError> {
     });
 
     written.map_err(|error| CliError::system(&cannot_write(file), &error))
+}
+
+/// Overwrites an existing file. This needs no space on the disk if `text` is no longer than the old contents.
+pub(crate) fn write_in_place(file: &Path, text: &str) -> io::Result<()> {
+    overwrite(&open_existing(file)?, text.as_bytes())
 }
 
 /// Creates `file`, and fails if it exists.
@@ -58,8 +66,9 @@ pub(crate) fn check_writable(file: Option<&PathBuf>) -> Result<(), CliError> {
         // A pipe may be opened only once, for the output itself.
         Ok(_) => return Ok(()),
         Err(_) => {
-            let created = options.write(true).create_new(true).open(file);
-            created.inspect(|_| fs::remove_file(file).or_log("remove a probe"))
+            let target = follow_links(file).unwrap_or_else(|| file.clone());
+            let created = options.write(true).create_new(true).open(&target);
+            created.inspect(|_| fs::remove_file(&target).or_log("remove a probe"))
         }
     };
 
@@ -90,7 +99,7 @@ impl OutputFile {
         shutdown_signal::survive_file_size_limit();
 
         // A rename would also replace a file that the user may not write, so the system checks that here.
-        let file = match OpenOptions::new().write(true).open(path) {
+        let file = match open_existing(path) {
             Ok(file) => file,
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 let target = follow_links(path).ok_or(error)?;
@@ -109,6 +118,7 @@ impl OutputFile {
         if can_be_replaced
             && let Some(target) = follow_links(path)
             && let Ok(draft) = draft_like(&target, &old)
+            && can_stand_for(draft.as_file(), &old)
         {
             return Ok(OutputFile::Beside { draft, target });
         }
@@ -149,6 +159,20 @@ impl Write for OutputFile {
     }
 }
 
+/// With `O_CREAT`, Linux refuses a file that another user has planted in a directory such as `/tmp`.
+fn open_existing(path: &Path) -> io::Result<File> {
+    let mut options = OpenOptions::new();
+    options.write(true).create(path.exists()).truncate(false);
+    options.open(path)
+}
+
+/// A draft inherits the default ACL of its directory. A mount point lies on another file system than its directory.
+fn can_stand_for(draft: &File, old: &Metadata) -> bool {
+    let is_on_same_device = draft.metadata().is_ok_and(|new| new.dev() == old.dev());
+
+    is_on_same_device && !has_attributes(draft)
+}
+
 /// Returns the path behind all symbolic links, which need not exist. Returns `None` if a descriptor is on the way, as
 /// with `/dev/stdout`: its holder would go on writing to the old file.
 fn follow_links(path: &Path) -> Option<PathBuf> {
@@ -169,13 +193,15 @@ fn follow_links(path: &Path) -> Option<PathBuf> {
 }
 
 fn directory_of(file: &Path) -> &Path {
-    let parent = file.parent().filter(|it| !it.as_os_str().is_empty());
+    let parent = file
+        .parent()
+        .filter(|parent| !parent.as_os_str().is_empty());
     parent.unwrap_or(Path::new("."))
 }
 
 /// Returns whether the file has an ACL, or extended attributes of its user.
 fn has_attributes(file: &File) -> bool {
-    let mut names = vec![0_u8; 64 << 10];
+    let mut names = vec![0_u8; MAX_ATTRIBUTE_NAMES];
     let length = rustix::fs::flistxattr(file, &mut names[..]).unwrap_or(0);
 
     let mut names = names[..length].split(|byte| *byte == 0);
@@ -215,7 +241,7 @@ fn rename(draft: NamedTempFile, target: &Path) -> io::Result<()> {
     };
 
     // No rename replaces a mount point, such as a single file that is mounted into a container.
-    let Ok(file) = OpenOptions::new().write(true).open(target) else {
+    let Ok(file) = open_existing(target) else {
         return Err(refused.error);
     };
     let contents = fs::read(refused.file.path())?;
