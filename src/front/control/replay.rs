@@ -133,9 +133,9 @@ fn write_script(up: &CommandLine, entries: &[Entry]) -> String {
 }
 
 fn refuse_script(host: &dyn NodeHost, request: &UnwritableRequest) -> Response {
-    let key = request.key.as_str();
+    let obstacle = &request.obstacle;
     let message = format!(
-        "no command can name the key {key:?}, which a request has used; go back to before that request"
+        "no command can name {obstacle}, which a request has used; go back to before that request"
     );
 
     let back = host.core().command("time").arg("back").arg(request.actions);

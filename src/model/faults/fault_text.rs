@@ -43,6 +43,9 @@ fn link_name_prefix(fault: &LinkFault) -> &'static str {
     first.map_or("link", |(_, word)| word)
 }
 
+/// In bytes per second.
+pub(crate) const MAX_BANDWIDTH: u64 = 1 << 40;
+
 /// Describes the effect of a fault whose targets are resolved. `total` is the number of nodes in the cluster.
 pub fn describe(fault: &Fault, total: usize) -> String {
     description::describe(Lang::En, fault, total)
@@ -267,7 +270,6 @@ pub(crate) fn heal_command_in(cluster: Option<&str>, fault: &Fault, name: &str) 
 
 /// Parses a bandwidth such as `64KiB/s` into bytes per second. An error says how to write one.
 pub fn parse_bandwidth(text: &str) -> Result<u64, String> {
-    const LIMIT: u64 = 1 << 40;
     let size = text.strip_suffix("/s").unwrap_or(text).trim();
     let units = [
         ("GiB", 1 << 30),
@@ -281,7 +283,7 @@ pub fn parse_bandwidth(text: &str) -> Result<u64, String> {
         number.checked_mul(*factor)
     });
     match parsed {
-        Some(rate) if (1..=LIMIT).contains(&rate) => Ok(rate),
+        Some(rate) if (1..=MAX_BANDWIDTH).contains(&rate) => Ok(rate),
         Some(_) => Err("it must be above zero, and below 1TiB/s".to_owned()),
         None => Err(
             "write it as 1MiB/s, 64KiB/s or 500B/s: a whole number of B, KiB, MiB or GiB"

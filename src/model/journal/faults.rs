@@ -4,15 +4,32 @@ use std::time::Duration;
 
 use crate::base::shell::CommandLine;
 use crate::base::text::{format_duration, join, name_of};
+use crate::model::faults::fault_text::MAX_BANDWIDTH;
 use crate::model::faults::target::Target;
 use crate::model::faults::{Direction, Fault, Hold, LinkExtras, LinkFault, Permille};
 use crate::model::journal::Injection;
 use crate::model::journal::commands::with_damage;
 
+const MAX_GROWTH: Duration = Duration::from_secs(24 * 3600);
+
+/// The API takes a larger value of two fields than `link` does. Returns the one that `injection` has.
+pub(super) fn field_beyond_command(injection: &Injection) -> Option<&'static str> {
+    let (effect, _) = injection.resolved.effect_on_links();
+    if effect.bandwidth > MAX_BANDWIDTH {
+        return Some("a bandwidth above 1 TiB/s");
+    }
+
+    let grows_too_long = injection.extras.grow.is_some_and(|time| time > MAX_GROWTH);
+    grows_too_long.then_some("a delay that grows for more than a day")
+}
+
 pub(super) fn command(injection: &Injection) -> CommandLine {
     let command = CommandLine::for_script;
 
-    let injecting = match &injection.resolved {
+    let injecting = match &injection
+        .resolved
+        .with_open_ends_of(&injection.request.fault)
+    {
         Fault::Links {
             from,
             to,
@@ -23,17 +40,17 @@ pub(super) fn command(injection: &Injection) -> CommandLine {
             let is_plain = only.is_empty() && injection.extras == LinkExtras::default();
 
             if *fault == LinkFault::CUT && is_plain {
-                let ends = [from, to].map(|nodes| list(nodes, injection));
+                let ends = [from, to].map(|nodes| join(nodes, ","));
                 command("cut").operands(ends).flag("one-way", *one_way)
             } else {
                 let classes = join(only.iter().map(|class| class.as_str()), ",");
-                let link = link([from, to], *one_way, injection)
-                    .option_unless_default("only", &*classes, "");
+                let link = link([from, to], *one_way).option_unless_default("only", &*classes, "");
                 with_effects(link, fault, injection)
             }
         }
         Fault::Partition { groups, one_way } => {
-            let groups = groups.iter().map(|group| join(group, ","));
+            let groups = groups.iter().filter(|group| !group.is_empty());
+            let groups = groups.map(|group| join(group, ","));
             let words = groups.flat_map(|group| ["/".to_owned(), group]).skip(1);
             command("partition")
                 .operands(words)
@@ -78,18 +95,11 @@ pub(super) fn command(injection: &Injection) -> CommandLine {
     )
 }
 
-fn list(nodes: &[Target], injection: &Injection) -> String {
-    if nodes.len() == injection.node_count {
-        return Target::All.to_string();
-    }
-    join(nodes, ",")
-}
-
-fn link(ends: [&Vec<Target>; 2], one_way: bool, injection: &Injection) -> CommandLine {
+fn link(ends: [&Vec<Target>; 2], one_way: bool) -> CommandLine {
     let link = CommandLine::for_script("link");
-    let [from, to] = ends.map(|nodes| list(nodes, injection));
+    let [from, to] = ends.map(|nodes| join(nodes, ","));
 
-    match ends.map(|nodes| one_way && nodes.len() == injection.node_count) {
+    match ends.map(|nodes| one_way && nodes.contains(&Target::All)) {
         [true, true] => link.arg("all"),
         [false, true] => link.arg("from").operand(from),
         [true, false] => link.arg("to").operand(to),

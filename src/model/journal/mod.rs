@@ -73,7 +73,6 @@ pub(crate) struct Injection {
     pub(crate) extras: LinkExtras,
     /// The fault of `request`, with nodes in place of roles.
     pub(crate) resolved: Fault,
-    pub(crate) node_count: usize,
 }
 
 /// What a client has sent to the port of a node.

@@ -3,6 +3,7 @@
 use crate::base::shell::{CommandLine, NEWLINE, NEWLINE_DEFINITION};
 use crate::base::value::Key;
 use crate::model::journal::commands::can_name;
+use crate::model::journal::faults::field_beyond_command;
 use crate::model::journal::{Call, Effect, Entry, Input};
 use crate::model::wire::time::{MAX_STEP, TimeRequest};
 
@@ -101,21 +102,31 @@ fn ending(entry: &Entry) -> &'static str {
     }
 }
 
-/// A write that has changed the cluster, and whose key no command can name.
-pub(crate) struct UnwritableRequest<'a> {
-    pub(crate) key: &'a Key,
+/// A request that has changed the cluster, and that no command can send.
+pub(crate) struct UnwritableRequest {
+    /// What no command can name.
+    pub(crate) obstacle: String,
     /// `time back` with this number undoes it.
     pub(crate) actions: usize,
 }
 
 /// Returns the first request that keeps a run from being saved.
-pub(crate) fn unwritable_request(entries: &[Entry]) -> Option<UnwritableRequest<'_>> {
+pub(crate) fn unwritable_request(entries: &[Entry]) -> Option<UnwritableRequest> {
     let mut changes = entries.iter().filter(|entry| entry.effect != Effect::None);
-    let key = changes.find_map(unnameable_key_of_write)?;
+    let obstacle = changes.find_map(obstacle_of)?;
 
     let later = changes.filter(|entry| entry.effect == Effect::BeginsAction);
     let actions = 1 + later.count();
-    Some(UnwritableRequest { key, actions })
+    Some(UnwritableRequest { obstacle, actions })
+}
+
+fn obstacle_of(entry: &Entry) -> Option<String> {
+    if let Input::Inject(injection) = &entry.input {
+        return field_beyond_command(injection).map(str::to_owned);
+    }
+
+    let key = unnameable_key_of_write(entry)?;
+    Some(format!("the key {:?}", key.as_str()))
 }
 
 fn unnameable_key_of_write(entry: &Entry) -> Option<&Key> {

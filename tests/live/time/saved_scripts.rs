@@ -130,6 +130,44 @@ fn write_whose_key_no_command_can_name_is_refused_with_a_way_out() {
     assert_has(&save(&up), "cluster put name Alice");
 }
 
+fn inject(up: &Up, fault: &str) {
+    post(up, "/api/faults", fault);
+}
+
+fn post(up: &Up, route: &str, request: &str) {
+    let state = up.state();
+    let token = format!(
+        "Authorization: Bearer {}\r\n",
+        state["token"].as_str().expect("a token")
+    );
+    let control = state["control"].as_str().expect("a URL");
+
+    let (status, _, body) = ask_with(control, "POST", route, &token, request.as_bytes());
+    assert_eq!(status, 200, "{body}");
+}
+
+#[test]
+fn fault_of_the_api_is_a_command_that_runs_or_has_a_way_out() {
+    let up = stopped(&[]);
+    inject(&up, r#"{"kind":"partition","groups":[[],["node-1"],[]]}"#);
+    up.play("link to 1,2,3 --delay 5ms");
+
+    for field in [r#""bytesPerSecond":2199023255552"#, r#""growMs":86400001"#] {
+        inject(
+            &up,
+            &format!(r#"{{"kind":"links","from":["all"],"to":["all"],"delayMs":1,{field}}}"#),
+        );
+
+        let error = refusal(&up, &format!("save {}/lab.sh", up.home.path().display()));
+        assert_has(&error, "cluster time back 1");
+        post(&up, "/api/time/back", r#"{"actions":1}"#);
+    }
+
+    let script = save(&up);
+    assert_has(&script, "cluster link to node-1,node-2,node-3 --delay 5ms");
+    assert_has(&play(&Home::new(), &script), "node-1 / node-2, node-3");
+}
+
 #[test]
 fn request_that_changes_no_key_never_blocks_the_script() {
     let up = stopped(&["--raft"]);
@@ -227,18 +265,7 @@ fn edited_script_stops_at_a_write_that_no_longer_fails() {
 #[test]
 fn kill_of_a_random_node_does_not_shift_later_faults() {
     let up = stopped(&["--nodes=5"]);
-    let state = up.state();
-    let token = format!(
-        "Authorization: Bearer {}\r\n",
-        state["token"].as_str().expect("a token")
-    );
-    let control = state["control"].as_str().expect("a URL");
-
-    let kill = br#"{"kind":"kill","nodes":["minority"]}"#;
-    assert_eq!(
-        ask_with(control, "POST", "/api/faults", &token, kill).0,
-        200
-    );
+    inject(&up, r#"{"kind":"kill","nodes":["minority"]}"#);
     up.play("link all --loss 40% --jitter 20ms; time step 20s");
 
     let home = Home::new();

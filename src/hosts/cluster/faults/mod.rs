@@ -473,7 +473,6 @@ impl ClusterCore {
             request: as_requested,
             extras: context.extras,
             resolved,
-            node_count: context.nodes.len(),
         });
         Ok(injected)
     }
