@@ -230,6 +230,8 @@ fn node_stays_up_and_can_be_removed_if_the_outcome_of_its_addition_is_unknown() 
             "outcome unknown",
             "node-4 stays up",
             "cluster remove node-4",
+            "killed: node-1, node-2",
+            "loss-1 (node-1 → all",
         ] {
             assert!(message.contains(part), "{message}");
         }

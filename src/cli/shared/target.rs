@@ -16,7 +16,7 @@ use crate::cli::shared::node_numbers::by_number;
 use crate::cli::shared::runtime::block_on;
 use crate::cli::shared::{CliError, GlobalArgs, kept_data, out};
 use crate::client::cluster_status::Remedy;
-use crate::client::control::{ControlClient, ControlError};
+use crate::client::control::{self, ControlClient, ControlError};
 use crate::client::data::DataClient;
 use crate::client::registry::stopped::{self, StoppedCluster};
 use crate::client::registry::{self, FindError, StateFile};
@@ -226,7 +226,7 @@ impl RunningCluster {
                     _ => detail.hint,
                 };
                 match hint {
-                    Some(_) if code == ErrorCode::OutcomeUnknown => error.see_status(),
+                    Some(hint) if hint == control::SEE_STATUS => error.see_status(),
                     Some(hint) => error.hint(hint),
                     None => error,
                 }

@@ -403,6 +403,9 @@ impl ControlClient {
     }
 }
 
+/// The hint of a change without an answer. A command replaces it by one that names its cluster.
+pub(crate) const SEE_STATUS: &str = "see: cluster status";
+
 /// Returns the error for a change that was sent and got no answer.
 fn unanswered_change() -> ControlError {
     let message = "outcome unknown: the cluster took the request and does not answer; the change may have \
@@ -410,7 +413,7 @@ fn unanswered_change() -> ControlError {
     ControlError::Rejected(ErrorDetail {
         code: ErrorCode::OutcomeUnknown.to_string(),
         message: message.to_owned(),
-        hint: Some("see: cluster status".to_owned()),
+        hint: Some(SEE_STATUS.to_owned()),
     })
 }
 

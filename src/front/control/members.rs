@@ -18,10 +18,10 @@ use crate::model::wire::control::{LeadershipTransferred, NodeRemoved};
 use crate::model::wire::faults::ActiveFault;
 use crate::model::wire::time::TimePace;
 
-/// A hint names at most so many faults.
-const MAX_NAMED_FAULTS: usize = 5;
+/// A hint names at most so many nodes, and so many faults.
+const MAX_NAMED: usize = 5;
 
-/// Runs a change. A leader knows only which nodes are silent, so the hint of its error adds the faults.
+/// Runs a change. A leader knows only which nodes are silent, so the hint of its error adds the kills and the faults.
 async fn change_members<T: Serialize + Send + 'static, F>(
     shared: &Arc<ControlState>,
     request: String,
@@ -52,24 +52,38 @@ fn hint_of_faults(shared: &ControlState) -> Option<String> {
         return None;
     }
 
+    let cluster = host.info().name;
+    let command = |name| CommandLine::new(name).in_cluster(unless_default(&cluster));
+    let mut causes = Vec::new();
+
+    let mut dead = host.desired_states();
+    dead.retain(|node| !node.alive);
+    if !dead.is_empty() {
+        let names = list_few(dead.iter().map(|node| node.id.to_string()), ", ");
+        let revive = command("revive").arg("all");
+        causes.push(format!("killed: {names}; to revive: {revive}"));
+    }
+
     // No message between nodes passes a fault of clients.
-    let mut faults = shared.host.faults();
+    let mut faults = host.faults();
     faults.retain(|active| !matches!(active.fault, Fault::Client { .. }));
-    if faults.is_empty() {
-        return None;
+    if !faults.is_empty() {
+        let describe = |fault: &ActiveFault| format!("{} ({})", fault.name, fault.description);
+        let names = list_few(faults.iter().map(describe), "; ");
+        causes.push(format!(
+            "an active fault may be the cause: {names}; to end all faults: {}",
+            command("heal")
+        ));
     }
 
-    let describe = |fault: &ActiveFault| format!("{} ({})", fault.name, fault.description);
-    let mut named = join(faults.iter().take(MAX_NAMED_FAULTS).map(describe), "; ");
-    if faults.len() > MAX_NAMED_FAULTS {
-        named += &format!("; and {} more", faults.len() - MAX_NAMED_FAULTS);
-    }
+    (!causes.is_empty()).then(|| causes.join("\n  "))
+}
 
-    let cluster = shared.host.info().name;
-    let heal = CommandLine::new("heal").in_cluster(unless_default(&cluster));
-    Some(format!(
-        "an active fault may be the cause: {named}; to end all faults: {heal}"
-    ))
+fn list_few(items: impl ExactSizeIterator<Item = String>, separator: &str) -> String {
+    let omitted = items.len().saturating_sub(MAX_NAMED);
+    let rest = (omitted > 0).then(|| format!("and {omitted} more"));
+
+    join(items.take(MAX_NAMED).chain(rest), separator)
 }
 
 pub(super) async fn add(State(shared): Shared) -> Response {

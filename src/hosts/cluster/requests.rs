@@ -338,6 +338,16 @@ impl RequestWatch {
             .collect()
     }
 
+    /// Lets `all` in each waiting trigger stand for `nodes`.
+    pub(super) fn adapt_triggers(&self, nodes: &[NodeId]) {
+        self.change(|state| {
+            for armed in state.triggers.iter_mut().filter(|armed| armed.waits()) {
+                armed.state.trigger.adapt_to(nodes);
+                armed.state.what = armed.state.trigger.to_string();
+            }
+        });
+    }
+
     pub(super) fn remove_waiting(&self) {
         self.change(|state| state.triggers.retain(|armed| !armed.waits()));
     }

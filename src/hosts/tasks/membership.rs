@@ -325,7 +325,7 @@ impl Cluster {
         let earlier = self.core.fault_links();
 
         self.insert_slot(id, slot.clone());
-        self.core.adapt_link_faults();
+        self.core.adapt_faults_to_members();
         earlier
     }
 
@@ -334,13 +334,18 @@ impl Cluster {
         let id = &addition.id;
         self.end_node(id).await;
 
-        if addition.has_old_directory {
-            self.write_node_list().or_log("write the list of nodes");
-            self.move_data_aside(id);
-        } else {
+        // What a user has aimed at this node meanwhile must not hit the next one.
+        let keeps_name = addition.has_old_directory || self.core.is_named_by_fault_or_trigger(id);
+        if !keeps_name {
             self.highest_number
                 .store(addition.highest_number, Ordering::Relaxed);
-            self.write_node_list().or_log("write the list of nodes");
+            self.disk_faults.lock().remove(id);
+        }
+
+        self.write_node_list().or_log("write the list of nodes");
+        if addition.has_old_directory {
+            self.move_data_aside(id);
+        } else {
             self.delete_new_directory(id);
         }
 
@@ -412,7 +417,7 @@ impl Cluster {
 
         let _fault_lock = self.core.fault_registry.change_lock.lock().await;
         self.core.remove_faults_of(id);
-        self.core.adapt_link_faults();
+        self.core.adapt_faults_to_members();
     }
 
     /// Stops a node, and frees its port and its disk.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::text::cut;
 use crate::base::types::{NodeId, Term};
 use crate::model::faults::selector::deserialize_selectors;
-use crate::model::faults::target::{Target, join};
+use crate::model::faults::target::{Target, join, targets};
 use crate::model::faults::{
     Direction, DiskDamage, Fault, LinkFault, MessageClass, MessageSelector, Topic,
 };
@@ -130,6 +130,12 @@ pub(crate) struct Trigger {
     #[serde(deserialize_with = "deserialize_selectors")]
     #[cfg_attr(test, schemars(with = "Vec<String>"))]
     pub(crate) only: Vec<MessageSelector>,
+    /// Whether `node` was given as `all`, and so follows the members.
+    #[serde(skip)]
+    pub(crate) is_at_all: bool,
+    /// The same for `from`.
+    #[serde(skip)]
+    pub(crate) is_from_all: bool,
     /// At `term`: the highest term of the nodes when the trigger was armed.
     #[serde(skip)]
     pub(crate) old_term: Term,
@@ -387,9 +393,29 @@ impl Trigger {
             node: Vec::new(),
             from: Vec::new(),
             only: Vec::new(),
+            is_at_all: false,
+            is_from_all: false,
             old_term: 0,
             same_as: None,
         }
+    }
+
+    pub(crate) fn adapt_to(&mut self, members: &[NodeId]) {
+        if self.is_at_all {
+            self.node = targets(members);
+        }
+        if self.is_from_all {
+            self.from = targets(members);
+        }
+    }
+
+    /// Returns whether the trigger selects `node` by its name or by a role, and not as one of all.
+    pub(crate) fn names(&self, node: &NodeId) -> bool {
+        let target = Target::Node(node.clone());
+
+        let is_receiver = !self.is_at_all && self.node.contains(&target);
+        let is_sender = !self.is_from_all && self.from.contains(&target);
+        is_receiver || is_sender
     }
 
     pub(crate) fn selects_node(&self, node: &NodeId) -> bool {

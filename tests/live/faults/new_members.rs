@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::TcpListener;
+use std::process::Command;
 
 use serde_json::{Value, json};
 
 use super::{await_held, holds};
 use crate::scenarios;
-use crate::support::{Home, PATIENT, STEADY, Up, assert_has, await_that};
+use crate::support::{BINARY, Home, PATIENT, STEADY, Up, assert_has, await_that, clean};
 
 fn led_by_node_1(flags: &[&str]) -> Up {
     let up = Up::steady(&[&["--raft"], flags].concat());
@@ -125,6 +126,28 @@ fn refused_add_leaves_nothing_and_names_the_fault() {
     up.play("heal; put after 1");
     up.fast_forward("leader equal");
     assert_has(&up.play("add"), "node-4 added");
+}
+
+#[test]
+fn fault_of_a_refused_node_does_not_hit_the_next_one() {
+    let up = led_by_node_1(&[]);
+    up.play("kill 1 2");
+
+    // Without a leader, the `add` waits for ten election timeouts, or until its client leaves.
+    let mut add = Command::new(BINARY);
+    clean(&mut add, up.home.path());
+    let mut add = add.arg("add").spawn().unwrap();
+    let has_node_4 = || up.json(&["status", "--json"])["nodes"][3]["id"] == "node-4";
+
+    await_that("node-4", has_node_4);
+    up.play("disk node-4 --full; trigger kill --node node-4 --at delivered");
+    add.kill().unwrap();
+    add.wait().unwrap();
+    await_that("the end of node-4", || !has_node_4());
+
+    up.play("revive all");
+    up.fast_forward("leader equal");
+    assert_has(&up.play("add"), "node-5 added");
 }
 
 #[test]

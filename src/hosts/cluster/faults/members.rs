@@ -1,16 +1,18 @@
-//! Adapts the faults of links when a node is added or removed.
+//! Adapts the faults of links and the triggers when a node is added or removed.
 //!
-//! A partition, an isolation and a link fault with `all` extend to a new node. Only the links that change get new
-//! rules, so the others keep their random streams and their queues. The callers hold `change_lock`.
+//! A partition, an isolation and a link fault or a trigger with `all` extend to a new node. Only the links that
+//! change get new rules, so the others keep their random streams and their queues. The callers hold `change_lock`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::rng::mix;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::core::ClusterCore;
-use crate::hosts::cluster::faults::RegisteredFault;
 use crate::hosts::cluster::faults::links::add_rules;
+use crate::hosts::cluster::faults::{Amendment, RegisteredFault};
+use crate::model::faults::target::Target;
 use crate::model::faults::{self, Link};
+use crate::model::wire::triggers::TriggerState;
 
 /// The links that each fault affects, by its number.
 #[derive(Default)]
@@ -32,7 +34,26 @@ impl ClusterCore {
         FaultLinks(links.collect())
     }
 
-    pub(in crate::hosts) fn adapt_link_faults(&self) {
+    /// Returns whether a user has named `id` in something that is still in force. `all` does not count.
+    pub(in crate::hosts) fn is_named_by_fault_or_trigger(&self, id: &NodeId) -> bool {
+        let target = Target::Node(id.clone());
+
+        let is_exempt = |amendment: &Amendment| matches!(amendment, Amendment::Exempt(a, b) if a == id || b == id);
+        let is_in_fault = |mut registered: RegisteredFault| {
+            let is_target = registered
+                .fault
+                .targets_mut()
+                .iter()
+                .any(|named| **named == target);
+            is_target || registered.amendments.iter().any(is_exempt)
+        };
+        let is_in_trigger = |state: &TriggerState| state.trigger.names(id);
+
+        self.fault_registry.all().into_iter().any(is_in_fault)
+            || self.net.requests().triggers().iter().any(is_in_trigger)
+    }
+
+    pub(in crate::hosts) fn adapt_faults_to_members(&self) {
         self.restore_link_faults(&FaultLinks::default());
     }
 
@@ -40,6 +61,7 @@ impl ClusterCore {
     /// that, because a ring opens links for a new node, and a removal does not close them.
     pub(in crate::hosts) fn restore_link_faults(&self, earlier: &FaultLinks) {
         let nodes = self.ids();
+        self.net.requests().adapt_triggers(&nodes);
 
         for registered in self.fault_registry.all() {
             let RegisteredFault { fault, active, .. } = &registered;

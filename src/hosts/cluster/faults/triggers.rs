@@ -71,14 +71,12 @@ impl ClusterCore {
         if trigger.fault == RequestFault::Hold {
             self.check_hold(Hold::All)?;
         }
+        trigger.is_at_all = trigger.node.contains(&Target::All);
+        trigger.is_from_all = trigger.from.contains(&Target::All);
         for names in [&mut trigger.node, &mut trigger.from] {
             if !names.is_empty() {
                 let seed = self.seeds().draw();
-                let nodes = self.resolver(seed).await?.nodes(names)?;
-
-                // An empty list also selects the nodes that are added later.
-                let is_all = names.contains(&Target::All);
-                *names = if is_all { Vec::new() } else { targets(&nodes) };
+                *names = targets(&self.resolver(seed).await?.nodes(names)?);
             }
         }
         if trigger.from.len() == 1 && trigger.from == trigger.node {
