@@ -1,5 +1,5 @@
-//! Names what a copy from a web page or a word processor leaves in a text: characters that look like a space or a
-//! quote, and Markdown fences. A parser reports them as a missing quote or a wrong key, which the user cannot see.
+//! Names what a copy from a web page or a word processor leaves in a text: characters that look like a space, a
+//! quote or a hyphen, and Markdown fences. A parser reports them as a missing quote or a wrong key.
 
 use toml_parser::Source;
 use toml_parser::lexer::TokenKind;
@@ -29,44 +29,72 @@ pub(crate) fn odd_space(text: &str) -> Option<String> {
     })
 }
 
-fn typographic_quote(text: &str) -> Option<String> {
-    let quote = text
+/// Describes the first character of `text` that looks like a hyphen.
+pub(crate) fn odd_dash(text: &str) -> Option<String> {
+    let dash = text
         .chars()
-        .find(|character| "“”„‘’«»".contains(*character))?;
+        .find(|character| matches!(character, '\u{2010}'..='\u{2015}' | '\u{2212}'))?;
     Some(format!(
-        "a typographic quote ({quote}); type a plain quote (\")"
+        "a typographic dash ({dash}); type plain hyphens (-)"
     ))
 }
 
-fn markdown_fence(text: &str) -> Option<String> {
-    text.starts_with("```")
-        .then(|| "a Markdown fence; remove it".to_owned())
+fn is_typographic_quote(character: char) -> bool {
+    "“”„‘’«»".contains(character)
+}
+
+fn describe_quote(quote: char) -> String {
+    format!("a typographic quote ({quote}); type a plain quote (\")")
+}
+
+/// Outside of strings and comments, TOML allows none of these characters.
+fn mistake_in_atom(atom: &str) -> Option<String> {
+    if atom.starts_with("```") {
+        return Some("a Markdown fence; remove it".to_owned());
+    }
+
+    // Elsewhere in a word it is an apostrophe, and the mistake is that the text has no quotes.
+    let opening_quote = atom
+        .chars()
+        .next()
+        .filter(|first| is_typographic_quote(*first));
+
+    odd_space(atom)
+        .or(opening_quote.map(describe_quote))
+        .or_else(|| odd_dash(atom))
+}
+
+/// A string may have any character, unless that stands for its closing quote.
+fn mistake_in_string(string: &str) -> Option<String> {
+    let is_closed = string.ends_with(&string[..1]);
+    let quote = string
+        .chars()
+        .rfind(|character| is_typographic_quote(*character));
+
+    quote.filter(|_| !is_closed).map(describe_quote)
 }
 
 /// Returns the mistake in the line of `error`, if that has one.
 pub(crate) fn behind_toml_error(text: &str, error: &toml::de::Error) -> Option<Mistake> {
-    let line_at = |offset: usize| {
-        text.bytes()
-            .take(offset)
-            .filter(|byte| *byte == b'\n')
-            .count()
-            + 1
-    };
-    let line = line_at(error.span()?.start);
+    let before = text.get(..error.span()?.start)?;
+    let line = before.matches('\n').count() + 1;
+    let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
 
-    // Strings and comments may have any character, and any other token none of these.
-    let atoms = Source::new(text)
+    let tokens = Source::new(text)
         .lex()
-        .filter(|token| token.kind() == TokenKind::Atom);
-    let (start, advice) = atoms.map(|atom| atom.span()).find_map(|span| {
-        let atom = text.get(span.start()..span.end())?;
-        let advice = odd_space(atom)
-            .or_else(|| typographic_quote(atom))
-            .or_else(|| markdown_fence(atom))?;
-        Some((span.start(), advice))
-    })?;
+        .skip_while(|token| token.span().start() < line_start);
+    let mut in_line = tokens.take_while(|token| token.kind() != TokenKind::Newline);
 
-    (line_at(start) == line).then_some(Mistake { line, advice })
+    let advice = in_line.find_map(|token| {
+        let written = text.get(token.span().start()..token.span().end())?;
+
+        match token.kind() {
+            TokenKind::Atom => mistake_in_atom(written),
+            TokenKind::BasicString | TokenKind::LiteralString => mistake_in_string(written),
+            _ => None,
+        }
+    })?;
+    Some(Mistake { line, advice })
 }
 
 /// Returns the parser's own report, which quotes the line, and the mistake behind it.
@@ -102,6 +130,9 @@ mod tests {
             ("[[step]]\u{200b}", "invisible character"),
             ("a =\u{3000}1", "typographic space"),
             ("a = “two words”", "typographic quote"),
+            ("a = \"half”", "typographic quote"),
+            ("max‑leaders = 1", "typographic dash"),
+            ("\u{a0}\u{a0}a = 1\n\u{a0}\nb = 2", "no-break space"),
             ("```toml\na = 1\n```", "Markdown fence"),
         ] {
             assert!(
@@ -118,6 +149,7 @@ mod tests {
             "a = x # “\u{a0}”",
             "a = x\nb =\u{a0}1",
             "\u{feff}a = x",
+            "a = Bob’s test",
         ] {
             assert_eq!(advice(text), None, "{text:?}");
         }

@@ -19,6 +19,8 @@ fn hint_denies_no_option_that_exists() {
         ("time drop --kind nothing", "cluster time drop --help"),
         ("time drop --position 0", "cluster time drop --help"),
         ("time step --until nothing", "cluster time step --help"),
+        ("time step —until leader", "a typographic dash"),
+        ("time step leader", "cluster time step --until leader"),
         ("time deliver --knd append", "did you mean --kind?"),
         (
             "time --kind append",

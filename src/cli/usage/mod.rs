@@ -105,7 +105,7 @@ fn for_command(
         .iter()
         .find_map(|word| command.find_subcommand(word))
     {
-        return for_verb(command, verb, error);
+        return for_verb(command, verb, typed, error);
     }
 
     let line = match corrected(root, command, "", call::ALL_OPERANDS, typed) {
@@ -123,12 +123,17 @@ fn for_command(
 }
 
 /// Explains a line such as `time drop …`, whose flags belong to its second word.
-fn for_verb(command: &Command, verb: &Command, error: &clap::Error) -> Vec<String> {
-    let advice = close_flag(verb, error).map(|flag| format!("did you mean --{flag}?"));
+fn for_verb(command: &Command, verb: &Command, typed: &Typed, error: &clap::Error) -> Vec<String> {
     let name = format!("{} {}", command.get_name(), verb.get_name());
 
+    let dash = typed.words.iter().find_map(|word| pasted::odd_dash(word));
+    let advice = match dash {
+        Some(dash) => Some(format!("the command line has {dash}")),
+        None => close_flag(verb, error).map(|flag| format!("did you mean --{flag}?")),
+    };
+
     let mut hint = Vec::from_iter(advice);
-    hint.push(only_help(&name));
+    hint.extend(examples_of(command, &name, ""));
     hint
 }
 
@@ -227,9 +232,13 @@ fn close_flag<'a>(command: &'a Command, error: &clap::Error) -> Option<&'a str> 
 
 /// Returns the first examples in the help of `command`. Those that share a flag with `line` come first.
 fn examples(command: &Command, line: &str) -> Vec<String> {
+    examples_of(command, command.get_name(), line)
+}
+
+/// `name` is that of `command`, and may have a second word.
+fn examples_of(command: &Command, name: &str, line: &str) -> Vec<String> {
     let help = command.get_after_help().map(ToString::to_string);
     let help = help.unwrap_or_default();
-    let name = command.get_name();
 
     // Two spaces separate an example from its explanation. An example of several lines is too long for an error.
     let mut examples: Vec<&str> = help

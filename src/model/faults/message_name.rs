@@ -3,8 +3,8 @@
 //! One message has several names: `append` in JSON, `replicate` in a diagram, and `AppendEntries` in the Raft paper.
 //! Every option that takes a kind of message reads this one table, and ignores case, spaces, hyphens and underscores.
 //!
-//! `time drop --kind` selects exactly the messages with the name. `--only` selects their whole [`MessageClass`], because
-//! a fault treats a request and its response alike.
+//! `time drop --kind` selects exactly the messages with the name. `--only` selects their whole [`MessageClass`],
+//! because a fault treats a request and its response alike.
 
 use serde::de::IntoDeserializer;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -44,10 +44,16 @@ const PRINTED: [Row; 27] = {
         all_of(&[Append, Heartbeat], "AppendEntries"),
         all_of(&[AppendAck, HeartbeatAck], "AppendEntriesResponse"),
         all_of(&[AppendAck], "append response"),
-        some_of(&[AppendAck], "acknowledge, confirmation", is_stored),
-        some_of(&[AppendAck], "reject, rejection, append rejected", |body| {
-            !is_stored(body)
-        }),
+        some_of(
+            &[AppendAck],
+            "acknowledge, acknowledge entry, confirmation",
+            is_stored,
+        ),
+        some_of(
+            &[AppendAck],
+            "reject, reject the entries, rejection, append rejected",
+            |body| !is_stored(body),
+        ),
         some_of(&[Append, ReadIndexResponse], "commit index", has_no_entries),
         all_of(&[HeartbeatAck], "heartbeat response"),
         all_of(&[InstallSnapshot], "snapshot"),

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::base::pasted;
 use crate::base::text::join;
 use crate::base::types::NodeId;
 use crate::model::faults::Fault;
@@ -86,9 +87,14 @@ impl KnownNodes {
                 return Err(why.to_owned());
             }
         } else if !self.has_id(name) && !self.is_bound(name.as_str()) {
+            let mistake =
+                pasted::odd_space(name.as_str()).or_else(|| pasted::odd_dash(name.as_str()));
+            let remark = mistake.map(|mistake| format!("; the name has {mistake}"));
+
             return Err(format!(
-                "no node is called {name}: expected {}",
-                self.list_names()
+                "no node is called {name}: expected {}{}",
+                self.list_names(),
+                remark.unwrap_or_default()
             ));
         }
         Ok(())
