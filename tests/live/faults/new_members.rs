@@ -9,7 +9,9 @@ use serde_json::{Value, json};
 
 use super::{await_held, holds};
 use crate::scenarios;
-use crate::support::{BINARY, Home, PATIENT, STEADY, Up, assert_has, await_that, clean};
+use crate::support::{
+    BINARY, Home, PATIENT, STEADY, Up, assert_has, await_closed, await_that, clean,
+};
 
 fn led_by_node_1(flags: &[&str]) -> Up {
     let up = Up::steady(&[&["--raft"], flags].concat());
@@ -137,13 +139,13 @@ fn fault_of_a_refused_node_does_not_hit_the_next_one() {
     let mut add = Command::new(BINARY);
     clean(&mut add, up.home.path());
     let mut add = add.arg("add").spawn().unwrap();
-    let has_node_4 = || up.json(&["status", "--json"])["nodes"][3]["id"] == "node-4";
+    let state_of_node_4 = || up.json(&["status", "--json"])["nodes"][3]["state"].clone();
 
-    await_that("node-4", has_node_4);
+    await_that("node-4", || state_of_node_4() == "up");
     up.play("disk node-4 --full; trigger kill --node node-4 --at delivered");
     add.kill().unwrap();
     add.wait().unwrap();
-    await_that("the end of node-4", || !has_node_4());
+    await_that("the end of node-4", || state_of_node_4().is_null());
 
     up.play("revive all");
     up.fast_forward("leader equal");
@@ -153,7 +155,7 @@ fn fault_of_a_refused_node_does_not_hit_the_next_one() {
 #[test]
 fn refused_add_leaves_a_ring_as_it_was() {
     let up = led_by_node_1(&["--nodes=5"]);
-    up.play("partition --ring; time stop; time step 3s; time run");
+    up.play("partition --ring; kill 3 4; time stop; time step 3s; time run");
     let before = faults(&up);
 
     assert_has(&refusal_of_add(&up), "a ring");
@@ -171,7 +173,11 @@ fn taken_port_fails_one_add_and_is_skipped_only_while_it_is_taken() {
     let [fourth, _fifth] = [3, 4].map(take_port);
 
     assert_has(&refusal_of_add(&up), "node-4: cannot be created");
+
+    // A child of another test may hold the port until its `exec`.
+    let fourth_url = format!("http://{}", fourth.local_addr().unwrap());
     drop(fourth);
+    await_closed(&fourth_url);
     assert_has(&up.play("add"), "node-4 added");
 
     assert_has(&refusal_of_add(&up), "node-5: cannot be created");
