@@ -1,6 +1,7 @@
 //! Input that version 0.5.0 ran still runs, and input that it refused is not misread.
 
 use std::fs;
+use std::net::TcpListener;
 use std::process::Command;
 
 use crate::support::{BINARY, Home, Up, ask_with, assert_has, clean, cluster_in, quoted};
@@ -138,4 +139,28 @@ fn background_process_keeps_the_descriptor_that_an_option_names() {
     up_in_background(&home, "--data-dir /dev/fd/3/below", "3<data");
 
     assert!(directory.join("below/node-1").is_dir());
+}
+
+#[test]
+fn attach_reads_a_certificate_from_a_descriptor() {
+    let home = Home::new();
+    fs::write(home.path().join("ca.pem"), "no certificate").unwrap();
+    let server = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = server.local_addr().unwrap();
+
+    let error_with = |file: &str| {
+        let mut shell = Command::new("sh");
+        clean(&mut shell, home.path());
+
+        let flags = format!("--engine etcd --control-port 0 --endpoints https://{address}");
+        let attach = format!("\"$0\" attach {flags} --cacert {file} 7<ca.pem");
+        shell.current_dir(home.path()).args(["-c", &attach, BINARY]);
+
+        let error = String::from_utf8(shell.output().unwrap().stderr).unwrap();
+        error.replace(file, "FILE")
+    };
+
+    let of_contents = error_with("ca.pem");
+    assert_has(&of_contents, "certificate");
+    assert_eq!(error_with("/dev/fd/7"), of_contents);
 }

@@ -97,6 +97,10 @@ impl Access {
         Ok(self)
     }
 
+    pub(super) fn files(&self) -> impl Iterator<Item = &PathBuf> {
+        [&self.cacert, &self.cert, &self.key].into_iter().flatten()
+    }
+
     pub(super) async fn connect(self) -> Result<Remote, CliError> {
         let tls = Tls {
             cacert: self.cacert.as_deref(),

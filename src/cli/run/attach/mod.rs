@@ -70,7 +70,14 @@ pub(crate) struct Attach {
 
 pub(crate) async fn run(args: &Attach, global: &GlobalArgs) -> Result<(), CliError> {
     if args.background {
-        inherited::close_descriptors(&inherited::Named::by_caller());
+        let access: Access = serde_json::from_reader(io::stdin())
+            .map_err(|_| CliError::usage("--background is only for attach itself"))?;
+
+        let mut named = inherited::Named::by_caller();
+        for file in access.files() {
+            named.add_from_script(&file.to_string_lossy());
+        }
+        inherited::close_descriptors(&named);
 
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, args.control_port));
         let lines = EventFormatter::new(Lang::En, false);
@@ -80,7 +87,7 @@ pub(crate) async fn run(args: &Attach, global: &GlobalArgs) -> Result<(), CliErr
             lines,
             ShutdownSignal::new()?,
             up::Origin::default(),
-            Box::pin(boot(args, global)),
+            Box::pin(boot(args, access, global)),
         )
         .await;
     }
@@ -92,9 +99,11 @@ pub(crate) async fn run(args: &Attach, global: &GlobalArgs) -> Result<(), CliErr
     report(args, &state, global)
 }
 
-async fn boot(args: &Attach, global: &GlobalArgs) -> Result<Arc<dyn NodeHost>, CliError> {
-    let access: Access = serde_json::from_reader(io::stdin())
-        .map_err(|_| CliError::usage("--background is only for attach itself"))?;
+async fn boot(
+    args: &Attach,
+    access: Access,
+    global: &GlobalArgs,
+) -> Result<Arc<dyn NodeHost>, CliError> {
     let spec = EngineSpec::load(&args.engine, &[])?;
     let remote = access.connect().await?;
     for warning in &remote.warnings {
