@@ -21,7 +21,7 @@ use crate::cli::shared::{CliError, shutdown_signal};
 pub(crate) const SHARED: u32 = 0o666;
 pub(crate) const PRIVATE: u32 = 0o600;
 
-/// Linux follows no more symbolic links in one path.
+/// Linux follows at most this many symbolic links in one path.
 const MAX_LINKS: usize = 40;
 
 /// Linux lists at most so many bytes of the names of extended attributes.

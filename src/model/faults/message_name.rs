@@ -15,7 +15,7 @@ use crate::replica::protocol::{Body, Message, MessageKind};
 
 /// Names that mean the same messages.
 struct Row {
-    /// Separated by commas.
+    /// A comma and a space separate the names, because a name can have several words.
     names: &'static str,
     kinds: &'static [MessageKind],
     /// Tells apart the messages of one kind, such as a granted vote from a refused one.

@@ -34,7 +34,7 @@ impl ContainerFiles {
         }
     }
 
-    /// Adds a mount of which each node gets a copy.
+    /// Adds a mount that is copied for each node.
     pub(in crate::external::compose) fn add_copied_bind(
         &mut self,
         target: &Path,

@@ -1,4 +1,4 @@
-//! Lists a bind mount of which each node gets a copy.
+//! Lists a bind mount that is copied for each node.
 //!
 //! The mount is listed with its container, and again each time that a copy is made or brought up to date.
 
@@ -43,7 +43,7 @@ impl CopiedBind<'_> {
         Walk::new(self, listing).add(self.target, self.source, 0, false)
     }
 
-    /// Takes out of `files` what `earlier` has of this mount, and the source has no more.
+    /// Removes from `files` the paths of this mount that `earlier` lists, and that are gone from the source.
     fn forget_removed_files(&self, earlier: &Files, files: &mut Files) {
         for (path, entry) in earlier.entries_in(self.target) {
             if matches!(entry, Entry::File(_) | Entry::Link(_))
