@@ -37,7 +37,7 @@ jobs:
       - name: Try the packages
         run: scripts/try-packages "$RUNNER_TEMP/packages"
 
-      - uses: actions/upload-artifact@v5
+      - uses: actions/upload-artifact@v7
         with:
           name: ${{ matrix.os }}
           path: ${{ runner.temp }}/packages
@@ -54,7 +54,7 @@ jobs:
       GH_TOKEN: ${{ github.token }}
       GH_REPO: ${{ github.repository }}
     steps:
-      - uses: actions/download-artifact@v6
+      - uses: actions/download-artifact@v8
         with:
           path: packages
           merge-multiple: true
