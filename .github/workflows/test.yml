@@ -1,4 +1,5 @@
-# Runs the two commands of the README on a new machine, the linters, and the oldest Rust that the README promises.
+# Runs the two commands of the README on a new machine, all tests and linters, and the oldest Rust that the README
+# promises.
 name: test
 
 on:
@@ -36,25 +37,40 @@ jobs:
       - name: cargo test
         run: cargo test
 
-  lint:
-    runs-on: ubuntu-latest
-    timeout-minutes: 30
+  all-tests:
+    runs-on: ubuntu-24.04
+    # On two cores, the script takes up to 80 minutes.
+    timeout-minutes: 150
+    container:
+      # The script installs the packages of Debian 12, as root. The version of Rust is fixed, because a new clippy may
+      # add warnings. The job `readme` uses the latest one.
+      image: rust:1.95-bookworm
+      # `--init` reaps the orphans of killed nodes. `--privileged` allows the namespaces of private networks.
+      # PostgreSQL keeps shared memory in /dev/shm, which has only 64 MB by default.
+      options: --init --privileged --shm-size 1g
+    defaults:
+      run:
+        shell: bash
     steps:
       - uses: actions/checkout@v5
 
-      - name: Install Rust
-        run: |
-          rustup toolchain install stable --profile minimal --component rustfmt,clippy --no-self-update
-          rustup default stable
+      # Debian 12 has Node 18, which is too old for the packages in scripts/page.
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 20
 
-      - name: rustfmt
-        run: cargo fmt --check
+      # The tests of Compose builds run npm with only the system's directories in PATH.
+      - name: Copy Node to /usr
+        run: cp -RP "$(dirname "$(command -v node)")"/../{bin,lib} /usr
 
-      # `--all-targets` leaves out the tests that plain `cargo test` does not run, even if they are named beside it.
-      - name: clippy
+      # Ubuntu restricts user namespaces, also in a container. The script would skip the tests that need them, so this
+      # step fails if they do not work.
+      - name: Allow user namespaces
         run: |
-          cargo clippy --locked --all-targets -- -D warnings
-          cargo clippy --locked --test programs --test browser --test release -- -D warnings
+          echo 0 >/proc/sys/kernel/apparmor_restrict_unprivileged_userns
+          unshare --user --map-root-user --net --mount sh -c 'echo 0 >/proc/sys/net/ipv4/conf/all/rp_filter'
+
+      - run: scripts/test
 
   oldest-rust:
     runs-on: ubuntu-latest
