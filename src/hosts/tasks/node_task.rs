@@ -1,7 +1,8 @@
 //! The task of a node. Its loop waits for inputs, steps the [`Node`] with a limited number of them, persists the
 //! records of all these steps in one write, and only then sends messages and replies. [`driver`] has the exception.
 //!
-//! The log, the recording and the triggers only watch these steps. They are behind `Observers`.
+//! The event log, the recording and the triggers are behind `Observers`. The first two only watch. A trigger can kill
+//! the node after the write to disk, which aborts the batch.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -1,6 +1,9 @@
 //! Everything that watches a node and takes no part in the protocol. The node's task calls [`Observers`] once after
 //! each stage of a batch: the steps, the write to disk, the new view, and the messages.
 //!
+//! Only triggers can affect a batch. If it has a watched write, no message leaves before the write to disk. A trigger
+//! may then kill the node, and the task drops all messages and replies of the batch.
+//!
 //! | observer | gets |
 //! |---|---|
 //! | the event log | *events*, such as "became leader", which the protocol returns in its output |
