@@ -1,4 +1,5 @@
-//! Where `cluster` may differ from the model of Docker. Each difference is in the table of `src/manual/compose.md`.
+//! Where `cluster` may differ from the model of Docker. Each difference is in `src/manual/compose.md`, or in the
+//! help texts or the module comment of `src/cli/docker/compose/mod.rs`.
 //!
 //! [`Expected`] runs the model, and changes its state before or after a command, with one function for each difference.
 #![allow(dead_code, reason = "each test crate uses a part")]

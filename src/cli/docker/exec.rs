@@ -2,6 +2,9 @@
 //!
 //! The cluster says how to enter the service, and this process then becomes the command. So the command has our
 //! terminal, and its exit code is ours.
+//!
+//! `pause` of the service does not affect the command. A process that the command leaves in the background keeps our
+//! output open, unless the command redirects it.
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;

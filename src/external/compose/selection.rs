@@ -2,6 +2,9 @@
 //!
 //! That is the rule for a shared network. Private networks can also run services that are no nodes, so `private`
 //! decides for them.
+//!
+//! A service with its own `command` and a plain image, such as `python` or `alpine`, runs only if `--services` names
+//! it, or if all services are of that kind.
 
 use std::fs;
 use std::path::Path;

@@ -2,6 +2,9 @@
 //!
 //! Each service first becomes the container that Docker would run. `rewrite` then replaces its addresses and paths, and
 //! `hosts` and `literals` look for those that could not be replaced.
+//!
+//! A shared network has at most 25 services, and private networks have at most 100. Each node gets `NODE_ID`, `PORT`
+//! and `DATA_DIR`. If its `PEERS` lists the client ports of other nodes, it also gets their ids in `PEER_IDS`.
 
 use anyhow::Result;
 

@@ -2,6 +2,8 @@
 //!
 //! A token that was encrypted twice is too long after each such fault, and never without one. A random slug is too long
 //! only by chance. So we repeat the fault and the run without faults in turn, and the first exception ends the suspicion.
+//!
+//! The point fails only if the size is wrong in all seven attempts.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,7 @@
 //! Plays one check on a cluster of its own.
+//!
+//! A single client of a check at the level `raft` times out after 8 to 18 s. Concurrent clients wait for twice the
+//! measured failover time, and at least for 1 s.
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;

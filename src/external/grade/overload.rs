@@ -7,6 +7,9 @@
 //! For the first sign, a task sleeps in short ticks during the check, and the ticks that take too long count as stalls.
 //! For the second, a thread reads the clock in a loop. A gap between two readings is time in which it did not run, so
 //! its share of a core estimates how many processes compete for each core.
+//!
+//! The load never excuses a crash, a wrong history, or two leaders in one term. `CLUSTER_MAX_LOAD` raises the limit for
+//! the load. With a raised limit, a sweep lets stalls excuse only the first attempt at a point.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,8 @@
 //! Reads check files, and orders them from the simplest up.
+//!
+//! With routes, the checks adapt to what the store offers. Without a term, `old-entry` detects an election only if the
+//! nodes report the role `candidate`. With `leader-only`, `caught-up` and `copied-delete` test replication by killing
+//! the leader and reading from its successor.
 
 use std::mem::discriminant;
 

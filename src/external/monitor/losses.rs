@@ -9,6 +9,9 @@
 //!
 //! The third condition is needed because we do not see other clients, and one of them may have deleted the key. Without
 //! it, the key counts only as changed. While the node that acknowledged the write is dead, the write counts as missing.
+//!
+//! If another client deletes a key after such a fault, we wrongly report it as lost. The ledger holds about 40,000
+//! writes. Imports and the writes to an attached cluster are not checked.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, SystemTime};

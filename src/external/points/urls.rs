@@ -12,6 +12,9 @@
 //!
 //! Go's lib/pq requires TLS unless it is told otherwise, and our server has none. Only a command that reports this gets
 //! `sslmode=disable`, because other drivers refuse that parameter.
+//!
+//! `up` and `chaos` fall back to the plain URL only if no client has connected yet. With them, the user must set
+//! `PGSSLMODE=disable` for lib/pq.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

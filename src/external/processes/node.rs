@@ -1,4 +1,11 @@
 //! The processes of one node: starts, pauses and ends them, and opens and closes their fronts.
+//!
+//! At shutdown, the processes get SIGTERM, and SIGKILL after 2 s. A checker skips that wait, unless the cluster has a
+//! `--data-dir`. On Linux, they also end if this process dies of SIGKILL. If a killed server leaves shared memory
+//! behind, a message names the command that removes it.
+//!
+//! We cannot signal a process of another user. A node with such a process escapes its faults, so the run gets no
+//! verdict.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;

@@ -2,6 +2,9 @@
 //!
 //! Nothing here waits: the boot, `revive` and the host poll. So a node that needs other nodes holds no lock while it
 //! waits for them, and a port that listens late gets its front whenever it does.
+//!
+//! The boot waits for all ports except the `late-ports` of the recipe. While other nodes are unavailable, `revive` may
+//! return before a slow node listens.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

@@ -2,6 +2,10 @@
 //!
 //! A data directory needs the same ports at each start, but nothing holds them while its cluster is down. Jobs that
 //! share a machine can each name a range of their own, and then none takes a port of another.
+//!
+//! New data directories of engines and of Compose projects take their ports from that range. Three etcd members need
+//! 12. If the range is full or not set, the ports come from 20000 to 31999, without a warning. The ports that a Compose
+//! file publishes should lie outside the range. An existing data directory keeps its ports, whatever `--port` says.
 
 use std::ops::RangeInclusive;
 

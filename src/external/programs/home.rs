@@ -2,6 +2,9 @@
 //!
 //! `HOME` is the `/root` of the copy. The tools that stand in for the base image find their installations and caches
 //! through their own variables.
+//!
+//! Java takes `user.home` from the system's list of users and not from `HOME`. On a shared network, a Java node
+//! therefore still finds the user's real home directory.
 
 use std::path::{Path, PathBuf};
 

@@ -7,6 +7,10 @@
 //! - `fixed` has those that are the same in each run, and [`Environment::added_with`] applies them.
 //! - The variables of `--env`, and the `second_ways` to their server, depend on the address of a node.
 //!   [`Environment::rewritten_for`] computes them.
+//!
+//! The secrets are the passwords in addresses, the tokens in the paths of URLs, and the values of some variables. In a
+//! file, those are the variables whose names contain `PASS`, `PWD`, `SECRET`, `TOKEN` or `KEY`. In the shell, they are
+//! passwords and the variables whose names end with `SECRET`, `TOKEN` or `KEY`.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -2,6 +2,8 @@
 //! forwards to the server.
 //!
 //! We cannot kill or pause a server that is not ours. So the only fault of a node is an outage, which closes its front.
+//!
+//! A client knows only the address of the front, so an HTTP server gets that address in the `Host` header.
 
 use std::io;
 use std::net::SocketAddr;

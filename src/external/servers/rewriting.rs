@@ -1,4 +1,6 @@
 //! Gives the variables of a [`Way`] the values that lead to another server.
+//!
+//! With `--env PGHOST --env PGPORT`, the command also gets `PGUSER` and `PGDATABASE` for the new server.
 
 use super::protocols::UNKNOWN;
 use super::ways::Way;

@@ -2,6 +2,9 @@
 //!
 //! The proxy can read PostgreSQL's protocol only without encryption. So it declines a client's request for TLS, until
 //! the client or the server refuses to go on like that. Later clusters then pass encrypted connections unread.
+//!
+//! If the server requires TLS, the first connection therefore fails. A sweep repeats that run, but under `up` and
+//! `chaos` the client sees the error. With `--remote`, the proxy always passes TLS on. It never changes `sslmode`.
 
 use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};

@@ -2,6 +2,8 @@
 //!
 //! Both kinds of data become [`Table`]s of text, so that one comparison serves them. These requests go to the server's
 //! own port, and so no proxy counts them.
+//!
+//! One server may hold at most 2,000,000 rows and 1 GiB.
 
 use std::any::Any;
 use std::net::SocketAddr;

@@ -5,6 +5,32 @@
 //!
 //! `up`, `start` and `removal` each get a plan from [`crate::external::compose::plan`]. `apply` lets a running cluster follow it,
 //! and `boot` starts a new one.
+//!
+//! # Differences from Docker
+//!
+//! `manual/compose.md` has the common differences, and the help of `up`, `start` and `down` has some more. These are
+//! the remaining ones. An *orphan* is a container whose service is no longer in the Compose file.
+//!
+//! - If the set of services, ports or mounts changes, `up` restarts all running services, which keep their files. It
+//!   does the same if a second Compose file changes a service. Orphans and services with an inactive profile then stop.
+//!   `up SERVICE` fails in that case if the settings of another running service have changed too.
+//! - A change of `dockerfile`, `target` or `external` recreates a container. A change of an ignored setting does not. A
+//!   new key for a volume does not either, if the volume keeps its full name.
+//! - A new container gets the latest image with the same `build`. An image that Docker would pull, although another
+//!   service builds it, is built.
+//! - A Dockerfile without a `RUN` has no stored image, so a new container gets the present files of the context. So
+//!   does an existing container that starts again after Ctrl-C. Changes of `ENV`, `WORKDIR` and `VOLUME` need no build.
+//! - `start` fails if the project is stopped and has only orphans. Without names, `cluster compose start` also starts
+//!   the nodes that `up SERVICE` has left out, and after `down` it starts all services.
+//! - `stop` without names also stops orphans and services with an inactive profile. `rm SERVICE` removes either kind.
+//! - `stop` sends SIGTERM to the main process and to its children, whatever `stop_signal` says.
+//! - A volume is created with the first container that mounts it. An external volume starts empty, even if the project
+//!   has a volume of that name.
+//! - An anonymous volume is removed with its container, even by `--remove-orphans`. Until then it survives builds, and
+//!   a mount that the user removes and restores gets its data back. A new anonymous volume never takes over the data of
+//!   a named volume or a bind mount that had the same target.
+//! - The log of a service merges standard error into standard output, and ends with `down` or Ctrl-C.
+//! - In `ps --format json`, `ExitCode` is a string. `ps` never shows `(healthy)`, because no health check runs.
 
 mod abort;
 mod apply;
@@ -106,6 +132,18 @@ enum Command {
 #[derive(Subcommand)]
 enum ProjectCommand {
     /// Start the services
+    ///
+    /// `cluster manual compose` lists the main differences from Docker. These are the rarer ones:
+    ///
+    /// `docker compose up SERVICE` also starts the services in its depends_on, but `cluster compose up SERVICE` starts
+    /// no other node. Naming a service does not activate its profile; set COMPOSE_PROFILES instead.
+    ///
+    /// If a node fails before it opens its port, `up` stops the whole project. Ctrl-C also stops the whole project,
+    /// unless you ran `up SERVICE` while the project was already running.
+    ///
+    /// `up --build` restarts a service if a file in one of its bind mounts has changed.
+    ///
+    /// A service does not run as PID 1, so a signal that it does not handle terminates it.
     Up(Up),
     /// Run the build steps of the Dockerfiles without starting the services
     Build(Build),
@@ -116,6 +154,12 @@ enum ProjectCommand {
     /// Stop services with SIGTERM, then SIGKILL, and keep their data
     Stop(Stop),
     /// Start stopped services
+    ///
+    /// Unlike in Docker, `start SERVICE` creates the container of that service if it has none. `cluster compose start`
+    /// ignores depends_on, but `docker compose start` follows it.
+    ///
+    /// After Ctrl-C has stopped the project, `start` keeps the files of each container but uses the current Compose
+    /// file and the latest build. It warns if the settings have changed.
     Start(Nodes),
     /// Restart services
     Restart(Stop),
@@ -130,6 +174,9 @@ enum ProjectCommand {
     /// Remove the files of stopped services, except named volumes
     Rm(Rm),
     /// Stop the project and remove its files, except named volumes
+    ///
+    /// Unlike in Docker, `down` removes anonymous volumes even without -v. It also stops the services that are no
+    /// longer in the Compose file, and those whose profile is inactive.
     Down(Down),
 }
 
@@ -198,6 +245,9 @@ struct Rm {
 #[derive(Args)]
 struct Down {
     /// Also remove the volumes mounted by the Compose file, except external volumes
+    ///
+    /// A volume stays if another container still uses it. It also stays if it has driver_opts, another driver or an
+    /// unknown setting, because such a setting may be meant to protect its data.
     #[arg(short, long)]
     volumes: bool,
     /// Also remove the build output, so that the next `up` rebuilds it

@@ -74,6 +74,9 @@ pub(crate) struct Crashtest {
     #[arg(long, value_name = "COMMAND", value_parser = NonEmptyStringValueParser::new())]
     before: Option<String>,
     /// Compare the output lines of this shell command instead of the data on the server
+    ///
+    /// The order of the lines does not matter, and they may have up to 64 MiB in total. If the store is not PostgreSQL
+    /// or Redis, every request is a point, and --before runs again for each point.
     #[arg(long, value_name = "COMMAND", conflicts_with_all = ["only", "ignore"], value_parser = NonEmptyStringValueParser::new())]
     state: Option<String>,
     /// Validate the data with this shell command instead of comparing it; exit code 0 means that it is correct
@@ -86,6 +89,9 @@ pub(crate) struct Crashtest {
     #[arg(long)]
     every_copy: bool,
     /// Downgrade findings to notes if their evidence contains this text (can be repeated)
+    ///
+    /// Use this option to let a known bug pass. Take the text from the indented lines below the finding in the report,
+    /// as in --accept 'already exists'. Choose a specific text, because a new bug with the same text passes too.
     #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
     accept: Vec<String>,
     /// Compare only the tables, columns and keys that match this pattern, such as 'app:*'

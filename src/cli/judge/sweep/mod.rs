@@ -68,6 +68,8 @@ const DEFAULT_UP: &str = "--raft";
   cluster sweep --point 3:applied:drop -- python3 client.py      reruns one point")]
 pub(crate) struct Sweep {
     /// Start each cluster with these `up` flags [default: --raft]
+    ///
+    /// The default is --raft because even a correct client fails on a store that loses writes.
     #[arg(long, value_name = "FLAGS", allow_hyphen_values = true)]
     up: Option<String>,
     #[command(flatten)]

@@ -7,6 +7,10 @@
 //!
 //! A system without namespaces gets the `unisolated` build, with its `lent_modes` and `tool_output`. An image without
 //! a `RUN` needs no build at all.
+//!
+//! If the first build of `cluster compose up` fails at a step that the user may have run by hand, the services run the
+//! project's directory as it is, with a warning. `--compose` without `--build` also runs that directory. But with
+//! private networks it uses an existing build, and first brings that build up to date.
 
 mod base;
 mod cache;

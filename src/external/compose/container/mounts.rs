@@ -2,6 +2,9 @@
 //!
 //! A volume that Docker manages always holds data. A bind mount may hold data or files of the project, and the Compose
 //! file does not say which. So we judge by its name, by its contents, and by how the command uses it.
+//!
+//! Where a node gets copies, a writable bind mount starts empty if its source is empty, if it contains `DATA_DIR`, or
+//! if it has a name such as `data` and no code. A mount that contains the program never starts empty.
 
 use std::path::{Path, PathBuf};
 

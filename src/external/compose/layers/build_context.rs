@@ -2,6 +2,10 @@
 //!
 //! No command of a service counts here, and nothing counts as a result of a build. So only `.dockerignore`, the needless
 //! directories and the limits keep a file out. Each listed directory has limits of its own.
+//!
+//! Unlike in Docker, the context omits `.git` and virtual environments. It also omits the contents of a directory such
+//! as `lib` or `node_modules` that exceeds 512 MiB or 50,000 files. A symbolic link that points outside the context is
+//! replaced by the file to which it points.
 
 use std::path::Path;
 

@@ -2,6 +2,9 @@
 //!
 //! A service keeps each `ipv4_address` of the file. The gateway and the other services get the first free addresses that
 //! differ from the lowest of those only in the last number.
+//!
+//! There is no DNS server. So a stopped or disconnected service still resolves, and a name of the form
+//! `SERVICE.NETWORK` does not.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;

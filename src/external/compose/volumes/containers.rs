@@ -10,6 +10,10 @@
 //!
 //! Each move is one `rename`, and the list is written before a volume leaves its folder. So the next command finishes
 //! what an interrupted one has begun.
+//!
+//! On a shared network, only one of the services that mount a volume gets its common folder. If that service leaves the
+//! project, the next service that mounts the volume inherits the folder. If the first service comes back later, it gets
+//! a new folder, which starts as a copy of the common one.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

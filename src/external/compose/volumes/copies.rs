@@ -8,6 +8,8 @@
 //!
 //! Each start brings the user's changes into it. If the service has written to a file that the user has changed too, its
 //! version is saved first. `down` removes it only if it has nothing but the user's files.
+//!
+//! What a service has written to its copy survives `down -v` and a new container. Only `kill --wipe` removes it.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;

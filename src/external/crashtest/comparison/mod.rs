@@ -11,6 +11,9 @@
 //!
 //! A [`Comparison`] has three groups of methods. Those in `learning` take the runs without faults, those in this file
 //! judge a state, and those in `coverage` tell the report what was compared.
+//!
+//! In a column that varies between runs without faults, any two values of up to three characters count as equal. A key
+//! that expires is compared only if it has more than 100 s left, besides the time that a point takes.
 
 mod coverage;
 pub(crate) mod difference;

@@ -1,4 +1,6 @@
 //! Runs a user's own program as each node, under the chapter's contract or with the user's routes.
+//!
+//! After the faults, the nodes get 45 s to converge, or five failover times if that is longer.
 
 mod addresses;
 mod copying;

@@ -2,6 +2,8 @@
 //!
 //! [`local`] serves the members that `cluster` has started, and [`remote()`] those of a cluster that it attaches to. An
 //! attached endpoint may come to lead to another member or cluster, so each status checks who has answered.
+//!
+//! Three local members take about 370 MiB of disk space. Leases are neither shown nor exported.
 
 mod connection;
 mod endpoint;

@@ -1,4 +1,8 @@
 //! Connects to a cluster that someone else runs: checks the endpoints and the user, and names the members.
+//!
+//! We contact only the given endpoints, so `status` shows no leader while another member leads. Unix sockets, discovery
+//! through DNS and the keys of `--auto-tls` are not supported. With `--client-cert-auth`, the gateway logs in to its
+//! own member, so the server's certificate must also allow `clientAuth`.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,6 +2,8 @@
 //!
 //! The user writes that program for a store that has no built-in client. It reads a request as one line of JSON, and
 //! prints one line in response (`manual/schemas/client-program.json`). Each node has a pool of such processes.
+//!
+//! A client program cannot list keys. So `wait equal` fails for such a store, and `--wait` waits only for a leader.
 
 mod pool;
 mod protocol;

@@ -2,6 +2,9 @@
 //!
 //! `DUMP` would not do: equal values differ in their encoding and order, above all after a replica has loaded a
 //! snapshot. So each type is read with its own command, and what has no order is sorted.
+//!
+//! The comparison covers neither the times at which keys expire nor the consumer groups of streams. `wait equal` fails
+//! if reading the replicas takes more than 3 s.
 
 use std::ops::Range;
 

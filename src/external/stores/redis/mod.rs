@@ -1,6 +1,9 @@
 //! The store client for Redis and Valkey. A node is a server and a sentinel.
 //!
 //! Redis keeps no versions, so the version of a key is a hash of its value.
+//!
+//! The term of a node is the configuration epoch of its sentinel. Redis rewrites its configuration files, so a `--set`
+//! of an earlier start can persist in a data directory.
 
 mod command;
 mod connection;

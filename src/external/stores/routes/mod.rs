@@ -7,6 +7,9 @@
 //! Without a file, the routes are those of the course chapter. Its contract is stricter than a file can say, so
 //! `chapter_answer` reads the answers then, and `chapter` lists the keys. A user's file may be wrong, so `trial` tries
 //! it before any fault.
+//!
+//! In a check of `grade`, an answer such as 400 or 404 from the leader soon fails the check. A store that rejects
+//! writes in that way during an election must list the status in `not-done`.
 
 mod answer;
 mod bad_answer;

@@ -1,4 +1,5 @@
-//! Leads a sequence around three things that work only in Docker. Each is in the table of `src/manual/compose.md`.
+//! Leads a sequence around three things that work only in Docker. Each is in `src/manual/compose.md`, or in the
+//! help texts or the module comment of `src/cli/docker/compose/mod.rs`.
 
 use crate::docker_model::folder::{Declaration, Folder};
 use crate::docker_model::step::{Edit, Step, Verb};

@@ -1,6 +1,8 @@
 //! Finds where the messages of PostgreSQL's protocol end, in bytes that pass as they come.
 //!
 //! A message is a letter, a length that includes itself, and a body. Those that begin a connection have no letter.
+//!
+//! Only the first 16 KiB of a message are kept, so the proxy does not see the rest of a longer statement.
 
 // The module `protocol` explains these paths.
 #[path = "letters.rs"]

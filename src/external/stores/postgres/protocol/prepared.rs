@@ -3,6 +3,8 @@
 //! ```text
 //! Parse(name, SQL) ─▶ statement ── Bind(portal, name, values) ─▶ portal ─▶ Execute(portal)
 //! ```
+//!
+//! A connection remembers at most 4,096 statements.
 
 use std::collections::HashMap;
 use std::sync::Arc;

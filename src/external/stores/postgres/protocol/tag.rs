@@ -3,6 +3,9 @@
 //! The tag says what the server has done, which may differ from what the client has asked for. For example, the
 //! `COMMIT` of a failed transaction has the tag `ROLLBACK`. The statement adds what a tag cannot show, such as a
 //! function that may write.
+//!
+//! A statement can wrongly count as having written nothing. That happens if it reads a view that calls a function that
+//! writes, or if it reports 0 rows although one of its triggers has written.
 
 use super::super::statement::Statement;
 use super::super::transaction::Change;
