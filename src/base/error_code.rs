@@ -2,6 +2,8 @@
 //!
 //! The public types keep the code as a string, because a newer server may send one that this version does not know.
 //! `manual/schemas/error-code.json` is made from this file.
+//!
+//! If the background process of `up --detach` cannot start, the code is always `boot-failed`, whatever the cause.
 
 use std::fmt;
 

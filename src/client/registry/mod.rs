@@ -4,6 +4,9 @@
 //!
 //! State files contain the address that receives the user's data, and the token that allows changes. They are therefore
 //! read and written only in a directory that no other user can enter (`private`).
+//!
+//! A command waits up to 500 ms for a cluster that is still starting, as after `cluster up &`. `ls`, `down` and `start`
+//! do not wait.
 
 pub(crate) mod checksums;
 mod own_files;

@@ -1,4 +1,7 @@
 //! Checks the Host header and the token of each request.
+//!
+//! Through a forwarded port, the Host header must be `localhost` or a loopback address. `cluster open` does not put the
+//! token into the browser's URL. It uses a ticket that works once, and expires after two minutes.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::MutexGuard;

@@ -8,6 +8,9 @@
 //!
 //! Before each input and at the end, the replay compares the state with that of the first run. At a difference it
 //! stops.
+//!
+//! The log and the recording lose the part that was undone. Versions are used again, so the version of an undone write
+//! can match a later write. A replay repeats each step, so it is slow after long steps.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,6 @@
 //! Streams the events of a cluster as server-sent events, from any event number on.
+//!
+//! The numbers begin at 1 again after `cluster start`. A client detects such a restart by the `nonce` in `/api/info`.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;

@@ -8,6 +8,8 @@
 //! When a cluster with a data directory stops, it saves these ranges and where each log ends ([`SavedTracker`]). So its
 //! next run counts exactly, even if disks were removed or the mode has changed. After a crash the acknowledgements are
 //! unknown. Applied entries then count as acknowledged if the mode of the earlier run allows that.
+//!
+//! After a crash, the writes on a disk that cannot be read may be reported as lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -5,6 +5,9 @@
 //!
 //! A cluster keeps the journal from its boot until something happens that no replay can repeat. After that, and in all
 //! other clusters, inputs take no turns.
+//!
+//! A local read waits at most one second for its turn. After that, the node answers it, and the journal omits it. The
+//! journal also omits malformed requests, and requests that wait at a paused node.
 
 use std::hash::{DefaultHasher, Hasher};
 use std::sync::atomic::{AtomicBool, Ordering};

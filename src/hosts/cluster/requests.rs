@@ -3,6 +3,8 @@
 //! A node, or the proxy in front of it, reports each [`Moment`] of a request. If a trigger fires, the request stays at
 //! that moment until the fault is in place. Acknowledgements, messages between nodes and new terms are reported in the
 //! same way, as events that no client waits for.
+//!
+//! At most 100 triggers can wait at a time.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};

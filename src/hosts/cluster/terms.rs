@@ -3,6 +3,8 @@
 //! No node tells us when it begins a term, so we ask. A task asks the selected nodes at short intervals. Where links
 //! carry messages, each message of such a node also waits for that question, and for the fault that the answer fires.
 //! So the fault is in place before the first message of the new term leaves.
+//!
+//! The task asks every 25 ms. On an engine, nothing else detects a new term, so its trigger can fire that much later.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};

@@ -1,5 +1,7 @@
 //! Adding and removing members, and transferring leadership. The [`Cluster`] starts and stops nodes; the leader changes
 //! the members in its log.
+//!
+//! A link fault on `all` also affects a node that is added later.
 
 use std::collections::BTreeSet;
 use std::fs;

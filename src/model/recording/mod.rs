@@ -33,6 +33,12 @@
 //! Each layer counts the blocks that it keeps alive, with their unused capacity, and not the lengths of its texts.
 //!
 //! `manual/schemas/recording.json` describes the lines that a reader gets. Inputs are not among them.
+//!
+//! # Limits
+//!
+//! A view has the first 12 keys of its node, and the values of the 32 keys that were used last. Under load, a view can
+//! be 20 ms old. For engines and a user's own nodes, the page cannot replay a write, and the replay of an election
+//! shows only its cause and its winner. A sequence diagram of such a store shows only requests, faults and leaders.
 
 mod cluster_view;
 mod collection;

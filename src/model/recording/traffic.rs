@@ -3,6 +3,8 @@
 //! Nodes hand them over through an [`Inbox`]: no node waits for another one, and nothing is put into words. That happens
 //! when a page or a command reads the recording. Under load, the inbox is full most of the time, and the rest is only
 //! counted.
+//!
+//! So at most 5,000 messages and 5,000 operations are recorded in each second.
 
 use std::collections::VecDeque;
 use std::ops::Range;

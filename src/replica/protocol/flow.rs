@@ -11,6 +11,9 @@
 //!
 //! A follower rejects a message that has overtaken another one. On a link with jitter, most of a burst is wasted in this
 //! way. So after a rejection the leader *paces* its messages for a while: it spreads them over the round trip.
+//!
+//! The largest window is 32 MiB, so a long round trip limits the throughput. A follower that cannot keep up with the
+//! leader receives one snapshot after another.
 
 use std::time::Duration;
 

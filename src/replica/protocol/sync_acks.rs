@@ -5,6 +5,9 @@
 //! responses, another leader may have led some followers and truncated the entry again. So once all have acknowledged
 //! an entry, the leader asks all of them a second time. If all still follow it and still have the entry, there was a
 //! moment at which every disk held it.
+//!
+//! Only one such round runs at a time. A write that arrives during a round waits for the next one, so it can take three
+//! round trips in all.
 
 use crate::base::types::{Election, Index, NodeId, Replication};
 use crate::replica::protocol::node::{Node, RoleState};

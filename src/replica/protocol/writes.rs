@@ -25,6 +25,11 @@
 //!
 //! Each node keeps a window of recent entries for followers that lag, and replaces older ones by a snapshot of its
 //! store.
+//!
+//! # Uncommitted writes
+//!
+//! A leader that reaches no quorum keeps up to 64 MiB of uncommitted entries. It refuses further writes, and their
+//! clients get the status 503.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;

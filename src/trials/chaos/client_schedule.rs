@@ -2,6 +2,8 @@
 //!
 //! Operations become due whether or not the client is free. A few of them wait for a busy client, and the others are
 //! skipped. Skipped operations count as unanswered, so a store that blocks its clients does not look available.
+//!
+//! At most eight operations wait for each client.
 
 use std::collections::VecDeque;
 

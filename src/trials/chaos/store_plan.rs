@@ -2,6 +2,10 @@
 //!
 //! A run goes on without the faults that the store cannot have, and the report lists them. It is refused only if it
 //! would be pointless: the store lacks the reads, or can have none of the faults that the user named.
+//!
+//! A fault typically lasts two to four failover times on an engine, and one to two on a user's own nodes. A failover
+//! can hide state that a node has lost in a restart. So these stores also get immediate restarts, and staggered
+//! restarts of all nodes.
 
 use std::time::Duration;
 

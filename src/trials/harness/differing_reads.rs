@@ -4,6 +4,9 @@
 //! every node does. So one answer for each key becomes its final read: that of this leader, or else the newest of all.
 //!
 //! Where the nodes differ, their own answers are recorded too. They count as rejected, which hides them from the checkers.
+//!
+//! Before it trusts the leader's answers, this module writes the key `cluster-last-write`. Some leaders show the
+//! entries of earlier terms only after a write of their own.
 
 use std::collections::BTreeMap;
 

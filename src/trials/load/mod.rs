@@ -3,6 +3,8 @@
 //! `pace` starts each write. The `writer` takes an idle key from `keys`, and sends a rising number to the `leader`. The
 //! `reader` then asks another node for it. Both count into one `tally`, which keeps no history, so its memory does not grow.
 //! No write starts while the time of the cluster is stopped or slow.
+//!
+//! The traffic deletes its keys when it ends. They stay if its process is killed, or if no node accepts writes then.
 
 mod destination;
 mod keys;

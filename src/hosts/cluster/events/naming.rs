@@ -3,6 +3,8 @@
 //! The decision falls once, when a leader takes the write. So a write has a line on all nodes, or on none. Each write
 //! uses up some credit, which comes back with time. A person never runs out of it, and steady traffic never has any.
 //! Our own load is only counted and uses no credit, so that it hides no write of a person.
+//!
+//! The credit covers four writes in each second, and twelve in a burst.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};

@@ -2,6 +2,9 @@
 //!
 //! They are two lists, so that many facts never push out an event. Each fact knows how many events came before it, and
 //! a reader joins the lists by that number.
+//!
+//! A fact is a line about a write or a vote. The log keeps the last 10,000 facts, and shortens their keys and values to
+//! 40 characters.
 
 use std::collections::VecDeque;
 use std::time::SystemTime;

@@ -1,4 +1,6 @@
 //! Reads the bodies of requests, within limits of size and time.
+//!
+//! A value with invalid UTF-8 gets the status 400. A byte order mark before a value is ignored.
 
 use std::error::Error;
 use std::time::Duration;

@@ -2,6 +2,8 @@
 //!
 //! A version is the id of a log entry. An `ETag` spells it as `7.2.1a2b3c.node-1`, and the live page as `7@2:node-1`.
 //! The page leaves out the incarnation of the leader, so the node completes such a version from its own log.
+//!
+//! After the loss of a disk, the short form can name a second entry. Programs should therefore send the `ETag`.
 
 use std::sync::Arc;
 

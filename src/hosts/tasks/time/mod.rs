@@ -2,6 +2,9 @@
 //!
 //! While the time does not run, one task looks at it in short intervals. It takes the steps of slow time, and records
 //! each new state, because a client can send messages on their way at any moment.
+//!
+//! Before all nodes stop and keep their data, a stopped time advances by one second, so that replication can finish.
+//! After a restart, the time runs.
 
 mod outlook;
 mod replace;

@@ -8,6 +8,11 @@
 //!
 //! Real time decides when a user interrupts a step. In a repeatable run, such a step therefore completes its moment,
 //! and goes on to a whole microsecond. A step of that duration then repeats it.
+//!
+//! A step of a given duration lasts at most 10 minutes of virtual time. A message takes at least 10 ms of that time, or
+//! a fifth of the heartbeat interval if that is shorter. At most 10,000 messages can be scheduled, and further ones are
+//! lost. A message to a paused node is dropped after one election timeout. Killing a node drops the responses that are
+//! addressed to it.
 
 use std::collections::BTreeMap;
 use std::pin::pin;

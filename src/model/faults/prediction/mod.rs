@@ -11,6 +11,22 @@
 //!
 //! `sim/prediction_tests` checks the rules in the simulator. `tests/live/faults/expectations.rs` checks those for the faults
 //! that the simulator lacks.
+//!
+//! There is no prediction for more than nine nodes, with a safeguard of Raft disabled, or with fewer than three
+//! heartbeats in an election timeout. An effect is left out if the fault ends before the nodes react.
+//!
+//! # What the effects mean
+//!
+//! | effect | definition |
+//! |---|---|
+//! | writes are lost | an acknowledged write is missing after the fault is healed |
+//! | writes stop | acknowledgements cease within six election timeouts |
+//! | writes stop until a new leader is elected | only a later leader acknowledges writes |
+//! | several nodes lead | split brain |
+//! | an election starts | the term increases |
+//! | writes slow down | the mean latency increases by at least 10 ms |
+//! | stale reads | a local read misses a write that was acknowledged 10 ms earlier |
+//! | no effect | none of these occurs during the fault |
 
 mod claims;
 mod connectivity;

@@ -1,4 +1,7 @@
 //! Recovery from files: reads the last snapshot and the logs after it, and truncates a torn end.
+//!
+//! When a cluster leaves `lowest-id` for another election, each node advances its term by 1,000. Otherwise the old
+//! entries of a node that was absent could look newer than the entries that are committed afterwards.
 
 use std::fs;
 use std::io::{Read, Seek};

@@ -3,6 +3,10 @@
 //! A step that waits moves a stopped time itself, as each step does in the simulator. So the durations of a file count
 //! the time of the nodes, which [`Player::node_time`] returns. The history and the reports keep the time of the driver,
 //! and a [`NodeClock`] lets the judge convert it.
+//!
+//! A step advances a stopped time by up to 50 ms at once. `add`, `remove` and `transfer` fail while the time is
+//! stopped. The time runs again at the end of the scenario. In the simulator, a request takes about 1 ms, so a scenario
+//! must delay a link to keep messages in flight.
 
 use std::cell::{Cell, RefCell};
 use std::pin::pin;
