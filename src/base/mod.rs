@@ -23,7 +23,6 @@
 //! | `encoding` | recognizes JSON that is not plain UTF-8 |
 //! | `pasted` | names the odd spaces and quotes of pasted text |
 //! | `memory` | how much memory an allocation takes |
-//! | `order` | sorts slices, and collects maps |
 //! | `rng` | a seeded random generator |
 //! | `sync` | a mutex that ignores poison |
 //! | `mutants` | deliberate bugs for testing the tests |
@@ -36,7 +35,6 @@ pub(crate) mod glob;
 pub(crate) mod memory;
 pub mod mutants;
 pub(crate) mod notes;
-pub(crate) mod order;
 pub(crate) mod own_connections;
 pub(crate) mod pasted;
 pub(crate) mod query;

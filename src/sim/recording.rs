@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use crate::base::event::Event;
 use crate::base::event::fact::Fact;
-use crate::base::order::CollectMap;
 use crate::base::sync::Mutex;
 use crate::base::types::{NodeId, Time};
 use crate::base::value::Key;
@@ -153,7 +152,7 @@ impl RunRecorder {
             recording: Recording::new(LIMIT),
             data_slot: DataSlot::default(),
             words,
-            states: nodes.map(|node| (node, NodeState::Up)).collect_map(),
+            states: nodes.map(|node| (node, NodeState::Up)).collect(),
             faults: Vec::new(),
             counts: BTreeMap::new(),
             lost: 0,

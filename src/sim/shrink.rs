@@ -8,7 +8,6 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::base::order::Sort;
 use crate::base::types::Limits;
 use crate::model::faults::target::Target;
 use crate::model::faults::{Direction, DiskDamage, Fault, of_links};
@@ -384,7 +383,7 @@ fn set_atoms(plan: &mut Plan, atoms: &[Atom]) {
         }
     }
 
-    steps.order_by_key(|step| step.at);
+    steps.sort_by_key(|step| step.at);
     plan.steps = steps;
     plan.deliveries = Some(deliveries);
 }

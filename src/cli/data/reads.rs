@@ -12,7 +12,6 @@ use tokio::time::{Instant, sleep, timeout_at};
 use futures_util::stream::{self, StreamExt};
 
 use crate::base::error_code::ErrorCode;
-use crate::base::order::Sort;
 use crate::base::text::{clean, clean_lines, join};
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
@@ -407,7 +406,7 @@ async fn choose_nodes(
             "note: no node claims to be the leader; the value may be stale",
         );
         let mut all = nodes.to_vec();
-        all.order_by_key(|other| other.url != node.url);
+        all.sort_by_key(|other| other.url != node.url);
         return Ok(all);
     }
     let (id, url) = (status.node_id, node.url);

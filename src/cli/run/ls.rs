@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use clap::Args;
 use serde::Serialize;
 
-use crate::base::order::CollectMap;
 use crate::base::types::NodeId;
 use crate::cli::shared::{CliError, GlobalArgs, kept_data, out};
 use crate::client::control::ControlClient;
@@ -121,7 +120,7 @@ async fn row(state: StateFile) -> Row {
         version: state.version,
         started_at: state.started_at,
         control: state.control,
-        states: rows.map(|row| (row.id.clone(), row.state)).collect_map(),
+        states: rows.map(|row| (row.id.clone(), row.state)).collect(),
         leader: status.and_then(|it| it.leader),
         nodes: state.nodes,
     }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::order::CollectMap;
 use crate::base::types::NodeId;
 
 /// Returns the nodes by their numbers. A number that ends two names means neither of them.
@@ -20,7 +19,7 @@ pub(crate) fn by_number<'a>(ids: impl Iterator<Item = &'a NodeId>) -> BTreeMap<S
     owners
         .into_iter()
         .map(|(number, ids)| (number.to_string(), ids[0].clone()))
-        .collect_map()
+        .collect()
 }
 
 #[cfg(test)]

@@ -2,7 +2,6 @@
 
 use clap::{ArgAction, ArgMatches, Args, Command, FromArgMatches};
 
-use crate::base::order::Sort;
 use crate::cli::shared::CliError;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::subject_args::{SubjectArgs, repeat_up};
@@ -150,7 +149,7 @@ impl SubjectList {
         for (position, subject) in self.0.iter().enumerate() {
             let mut given = subject.given();
             given.retain(|(name, _)| position == 0 || *name != "env-file");
-            given.order_by_key(|(name, _)| name.starts_with("env"));
+            given.sort_by_key(|(name, _)| name.starts_with("env"));
             command = command.options(given);
         }
         command

@@ -7,7 +7,6 @@ use std::time::Duration;
 use clap::Args;
 
 use crate::base::error_code::ErrorCode;
-use crate::base::order::{CollectMap, Sort};
 use crate::base::shell;
 use crate::base::text::join;
 use crate::base::types::NodeId;
@@ -109,7 +108,7 @@ pub(crate) fn connect(state: StateFile) -> Result<RunningCluster, CliError> {
 fn stopped_error(name: Option<&str>) -> Option<CliError> {
     let mut records = stopped::list();
     records.retain(|record| name.is_none_or(|name| record.name == name));
-    records.order_by_key(StoppedCluster::is_replaced);
+    records.sort_by_key(StoppedCluster::is_replaced);
 
     let first = records.first()?;
     let condition = kept_data::condition(first);
@@ -373,7 +372,7 @@ impl RunningCluster {
             ))
         };
 
-        let mut aliases = ids().filter_map(short).collect_map();
+        let mut aliases: BTreeMap<_, _> = ids().filter_map(short).collect();
         aliases.extend(by_number(ids()));
 
         let beside = store.as_ref().map(StoreInfo::beside).unwrap_or_default();
@@ -550,7 +549,7 @@ pub(crate) async fn status(global: &GlobalArgs, peers: &Peers) -> Result<Cluster
         return find_running(global)?.status().await;
     }
     let mut rows = rows(peers).await?;
-    rows.order_by(|a, b| a.id.cmp(&b.id));
+    rows.sort_by(|a, b| a.id.cmp(&b.id));
     let info = ClusterInfoBrief {
         program: env!("CARGO_PKG_VERSION").to_owned(),
         name: "peers".to_owned(),

@@ -8,7 +8,6 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 
 use crate::base::event::Event;
-use crate::base::order::CollectMap;
 use crate::base::text::name_of;
 use crate::base::types::{Config, Election, Mode, NodeId};
 use crate::cli::shared::args::{Timing, bytes, recording_size, seed_or_random};
@@ -239,7 +238,7 @@ impl Up {
         (1..=count)
             .map(NodeId::nth)
             .zip(self.port()..=u16::MAX)
-            .collect_map()
+            .collect()
     }
 
     /// Returns the address of the control server, and the port to try first if any will do.

@@ -25,7 +25,6 @@ use std::ffi::OsString;
 use clap::Command;
 use clap::error::{ContextKind, ErrorKind};
 
-use crate::base::order::Sort;
 use crate::base::pasted;
 use crate::base::secrets::mask_passwords;
 use crate::base::text::join;
@@ -251,7 +250,7 @@ fn examples_of(command: &Command, name: &str, line: &str) -> Vec<String> {
         .split(' ')
         .filter(|word| word.starts_with("--"))
         .collect();
-    examples.order_by_key(|example| !example.split(' ').any(|word| flags.contains(&word)));
+    examples.sort_by_key(|example| !example.split(' ').any(|word| flags.contains(&word)));
     examples.truncate(SHOWN_EXAMPLES);
 
     let mut rows = Vec::new();

@@ -21,7 +21,6 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use crate::base::debug_log::OrLog;
-use crate::base::order::Sort;
 use crate::base::sync::Mutex;
 pub use crate::client::registry::private::UnsafeReason;
 use crate::client::registry::private::{OpenError, PrivateDirectory};
@@ -403,7 +402,7 @@ pub fn list() -> Result<Vec<StateFile>, RegistryError> {
         let states = names.iter().filter_map(|name| name.strip_suffix(".json"));
         running.extend(states.filter_map(|name| running_state(&directory, name)));
     }
-    running.order_by(|a, b| a.name.cmp(&b.name));
+    running.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(running)
 }
 

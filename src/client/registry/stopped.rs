@@ -30,7 +30,6 @@ use serde::{Deserialize, Serialize};
 
 use super::checksums::{Checksums, DataFiles};
 use super::{RegistryError, StateFile, directories, own_directory, own_files, read};
-use crate::base::order::{CollectMap, Sort};
 use crate::base::types::NodeId;
 
 const EXTENSION: &str = ".stopped";
@@ -104,7 +103,7 @@ impl Ports {
 
         Ports {
             control: port_of(&state.control),
-            nodes: nodes.collect_map(),
+            nodes: nodes.collect(),
         }
     }
 }
@@ -258,7 +257,7 @@ pub(crate) fn list() -> Vec<StoppedCluster> {
 
     let running = super::list().unwrap_or_default();
     stopped.retain(|cluster| running.iter().all(|state| state.name != cluster.name));
-    stopped.order_by(|one, other| one.name.cmp(&other.name));
+    stopped.sort_by(|one, other| one.name.cmp(&other.name));
     stopped
 }
 

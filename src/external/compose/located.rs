@@ -16,7 +16,6 @@ use serde_json::Value;
 use super::keys::is_misspelling;
 use super::volumes::{Removal, VolumeName, Volumes};
 use super::{FILE_NAMES, PROJECT_NAME, Project, file_in, read, refusal, shell_variables, yaml};
-use crate::base::order::CollectMap;
 use crate::base::shell::quote_path;
 use crate::client::registry::ClusterName;
 use crate::external::compose::plan::{File, Names, Service};
@@ -211,7 +210,7 @@ impl Located {
 
         File {
             volumes,
-            ..self.file_with(services.collect_map())
+            ..self.file_with(services.collect())
         }
     }
 

@@ -12,7 +12,6 @@ use super::container::{self, Container};
 use super::rewrite::{self, Rewriting};
 use super::service::{self, DeclaredService};
 use super::{Project, in_service, literals, ports};
-use crate::base::order::Sort;
 use crate::external::namespaces;
 use crate::external::programs::{Placement, Program, Rewritten};
 
@@ -52,7 +51,7 @@ fn containers_by_id(services: &[DeclaredService], project: &mut Project) -> Resu
         let container = Container::new(service, project).map_err(anyhow::Error::new);
         containers.push(container.map_err(in_service(&service.name))?);
     }
-    containers.order_by(|left, right| left.id.cmp(&right.id));
+    containers.sort_by(|left, right| left.id.cmp(&right.id));
 
     container::check_distinct(&containers)?;
     ports::find_further(&mut containers)?;

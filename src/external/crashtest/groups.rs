@@ -11,7 +11,6 @@ use super::finding::Signature;
 use super::point::{CommandFault, Point};
 use super::result::FoundAt;
 use super::trace::Trace;
-use crate::base::order::Sort;
 use crate::model::wire::triggers::ClientRequest;
 
 pub(crate) struct FindingGroup<'a> {
@@ -62,7 +61,7 @@ pub(super) fn group<'a>(
         }
     }
 
-    groups.order_by_key(|group| (!group.first.finding.is_about_data(), group.first.point));
+    groups.sort_by_key(|group| (!group.first.finding.is_about_data(), group.first.point));
     groups
 }
 

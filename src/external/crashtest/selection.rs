@@ -24,7 +24,6 @@ use super::boundaries::{Boundaries, boundaries};
 use super::occurrence::{Occurrence, Occurrences};
 use super::point::{CommandFault, Point, Scope, Shard};
 use super::trace::{Step, Trace};
-use crate::base::order::Sort;
 use crate::base::text::format_count;
 use crate::external::points::run::RunError;
 
@@ -217,7 +216,7 @@ impl Requests<'_> {
 fn points_of_shard(targets: &Targets, shard: Shard) -> BTreeSet<Point> {
     // Crashes and overlaps alternate, so in their own order a shard could get only one of the two.
     let mut points = Vec::from_iter(targets.keys().copied());
-    points.order_by_key(|point| point.fault);
+    points.sort_by_key(|point| point.fault);
 
     let own = points.into_iter().skip(shard.number - 1).step_by(shard.of);
     own.collect()

@@ -4,9 +4,9 @@
 //! nodes report the role `candidate`. With `leader-only`, `caught-up` and `copied-delete` test replication by killing
 //! the leader and reading from its successor.
 
+use std::collections::BTreeMap;
 use std::mem::discriminant;
 
-use crate::base::order::{CollectMap, Sort};
 use crate::external::grade::{Check, Exclusion};
 use crate::external::processes::EngineSpec;
 use crate::model::wire::data::Consistency;
@@ -87,7 +87,7 @@ pub(crate) fn parse(
             parse_one(file, text, program, level, seed).map_err(|why| format!("{file}: {why}"))?,
         );
     }
-    checks.order_by(|a, b| (a.table.level, &a.file).cmp(&(b.table.level, &b.file)));
+    checks.sort_by(|a, b| (a.table.level, &a.file).cmp(&(b.table.level, &b.file)));
     for check in &checks {
         validate(check, &checks).map_err(|why| format!("{}: {why}", check.file))?;
     }
@@ -182,7 +182,7 @@ pub(crate) fn select(checks: &mut Vec<Check>, only: &[String], level: Level) {
         })
     };
     let lacking = (checks.iter()).filter_map(|it| Some((it.table.id.clone(), reason(it)?)));
-    let lacking = lacking.collect_map();
+    let lacking: BTreeMap<_, _> = lacking.collect();
     checks.retain(|check| match only {
         [_, ..] => only.contains(&check.table.id),
         [] => {

@@ -6,7 +6,6 @@ use std::ops::Range;
 use std::time::SystemTime;
 
 use crate::base::event::event_text::{Lang, say};
-use crate::base::order::Sort;
 use crate::base::text::{cut, join};
 use crate::base::types::NodeId;
 use crate::hosts::cluster::clock::rfc3339;
@@ -87,7 +86,7 @@ fn groups<'a, K: Ord>(
         }
     }
     let mut groups: Vec<_> = groups.into_iter().collect();
-    groups.order_by_key(|(_, group)| Reverse(group.len()));
+    groups.sort_by_key(|(_, group)| Reverse(group.len()));
     groups
 }
 
@@ -123,7 +122,7 @@ fn problems(messages: &[&HttpMessage], lang: Lang) -> Vec<String> {
     });
     // A single request without an answer may still be on its way.
     failed.retain(|((status, ..), group)| status.is_some() || group.len() > 1);
-    failed.order_by_key(|((status, ..), _)| status.is_none());
+    failed.sort_by_key(|((status, ..), _)| status.is_none());
     let described = failed
         .iter()
         .take(MAX_PROBLEMS)

@@ -20,7 +20,6 @@ use futures_util::{StreamExt, stream};
 use tokio::time::{sleep, timeout};
 
 use crate::base::event::{Event, KEYS_NAMED, Loss, LostWrite};
-use crate::base::order::Sort;
 use crate::base::types::{EntryId, NodeId};
 use crate::base::value::Key;
 use crate::external::monitor::ledger::{Comparison, Write, digest};
@@ -197,7 +196,7 @@ impl State {
                 .latest()
                 .filter(|write| Some(write.began) <= change);
             self.findings.waiting = earlier.cloned().collect();
-            self.findings.waiting.order_by_key(|write| write.number);
+            self.findings.waiting.sort_by_key(|write| write.number);
             self.findings.leader_change = change;
         }
         &self.findings.waiting

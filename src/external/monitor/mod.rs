@@ -17,7 +17,6 @@ use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::base::event::Event;
-use crate::base::order::CollectMap;
 use crate::base::sync::Mutex;
 use crate::base::task;
 use crate::base::types::{NodeId, Role, Term};
@@ -81,7 +80,7 @@ impl Monitor {
         let subject = core.host().ok().map(|host| host.subject());
         let counters = core.ids().into_iter().map(|id| (id, Default::default()));
         let shared = Arc::new(Shared {
-            counters: counters.collect_map(),
+            counters: counters.collect(),
             core,
             observer: clients.observer.clone(),
             capabilities: clients.observer.capabilities(),

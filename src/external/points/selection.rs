@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::base::error_code::ErrorCode;
-use crate::base::order::CollectMap;
 use crate::base::rng::Rng;
 use crate::base::text::{cut, format_count, join};
 use crate::external::launch::{Launch, Nodes};
@@ -135,7 +134,7 @@ impl Selection {
 
         Ok(Selection {
             points: ordered.iter().map(|(point, _)| *point).collect(),
-            needs: ordered.into_iter().collect_map(),
+            needs: ordered.into_iter().collect(),
         })
     }
 

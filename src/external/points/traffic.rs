@@ -9,7 +9,6 @@ use std::fmt;
 
 use serde::Serialize;
 
-use crate::base::order::CollectMap;
 use crate::base::text::{format_count, join};
 use crate::hosts::cluster::requests::LoggedRequest;
 use crate::model::wire::triggers::{Moment, Protocol, Turn};
@@ -129,7 +128,7 @@ fn by_turn(requests: &[LoggedRequest]) -> BTreeMap<Turn, &LoggedRequest> {
         .iter()
         .filter(|logged| logged.request.is_turn())
         .filter_map(|logged| Some((logged.request.turn?, logged)))
-        .collect_map()
+        .collect()
 }
 
 /// Returns each turn with the moments that it reached, whatever the order of the connections was.

@@ -8,7 +8,6 @@ use tokio::sync::{MutexGuard, watch};
 
 use crate::base::debug_log::OrLog;
 use crate::base::error_code::ErrorCode;
-use crate::base::order::CollectMap;
 use crate::base::task::join_few;
 use crate::base::types::NodeId;
 use crate::external::processes::EngineSpec;
@@ -430,7 +429,7 @@ fn endpoint(number: usize, ports: &NodePorts, dial: Side) -> Endpoint {
         ports
             .iter()
             .map(|(name, pair)| (name.clone(), loopback(side.of(pair)).to_string()))
-            .collect_map()
+            .collect()
     };
     Endpoint {
         id: NodeId::nth(number),

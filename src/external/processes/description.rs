@@ -1,6 +1,5 @@
 //! Describes a cluster of processes for the control API.
 
-use crate::base::order::CollectMap;
 use crate::base::types::Mode;
 use crate::external::processes::layout::loopback;
 use crate::external::processes::node::Environment;
@@ -54,11 +53,11 @@ pub(super) fn store_info(environment: &Environment, has_client: bool) -> StoreIn
             .show_ports
             .iter()
             .map(|port| (port.clone(), url(environment, position, port)));
-        (environment.spec.id(position), shown.collect_map())
+        (environment.spec.id(position), shown.collect())
     };
     let positions = 0..environment.layout.nodes.len();
     let mut store = StoreInfo {
-        addresses: positions.map(addresses).collect_map(),
+        addresses: positions.map(addresses).collect(),
         ..environment.spec.store()
     };
     // The programs have turned out to lack the chapter's status.

@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::base::error_code::ErrorCode;
-use crate::base::order::Sort;
 use crate::base::shell::quote_path;
 use crate::external::processes::EngineSpec;
 use crate::external::processes::recipe::ProcessRecipe;
@@ -30,7 +29,7 @@ fn directories(pattern: &str) -> Vec<PathBuf> {
                 .filter_map(|it| it.parse::<u64>().ok()),
         )
     };
-    names.order_by_key(|name| std::cmp::Reverse(version(name)));
+    names.sort_by_key(|name| std::cmp::Reverse(version(name)));
     Vec::from_iter(
         names
             .iter()

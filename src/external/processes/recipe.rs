@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Deserializer};
 
-use crate::base::order::Sort;
 use crate::base::pasted::describe_toml_error;
 use crate::base::template;
 use crate::model::wire::data::Consistency;
@@ -236,7 +235,7 @@ pub(super) struct ClientProgram {
 impl ClientProgram {
     pub(super) fn capabilities(&self) -> ClientCapabilities {
         let mut reads = self.reads.clone();
-        reads.order_by_key(|level| *level as u8);
+        reads.sort_by_key(|level| *level as u8);
         ClientCapabilities {
             reads,
             compare_and_set: self.compare_and_set,

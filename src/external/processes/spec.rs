@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::base::event::event_text::Lang;
-use crate::base::order::CollectMap;
 use crate::base::template;
 use crate::base::text::cut;
 use crate::external::processes::commands::Prepared;
@@ -153,7 +152,7 @@ impl EngineSpec {
             .recipe
             .ports()
             .map(|name| (name.clone(), PortPair::default()))
-            .collect_map();
+            .collect();
         let nodes = [ports.clone(), ports];
         let variables = self.variables(Path::new(""), &nodes, 1);
         let client = match &self.recipe.client {

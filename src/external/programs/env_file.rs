@@ -10,7 +10,6 @@ use std::str::Chars;
 use anyhow::{Result, anyhow, bail};
 
 use super::variables::Interpolator;
-use crate::base::order::CollectMap;
 use crate::os::text_file;
 
 pub(crate) type Env = BTreeMap<String, String>;
@@ -55,7 +54,7 @@ pub(crate) fn load(
 pub(crate) fn shell_variables() -> Env {
     let all = std::env::vars_os();
     all.filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-        .collect_map()
+        .collect()
 }
 
 /// Like [`load`], for a file with passwords: an error quotes nothing of it.

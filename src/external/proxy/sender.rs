@@ -12,7 +12,6 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::{Groups, Proxy, processes};
-use crate::base::order::Sort;
 use crate::base::types::NodeId;
 use crate::os::sockets;
 
@@ -78,7 +77,7 @@ fn among_all_processes(groups: &Groups, inode: u64) -> Option<Sender> {
     let Ok(mut all) = processes::list(groups) else {
         return Some(Sender::Unknown);
     };
-    all.order_by_key(|process| (process.node.is_none(), Reverse(process.pid)));
+    all.sort_by_key(|process| (process.node.is_none(), Reverse(process.pid)));
     if let Some(holder) = all.iter().find(|process| holds(process.pid, inode)) {
         return Some(holder.node.clone().map_or(Sender::Client, Sender::Node));
     }

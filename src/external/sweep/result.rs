@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::base::order::Sort;
 use crate::base::text::{format_count, join};
 use crate::external::points::errors::StatedError;
 use crate::external::points::point::Point;
@@ -52,7 +51,7 @@ impl Group {
         }
 
         let first = self.first.point;
-        self.points.order_by_key(|point| (*point != first, *point));
+        self.points.sort_by_key(|point| (*point != first, *point));
     }
 }
 
@@ -179,7 +178,7 @@ impl SweepResult {
             None => self.failures.push(new),
         }
         self.failures
-            .order_by_key(|group| (group.first.kind(), group.is_set_up, group.first.point));
+            .sort_by_key(|group| (group.first.kind(), group.is_set_up, group.first.point));
 
         if known.is_some() {
             return None;

@@ -10,7 +10,6 @@ use serde::de::IgnoredAny;
 use crate::base::event::Event;
 use crate::base::event::event_text::Lang;
 use crate::base::event::fact::Fact;
-use crate::base::order::Sort;
 use crate::base::types::{EntryId, Index, NodeId};
 use crate::model::recording::fields::{CallKind, MessageArrow};
 use crate::model::recording::{Header, LateResponse, LaterHeaderFields, StepLine};
@@ -368,7 +367,7 @@ impl Run {
         steps.extend(self.gaps.iter().map(|(at, gap)| (*at, Step::Gap(*gap))));
 
         // A duplicate leaves with its original. Their numbers are repeatable, and the order of their records is not.
-        steps.order_by_key(|(at, step)| match step {
+        steps.sort_by_key(|(at, step)| match step {
             Step::Departure(position) => (*at, self.messages[*position].arrow.number),
             _ => (*at, None),
         });

@@ -11,7 +11,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, SystemTime};
 
 use crate::base::event::{EntryRange, Event, LostWrite};
-use crate::base::order::Sort;
 use crate::base::types::{
     Election, EntryId, Incarnation, Index, Mode, NodeId, Replication, Term, Time,
 };
@@ -252,7 +251,7 @@ pub(crate) fn summarize(
         });
     }
     let mut causes: Vec<CauseSummary> = causes.into_values().collect();
-    causes.order_by_key(|cause| std::cmp::Reverse(cause.count));
+    causes.sort_by_key(|cause| std::cmp::Reverse(cause.count));
     LostWrites {
         count: key.map_or(count, |_| writes.len() as u64),
         causes,

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::base::event::{Event, KEYS_NAMED, Loss, LostWrite};
-use crate::base::order::Sort;
 use crate::base::types::NodeId;
 use crate::base::value::Value;
 use crate::hosts::cluster::clock::rfc3339;
@@ -202,7 +201,7 @@ impl Losses {
             writes.push(loss.clone());
         }
         let mut causes: Vec<CauseSummary> = causes.into_values().collect();
-        causes.order_by_key(|summary| std::cmp::Reverse(summary.count));
+        causes.sort_by_key(|summary| std::cmp::Reverse(summary.count));
         let count = key.map_or(self.count, |_| writes.len() as u64);
         LostWrites {
             count,

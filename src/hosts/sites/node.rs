@@ -13,7 +13,6 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::base::event::Event;
-use crate::base::order::CollectMap;
 use crate::base::server::Connections;
 use crate::base::sync::Mutex;
 use crate::base::task;
@@ -163,9 +162,7 @@ impl Node {
 
     async fn send_messages(self: &Arc<Self>) {
         let peers = (0..self.cluster.topology.nodes).filter(|peer| *peer != self.position);
-        let mut links = peers
-            .map(|peer| (peer, Link::open(self, peer)))
-            .collect_map();
+        let mut links: BTreeMap<_, _> = peers.map(|peer| (peer, Link::open(self, peer))).collect();
         let (mut leader, mut next_view) = (None, self.cluster.true_clock.now());
         loop {
             let (messages, next_tick) = {

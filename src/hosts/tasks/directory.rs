@@ -10,7 +10,6 @@ use std::sync::Weak;
 
 use crate::base::debug_log::OrLog;
 use crate::base::event::Event;
-use crate::base::order::Sort;
 use crate::base::shell::quote_path;
 use crate::base::types::{DiskId, NodeId};
 use crate::hosts::cluster::host::NodeHost;
@@ -193,7 +192,7 @@ fn remove_unreadable(directory: &Path) -> Result<(), DiskError> {
         .map(|file| file.path())
         .filter(is_disk_file)
         .collect();
-    disk_files.order_by_key(|path| name(path).is_none_or(|name| name != "meta.json"));
+    disk_files.sort_by_key(|path| name(path).is_none_or(|name| name != "meta.json"));
     let io = Io::default();
     disk_files.iter().try_for_each(|path| io.remove(path))
 }

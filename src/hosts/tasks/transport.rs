@@ -14,7 +14,6 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use crate::base::order::CollectMap;
 use crate::base::task;
 use crate::base::types::{Config, Index, NodeId, Term, index_of};
 use crate::hosts::cluster::peer_connection::PeerConnection;
@@ -151,9 +150,7 @@ impl Transport {
     ) -> Transport {
         let known = peers.read().unwrap_or_else(PoisonError::into_inner);
         let by_url = known.iter().filter(|(id, _)| id.is_address());
-        let unidentified = by_url
-            .map(|(id, url)| (id.clone(), url.clone()))
-            .collect_map();
+        let unidentified = by_url.map(|(id, url)| (id.clone(), url.clone())).collect();
         drop(known);
         Transport {
             unidentified,

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::order::Sort;
 use crate::base::types::{Limits, Mode, NodeId, RaftOptions};
 use crate::model::faults::target::Target;
 use crate::model::faults::{Delivery, Fault, LinkFault, Permille};
@@ -427,7 +426,7 @@ impl Schedule {
     /// Returns all steps and `more`, sorted by time. Steps at the same time keep the order in which they were added.
     pub fn in_order(mut self, more: Vec<TimedStep>) -> Vec<TimedStep> {
         self.steps.extend(more);
-        self.steps.order_by_key(|step| step.at);
+        self.steps.sort_by_key(|step| step.at);
         self.steps
     }
 }

@@ -6,7 +6,6 @@ use std::time::Instant;
 
 use http::StatusCode;
 
-use crate::base::order::Sort;
 use crate::base::types::{NodeId, Time};
 use crate::model::recording::fields::PortFacts;
 use crate::model::recording::lines::{Extra, NewContent, push};
@@ -97,7 +96,7 @@ impl Recorder {
 
         operations.reserve_exact(of_load.len());
         operations.extend(of_load);
-        operations.order_by_key(|operation| operation.ended.at);
+        operations.sort_by_key(|operation| operation.ended.at);
         (operations, left_out + left_out_of_load)
     }
 }

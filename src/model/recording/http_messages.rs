@@ -8,7 +8,6 @@ use std::time::{Duration, UNIX_EPOCH};
 use serde::Serialize;
 
 use crate::base::memory::{arc_block, block, list_block};
-use crate::base::order::Sort;
 use crate::base::text::cut;
 use crate::base::types::{NodeId, Time};
 use crate::model::faults::MessageClass;
@@ -209,7 +208,7 @@ impl Recorder {
                 requests.push((record, responses.remove(&Arc::as_ptr(&record.exchange))));
             }
         }
-        requests.order_by_key(|(request, _)| request.sent);
+        requests.sort_by_key(|(request, _)| request.sent);
         requests
             .into_iter()
             .map(|(request, response)| self.paired(request, response))

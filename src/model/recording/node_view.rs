@@ -6,7 +6,6 @@ use serde::ser::{SerializeMap, Serializer};
 use serde::{Deserialize, Serialize};
 
 use crate::base::event::fact::ConditionKind;
-use crate::base::order::CollectMap;
 use crate::base::types::{Incarnation, Index, NodeId, Role, Term, Time, index_of};
 use crate::replica::kv::Command;
 use crate::replica::protocol::{Entry, Node};
@@ -73,7 +72,7 @@ impl NodeView {
             applied: node.applied_index(),
             matched: followers
                 .filter_map(|follower| Some((follower.id, follower.match_index?)))
-                .collect_map(),
+                .collect(),
             log: LogTail::of(node),
         }
     }

@@ -6,7 +6,6 @@ use std::time::Duration;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 
-use crate::base::order::Sort;
 use crate::base::types::{Index, NodeId, Role, Term, Time};
 use crate::model::recording::node_view::LogChange;
 use crate::model::recording::{ClusterView, EntryView, LogTail, NodeEntry, NodeView, WriteCounts};
@@ -104,7 +103,7 @@ impl State {
         let mut leaders: Vec<(&NodeId, Term)> = leaders
             .map(|node| (&node.id, self.views[&node.id].term))
             .collect();
-        leaders.order_by_key(|(_, term)| std::cmp::Reverse(*term));
+        leaders.sort_by_key(|(_, term)| std::cmp::Reverse(*term));
         leaders
     }
 }

@@ -1,7 +1,6 @@
 //! Records the views of the nodes and of the cluster. A view is compared with the last recorded one, and only a change
 //! becomes a record. From time to time the tape also gets a full state, at which a reader can start.
 
-use crate::base::order::CollectMap;
 use crate::base::types::{NodeId, Time};
 use crate::model::recording::fields::TimedFact;
 use crate::model::recording::lines::{NewContent, NewView, ViewFields, WithWaiting, line, push};
@@ -203,7 +202,7 @@ impl Recording {
         });
         let content = NewContent::State {
             cluster: self.fault_kinds.record_of(&self.cluster),
-            nodes: views.collect_map(),
+            nodes: views.collect(),
         };
         let at = self.tape.time(at);
         let waiting = (!self.waiting.is_empty()).then_some(&self.waiting[..]);

@@ -9,7 +9,6 @@ use tokio_util::task::TaskTracker;
 
 use super::Process;
 use crate::base::debug_log;
-use crate::base::order::Sort;
 use crate::base::sync::Mutex;
 use crate::base::types::NodeId;
 use crate::model::wire::store::OutputLine;
@@ -122,7 +121,7 @@ impl OutputLog {
                 );
             }
         }
-        found.order_by_key(|(line, ..)| line.seq);
+        found.sort_by_key(|(line, ..)| line.seq);
         found.truncate(limit);
         found
             .iter()

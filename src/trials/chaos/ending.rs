@@ -6,7 +6,6 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use crate::base::event::Event;
-use crate::base::order::Sort;
 use crate::base::types::Replication;
 use crate::model::plan::Expect;
 use crate::model::wire::data::Consistency;
@@ -225,7 +224,7 @@ impl Judge<'_> {
         // Our own nodes also lose writes in ways that the checker cannot explain, such as a conflict between sites.
         if !self.subject().is_in_process() {
             // Among equally short cases, this prefers the key that the description names.
-            writes.order_by_key(|write| Reverse(write.returned));
+            writes.sort_by_key(|write| Reverse(write.returned));
             let keys = writes.iter().map(|write| write.key);
             let history = final_history(&self.with_single_values(run));
             broken.explanation = explanation::shortest_case(&history, keys);

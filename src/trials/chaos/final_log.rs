@@ -15,7 +15,6 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use crate::base::order::Sort;
 use crate::base::types::{EntryId, Index, LeaderTerm};
 
 /// An acknowledged write whose response named its log entry.
@@ -70,7 +69,7 @@ fn fitting_before<'a>(last: &EntryId, writes: &'a [LoggedWrite]) -> Vec<&'a Logg
 /// longest increasing subsequence, found by patience sorting.
 fn longest_consistent(mut writes: Vec<&LoggedWrite>) -> BTreeSet<usize> {
     // At the same index the terms decrease, so that the sequence contains at most one of these entries.
-    writes.order_by_key(|write| (write.entry.index, Reverse(leader_term(&write.entry))));
+    writes.sort_by_key(|write| (write.entry.index, Reverse(leader_term(&write.entry))));
 
     // Both hold positions in `writes`. `tails[n]` ends the best sequence of n + 1 writes.
     let mut tails: Vec<usize> = Vec::new();

@@ -12,7 +12,6 @@
 use std::collections::BTreeMap;
 
 use crate::base::event::Event;
-use crate::base::order::Sort;
 use crate::base::types::{LeaderTerm, NodeId, Term};
 use crate::model::plan::{Expect, Plan};
 use crate::model::wire::store::{Promise, StoreInfo};
@@ -187,9 +186,9 @@ impl LeaderWrite<'_> {
 /// ```
 fn check_acknowledging_leaders(run: &RecordedRun) -> Option<BrokenPromise> {
     let mut by_completion = Vec::from_iter(run.operations.iter().filter_map(LeaderWrite::of));
-    by_completion.order_by_key(|write| write.operation.returned);
+    by_completion.sort_by_key(|write| write.operation.returned);
     let mut by_invocation = Vec::from_iter(&by_completion);
-    by_invocation.order_by_key(|write| write.operation.invoked);
+    by_invocation.sort_by_key(|write| write.operation.invoked);
 
     // One pass through both lists. Of the writes that completed before `write` began, `newest` has the latest leader.
     let mut completions = by_completion.iter().peekable();

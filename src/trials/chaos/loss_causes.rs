@@ -9,7 +9,6 @@ use std::fmt;
 
 use serde::Serialize;
 
-use crate::base::order::Sort;
 use crate::base::types::NodeId;
 use crate::model::faults::Fault;
 use crate::model::plan::Micros;
@@ -94,7 +93,7 @@ impl LeaderSpan<'_> {
 pub(crate) fn explain_losses(run: &RecordedRun, losses: &Losses) -> Vec<LossGroup> {
     let leaders = leader_spans(run);
     let mut lost = Vec::from_iter(losses.lost.iter().map(|index| &run.operations[*index]));
-    lost.order_by_key(|write| write.returned_at);
+    lost.sort_by_key(|write| write.returned_at);
 
     let mut groups: Vec<LossGroup> = Vec::new();
     for write in lost {
@@ -131,7 +130,7 @@ fn leader_spans(run: &RecordedRun) -> Vec<LeaderSpan<'_>> {
         }
     }
 
-    leaders.order_by_key(|leader| leader.from);
+    leaders.sort_by_key(|leader| leader.from);
     leaders
 }
 

@@ -12,7 +12,6 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::debug_log::OrLog;
-use crate::base::order::CollectMap;
 use crate::base::rng::mix;
 use crate::base::sync::Mutex;
 use crate::base::task::join_few;
@@ -73,7 +72,7 @@ impl Nemesis {
             log,
             seed: plan.seed,
             duplicates,
-            ends: plan.steps.iter().filter_map(end).collect_map(),
+            ends: plan.steps.iter().filter_map(end).collect(),
             active: Mutex::new(BTreeMap::new()),
         }
     }

@@ -26,7 +26,6 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::base::debug_log::OrLog;
 use crate::base::event::event_text::{Lang, say};
-use crate::base::order::Sort;
 use crate::base::task::join_few;
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
@@ -272,7 +271,7 @@ impl Probe<'_> {
         }
 
         let mut nodes = Vec::from_iter(observed.up());
-        nodes.order_by_key(|node| !node.is_leader);
+        nodes.sort_by_key(|node| !node.is_leader);
         Some(nodes.iter().map(|node| node.id.clone()).collect())
     }
 

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::base::order::CollectMap;
 use crate::base::sync::Mutex;
 use crate::check::History;
 use crate::check::history::{Call, Completion, JsonText};
@@ -102,7 +101,7 @@ impl SimulatedRecorder {
         SimulatedRecorder {
             recorder: OperationRecorder::new(run),
             clients: plan.clients,
-            planned: plan.steps.iter().filter_map(planned_fault).collect_map(),
+            planned: plan.steps.iter().filter_map(planned_fault).collect(),
             ..SimulatedRecorder::default()
         }
     }

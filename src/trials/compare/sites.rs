@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::base::order::Sort;
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::client::control::ControlClient;
@@ -69,7 +68,7 @@ pub(crate) async fn measure(
     load::measure(&control, time, &mut findings.put, writes).await?;
     let observed = settle(&driver).await.map_err(|error| error.to_string())?;
     let mut sites = [[1, 2], [3, 4]].map(|site| site.map(NodeId::nth).to_vec());
-    sites.order_by_key(|site| {
+    sites.sort_by_key(|site| {
         observed
             .leader()
             .is_none_or(|leader| !site.contains(&leader.id))

@@ -1,7 +1,6 @@
 //! The trial of a pair, on a live cluster or in virtual time: reads right after writes, leaders
 //! killed during writes, and nodes killed one by one.
 
-use crate::base::order::Sort;
 use crate::base::types::{Mode, NodeId};
 use crate::base::value::{Key, Value};
 use crate::model::faults::target::Target;
@@ -301,6 +300,6 @@ impl<D: ClusterDriver> Trial<D> {
 /// Returns the running nodes, leaders first.
 fn leaders_first(observed: &ClusterObservation) -> Vec<NodeId> {
     let mut up: Vec<_> = observed.up().collect();
-    up.order_by_key(|node| !node.is_leader);
+    up.sort_by_key(|node| !node.is_leader);
     up.into_iter().map(|node| node.id.clone()).collect()
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::order::{CollectMap, Sort};
 use crate::base::text::join;
 use crate::base::types::{EntryId, NodeId, Role, Term};
 use crate::client::cluster_status::is_unobserved;
@@ -123,7 +122,7 @@ impl ClusterObservation {
         ClusterObservation {
             candidates: candidates.map(|row| row.id.clone()).collect(),
             has_successor: takeover::successor(status).is_some(),
-            failures: status.members().filter_map(failure).collect_map(),
+            failures: status.members().filter_map(failure).collect(),
             nodes: status.members().map(NodeObservation::from).collect(),
             silent: silent.map(|row| row.id.clone()).collect(),
             lost: status.lost.count,
@@ -142,7 +141,7 @@ impl ClusterObservation {
     pub(crate) fn leaders(&self) -> Vec<&NodeObservation> {
         let mut leaders: Vec<&NodeObservation> =
             self.nodes.iter().filter(|node| node.is_leader).collect();
-        leaders.order_by(|a, b| (b.term, &a.id).cmp(&(a.term, &b.id)));
+        leaders.sort_by(|a, b| (b.term, &a.id).cmp(&(a.term, &b.id)));
         leaders
     }
 

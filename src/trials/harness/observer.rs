@@ -7,7 +7,6 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::event::Event;
-use crate::base::order::CollectMap;
 use crate::base::sync::Mutex;
 use crate::base::types::{LeaderTerm, NodeId, Role};
 use crate::client::control::{ControlClient, ControlError};
@@ -231,7 +230,7 @@ impl KnownState {
         });
         KnownState {
             nodes: status.nodes.iter().map(address).collect(),
-            leaders: status.nodes.iter().filter_map(leader_term).collect_map(),
+            leaders: status.nodes.iter().filter_map(leader_term).collect(),
             unavailable: unavailable.map(|row| row.id.clone()).collect(),
             wiping: BTreeSet::new(),
             lost_disks: BTreeSet::new(),

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use crate::base::order::Sort;
 use crate::base::rng::Rng;
 use crate::base::types::{NodeId, Term};
 use crate::model::faults::target::{Resolver, Target, targets};
@@ -81,12 +80,12 @@ impl Selectors {
         let leader = self.resolve_one(&Target::Leader, observed)?;
         let mut free = self.shuffled_followers(&leader, observed);
         if let Some(named_alone) = &named_alone {
-            free.order_by_key(|node| named_alone.contains(node));
+            free.sort_by_key(|node| named_alone.contains(node));
         }
 
         // In the order of `BoundRole`, `Followers` sees all followers, and `Rest` those that no other name has taken.
         let mut names = Vec::from_iter(names);
-        names.order_by_key(|(_, role)| **role);
+        names.sort_by_key(|(_, role)| **role);
 
         let size = observed.nodes.len();
         for (name, role) in names {

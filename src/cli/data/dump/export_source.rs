@@ -11,7 +11,6 @@ use tokio::time::{Instant, sleep};
 
 use super::{Cluster, LEADER_TIMEOUT, POLL_INTERVAL, REQUEST_TIMEOUT, reason};
 use crate::base::error_code::ErrorCode;
-use crate::base::order::CollectMap;
 use crate::base::text::join;
 use crate::base::types::{Mode, NodeId};
 use crate::cli::data::leader_finder::{self, NodeAnswers};
@@ -122,7 +121,7 @@ impl<'a> Source<'a> {
 
         Ok(answers
             .map(|answer| (answer.node_id, answer.total_keys))
-            .collect_map())
+            .collect())
     }
 
     /// Waits until the node has applied the log that it has now, and returns whether it did. A node that has just started

@@ -10,7 +10,6 @@ use tokio::time::sleep;
 use super::project::RunningProject;
 use super::up::{POLL_INTERVAL, Up};
 use crate::base::error_code::ErrorCode;
-use crate::base::order::Sort;
 use crate::cli::run::down;
 use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, out};
@@ -148,7 +147,7 @@ impl Abort<'_> {
 
         let mut rows = self.rows().await?;
         rows.retain(has_ended);
-        rows.order_by_key(|row| (row.exit_code.is_none(), row.since.clone()));
+        rows.sort_by_key(|row| (row.exit_code.is_none(), row.since.clone()));
 
         let exit_of = |row: ServiceRow| ServiceExit {
             seq,

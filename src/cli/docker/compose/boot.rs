@@ -9,7 +9,6 @@ use super::Dialect;
 use super::apply::Outcome;
 use super::project::{Project, RunningProject, values_of};
 use crate::base::error_code::ErrorCode;
-use crate::base::order::CollectMap;
 use crate::base::shell::quote_path;
 use crate::base::text::{clean_lines, name_of};
 use crate::cli::docker::Grace;
@@ -238,7 +237,7 @@ impl Project {
             };
             (program.alias.unwrap_or_default(), service)
         });
-        self.located.file_with(services.collect_map())
+        self.located.file_with(services.collect())
     }
 
     /// The build and the reading of the project may find the same thing, so each note is printed once.

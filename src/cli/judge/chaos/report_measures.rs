@@ -2,7 +2,6 @@
 //!
 //! The counts of lost writes and of leader changes are `None` if the run could not check them, and not 0.
 
-use crate::base::order::Sort;
 use crate::base::text::{format_count, join};
 use crate::cli::judge::chaos::report::ChaosReport;
 use crate::model::wire::store::StoreInfo;
@@ -166,9 +165,9 @@ impl ChaosReport<'_> {
         )];
 
         let mut listed = Vec::from_iter(&measures.outages);
-        listed.order_by(|left, right| right.lasted_ms.total_cmp(&left.lasted_ms));
+        listed.sort_by(|left, right| right.lasted_ms.total_cmp(&left.lasted_ms));
         listed.truncate(MAX_LISTED_OUTAGES);
-        listed.order_by(|left, right| left.from_ms.total_cmp(&right.from_ms));
+        listed.sort_by(|left, right| left.from_ms.total_cmp(&right.from_ms));
 
         let no_cause = if self.planned.subject().has_operator() {
             "no fault that chaos injected"

@@ -4,7 +4,6 @@ use std::time::Instant;
 
 use super::PropertyName;
 use super::report::CheckReport;
-use crate::base::order::Sort;
 use crate::base::text::format_count;
 use crate::check::linearizable::linearizable_among;
 use crate::check::{Explanation, Verdict};
@@ -201,7 +200,7 @@ fn sections<'a>(report: &'a CheckReport, deadline: Instant) -> Vec<Section<'a>> 
     let keys = keys.into_iter().enumerate();
     let section = |(key, numbers)| key_section(report, key, numbers, deadline);
     let mut sections: Vec<Section> = keys.map(section).collect();
-    sections.order_by_key(|section| section.lanes.marked.is_empty());
+    sections.sort_by_key(|section| section.lanes.marked.is_empty());
     sections
 }
 

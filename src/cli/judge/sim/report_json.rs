@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::base::order::CollectMap;
 use crate::cli::judge::sim::inspected_run::InspectedRun;
 use crate::cli::judge::sim::report::{SearchReport, verdict_of};
 use crate::sim::{Coverage, SeedViolation, Stats};
@@ -188,5 +187,5 @@ fn coverage_by_name(stats: &Stats) -> BTreeMap<&'static str, u64> {
     names
         .chain(OLD_NAMES)
         .map(|(case, name)| (name, stats.count(case)))
-        .collect_map()
+        .collect()
 }

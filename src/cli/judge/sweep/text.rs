@@ -3,7 +3,6 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use crate::base::order::Sort;
 use crate::base::text::{clean, cut, format_count, join};
 use crate::cli::judge::sweep::report::{Failure, Report};
 use crate::cli::shared::report::{MAX_LISTED, also, repeat_line, shortened};
@@ -179,7 +178,7 @@ impl Report<'_> {
         }
 
         let mut errors: Vec<CountedError> = by_key.into_values().collect();
-        errors.order_by_key(|error| Reverse(error.count));
+        errors.sort_by_key(|error| Reverse(error.count));
         errors
     }
 

@@ -7,7 +7,6 @@ use std::time::Duration;
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 
-use crate::base::order::Sort;
 use crate::base::task::join_few;
 use crate::base::types::NodeId;
 use crate::cli::shared::{CliError, target};
@@ -58,7 +57,7 @@ impl PeerList {
             .into_iter()
             .map(|peer| Peer::resolve(peer.id, peer.url));
         let mut peers = join_few(lookups).await;
-        peers.order_by_key(|peer| peer.id.is_address());
+        peers.sort_by_key(|peer| peer.id.is_address());
         Ok(PeerList {
             own_id,
             listener,

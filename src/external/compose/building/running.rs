@@ -16,7 +16,6 @@ use std::{fs, io};
 
 use super::cache::{Cache, Draft};
 use super::{base, settings, stand_ins, variables};
-use crate::base::order::Sort;
 use crate::external::compose::dockerfile::steps::Run;
 use crate::external::compose::paths;
 use crate::external::namespaces::{self, Bind, EntryFailure, Plan, resolve_in};
@@ -177,7 +176,7 @@ impl<'a> Sandbox<'a> {
         let mut mounts = self.own_mounts()?;
         mounts.extend(stand_ins::at_usual_paths(run, image, self.ours.path())?);
         mounts.extend(of_step);
-        mounts.order_by(|one, other| one.target.cmp(&other.target));
+        mounts.sort_by(|one, other| one.target.cmp(&other.target));
         for mount in &mounts {
             namespaces::make_mount_point(self.root, mount)?;
         }

@@ -11,7 +11,6 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 
 use super::{CODE_ENDINGS, Container};
-use crate::base::order::Sort;
 use crate::external::compose::layers::{ContainerFiles, ImageFiles};
 use crate::external::compose::runs::RESULTS;
 use crate::external::compose::service::{DeclaredService, Volume};
@@ -46,7 +45,7 @@ impl Container {
 
         // An inner mount lies over an outer one.
         let mut outer_first = Vec::from_iter(volumes);
-        outer_first.order_by_key(|volume| &volume.target);
+        outer_first.sort_by_key(|volume| &volume.target);
 
         for volume in outer_first {
             let holds = match &volume.source {
@@ -75,7 +74,7 @@ impl Container {
             }
         }
 
-        mounts.order_by(|one, other| one.target.cmp(&other.target));
+        mounts.sort_by(|one, other| one.target.cmp(&other.target));
         mounts.dedup_by(|one, other| one.target == other.target);
 
         self.files = layers.finish(project);
@@ -274,6 +273,6 @@ fn tmpfs_of(service: &DeclaredService) -> Vec<Tmpfs> {
         is_read_only: volume.is_read_only,
     }));
 
-    all.order_by(|one, other| one.target.cmp(&other.target));
+    all.sort_by(|one, other| one.target.cmp(&other.target));
     all
 }

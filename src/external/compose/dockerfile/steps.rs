@@ -2,6 +2,7 @@
 //!
 //! `building` performs them.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::slice;
 
@@ -11,7 +12,6 @@ use super::BIN_DIRECTORIES;
 use super::builder::Builder;
 use super::mode::Mode;
 use super::syntax::{exec_form, split_flags};
-use crate::base::order::CollectMap;
 use crate::external::compose::{Env, paths, runs};
 
 const BASE_DIRECTORIES: [&str; 9] = [
@@ -197,7 +197,7 @@ impl Builder<'_> {
     fn add_mount(&mut self, settings: &str, run: &mut Run) -> Result<()> {
         let settings = self.value(settings)?;
         let pairs = settings.split(',').filter_map(|pair| pair.split_once('='));
-        let pairs = pairs.collect_map();
+        let pairs: BTreeMap<_, _> = pairs.collect();
         let get = |names: &[&str]| names.iter().find_map(|name| pairs.get(name).copied());
         let Some(target) = get(&["target", "dst", "destination"]) else {
             return Ok(());

@@ -17,7 +17,6 @@ use anyhow::Result;
 use super::container::{self, Container};
 use super::service::DeclaredService;
 use super::{Members, Project, in_service, literals};
-use crate::base::order::Sort;
 use crate::base::text::join;
 use crate::external::programs::{BorrowedVolume, Isolation, Placement, Program};
 use addresses::AddressPlan;
@@ -108,7 +107,7 @@ impl Project {
             }
         }
 
-        all.order_by_key(|(service, container)| (!service.is_node, container.id.clone()));
+        all.sort_by_key(|(service, container)| (!service.is_node, container.id.clone()));
         Ok(all.into_iter().unzip())
     }
 

@@ -13,7 +13,6 @@ use super::containers::{move_contents, move_folder};
 use super::folders::Folders;
 use super::places::Use;
 use super::records::List;
-use crate::base::order::Sort;
 use crate::external::programs::mounts::is_empty;
 use crate::external::programs::{Files, Program, Source};
 
@@ -47,7 +46,7 @@ impl Volumes {
         }
 
         anonymous.retain(|used| !self.has(&self.folder_of(used.service, used.mount)));
-        anonymous.order_by_key(|used| Reverse(&used.target));
+        anonymous.sort_by_key(|used| Reverse(&used.target));
         anonymous.into_iter().try_for_each(|used| self.adopt(used))
     }
 

@@ -15,7 +15,7 @@
 //! project, the next service that mounts the volume inherits the folder. If the first service comes back later, it gets
 //! a new folder, which starts as a copy of the common one.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -26,7 +26,6 @@ use super::places::{Use, uses};
 use super::records::{LIST, List, State, StoredRecords};
 use super::{KEPT, Volumes, with_part};
 use crate::base::error_code::ErrorCode;
-use crate::base::order::{CollectMap, Sort};
 use crate::base::shell::quote_path;
 use crate::external::compose::building;
 use crate::external::compose::plan::{Action, Plan};
@@ -182,7 +181,7 @@ impl Volumes {
 
         let loaded = state.file.services.iter();
         let loaded = loaded.map(|(name, service)| (name.clone(), service.record()));
-        list.loaded = StoredRecords::new(loaded.collect_map());
+        list.loaded = StoredRecords::new(loaded.collect());
         list.file = file.file_name().map(PathBuf::from);
 
         self.renumber(spec, &mut list)?;
@@ -300,7 +299,7 @@ impl Volumes {
         // An inner volume must leave first, and `DATA_DIR` must follow the volume that contains it.
         let data = self.data();
         let mut lent = Vec::from_iter(&list.lent);
-        lent.order_by_key(|(place, _)| std::cmp::Reverse(place.components().count()));
+        lent.sort_by_key(|(place, _)| std::cmp::Reverse(place.components().count()));
         for (place, folder) in lent {
             if self.is_behind_link(place) {
                 continue;
@@ -416,10 +415,10 @@ impl Volumes {
 
     /// Moves each volume of `list` from its folder to its place, an outer one first.
     fn lend(&self, uses: &[Use], list: &List) -> io::Result<()> {
-        let positions = uses
+        let positions: BTreeMap<_, _> = uses
             .iter()
             .map(|used| (&used.place, used.position))
-            .collect_map();
+            .collect();
 
         for (place, position) in positions {
             let folder = self.folder.join(&list.lent[place]);

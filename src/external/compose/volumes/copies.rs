@@ -23,7 +23,6 @@ use super::manifest::Content;
 use super::places::Use;
 use super::records::List;
 use super::{KEPT, Volumes, encoded};
-use crate::base::order::CollectMap;
 use crate::base::shell::quote_path;
 use crate::external::programs::mounts::is_empty;
 use crate::external::programs::{PYTHON_CACHE, Source};
@@ -232,7 +231,7 @@ fn files_of_user(used: &Use) -> BTreeMap<String, SystemTime> {
         // JSON has no time before 1970.
         Some((relative.to_owned(), time.max(SystemTime::UNIX_EPOCH)))
     });
-    with_times.collect_map()
+    with_times.collect()
 }
 
 /// Whether `source` has each file of `copy`. A copied file has the time of its source until a service changes it.

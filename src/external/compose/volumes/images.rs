@@ -9,7 +9,6 @@ use std::path::PathBuf;
 use std::{fs, io};
 
 use super::{State, Volumes};
-use crate::base::order::CollectMap;
 use crate::external::compose::plan::{Action, Command, Digest, Names, Plan};
 use crate::external::compose::runs::RESULTS;
 use crate::external::compose::service::{DeclaredService, ImageName};
@@ -137,7 +136,7 @@ impl State {
             .filter(|(name, _)| names.contains(*name));
         services
             .map(|(name, service)| (name.clone(), service.image))
-            .collect_map()
+            .collect()
     }
 }
 

@@ -14,7 +14,6 @@ use super::containers::{move_folder, remove_if_present};
 use super::places::Use;
 use super::records::{Images, List, State};
 use super::{Volumes, with_part};
-use crate::base::order::CollectMap;
 use crate::external::compose::plan::{File, Names, Record, Records};
 use crate::external::programs::mounts::is_empty;
 use crate::external::programs::{Origin, Program, Source};
@@ -98,7 +97,7 @@ impl Volumes {
         names
             .into_iter()
             .map(|name| (name, Record::default()))
-            .collect_map()
+            .collect()
     }
 
     pub(super) fn former_images(&self, list: &List) -> Images {
@@ -107,7 +106,7 @@ impl Volumes {
             Ok(text) => text.lines().map(str::to_owned).collect(),
             Err(_) => Vec::new(),
         };
-        names.into_iter().map(|name| (name, None)).collect_map()
+        names.into_iter().map(|name| (name, None)).collect()
     }
 
     pub(super) fn remove_former_images(&self) -> io::Result<()> {

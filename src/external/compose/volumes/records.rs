@@ -16,7 +16,6 @@ use serde::{Deserialize, Serialize};
 use super::migration::{Made, complete_images};
 use super::places::uses;
 use super::{ImageUses, Volumes};
-use crate::base::order::CollectMap;
 use crate::external::compose::plan::{
     self, Action, Command, Digest, File, Names, Plan, Record, Records, Refusal,
 };
@@ -91,14 +90,14 @@ impl StoredRecords {
         let all = records.into_iter();
         StoredRecords(
             all.map(|(name, record)| (name, StoredRecord(record)))
-                .collect_map(),
+                .collect(),
         )
     }
 
     fn to_records(&self) -> Records {
         let all = self.0.iter();
         all.map(|(name, stored)| (name.clone(), stored.0.clone()))
-            .collect_map()
+            .collect()
     }
 }
 

@@ -8,7 +8,6 @@ use std::collections::{HashMap, HashSet};
 use super::group::{Basis, GroupName, Member, Role};
 use super::noise::Level;
 use super::view::View;
-use crate::base::order::Sort;
 use crate::external::stores::contents::Rows;
 
 #[derive(Clone, Copy)]
@@ -92,7 +91,7 @@ impl<'a> Row<'a> {
             }
         }
 
-        cells.order_by_key(|cell| cell.position);
+        cells.sort_by_key(|cell| cell.position);
         // The order of the elements of an array does not count.
         for cell in &mut cells {
             cell.reduced.sort();

@@ -13,7 +13,6 @@ use super::noise::{Leaf, Level};
 use super::rules::Rules;
 use super::times::Period;
 use super::values::{Token, tokens};
-use crate::base::order::CollectMap;
 use crate::external::stores::contents::{Table, TableKind};
 use crate::model::wire::triggers::Likeness;
 
@@ -69,7 +68,7 @@ impl<'a> View<'a> {
         self.groups
             .iter()
             .map(|(name, group)| (name.clone(), group.digest.clone()))
-            .collect_map()
+            .collect()
     }
 }
 

@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use tokio::process::Command;
 
 use super::Isolated;
-use crate::base::order::{CollectMap, Sort};
 use crate::base::task;
 use crate::external::namespaces::{Bind, Plan, resolve_in};
 use crate::external::processes::node::{Environment, remove_unset};
@@ -95,7 +94,7 @@ impl Environment {
         }));
 
         all.extend(self.tmpfs_inside(&all, service, position)?);
-        all.order_by(|one, other| one.target.cmp(&other.target));
+        all.sort_by(|one, other| one.target.cmp(&other.target));
         Ok(all)
     }
 
@@ -243,7 +242,7 @@ impl Environment {
         let mut command = Command::new("");
         self.set_variables(&mut command, service);
 
-        let mut variables = std::env::vars_os().collect_map();
+        let mut variables: BTreeMap<_, _> = std::env::vars_os().collect();
         for (name, value) in command.as_std().get_envs() {
             match value {
                 Some(value) => variables.insert(name.to_owned(), value.to_owned()),
@@ -254,6 +253,6 @@ impl Environment {
         let texts = variables.into_iter().filter_map(|(name, value)| {
             Some((name.into_string().ok()?, value.into_string().ok()?))
         });
-        texts.collect_map()
+        texts.collect()
     }
 }

@@ -12,7 +12,6 @@ use std::sync::Arc;
 
 use super::EngineSpec;
 use super::node::Environment;
-use crate::base::order::Sort;
 use crate::external::programs::{Isolation, Program};
 use crate::external::proxy::{Endpoint, Proxy, Switch};
 use crate::hosts::cluster::{ClusterOptions, StartError};
@@ -88,7 +87,7 @@ impl Private {
         let backend_of = |listener: SocketAddr| self.switch.backend(position, listener.port());
 
         let mut backends = Vec::from_iter(listeners.filter_map(backend_of));
-        backends.order_by_key(|backend| (backend.ip().is_loopback(), backend.port()));
+        backends.sort_by_key(|backend| (backend.ip().is_loopback(), backend.port()));
         backends
     }
 }

@@ -32,7 +32,6 @@ use self::key_range::KeyRange;
 use self::member::Member;
 pub(crate) use self::remote::{Remote, remote};
 pub(crate) use self::tls::Tls;
-use crate::base::order::CollectMap;
 use crate::base::sync::Mutex;
 use crate::base::task::{BoxFuture, boxed};
 use crate::base::types::{NodeId, Role};
@@ -307,7 +306,7 @@ fn names(members: &[json::ListedMember]) -> BTreeMap<u64, NodeId> {
     let named = members
         .iter()
         .map(|member| (member.id, name_of(member, members)));
-    named.collect_map()
+    named.collect()
 }
 
 /// etcd allows empty and equal names; such a member goes by its id, as etcdctl prints it.

@@ -20,7 +20,6 @@ use super::member::Member;
 use super::permissions::{describe_limits, readable_keys};
 use super::tls::{self, Tls};
 use super::{Etcd, id_as_name, names};
-use crate::base::order::CollectMap;
 use crate::base::sync::Mutex;
 use crate::base::task::join_few;
 use crate::base::text::{join, join_names};
@@ -86,7 +85,7 @@ pub(crate) async fn remote(
     let urls = members
         .iter()
         .map(|(node, member)| (node.clone(), member.connection.url.clone()))
-        .collect_map();
+        .collect();
     let client = Arc::new(Etcd {
         members,
         cluster_id: Some(newest.status.header.cluster_id),

@@ -8,7 +8,6 @@ use serde::Deserialize;
 use super::catalog::{TableName, rows};
 use super::connection::Pool;
 use super::messages::Row;
-use crate::base::order::CollectMap;
 use crate::client::data::RequestError;
 use crate::external::stores::contents::{
     Column, ContentsResult, MAX_ROWS, NULL, Reference, Size, Table, TableKind, Wanted,
@@ -73,7 +72,7 @@ async fn list(pool: &Pool) -> ContentsResult<BTreeMap<u32, Listed>> {
         let table: Listed = serde_json::from_str(json).expect("tables.sql gives this form");
         (table.id, table)
     });
-    Ok(tables.collect_map())
+    Ok(tables.collect())
 }
 
 impl Listed {

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use super::command::command;
 use super::connection::Pool;
 use super::reply::parse;
-use crate::base::order::CollectMap;
 use crate::base::types::Term;
 use crate::client::data::RequestError;
 
@@ -34,10 +33,10 @@ impl ServerView {
     }
 
     fn from_info(info: &str) -> ServerView {
-        let fields = info
+        let fields: BTreeMap<_, _> = info
             .lines()
             .filter_map(|line| line.split_once(':'))
-            .collect_map();
+            .collect();
         let field = |name| fields.get(name).copied().unwrap_or_default();
 
         // The field reads `keys=3,expires=0`.

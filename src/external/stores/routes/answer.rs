@@ -7,7 +7,6 @@ use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 
 use crate::base::event::event_text::{Lang, say};
-use crate::base::order::CollectMap;
 use crate::base::text::{clean, cut};
 use crate::base::value::Value;
 
@@ -118,7 +117,7 @@ fn folded(name: &str) -> String {
 fn parse_fields(body: &str) -> Option<Fields> {
     let fields: Fields = serde_json::from_str(body).ok()?;
     let renamed = fields.into_iter().map(|(name, json)| (folded(&name), json));
-    Some(renamed.collect_map())
+    Some(renamed.collect())
 }
 
 /// Returns the field `name` of an object, or the item with that index of an array.

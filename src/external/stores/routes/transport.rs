@@ -12,7 +12,6 @@ use tokio::sync::{Semaphore, watch};
 use super::answer::Answer;
 use super::request::Request;
 use crate::base::event::event_text::{Lang, say};
-use crate::base::order::CollectMap;
 use crate::base::own_connections;
 use crate::base::types::NodeId;
 use crate::base::value::Value;
@@ -92,7 +91,7 @@ impl Transport {
             http: http.map_err(|error| error.to_string())?,
             headers,
             lang: Lang::En,
-            nodes: nodes.collect_map(),
+            nodes: nodes.collect(),
         })
     }
 

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use crate::base::event::Event;
-use crate::base::order::Sort;
 use crate::base::text::join;
 use crate::base::types::{DiskId, EntryId, Term};
 use crate::front::views::story::names::{effect, node, nodes, some};
@@ -255,7 +254,7 @@ impl<'a> ClusterModel<'a> {
     pub(super) fn leading(&self) -> Vec<(NodeIndex, Term)> {
         let leads = |index: NodeIndex| Some((index, self.leads(index)?));
         let mut leading: Vec<(NodeIndex, Term)> = self.indices().filter_map(leads).collect();
-        leading.order_by_key(|(index, term)| (std::cmp::Reverse(*term), *index));
+        leading.sort_by_key(|(index, term)| (std::cmp::Reverse(*term), *index));
         leading
     }
 

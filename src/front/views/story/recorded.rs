@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use crate::base::event::Event;
-use crate::base::order::Sort;
 use crate::base::text::cut;
 use crate::base::types::NodeId;
 use crate::base::value::Key;
@@ -102,7 +101,7 @@ fn sentences(run: &RecordedRun, marked: &BTreeSet<usize>) -> Vec<Sentence> {
         let text = format!("In question: {}.", describe_operation(run, operation));
         all.push((operation.returned_at, SentenceKind::Broken, text));
     }
-    all.order_by_key(|(at, ..)| *at);
+    all.sort_by_key(|(at, ..)| *at);
     let sentence = |(at, tone, text)| Sentence {
         moment: 0,
         at: at * 1000,

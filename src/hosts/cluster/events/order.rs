@@ -11,7 +11,6 @@ use std::time::{Duration, Instant, SystemTime};
 
 use crate::base::event::Event;
 use crate::base::event::fact::{Fact, WriteStage};
-use crate::base::order::Sort;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::events::records::Records;
 use crate::hosts::cluster::events::sums::Sums;
@@ -170,7 +169,7 @@ impl Order {
 
     fn close_writes(&mut self) {
         let mut sums = self.writes.take();
-        sums.order_by_key(|(key, sum)| (key.stage, sum.first));
+        sums.sort_by_key(|(key, sum)| (key.stage, sum.first));
 
         for (WritesOf { stage, node, from }, sum) in sums {
             let time = self.records.not_before_last(sum.last);

@@ -12,6 +12,7 @@ mod report;
 mod selection;
 mod step;
 
+use std::collections::BTreeMap;
 use std::sync::Weak;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -19,7 +20,6 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use crate::base::event::event_text::Lang;
-use crate::base::order::{CollectMap, Sort};
 use crate::base::task;
 use crate::base::types::{Election, NodeId};
 use crate::hosts::cluster::host::StepCondition;
@@ -73,7 +73,7 @@ impl Cluster {
         let time = self.time();
         let now = time.now();
 
-        let mut periods = self.core.fault_periods(now).collect_map();
+        let mut periods: BTreeMap<_, _> = self.core.fault_periods(now).collect();
         let mut timers = Vec::new();
         for (node, slot) in self.slots() {
             let age_us = as_micros(now - slot.desired_since());
@@ -134,9 +134,9 @@ impl Cluster {
     /// Also returns how many messages it leaves out. Idle ones go first.
     fn list_messages(&self, messages: Vec<QueuedMessage>) -> (Vec<TravellingMessage>, usize) {
         let mut listed = Vec::from_iter(messages.iter().enumerate());
-        listed.order_by_key(|(_, message)| message.envelope.is_idle());
+        listed.sort_by_key(|(_, message)| message.envelope.is_idle());
         listed.truncate(MAX_LISTED);
-        listed.order_by_key(|(position, _)| *position);
+        listed.sort_by_key(|(position, _)| *position);
 
         let described = listed
             .iter()

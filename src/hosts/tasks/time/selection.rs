@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use crate::base::order::Sort;
 use crate::base::shell::option;
 use crate::base::text::join;
 use crate::hosts::cluster::time::{QueuedMessage, WaitingRequest};
@@ -29,7 +28,7 @@ impl Cluster {
                     .as_ref()
                     .is_none_or(|name| name.selects(&envelope.message))
         });
-        messages.order_by_key(|message| message.number);
+        messages.sort_by_key(|message| message.number);
         messages
     }
 
@@ -80,7 +79,7 @@ impl Cluster {
         let mut candidates = fitting;
         if candidates.is_empty() {
             candidates = self.messages_that_fit(&MessageSelection::default());
-            candidates.order_by_key(|message| message.envelope.is_idle());
+            candidates.sort_by_key(|message| message.envelope.is_idle());
         }
 
         let lines = candidates.iter().take(MAX_CANDIDATES).map(|message| {

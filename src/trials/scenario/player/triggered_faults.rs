@@ -5,7 +5,6 @@
 //! began and ended.
 
 use crate::base::event::Event;
-use crate::base::order::Sort;
 use crate::base::types::NodeId;
 use crate::model::plan::Micros;
 use crate::model::wire::triggers::TriggerState;
@@ -139,6 +138,6 @@ impl<D: ClusterDriver> Player<'_, D> {
                 fault.until = Some(until.max(fault.from));
             }
         }
-        run.faults.order_by_key(|fault| fault.from);
+        run.faults.sort_by_key(|fault| fault.from);
     }
 }
