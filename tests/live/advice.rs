@@ -143,11 +143,10 @@ fn no_line_drops_a_word_that_may_limit_a_change() {
         ("member remove 8e9e05c5", "8e9e05c5"),
     ] {
         let error = refusal(&home, line);
-        assert!(
-            error.contains(&format!("has no place for {word},")),
-            "{error}"
-        );
-        assert_eq!(error.lines().count(), 3, "{error}");
+        assert!(error.contains(word), "{error}");
+        assert!(error.contains("nothing was changed; see: "), "{error}");
+        assert!(error.trim_end().ends_with(" --help"), "{error}");
+        assert!(error.lines().count() <= 3, "{error}");
     }
 
     assert_lines(

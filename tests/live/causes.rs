@@ -31,10 +31,7 @@ fn hint_denies_no_option_that_exists() {
         let error = error_of(&home, &Vec::from_iter(line.split(' ')));
 
         assert_has(&error, advice);
-        assert!(
-            !error.contains("no place") && !error.contains("type:"),
-            "{error}"
-        );
+        assert!(!error.contains("type:"), "{error}");
     }
 }
 

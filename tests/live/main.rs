@@ -29,6 +29,7 @@ mod everyday;
 mod exercise;
 mod faults;
 mod fixture;
+mod hints;
 mod http_habits;
 mod hunt;
 mod import;

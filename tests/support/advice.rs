@@ -72,6 +72,14 @@ pub fn mistakes(arguments: &[&str], stdout: &str, stderr: &str) -> Vec<String> {
     mistakes
 }
 
+/// Returns the words of each command that `output` tells the user to type.
+pub fn commands_in(output: &str) -> Vec<Vec<String>> {
+    let rows = rows_of(output);
+    let lines = rows.iter().flat_map(|row| split(&row.text).0);
+
+    Vec::from_iter(lines.filter(|line| !line.is_mention).map(|line| line.words))
+}
+
 struct Row {
     text: String,
     /// Whether the second rule applies. Other rows may come from the user's programs.

@@ -162,23 +162,27 @@ pub(crate) async fn run(request: &ChangeRequest, global: &GlobalArgs) -> Result<
     changer.finish(&done).await?;
 
     let keeps_data = request.change != NodeChange::Kill(DiskDamage::Wipe);
-    if request.change.kills() && keeps_data {
-        explain_simulated_disk(&running, global).await;
+    if let Some(first) = done
+        .first()
+        .filter(|_| request.change.kills() && keeps_data)
+    {
+        explain_simulated_disk(&first.node, &running, global).await;
     }
     Ok(())
 }
 
 /// The course chapter says that a failed node loses what it has in memory, and `status` says "in memory".
-async fn explain_simulated_disk(running: &RunningCluster, global: &GlobalArgs) {
+async fn explain_simulated_disk(node: &NodeId, running: &RunningCluster, global: &GlobalArgs) {
     if global.quiet || global.json {
         return;
     }
 
     if running.control.take_wipe_tip().await {
-        out::warn(
-            "note: each node's disk is simulated in memory, so its data survives a kill; to lose it, \
-             use `cluster kill` with --wipe",
-        );
+        let wipe = CommandLine::for_cluster(global, "kill").operand(node);
+        out::warn(&format!(
+            "note: each node's disk is simulated in memory, so its data survives a kill; to lose it: {}",
+            wipe.flag("wipe", true)
+        ));
     }
 }
 

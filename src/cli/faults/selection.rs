@@ -81,7 +81,7 @@ impl SelectionArgs {
         if self.is_of_client() {
             let why = "the request of a client has reached its node already, and has no kind";
             return Err(CliError::usage(why)
-                .hint("`time drop --from client` takes only --to and --position"));
+                .hint("only `time drop` takes --from client, with at most --to and --position"));
         }
 
         Ok(MessageChoice::Selection(MessageSelection {

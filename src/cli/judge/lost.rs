@@ -158,8 +158,17 @@ fn risks(status: &ClusterStatus, store: Option<&StoreInfo>, global: &GlobalArgs)
 fn describe_all(report: &Report, has_risks: bool, global: &GlobalArgs) -> String {
     if report.lost.count > 0 {
         let causes = lost::causes_with(&report.lost, &report.unexplained);
+        let latest = report.lost.writes.last().map(|write| write.key.as_str());
+        let key = latest.or_else(|| Some(report.unexplained.last()?.key.as_str()));
+
         let command = CommandLine::for_cluster(global, "lost");
-        return format!("{causes}\nwhat happened to one write: {command} KEY");
+        return match key {
+            Some(key) => format!(
+                "{causes}\nwhat happened to one write: {}",
+                command.operand(key)
+            ),
+            None => causes,
+        };
     }
 
     // The line about lost disks says all that is known.

@@ -44,14 +44,16 @@ fn or_other_directory() -> String {
     offer.unwrap_or_default()
 }
 
-/// Says how to free the name of a running cluster. `stop` cannot keep the data of a temporary one.
-fn end_other_cluster(name: &str) -> String {
-    let running = registry::find(name.parse().ok().as_ref());
-    let is_temporary = running.is_ok_and(|state| registry::start_options(&state).is_none());
+/// Says how to free the name of a running cluster. If it has no data directory, `stop` would make one, which the next
+/// `up` leaves behind.
+pub(crate) fn end_other_cluster(name: &str) -> String {
+    let lacks_directory = registry::find(name.parse().ok().as_ref()).is_ok_and(|state| {
+        registry::start_options(&state).is_none_or(|options| options.data_dir.is_none())
+    });
 
-    if is_temporary {
+    if lacks_directory {
         let down = CommandLine::new("down").operand(name);
-        format!("remove that one: {down}")
+        format!("remove that one, with its data: {down}")
     } else {
         let stop = CommandLine::new("stop").operand(name);
         format!("stop that one: {stop}")
@@ -68,13 +70,14 @@ impl From<RegistryError> for CliError {
                 let end = end_other_cluster(&name);
                 let rename = if typed_command::accepts(FREE_PORTS) {
                     format!(
-                        "; or give this one another name and free ports: --cluster NAME {FREE_PORTS}"
+                        "\n  or give this one another name and free ports: --cluster {name}-2 {FREE_PORTS}"
                     )
                 } else {
                     String::new()
                 };
-                CliError::new(ErrorCode::NameTaken, message)
-                    .hint(format!("{end}{rename}; to revive its dead nodes: {revive}"))
+                CliError::new(ErrorCode::NameTaken, message).hint(format!(
+                    "{end}{rename}\n  to revive the dead nodes of that one: {revive}"
+                ))
             }
             RegistryError::Untrusted {
                 path,

@@ -120,7 +120,7 @@ pub(crate) struct Up {
     #[command(flatten)]
     pub(crate) subject: SubjectArgs,
     #[command(flatten)]
-    rules: ProtocolArgs,
+    pub(crate) rules: ProtocolArgs,
     #[command(flatten)]
     sites: SiteArgs,
     #[command(flatten)]

@@ -27,6 +27,7 @@ use clap::error::{ContextKind, ErrorKind};
 
 use crate::base::pasted;
 use crate::base::secrets::mask_passwords;
+use crate::base::shell::CommandLine;
 use crate::base::text::join;
 use crate::cli::shared::CliError;
 use crate::cli::shared::error::clap_message;
@@ -89,7 +90,13 @@ fn for_habit(root: &Command, habit: &Habit, typed: &Typed) -> Vec<String> {
     match corrected(root, command, habit.pattern, template, typed) {
         Ok(Some(line)) => vec![format!("{}: {line}", habit.purpose)],
         Ok(None) => examples(command, ""),
-        Err(dropped) => without_line(command, &dropped),
+        Err(Dropped(word)) => vec![
+            format!(
+                "the closest command is `{name}`, but it does not take {}",
+                without_value(&word)
+            ),
+            only_help(name),
+        ],
     }
 }
 
@@ -105,6 +112,13 @@ fn for_command(
         .find_map(|word| command.find_subcommand(word))
     {
         return for_verb(command, verb, typed, error);
+    }
+
+    if let ("time", [word]) = (command.get_name(), &typed.words[..])
+        && humantime::parse_duration(word).is_ok()
+    {
+        let step = CommandLine::new("time").arg("step").operand(word);
+        return vec![format!("type: {step}")];
     }
 
     let line = match corrected(root, command, "", call::ALL_OPERANDS, typed) {
@@ -137,7 +151,7 @@ fn for_verb(command: &Command, verb: &Command, typed: &Typed, error: &clap::Erro
 }
 
 fn only_help(name: &str) -> String {
-    format!("nothing was changed; for all options: cluster {name} --help")
+    format!("nothing was changed; see: cluster {name} --help")
 }
 
 /// Shows no example either, because the plainest one changes the most.
@@ -147,9 +161,7 @@ fn without_line(command: &Command, Dropped(word): &Dropped) -> Vec<String> {
         return vec![only_help(&format!("{name} {word}"))];
     }
 
-    // The value of a flag may be a secret.
-    let word = mask_passwords(word.split('=').next().unwrap_or_default());
-
+    let word = without_value(word);
     let has_flag = |command: &Command| {
         let flag = word.strip_prefix("--");
         flag.is_some_and(|flag| call::long_flag(command, flag).is_some())
@@ -169,12 +181,12 @@ fn without_line(command: &Command, Dropped(word): &Dropped) -> Vec<String> {
         ];
     }
 
-    vec![
-        format!(
-            "nothing was changed; `{name}` has no place for {word}, and might change more without it"
-        ),
-        format!("for all options: cluster {name} --help"),
-    ]
+    vec![only_help(name)]
+}
+
+/// The value of a flag may be a secret.
+fn without_value(word: &str) -> String {
+    mask_passwords(word.split('=').next().unwrap_or_default())
 }
 
 /// Returns what the user can type instead, if the parser accepts it and it shows no secret.

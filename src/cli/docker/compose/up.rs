@@ -21,7 +21,7 @@ use crate::cli::run::started::Place;
 use crate::cli::run::turn;
 use crate::cli::shared::subject_args::Contract;
 use crate::cli::shared::target::RunningCluster;
-use crate::cli::shared::{CliError, target};
+use crate::cli::shared::{CliError, boot_errors, target};
 use crate::client::registry::{self, Turn};
 use crate::external::compose::plan::{self, Action, Command, Plan};
 use crate::external::compose::{BuildOrder, Building, OUTDATED};
@@ -257,9 +257,9 @@ impl Project {
         };
 
         let name = self.name();
+        let end = boot_errors::end_other_cluster(&name.to_string());
         Err(CliError::new(ErrorCode::NameTaken, other).hint(format!(
-            "stop that one: cluster stop {name}; or give this one another name: \
-            export COMPOSE_PROJECT_NAME={name}-2"
+            "{end}; or give this one another name: export COMPOSE_PROJECT_NAME={name}-2"
         )))
     }
 

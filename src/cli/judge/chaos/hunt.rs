@@ -31,7 +31,7 @@ use crate::trials::hunt::{Hunt, Run, Search};
 use crate::trials::scenario::Setup;
 
 /// The most nodes of a scenario.
-const MAX_NODES: usize = 9;
+pub(super) const MAX_NODES: usize = 9;
 /// Shorter times would drown in the time that steps take.
 const MIN_FAILOVER: Duration = Duration::from_millis(250);
 

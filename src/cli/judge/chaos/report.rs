@@ -17,11 +17,14 @@ use crate::base::types::NodeId;
 use crate::check::History;
 use crate::check::history::Operation;
 use crate::cli::judge::chaos::args::{Chaos, DEFAULT_CLIENTS, DEFAULT_KEYS, FAULTS, TARGETS};
+use crate::cli::judge::chaos::hunt::MAX_NODES;
 use crate::cli::judge::sim::search_config::format_kinds;
 use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
 use crate::cli::shared::ending::Summary;
+use crate::cli::shared::mode_args::ModeFlags;
 use crate::cli::shared::report::{broken_promise, repeat_line, verdict_reason};
-use crate::cli::shared::{CliError, GlobalArgs, out, output_file, report};
+use crate::cli::shared::up_args::Up;
+use crate::cli::shared::{CliError, GlobalArgs, out, output_file, report, up_option};
 use crate::front::views::intervals;
 use crate::model::faults::target::Target;
 use crate::model::plan::Expect;
@@ -32,8 +35,8 @@ use crate::trials::record::{BrokenPromise, Claim, Verdict};
 const NOT_PLAYED: &str =
     "this run could neither pass nor fail, so it ended before any fault was injected";
 
-const TRY_HUNT: &str = "random faults seldom find bugs that need long-delayed messages; \
-    to search for those: cluster chaos --hunt --up '…'";
+const TRY_HUNT: &str =
+    "random faults seldom find bugs that need long-delayed messages; to search for those";
 
 pub(super) struct ChaosReport<'a> {
     pub(super) args: &'a Chaos,
@@ -129,7 +132,7 @@ impl ChaosReport<'_> {
         lines.extend(self.checks().iter().map(indent));
         lines.extend(self.measurements().iter().map(indent));
         if self.has_passed() && self.can_hunt() {
-            lines.push(indent(TRY_HUNT));
+            lines.push(indent(format!("{TRY_HUNT}: {}", self.hunt_command())));
         }
         lines.push(repeat_line(&self.repeat_command()));
         lines.join("\n")
@@ -138,6 +141,25 @@ impl ChaosReport<'_> {
     fn can_hunt(&self) -> bool {
         let subject = self.planned.subject();
         !subject.has_operator() && !subject.has_sites() && self.args.command.is_empty()
+    }
+
+    /// Returns the hunt on a cluster like that of this run, or the manual if we know no flags that start one.
+    fn hunt_command(&self) -> CommandLine {
+        let (args, plan) = (self.args, &self.planned.plan);
+        let hunt = CommandLine::new("chaos").flag("hunt", true);
+
+        let up = up_option::parse(args.up.as_deref(), &args.subject);
+        let stores_nothing = |up: &Up| up.data_dir.is_none() && up.rules.snapshot_every().is_none();
+        if plan.nodes <= MAX_NODES && up.ok().flatten().as_ref().is_some_and(stores_nothing) {
+            return args.subject.repeat(args.up.as_deref(), hunt);
+        }
+        if self.planned.store.is_some() {
+            return CommandLine::new("manual").arg("hunt");
+        }
+
+        let mode = ModeFlags::command_line(plan.mode, plan.raft_options);
+        let nodes = plan.nodes.min(MAX_NODES);
+        hunt.option_with_flags("up", &format!("{mode} --nodes {nodes}"))
     }
 
     /// Returns the reasons for the verdict, without the drawing of operations.
