@@ -18,6 +18,7 @@
 //! | `glob` | matches names against patterns with `*` |
 //! | `template` | fills in variables |
 //! | `text` | escapes text for terminals; formats numbers and lists |
+//! | `wrap` | breaks prose into lines that fit a terminal |
 //! | `types` | node ids, terms, log positions, modes, configuration |
 //! | `value` | keys and values |
 //! | `encoding` | recognizes JSON that is not plain UTF-8 |
@@ -49,3 +50,4 @@ pub mod text;
 pub mod types;
 pub mod value;
 pub(crate) mod waiting;
+pub(crate) mod wrap;

@@ -6,6 +6,7 @@
 use std::io::Write;
 
 use crate::base::sync::Mutex;
+use crate::base::wrap;
 
 /// `None` while notes are printed at once.
 static HELD: Mutex<Option<Vec<String>>> = Mutex::new(None);
@@ -17,7 +18,7 @@ pub(crate) fn print(note: &str) {
     }
 
     // If standard error fails, there is no place left to report it.
-    let _ = writeln!(anstream::stderr().lock(), "{note}");
+    let _ = writeln!(anstream::stderr().lock(), "{}", wrap::for_stderr(note));
 }
 
 pub(crate) fn hold() {

@@ -1,7 +1,8 @@
 //! Text for people: escapes what could act on a terminal, and formats numbers and lists.
 
 use anstyle::{AnsiColor, Style};
-use ratatui_core::text::Span;
+
+use crate::base::wrap::wrap;
 
 /// A line of an error with more characters than this quotes an oversized input.
 pub(crate) const MAX_ERROR_LINE: usize = 1000;
@@ -63,83 +64,6 @@ pub fn for_terminal(text: &str, width: usize) -> String {
         format!("{style}{}{style:#}", wrap(line, width))
     });
     lines.collect::<Vec<String>>().join("\n")
-}
-
-/// A line with this indent is for copying into a shell, so it is never broken.
-pub(crate) const VERBATIM: &str = "        ";
-
-/// Breaks a line at words. The following lines are indented by two more columns.
-pub(crate) fn wrap(line: &str, width: usize) -> String {
-    let width_of = |text: &str| Span::raw(text).width();
-    if width_of(line) <= width || line.starts_with(VERBATIM) {
-        return line.to_owned();
-    }
-    let indent = line.len() - line.trim_start().len() + 2;
-    let mut wrapped = String::new();
-    let mut column = 0;
-    for (index, word) in unbroken(line).into_iter().enumerate() {
-        let length = width_of(&word);
-        if column > indent && column + 1 + length > width {
-            wrapped.push('\n');
-            wrapped.push_str(&" ".repeat(indent));
-            column = indent;
-        } else if index > 0 {
-            wrapped.push(' ');
-            column += 1;
-        }
-        wrapped.push_str(&word);
-        column += length;
-    }
-    wrapped
-}
-
-/// Fills lines of at most `width` characters with words; a longer word stays whole. The first line begins with `start`,
-/// and the others with `indent`.
-pub(crate) fn fill_lines<'a>(
-    words: impl Iterator<Item = &'a str>,
-    start: &str,
-    indent: &str,
-    width: usize,
-) -> Vec<String> {
-    let mut lines = vec![start.to_owned()];
-    for word in words {
-        match lines.last_mut() {
-            Some(line) if line.is_empty() => line.push_str(word),
-            Some(line) if line.chars().count() + word.chars().count() < width => {
-                line.push(' ');
-                line.push_str(word);
-            }
-            _ => lines.push(format!("{indent}{word}")),
-        }
-    }
-    lines
-}
-
-/// Splits a line into words. A command such as `cluster heal cut-1` is one word, so that it can be copied.
-fn unbroken(line: &str) -> Vec<String> {
-    const PROGRAMS: [&str; 6] = ["cluster", "chmod", "mkdir", "mv", "rm", "truncate"];
-    let mut words: Vec<String> = Vec::new();
-    let mut is_command = false;
-    for word in line.split(' ') {
-        match words.last_mut() {
-            Some(last) if is_command => {
-                last.push(' ');
-                last.push_str(word);
-            }
-            last => {
-                let follows_colon = last.is_some_and(|last| last.ends_with([':', ';']));
-                is_command = word == "(cluster" || PROGRAMS.contains(&word) && follows_colon;
-                words.push(word.to_owned());
-            }
-        }
-        if is_command && word.ends_with([';', ',', ')']) {
-            // Punctuation inside quotes does not end the command.
-            is_command = words
-                .last()
-                .is_some_and(|command| shlex::split(command).is_none());
-        }
-    }
-    words
 }
 
 fn escaped(text: &str, is_kept: impl Fn(char) -> bool) -> String {
@@ -275,15 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn prose_breaks_at_words_but_commands_stay_whole() {
-        let line =
-            "! missing: 1 write is only on node-1; to get it back: cluster revive node-1 node-2";
-        let expected = "! missing: 1 write is only on node-1; to\n  get it back:\n  cluster revive node-1 node-2";
-        assert_eq!(wrap(line, 40), expected);
-        assert_eq!(wrap(line, 100), line);
-        assert_eq!(wrap("  one two three", 10), "  one two\n    three");
-        let command = format!("{VERBATIM}go build -o kv");
-        assert_eq!(wrap(&command, 10), command);
+    fn first_symbol_colours_a_line() {
         let coloured = for_terminal("a\n✗ lost: b", 40);
         assert_eq!(
             anstream::adapter::strip_str(&coloured).to_string(),

@@ -56,7 +56,7 @@ impl Listing {
         };
 
         if let Some(row) = format.strip_prefix("table") {
-            return out::print(&table(row.trim_start(), &records, id_header)?);
+            return out::print_unwrapped(&table(row.trim_start(), &records, id_header)?);
         }
         for record in &records {
             out::print_exactly(&fill(&format, record)?, str::to_owned)?;

@@ -122,7 +122,7 @@ fn run(words: &[OsString]) -> Result<(), CliError> {
     let line = match Line::try_parse_from(words) {
         Ok(line) => line,
         Err(error) if compose::is_help(&error) => {
-            return out::print(error.render().to_string().trim_end());
+            return out::print_unwrapped(error.render().to_string().trim_end());
         }
         Err(error) => return Err(refusals::explain_docker(&error, words)),
     };

@@ -115,7 +115,7 @@ pub(super) async fn print_project(
     }
     if services.is_empty() {
         // A cluster of version 0.3 lists no services.
-        return out::print_fitted(&status::status_table(
+        return out::print_coloured(&status::status_table(
             &cluster.status().await?,
             store.as_ref(),
             &TimeState::default(),

@@ -86,7 +86,7 @@ pub(crate) async fn run(args: &Status, global: &GlobalArgs) -> Result<(), CliErr
     if let Some(tails) = tails {
         text = format!("{text}\n\n{}", entries::tables(&tails.logs, out::width()));
     }
-    out::print_fitted(&text)
+    out::print_coloured(&text)
 }
 
 /// Names the load that the board or the page has started, because it outlives them.

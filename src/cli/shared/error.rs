@@ -1,7 +1,7 @@
 //! Errors of commands: a message, a hint what to type next, and an exit code.
 
 use std::fmt::Display;
-use std::io::{self, IsTerminal};
+use std::io;
 use std::process::ExitCode;
 
 use serde::Serialize;
@@ -11,6 +11,7 @@ use crate::base::notes;
 use crate::base::secrets::mask_passwords;
 use crate::base::text::{MAX_ERROR_LINE, abridge_lines, clean, for_terminal, safe_json};
 use crate::base::value::MAX_KEY;
+use crate::base::wrap::columns_of;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::report::UNKNOWN;
 use crate::cli::shared::{GlobalArgs, typed_command};
@@ -272,9 +273,9 @@ fn print_error(json: bool, error: &CliError) {
             let text = format!("{message}{hint}");
             let lines: Vec<String> = text.lines().map(clean).collect();
             let text = format!("cluster: {}", lines.join("\n"));
-            let text = match io::stderr().is_terminal().then(crossterm::terminal::size) {
-                Some(Ok((width @ 1.., _))) => for_terminal(&text, width.into()),
-                _ => text,
+            let text = match columns_of(io::stderr()) {
+                Some(width) => for_terminal(&text, width),
+                None => text,
             };
             let style = anstyle::AnsiColor::Red.on_default().bold();
             let message = text.strip_prefix("cluster:").unwrap_or(&text);

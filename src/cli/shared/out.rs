@@ -16,6 +16,7 @@ use crate::base::notes;
 use crate::base::sync::Mutex;
 use crate::base::text::{for_terminal, safe, safe_json};
 use crate::base::waiting::Wait;
+use crate::base::wrap::{columns_of, wrap};
 use crate::cli::shared::{CliError, GlobalArgs, shutdown_signal};
 
 /// What happens if a write to stdout fails.
@@ -64,8 +65,17 @@ fn write_line(mut stdout: impl Write, line: &str) -> Result<(), CliError> {
     }
 }
 
-/// Prints text of this program to stdout. It may contain colours; other control characters are escaped.
+/// Prints text of this program to stdout. It may contain colours; other control characters are escaped. In a terminal,
+/// prose breaks at words.
 pub(crate) fn print(text: &str) -> Result<(), CliError> {
+    match width() {
+        Some(width) => print_unwrapped(&wrap(&safe(text), width)),
+        None => print_unwrapped(text),
+    }
+}
+
+/// Prints text like [`print`], but keeps its lines. This is for code, and for text that has its own layout.
+pub(crate) fn print_unwrapped(text: &str) -> Result<(), CliError> {
     write_line(anstream::stdout().lock(), &safe(text))
 }
 
@@ -77,16 +87,15 @@ pub(crate) fn width() -> Option<usize> {
     if let Some(columns) = std::env::var(COLUMNS).ok().and_then(|it| it.parse().ok()) {
         return Some(columns);
     }
-    let is_terminal = std::io::stdout().is_terminal();
-    let size = is_terminal.then(crossterm::terminal::size)?.ok()?;
-    Some(size.0.into()).filter(|width| *width > 0)
+
+    columns_of(io::stdout())
 }
 
-/// Prints text like [`print`]. In a terminal, prose breaks at words, and symbols have colours.
-pub(crate) fn print_fitted(text: &str) -> Result<(), CliError> {
+/// Prints text like [`print`]. In a terminal, lines that begin with a symbol such as `✗` have its colour.
+pub(crate) fn print_coloured(text: &str) -> Result<(), CliError> {
     match width() {
-        Some(width) => print(&for_terminal(text, width)),
-        None => print(text),
+        Some(width) => print_unwrapped(&for_terminal(&safe(text), width)),
+        None => print_unwrapped(text),
     }
 }
 

@@ -4,7 +4,8 @@ use std::path::Path;
 
 use crate::base::event::event_text::{Lang, say};
 use crate::base::shell::quote_path;
-use crate::base::text::{VERBATIM, join};
+use crate::base::text::join;
+use crate::base::wrap::VERBATIM;
 
 /// Each image has one list of commands. The first command changes to its build context.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

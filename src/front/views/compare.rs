@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use comfy_table::CellAlignment;
 
-use crate::base::text::{fill_lines, format_number, join};
+use crate::base::text::{format_number, join};
+use crate::base::wrap::{fill, split};
 use crate::front::views::lanes::escape;
 use crate::front::views::page::{Tone, html_header, html_start, paragraphs};
 use crate::front::views::table::{fitted, plain_table};
@@ -268,7 +269,7 @@ fn aligned_table(
 /// Formats a sentence as a list item, in lines of at most 100 characters, or of `width` if that is less.
 fn list_item(sentence: &str, width: Option<usize>) -> String {
     let width = width.map_or(100, |width| width.min(100));
-    fill_lines(sentence.split(' '), "·", "  ", width).join("\n") + "\n"
+    fill("· ", 2, &split(sentence), width).join("\n") + "\n"
 }
 
 fn format_rate(speed: &Speed) -> String {

@@ -7,8 +7,9 @@ use comfy_table::{CellAlignment, ColumnConstraint, ContentArrangement, Row, Tabl
 use crate::base::event::event_text::Lang;
 use crate::base::event::event_text::lost_keys;
 use crate::base::shell::CommandLine;
-use crate::base::text::{clean, join, join_names, wrap};
+use crate::base::text::{clean, join, join_names};
 use crate::base::types::NodeId;
+use crate::base::wrap::wrap;
 use crate::client::cluster_status::{leader_row, may_be_new, unlisted_leader};
 use crate::front::views::faults;
 use crate::front::views::time::span_text;

@@ -271,7 +271,9 @@ pub(super) fn run_line(
 ) -> Result<(), CliError> {
     let line = match Line::try_parse_from(words) {
         Ok(line) => line,
-        Err(error) if is_help(&error) => return out::print(error.render().to_string().trim_end()),
+        Err(error) if is_help(&error) => {
+            return out::print_unwrapped(error.render().to_string().trim_end());
+        }
         Err(error) => return Err(refusals::explain(&error, words, start_of_refused(words))),
     };
     let command = match line.command {

@@ -63,8 +63,8 @@ impl InspectedRun {
     }
 
     /// Explains the run in sentences, with their times.
-    pub(super) fn timed_sentences(&self) -> Vec<String> {
-        story::story(&self.plan, &self.trace)
+    pub(super) fn timed_sentences(&self, width: usize) -> Vec<String> {
+        story::story_within(&self.plan, &self.trace, width)
     }
 
     /// Explains the run in sentences, without times.

@@ -12,6 +12,7 @@ use clap::Args;
 
 use crate::base::shell::quote_path;
 use crate::base::text::format_number;
+use crate::base::wrap;
 use crate::cli::judge::sim::model_check_report::ModelCheckReport;
 use crate::cli::judge::sim::{Sim, live_counterexample, stop_flag, with_error};
 use crate::cli::shared::ending::Summary;
@@ -122,7 +123,7 @@ fn search(bounds: &Bounds, global: &GlobalArgs) -> Result<SearchDetails, CliErro
     let totals = progress_line(&details.found, &progress);
     drop(progress);
     if !global.quiet {
-        let _ = writeln!(std::io::stderr().lock(), "{totals}");
+        let _ = writeln!(std::io::stderr().lock(), "{}", wrap::for_stderr(&totals));
     }
     Ok(details)
 }

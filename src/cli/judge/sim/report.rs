@@ -337,12 +337,15 @@ impl SearchReport<'_> {
 
     /// Adds the run in sentences, or the lines of its trace.
     fn describe_story(&self, run: &InspectedRun, lines: &mut Vec<String>) {
+        const INDENT: &str = "    ";
+
         let story = if self.args.explain {
-            run.timed_sentences()
+            let width = out::width().unwrap_or(usize::MAX);
+            run.timed_sentences(width.saturating_sub(INDENT.len()))
         } else {
             run.lines()
         };
-        lines.extend(story.iter().map(|line| format!("    {line}")));
+        lines.extend(story.iter().map(|line| format!("{INDENT}{line}")));
     }
 
     fn describe_unbroken(&self, run: Option<&InspectedRun>, lines: &mut Vec<String>) {

@@ -33,5 +33,5 @@ pub(crate) fn run(args: &Completions) -> Result<(), CliError> {
         Shell::Zsh => include_str!("cluster.zsh"),
         Shell::Fish => include_str!("cluster.fish"),
     };
-    out::print(script.trim_end())
+    out::print_unwrapped(script.trim_end())
 }

@@ -7,7 +7,7 @@ use tokio::sync::Mutex;
 
 use crate::base::event::event_text::{Lang, say};
 use crate::base::task::{LocalBoxFuture, boxed_local};
-use crate::base::text::{fill_lines, wrap};
+use crate::base::wrap::{fill, split, wrap};
 use crate::cli::learn::exercise::cluster::run_command;
 use crate::cli::learn::exercise::prompt::{Prompt, PromptInput};
 use crate::cli::shared::{CliError, out};
@@ -328,5 +328,5 @@ fn fold(text: &str) -> String {
         text.replace(mark, &mark.replace(' ', "\u{a0}"))
     });
     let text = text.replace("« ", "«\u{a0}");
-    fill_lines(text.split(' '), " ", "    ", WIDTH).join("\n")
+    fill("  ", 4, &split(&text), WIDTH).join("\n")
 }

@@ -119,7 +119,7 @@ impl<'a> Report<'a> {
             let details = self
                 .ending
                 .mask(&entry.details(self.args.lang, out::width()));
-            self.errors.extend(out::print_fitted(&headline).err());
+            self.errors.extend(out::print_coloured(&headline).err());
             if !details.is_empty() && entry.verdict != Verdict::Skipped {
                 self.errors.extend(out::print(&details).err());
             }
@@ -234,7 +234,7 @@ impl<'a> Report<'a> {
         for (reason, ids) in self.ruled_out.iter().filter(|_| !self.global.json) {
             let word = verdict_word(Verdict::Skipped, self.args.lang);
             let line = format!("- {word}, {reason}: {}", ids.join(", "));
-            self.errors.extend(out::print_fitted(&line).err());
+            self.errors.extend(out::print_coloured(&line).err());
         }
         if let Some(entry) = self.unmet_minimum() {
             self.print(entry, false);

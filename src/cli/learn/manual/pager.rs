@@ -12,7 +12,7 @@ use crate::cli::shared::{CliError, out};
 /// Without a pager that works, prints the text.
 pub(super) fn show(text: &str) -> Result<(), CliError> {
     let mut pager = match std::env::var("PAGER") {
-        Ok(line) if line.trim().is_empty() => return out::print(text),
+        Ok(line) if line.trim().is_empty() => return out::print_unwrapped(text),
         Ok(line) => {
             let mut shell = Command::new("sh");
             shell.args(["-c", &line]);
@@ -34,7 +34,7 @@ pub(super) fn show(text: &str) -> Result<(), CliError> {
         pager.env("LESSCHARSET", "utf-8");
     }
     let Ok(mut child) = pager.stdin(Stdio::piped()).spawn() else {
-        return out::print(text);
+        return out::print_unwrapped(text);
     };
     // Ctrl-C belongs to the pager. If it ended us, the pager and the shell would both read the keyboard.
     let _ = signal_hook::flag::register(SIGINT, Arc::default());
@@ -48,7 +48,7 @@ pub(super) fn show(text: &str) -> Result<(), CliError> {
     }
     match child.wait().map(|status| status.code()) {
         // The shell could not find or start the pager, and has said so.
-        Ok(Some(126 | 127)) => out::print(&text),
+        Ok(Some(126 | 127)) => out::print_unwrapped(&text),
         _ => Ok(()),
     }
 }

@@ -7,6 +7,8 @@
 use anstyle::{AnsiColor, Style};
 use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
 
+use crate::base::wrap;
+
 const HEADING: Style = Style::new().bold().underline();
 const CODE: Style = AnsiColor::Cyan.on_default();
 const RULE: Style = Style::new().dimmed();
@@ -14,21 +16,15 @@ const RULE: Style = Style::new().dimmed();
 /// Longer lines are hard to read, also on a wide screen.
 const MAX_WIDTH: usize = 100;
 
-/// Text that no line break divides.
-#[derive(Default, Clone)]
-struct Word {
-    styled: String,
-    width: usize,
-}
-
-type Cell = Vec<Word>;
+/// Its words may have colours, and no line break divides them.
+type Cell = Vec<String>;
 
 #[derive(Default)]
 struct Printer<'a> {
     topic: &'a str,
     width: usize,
     lines: Vec<String>,
-    words: Vec<Word>,
+    words: Vec<String>,
     /// Whether the next character continues the last word.
     is_in_word: bool,
     styles: Vec<Style>,
@@ -57,7 +53,8 @@ pub(super) fn render(topic: &str, markdown: &str, width: usize) -> String {
                 printer.lines.extend(text.lines().map(str::to_owned));
             }
             Event::Text(text) | Event::InlineHtml(text) => printer.add(&text),
-            Event::Code(code) => printer.add_code(&code),
+            // A command stays on one line, so that the reader can copy it.
+            Event::Code(code) => printer.extend_word(&code, CODE),
             Event::SoftBreak | Event::HardBreak => printer.add(" "),
             Event::Html(comment) => {
                 let orders = ["<!-- file ", "<!-- change "];
@@ -137,26 +134,15 @@ impl Printer<'_> {
         }
     }
 
-    /// A short command stays on one line, so that the reader can copy it.
-    fn add_code(&mut self, code: &str) {
-        if code.len() <= self.width / 2 {
-            return self.extend_word(code, CODE);
-        }
-        self.styles.push(CODE);
-        self.add(code);
-        self.styles.pop();
-    }
-
     fn extend_word(&mut self, text: &str, style: Style) {
         if text.is_empty() {
             return;
         }
         if !std::mem::replace(&mut self.is_in_word, true) {
-            self.words.push(Word::default());
+            self.words.push(String::new());
         }
         let word = self.words.last_mut().expect("a word is open");
-        word.styled += &format!("{style}{text}{style:#}");
-        word.width += text.chars().count();
+        *word += &format!("{style}{text}{style:#}");
     }
 
     fn add_target(&mut self) {
@@ -178,7 +164,7 @@ impl Printer<'_> {
         self.add(")");
     }
 
-    fn take_words(&mut self) -> Vec<Word> {
+    fn take_words(&mut self) -> Vec<String> {
         self.is_in_word = false;
         std::mem::take(&mut self.words)
     }
@@ -192,21 +178,9 @@ impl Printer<'_> {
         }
     }
 
-    /// The first line begins with `start`, and the others with `indent` spaces.
-    fn fill(&mut self, start: &str, indent: usize, words: &[Word]) {
-        let (mut line, mut column) = (start.to_owned(), start.len());
-        for (index, word) in words.iter().enumerate() {
-            if index > 0 && column + 1 + word.width > self.width {
-                self.lines.push(line);
-                (line, column) = (" ".repeat(indent), indent);
-            } else if index > 0 {
-                line.push(' ');
-                column += 1;
-            }
-            line += &word.styled;
-            column += word.width;
-        }
-        self.lines.push(line);
+    fn fill(&mut self, start: &str, indent: usize, words: &[String]) {
+        let lines = wrap::fill(start, indent, words, self.width);
+        self.lines.extend(lines);
     }
 
     fn end_block(&mut self) {
@@ -235,8 +209,7 @@ impl Printer<'_> {
 
     fn print_columns(&mut self, rows: &[Vec<Cell>], widths: &[usize]) {
         let pad = |(cell, width): (&Cell, &usize)| {
-            let words: Vec<&str> = cell.iter().map(|word| &*word.styled).collect();
-            words.join(" ") + &" ".repeat(width + 2 - width_of(cell))
+            cell.join(" ") + &" ".repeat(width + 2 - width_of(cell))
         };
         for (index, row) in rows.iter().enumerate() {
             let line: String = row.iter().zip(widths).map(pad).collect();
@@ -256,8 +229,7 @@ impl Printer<'_> {
             for (index, (title, cell)) in cells.enumerate() {
                 let mut words = title.clone();
                 if let Some(last) = words.last_mut() {
-                    last.styled.push(':');
-                    last.width += 1;
+                    last.push(':');
                 }
                 words.extend_from_slice(cell);
                 self.fill(if index == 0 { " - " } else { "   " }, 5, &words);
@@ -266,9 +238,8 @@ impl Printer<'_> {
     }
 }
 
-fn width_of(cell: &[Word]) -> usize {
-    let with_spaces: usize = cell.iter().map(|word| word.width + 1).sum();
-    with_spaces.saturating_sub(1)
+fn width_of(cell: &[String]) -> usize {
+    wrap::width_of(&cell.join(" "))
 }
 
 #[cfg(test)]

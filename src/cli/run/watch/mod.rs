@@ -129,7 +129,7 @@ async fn print_from_now(running: &RunningCluster, global: &GlobalArgs) -> Result
             object: &status,
             time,
         })?,
-        false => out::print_fitted(&format!(
+        false => out::print_coloured(&format!(
             "{}\n",
             status_table(&status, running.store().await?.as_ref(), &time, global)
         ))?,
@@ -152,6 +152,8 @@ enum Shown<'a> {
     Json(&'a EventRecord),
     OutputJson(&'a OutputLine),
     Line(String),
+    /// What a process has printed. It keeps its lines.
+    Output(String),
 }
 
 impl Shown<'_> {
@@ -180,6 +182,7 @@ impl Shown<'_> {
                 "text": line.text,
             })),
             Shown::Line(line) => out::print(line),
+            Shown::Output(line) => out::print_unwrapped(line),
         }
     }
 }
@@ -444,7 +447,7 @@ impl LogPrinter<'_> {
         };
         let show = |line: &'a OutputLine| match self.global.json {
             true => (&*line.time, Shown::OutputJson(line)),
-            false => (&*line.time, Shown::Line(output_line(line))),
+            false => (&*line.time, Shown::Output(output_line(line))),
         };
         let mut output = output
             .iter()

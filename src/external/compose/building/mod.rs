@@ -39,6 +39,7 @@ use super::runs::RESULTS;
 use super::service::Build;
 use crate::base::error_code::ErrorCode;
 use crate::base::text::clean_lines;
+use crate::base::wrap;
 use crate::external::namespaces;
 use crate::external::programs::Files;
 use crate::hosts::cluster::StartError;
@@ -78,7 +79,7 @@ pub(super) fn make_folder(project: &Path) -> io::Result<()> {
 
 /// Shows a line between the outputs of the steps. Standard output is for results, such as JSON.
 fn show(text: &str) {
-    let _ = writeln!(io::stderr(), "{}", clean_lines(text));
+    let _ = writeln!(io::stderr(), "{}", wrap::for_stderr(&clean_lines(text)));
 }
 
 fn checksum(text: &str) -> String {

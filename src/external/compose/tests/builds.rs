@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::base::event::event_text::Lang;
-use crate::base::text::VERBATIM;
+use crate::base::wrap::VERBATIM;
 use crate::external::programs::BuildLines;
 
 const PROJECT: [(&str, &str); 4] = [

@@ -5,8 +5,9 @@ use ratatui_core::style::{Color, Modifier, Style};
 use ratatui_core::text::Span;
 
 use crate::base::event::event_text::split_crash;
-use crate::base::text::{clean, format_count, format_number, join, wrap};
+use crate::base::text::{clean, format_count, format_number, join};
 use crate::base::types::{NodeId, Role};
+use crate::base::wrap::wrap;
 use crate::front::views::board::Board;
 use crate::front::views::board::canvas::Canvas;
 use crate::front::views::board::log::Row;

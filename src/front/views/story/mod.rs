@@ -26,8 +26,8 @@ mod recorded;
 mod violation;
 
 use crate::base::event::Event;
-use crate::base::text::fill_lines;
 use crate::base::types::{Election, EntryId, Mode, Replication, Term};
+use crate::base::wrap::{fill, split};
 use crate::model::plan::{NodeIndex, Plan};
 use crate::sim::{TraceEvent, TraceEventKind};
 use cluster_model::ClusterModel;
@@ -67,38 +67,23 @@ pub struct Sentence {
 
 /// Returns the story as lines. Each sentence begins with its time. The last sentences explain the violation.
 pub fn story(plan: &Plan, trace: &[TraceEvent]) -> Vec<String> {
+    story_within(plan, trace, LINE)
+}
+
+/// Returns the [`story`] in lines of at most `width` columns.
+pub(crate) fn story_within(plan: &Plan, trace: &[TraceEvent], width: usize) -> Vec<String> {
     let sentences = tell(plan, trace);
     let stamps: Vec<String> = sentences.iter().map(|s| stamp(s.at)).collect();
-    let width = stamps.iter().map(|stamp| stamp.len()).max().unwrap_or(0);
+    let widest = stamps.iter().map(|stamp| stamp.len()).max().unwrap_or(0);
+
     let lines = |(stamp, sentence): (&String, &Sentence)| {
-        let words = unbreakable(&sentence.text);
-        let words = words.iter().map(String::as_str);
-        let lines = fill_lines(words, "", "", LINE.saturating_sub(width + 2));
-        let stamps = std::iter::once(stamp.as_str()).chain(std::iter::repeat(""));
-        let lines = stamps.zip(lines);
-        lines
-            .map(|(stamp, line)| format!("{stamp:>width$}  {line}"))
-            .collect::<Vec<String>>()
+        let start = format!("{stamp:>widest$}  ");
+        fill(&start, start.len(), &split(&sentence.text), width.min(LINE))
     };
     stamps.iter().zip(&sentences).flat_map(lines).collect()
 }
 
 const LINE: usize = 112;
-
-/// Splits text into words, but keeps a number with its unit.
-fn unbreakable(text: &str) -> Vec<String> {
-    let mut words: Vec<String> = Vec::new();
-    for word in text.split(' ') {
-        match words.last_mut() {
-            Some(last) if *last == "term" || word.starts_with("ms") => {
-                last.push(' ');
-                last.push_str(word);
-            }
-            _ => words.push(word.to_owned()),
-        }
-    }
-    words
-}
 
 /// Formats a time in milliseconds.
 pub(super) fn stamp(at: u64) -> String {
