@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `short_parser` | builds the parser of one frequent command, without the others |
 //! | `help` | arranges `cluster --help` |
+//! | `help_examples` | keeps the examples of `--help` whole |
 //! | `usage` | explains a line that the parser refuses, and finds the line that the user means |
 //! | `late_flags` | keeps the keys and values that later became flags |
 //! | `aliases` | replaces the second names of nodes in a command line |
@@ -23,6 +24,7 @@ mod data;
 mod docker;
 mod faults;
 mod help;
+mod help_examples;
 mod judge;
 mod late_flags;
 mod learn;
@@ -218,7 +220,7 @@ fn refuse(error: &clap::Error) -> ExitCode {
 
     if !error.use_stderr() {
         // Help and version are results.
-        let _ = error.print();
+        let _ = out::print_unwrapped(&help_examples::rendered(error));
         return ExitCode::SUCCESS;
     }
 
@@ -355,11 +357,17 @@ impl Command {
 fn parse(words: Vec<OsString>) -> Result<Cli, clap::Error> {
     let is_short_help_of_up = words.windows(2).any(|it| it == ["up", "-h"]);
     let wants_all_commands = words.iter().any(|word| word == "--help" || word == "help");
+    let wants_help = wants_all_commands || words.iter().any(|word| word == "-h");
     let parser = || {
-        if is_short_help_of_up {
-            return help::with_short_up(command());
+        let mut root = command();
+        if wants_help {
+            root = help_examples::fitted(root);
         }
-        let root = without_empty_variables(command());
+        if is_short_help_of_up {
+            return help::with_short_up(root);
+        }
+
+        let root = without_empty_variables(root);
         if wants_all_commands {
             root
         } else {
