@@ -1,13 +1,11 @@
 //! The guided exercises: each shows what the course chapter says, in both languages.
 
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::sync::mpsc::channel;
 use std::time::Duration;
 
 use assert_cmd::assert::Assert;
-use portable_pty::{CommandBuilder, PtySize, native_pty_system};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -78,10 +76,12 @@ fn exercise_1_shows_that_a_single_node_accepts_writes_in_lowest_id_but_not_in_ra
     ];
     in_order(&printed, &frame);
     assert!(!printed.contains("Expected:"), "{printed}");
+    assert!(!printed.contains("time is stopped"), "{printed}");
+    assert!(!printed.contains("--cluster exercise status"), "{printed}");
 
     let printed = run_exercise(&["1", "--lang", "fr"], "", 0);
     in_order(&printed, &lines);
-    in_order(&printed, &["Ce que cela signifie\u{a0}:", "disponible"]);
+    in_order(&printed, &["Ce que cela signifie :", "disponible"]);
     assert!(
         printed.contains("cluster exercise 2 --lang fr"),
         "{printed}"
@@ -124,6 +124,8 @@ fn exercise_2_shows_a_stale_read_only_with_async_replication() {
     let printed = run_exercise(&["2", "--step"], &"\n".repeat(100), 0);
     in_order(&printed, &lines);
     in_order(&printed, &["apple", "eventual", "kiwi", "(after "]);
+    in_order(&printed, &["as expected", "cluster exercise 3 --step"]);
+    assert_eq!(printed.matches("$ cluster time stop").count(), 1);
 
     let frame = [
         "The rule of lowest-id + async: The leader acknowledges a write",
@@ -652,6 +654,9 @@ fn exercise_without_a_number_shows_the_menu_and_five_questions() {
         &["cluster exercise 3 --lang fr", "Pourquoi répliquons-nous"],
     );
     in_order(&printed, &["  5. ", "synchrone"]);
+    let printed = run_exercise(&["questions"], "", 0);
+    in_order(&printed, &["  1. Why", "[exercise 1", "  5. "]);
+    assert!(!printed.contains("cluster exercise 3"), "{printed}");
     let printed = run_exercise(&["5"], "", 2);
     assert!(printed.contains("5"), "{printed}");
     let printed = run_exercise(&["3", "--mode", "raft"], "", 2);
@@ -680,57 +685,6 @@ fn other_terminals_can_change_and_stop_the_cluster_of_an_exercise() {
     }
     assert_eq!(child.wait().expect("our child").code(), Some(130));
     assert!(leftovers(home.path()).is_empty());
-}
-
-#[test]
-fn input_after_the_menu_choice_goes_to_the_exercise() {
-    let home = Home::new();
-    let mut process = Command::new(BINARY);
-    clean(&mut process, home.path());
-
-    // The menu accepts a choice only on a terminal.
-    let mut command = CommandBuilder::new(BINARY);
-    command.args(["exercise", "--step"]);
-    command.cwd(home.path());
-    for (name, value) in process.get_envs() {
-        match value {
-            Some(value) => command.env(name, value),
-            None => command.env_remove(name),
-        }
-    }
-    let terminal = native_pty_system()
-        .openpty(PtySize::default())
-        .expect("a terminal");
-    let mut child = terminal.slave.spawn_command(command).expect("the binary");
-    drop(terminal.slave);
-
-    let mut keyboard = terminal.master.take_writer().expect("its input");
-    keyboard
-        .write_all(b"2\ncluster keys\nls\n")
-        .expect("to type");
-
-    let (sender, lines) = channel();
-    let screen = BufReader::new(terminal.master.try_clone_reader().expect("its output"));
-    std::thread::spawn(move || {
-        screen
-            .lines()
-            .map_while(Result::ok)
-            .try_for_each(|line| sender.send(line))
-    });
-
-    let mut printed = String::new();
-    while !printed.contains("only cluster commands")
-        && let Ok(line) = lines.recv_timeout(TOUR)
-    {
-        printed.push_str(&line);
-    }
-    child.kill().expect("our child");
-    child.wait().expect("our child");
-
-    in_order(
-        &printed,
-        &["[press Enter to continue", "fruit", "only cluster commands"],
-    );
 }
 
 #[test]

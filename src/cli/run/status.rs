@@ -9,7 +9,7 @@ use crate::base::text::format_duration;
 use crate::base::types::{Election, Role};
 use crate::cli::shared::command_line::{CommandLine, add_cluster_name};
 use crate::cli::shared::target::{Peers, RunningCluster};
-use crate::cli::shared::time_watch::TimeWatch;
+use crate::cli::shared::time_watch::{IN_LESSON, TimeWatch};
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::client::cluster_status;
 use crate::front::views::pace::pace_notice;
@@ -71,7 +71,9 @@ pub(crate) async fn run(args: &Status, global: &GlobalArgs) -> Result<(), CliErr
 
     let mut text = status_table(&status, store, &time, global);
     if let Some(notice) = pace_notice(time.pace, global.cluster_name()) {
-        text = format!("{notice}\n{text}");
+        if std::env::var_os(IN_LESSON).is_none() {
+            text = format!("{notice}\n{text}");
+        }
     } else if let Some(election) = coming_election(&status, store, global).await {
         text = format!("{text}\n{election}");
     }

@@ -26,6 +26,9 @@ use crate::model::wire::time::{TimePace, TimeState};
 /// A person needs this long to type some steps in another terminal.
 pub(crate) const STEP_PATIENCE: Duration = Duration::from_secs(60);
 
+/// A lesson sets this variable for its own commands. It moves the time itself, so they give no advice on that.
+pub(crate) const IN_LESSON: &str = "CLUSTER_IN_LESSON";
+
 /// A control server that does not answer must not delay a request to the nodes for long.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 

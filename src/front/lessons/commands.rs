@@ -1,10 +1,15 @@
 //! The commands that a user would type to do what a scenario does, and what they would print.
+//!
+//! Typed in order, the commands of a lesson give its results. So where its file has stopped the time, a request has
+//! `--no-wait`, and each wait becomes a `time step`.
 
 use serde_json::Value as Json;
 
 use crate::base::shell::CommandLine;
 use crate::base::text::{clean_lines, format_duration, join, name_of};
 use crate::base::value::Value;
+use crate::client::registry;
+use crate::hosts::cluster::host::NodeHost;
 use crate::model::faults::target::Target;
 use crate::model::faults::{Direction, DiskDamage, Fault, LinkFault};
 use crate::model::plan::Micros;
@@ -49,10 +54,25 @@ pub(super) fn time(action: &TimeAction) -> CommandLine {
     }
 }
 
+/// Returns the step that covers `span`, in whole milliseconds.
+pub(super) fn time_step(span: Micros) -> CommandLine {
+    let millis = span.div_ceil(1000);
+
+    CommandLine::new("time").args(&format!("step {millis}ms"))
+}
+
+/// Returns the name that a command needs for the cluster of `host`; none if no other cluster runs.
+pub(crate) fn name_among_others(host: &dyn NodeHost) -> Option<String> {
+    let name = host.info().name;
+    let has_others = registry::list().is_ok_and(|all| all.iter().any(|other| other.name != name));
+
+    has_others.then_some(name)
+}
+
 /// Returns the command that shows whether a condition holds.
 fn look(condition: &ConditionTable) -> CommandLine {
     let Some(key) = &condition.key else {
-        return CommandLine::new("status");
+        return CommandLine::new("status").flag("entries", condition.log().is_some());
     };
     if condition.lost.max(condition.min_lost) > Some(0) {
         return CommandLine::new("lost").operand(key);
@@ -86,6 +106,8 @@ pub(super) fn operation(operation: &ExpectedOperation, node: &str) -> Option<Com
     };
     let command = match operation.node.as_str() {
         "leader" => command,
+        // In another run, the node that replied may be dead.
+        "random" => command.option(flag, "random"),
         _ => command.option(flag, node),
     };
     Some(match operation.call {

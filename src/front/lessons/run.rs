@@ -5,12 +5,11 @@
 //! there to begin the part again.
 //!
 //! A built-in lesson stops the time during each experiment. Its steps then pass over their waits, and a busy machine ends
-//! no timeout.
+//! no timeout. The student sees only the stops that the file asks for.
 
 use std::time::Duration;
 
 use crate::base::shell::CommandLine;
-use crate::client::registry;
 use crate::front::lessons::card::{
     Answer, Card, CardSteps, ResultKind, ShownQuestion, StepResult, cut_into_cards, is_deed,
     keys_of, paragraphs,
@@ -248,7 +247,11 @@ impl<'a> Run<'a> {
         self.show(News::Text).await?;
 
         if let Some(up) = self.staged.up.clone().filter(|_| is_first) {
-            self.add_result(ResultKind::SetUp, Some(up.to_string()), String::new(), 0)
+            let up = match self.cluster_name() {
+                Some(_) => self.typed(up.option("port", 0).option("control-port", 0)),
+                None => self.typed(up),
+            };
+            self.add_result(ResultKind::SetUp, Some(up), String::new(), 0)
                 .await?;
         }
 
@@ -279,7 +282,10 @@ impl<'a> Run<'a> {
         for position in steps.experiment.clone() {
             if is_deed(&self.part.script, position) {
                 let command = self.command_of(position, &observed);
-                self.card.commands.extend(command);
+                let would_block = self.would_block(&self.part.script.steps[position].action);
+
+                // How far the time must move is known only afterwards.
+                self.card.commands.extend(command.filter(|_| !would_block));
                 self.card.has_action = true;
             }
         }
@@ -310,13 +316,40 @@ impl<'a> Run<'a> {
 
     /// Returns a command that reaches this cluster, even if others run.
     fn typed(&self, command: CommandLine) -> String {
-        let name = self.staged.host.info().name;
-        let has_neighbours = self.group.audience.is_here()
-            && registry::list().is_ok_and(|all| all.iter().any(|other| other.name != name));
+        let name = self.cluster_name();
 
-        command
-            .in_cluster(has_neighbours.then_some(&name))
-            .to_string()
+        command.in_cluster(name.as_deref()).to_string()
+    }
+
+    fn cluster_name(&self) -> Option<String> {
+        let is_here = self.group.audience.is_here();
+
+        commands::name_among_others(&*self.staged.host).filter(|_| is_here)
+    }
+
+    /// Returns whether the student has seen a command stop the time. The lesson's own stops do not count.
+    fn shows_stopped_time(&self) -> bool {
+        self.stepper.written_pace() == TimePace::Stopped
+    }
+
+    /// Returns whether a typed `action` would wait for a time that does not move.
+    fn would_block(&self, action: &StepAction) -> bool {
+        let StepAction::Operation(operation) = action else {
+            return false;
+        };
+
+        self.shows_stopped_time() && self.stepper.needs_messages(&operation.call)
+    }
+
+    /// Shows that the lesson has moved the stopped time by `span`.
+    async fn add_time_step(&mut self, span: Micros, kind: ResultKind) -> Result<(), Interruption> {
+        if span == 0 {
+            return Ok(());
+        }
+
+        let command = self.typed(commands::time_step(span));
+        let output = format!("+{} ms", span.div_ceil(1000));
+        self.add_result(kind, Some(command), output, span).await
     }
 
     async fn add_result(
@@ -358,8 +391,10 @@ impl<'a> Run<'a> {
         let action = self.stepper.named_action(position, &observed);
         let command = self.command_of(position, &observed);
 
+        let was_stopped = self.shows_stopped_time();
+
         let began = self.now();
-        let played = self.perform(position).await;
+        let mut played = self.perform(position).await;
         self.card.step_times.extend([began, self.now()]);
 
         if let (StepAction::Operation(operation), Some(reply)) = (&action, &played.reply) {
@@ -367,6 +402,14 @@ impl<'a> Run<'a> {
             self.requests.requests.push(request);
         }
         self.changes.look(&step.action);
+
+        let is_deed = is_deed(&self.part.script, position);
+        if was_stopped && is_deed {
+            self.add_time_step(played.waited, kind).await?;
+        } else if was_stopped {
+            let span = played.waited + std::mem::take(&mut played.took);
+            self.add_time_step(span, kind).await?;
+        }
 
         self.report_step(position, &action, command, &played, kind)
             .await?;
@@ -420,8 +463,15 @@ impl<'a> Run<'a> {
         if let (StepAction::Operation(operation), Some(reply)) = (action, &played.reply) {
             self.outcome.add_operation(operation, &reply.result);
 
-            let command =
-                commands::operation(operation, &reply.node).map(|command| self.typed(command));
+            let command = commands::operation(operation, &reply.node).map(|command| {
+                if !self.would_block(action) || played.took == 0 {
+                    return self.typed(command);
+                }
+
+                let request = self.typed(command.flag("no-wait", true));
+                let step = self.typed(commands::time_step(played.took));
+                format!("{request} && {step}")
+            });
             let output = commands::output(operation, reply, played.took);
             return self.add_result(kind, command, output, played.took).await;
         }

@@ -18,7 +18,7 @@ use crate::trials::scenario::truth::Truth;
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[serde(expecting = "a table with key, value and is")]
-pub(super) struct LogCondition {
+pub(crate) struct LogCondition {
     key: String,
     value: Json,
     is: EntryState,

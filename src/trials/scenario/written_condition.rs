@@ -130,7 +130,7 @@ impl ConditionTable {
         }
     }
 
-    pub(super) fn log(&self) -> Option<LogCondition> {
+    pub(crate) fn log(&self) -> Option<LogCondition> {
         if self.key.is_some() {
             return None;
         }

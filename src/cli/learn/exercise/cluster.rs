@@ -2,9 +2,11 @@
 //! other commands and an open page follow the exercise from part to part.
 
 use std::cell::RefCell;
-use std::process::Stdio;
+use std::io::{self, BufRead, BufReader};
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 
+use tokio::task::JoinError;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::error_code::ErrorCode;
@@ -15,6 +17,7 @@ use crate::cli::shared::command_line::{CommandLine, format_duration};
 use crate::cli::shared::mode_args::ModeFlags;
 use crate::cli::shared::serving::ControlPort;
 use crate::cli::shared::temporary_cluster::{RECORDING_SIZE, reserve_control_port};
+use crate::cli::shared::time_watch::IN_LESSON;
 use crate::cli::shared::{CliError, GlobalArgs, out, temporary_cluster};
 use crate::client::control::ControlClient;
 use crate::client::registry::{self, ClusterName, StateFileLock};
@@ -158,7 +161,9 @@ fn mode_flags(mode: Mode, options: RaftOptions) -> Option<String> {
 
 pub(super) fn up(setup: &Setup, sites: Option<Topology>) -> CommandLine {
     let flags = mode_flags(setup.mode, setup.safeguards);
-    let command = CommandLine::new("up").option("nodes", setup.nodes);
+    let command = CommandLine::new("up")
+        .arg("-d")
+        .option("nodes", setup.nodes);
     let command = match (sites, flags) {
         (Some(sites), _) => command
             .option("leaders", sites.leaders)
@@ -183,23 +188,58 @@ pub(super) fn up(setup: &Setup, sites: Option<Topology>) -> CommandLine {
         })
 }
 
-/// Runs a `cluster` command against the cluster of the exercise, as from another terminal, and returns what it prints.
-pub(super) async fn run_command(words: Vec<String>) -> Result<String, CliError> {
+/// Runs a command of the lesson, and returns what it prints. The command names the cluster if that is necessary.
+pub(super) async fn run_check(words: Vec<String>, width: usize) -> Result<String, CliError> {
     let running = task::run_blocking(move || {
-        let program = std::env::current_exe()?;
-        let mut command = std::process::Command::new(program);
-        command
-            .args(words)
-            .env("CLUSTER_NAME", NAME)
-            .env(out::COLUMNS, "76");
-        command.stdin(Stdio::null()).output()
+        let mut command = command(&words, width)?;
+        command.env_remove("CLUSTER_NAME").env(IN_LESSON, "1");
+
+        let output = command.output()?;
+        Ok([output.stdout, output.stderr].concat())
     });
-    let output = running.await.map_err(std::io::Error::other);
-    let output = output
-        .and_then(|output| output)
-        .map_err(|error| CliError::system("cannot run a command", &error))?;
-    let text = [output.stdout, output.stderr].concat();
-    Ok(String::from_utf8_lossy(&text).trim_end().to_owned())
+
+    let printed = flatten(running.await)?;
+    Ok(String::from_utf8_lossy(&printed).trim_end().to_owned())
+}
+
+/// Runs a command of the student. Each line is shown at once, because the command may say what it waits for.
+pub(super) async fn run_typed(
+    words: Vec<String>,
+    width: usize,
+    show: fn(&str) -> Result<(), CliError>,
+) -> Result<(), CliError> {
+    let running = task::run_blocking(move || {
+        let (reader, writer) = io::pipe()?;
+        let mut child = command(&words, width)?
+            .env("CLUSTER_NAME", NAME)
+            .stdout(writer.try_clone()?)
+            .stderr(writer)
+            .spawn()?;
+
+        let shown = BufReader::new(reader)
+            .split(b'\n')
+            .map_while(Result::ok)
+            .try_for_each(|line| show(&String::from_utf8_lossy(&line)));
+        child.wait()?;
+        Ok(shown)
+    });
+
+    flatten(running.await)?
+}
+
+/// Prepares a `cluster` command as in another terminal, which has `width` columns.
+fn command(words: &[String], width: usize) -> io::Result<Command> {
+    let mut command = Command::new(std::env::current_exe()?);
+    command.args(words).stdin(Stdio::null());
+    command.env(out::COLUMNS, width.to_string());
+
+    Ok(command)
+}
+
+fn flatten<T>(ran: Result<io::Result<T>, JoinError>) -> Result<T, CliError> {
+    let result = ran.map_err(io::Error::other).and_then(|result| result);
+
+    result.map_err(|error| CliError::system("cannot run a command", &error))
 }
 
 fn name() -> ClusterName {

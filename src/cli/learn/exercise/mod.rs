@@ -2,10 +2,11 @@
 
 mod cluster;
 mod in_page;
+mod menu;
 mod prompt;
+mod questions;
 mod terminal;
 
-use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -19,7 +20,7 @@ use crate::base::types::Mode;
 use crate::cli::judge::run::{invalid, read_file};
 use crate::cli::learn::exercise::cluster::{ExerciseCluster, NAME};
 use crate::cli::learn::exercise::prompt::Prompt;
-use crate::cli::learn::exercise::terminal::{Terminal, WIDTH, paragraphs};
+use crate::cli::learn::exercise::terminal::{Terminal, paragraphs, width};
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::files::Output;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
@@ -31,6 +32,7 @@ use crate::front::words::{say, say_with};
 
 /// The name of a teacher's file in the menu.
 const OWN_FILE: &str = "file";
+const QUESTIONS: &str = "questions";
 
 /// Work through the exercises of the course chapter
 ///
@@ -40,24 +42,25 @@ const OWN_FILE: &str = "file";
 /// The other lessons go beyond the chapter. In exercise 4, two leaders write the same key. split-brain, stale-read and
 /// lost-write are shorter lessons, while cap, consistency and log introduce the following chapters.
 ///
-/// Without an argument, the command prints a menu and the chapter's questions with their answers. Exercises run on a
-/// temporary cluster. They are scenario files, so you can write your own.
+/// Without an argument, the command shows a menu, and starts your choice step by step. Exercises run on a temporary
+/// cluster. They are scenario files, so you can write your own.
 ///
 /// Exit codes: 0 all results were as expected, or were changed by your own commands; 1 a result was unexpected.
 #[derive(Args)]
 #[command(after_help = "Examples:
-  cluster exercise --open              opens the lessons in a browser
-  cluster exercise 2 --step            asks the questions in the terminal
+  cluster exercise                        shows the menu
+  cluster exercise --open                 opens the lessons in a browser
+  cluster exercise 2 --step               asks for your predictions
+  cluster exercise 2                      runs without pausing
   cluster exercise 2 --html lesson.html   writes a self-contained page
-  cluster exercise                     prints the menu and the chapter's questions
-  cluster exercise 2                   runs without pausing
+  cluster exercise questions              answers the chapter's five questions
   cluster exercise 1 --mode lowest-id+sync
-  cluster exercise 3 --lang fr --open  in French
-  cluster exercise mine.toml --open    opens a scenario file as a lesson")]
+  cluster exercise 3 --lang fr --open     in French
+  cluster exercise mine.toml --open       opens a scenario file as a lesson")]
 pub(crate) struct Exercise {
-    /// Exercise number, lesson name (split-brain, stale-read, lost-write, cap, consistency or log), or scenario file
-    #[arg(value_name = "1|2|3|4|NAME|FILE", value_parser = selection, value_hint = clap::ValueHint::FilePath)]
-    exercise: Option<Selection>,
+    /// Exercise number, lesson name (split-brain, stale-read, lost-write, cap, consistency or log), questions, or scenario file
+    #[arg(value_name = "1|2|3|4|NAME|FILE", value_parser = choice, value_hint = clap::ValueHint::FilePath)]
+    exercise: Option<Choice>,
     /// Language of the explanations
     #[arg(long, value_enum, default_value_t)]
     lang: Lang,
@@ -73,6 +76,30 @@ pub(crate) struct Exercise {
     /// Mode for exercise 1 or a file, such as raft or bully+quorum [default: lowest-id+async, as in the chapter]
     #[arg(long, value_name = "MODE", value_parser = mode)]
     mode: Option<Mode>,
+}
+
+/// An entry of the menu.
+#[derive(Debug, Clone, PartialEq)]
+enum Choice {
+    Lesson(Selection),
+    Questions,
+}
+
+fn choice(text: &str) -> Result<Choice, String> {
+    if text == QUESTIONS && !Path::new(text).is_file() {
+        return Ok(Choice::Questions);
+    }
+
+    selection(text).map(Choice::Lesson)
+}
+
+impl Exercise {
+    fn selection(&self) -> Option<&Selection> {
+        match &self.exercise {
+            Some(Choice::Lesson(selection)) => Some(selection),
+            Some(Choice::Questions) | None => None,
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -141,17 +168,42 @@ pub(crate) async fn run(args: &Exercise, global: &GlobalArgs) -> Result<(), CliE
         return Err(CliError::silent(130));
     }
 
-    let lesson = args
-        .exercise
-        .as_ref()
-        .map(|chosen| chosen.lesson(args))
-        .transpose()?;
+    if args.exercise.is_some() || args.open {
+        let prompt = args.step.then(Prompt::new);
+        return run_choice(args, prompt, &mut shutdown, global).await;
+    }
+
+    let chosen = tokio::select! {
+        chosen = menu::choose(args.lang) => chosen?,
+        () = shutdown.wait() => return Err(CliError::silent(130)),
+    };
+    let Some((args, prompt)) = chosen else {
+        return Ok(());
+    };
+    run_choice(&args, Some(prompt), &mut shutdown, global).await
+}
+
+async fn run_choice(
+    args: &Exercise,
+    prompt: Option<Prompt>,
+    shutdown: &mut ShutdownSignal,
+    global: &GlobalArgs,
+) -> Result<(), CliError> {
+    if args.exercise == Some(Choice::Questions) {
+        return tokio::select! {
+            shown = questions::show(args.lang, prompt) => shown,
+            () = shutdown.wait() => Err(CliError::silent(130)),
+        };
+    }
+
+    let lesson = args.selection().map(|chosen| chosen.lesson(args));
+    let lesson = lesson.transpose()?;
     let desk = Arc::new(desk_for(args, lesson.as_ref()));
 
-    // If a branch ends the exercise early, the cluster and its state file are removed when `run_chosen` is dropped.
+    // If a branch ends the exercise early, the cluster and its state file are removed when `run_lesson` is dropped.
     let down = CancellationToken::new();
     let why = tokio::select! {
-        result = run_chosen(args, lesson, &desk, &down) => return result,
+        result = run_lesson(args, lesson, prompt, &desk, &down) => return result,
         () = down.cancelled() => "another command stopped the cluster",
         () = shutdown.wait() => "interrupted",
     };
@@ -171,8 +223,13 @@ fn check_options(args: &Exercise, global: &GlobalArgs) -> Result<(), CliError> {
         );
     }
 
+    if args.exercise == Some(Choice::Questions) && (args.open || args.html.is_some()) {
+        return Err(CliError::usage("the questions have no page")
+            .hint("to read them here: cluster exercise questions"));
+    }
+
     let takes_mode = matches!(
-        args.exercise,
+        args.selection(),
         Some(Selection::Number(1) | Selection::File(_))
     );
     if args.mode.is_some() && !takes_mode {
@@ -180,7 +237,7 @@ fn check_options(args: &Exercise, global: &GlobalArgs) -> Result<(), CliError> {
             .hint("leave it out: the other exercises show several modes"));
     }
 
-    if let (Some(Selection::File(input)), Some(output)) = (&args.exercise, &args.html)
+    if let (Some(Selection::File(input)), Some(output)) = (args.selection(), &args.html)
         && output
             .canonicalize()
             .is_ok_and(|output| input.canonicalize().is_ok_and(|input| input == output))
@@ -200,7 +257,7 @@ fn desk_for(args: &Exercise, chosen: Option<&Lesson>) -> Desk {
     }
 
     let mut menu = MenuItem::list(&all_lessons(), args.lang);
-    if let (Some(Selection::File(_)), Some(lesson)) = (&args.exercise, chosen) {
+    if let (Some(Selection::File(_)), Some(lesson)) = (args.selection(), chosen) {
         let own = MenuItem {
             name: OWN_FILE.to_owned(),
             title: lesson.title.clone(),
@@ -210,73 +267,32 @@ fn desk_for(args: &Exercise, chosen: Option<&Lesson>) -> Desk {
     Desk::new(menu, true, args.lang)
 }
 
-async fn run_chosen(
+async fn run_lesson(
     args: &Exercise,
     lesson: Option<Lesson>,
+    prompt: Option<Prompt>,
     desk: &Arc<Desk>,
     down: &CancellationToken,
 ) -> Result<(), CliError> {
     let new_cluster = || ExerciseCluster::new(args.lang, desk.clone(), down.clone());
 
-    if args.open {
-        let first = args.exercise.as_ref().map(Selection::name);
-        let find = |name: &str| match &first {
-            Some(first) if first == name => lesson.clone(),
-            _ => Lesson::built_in(name, None, args.lang),
-        };
-        return in_page::serve(desk, &new_cluster()?, first.as_deref(), &find).await;
-    }
-
-    if let (Some(selection), Some(lesson)) = (&args.exercise, lesson) {
-        if let Some(file) = &args.html {
-            let cluster = ExerciseCluster::unlisted(args.lang, desk.clone(), down.clone())?;
-            return save(&lesson, args.lang, &cluster, file).await;
+    let (selection, lesson) = match (args.selection(), lesson) {
+        (Some(selection), Some(lesson)) if !args.open => (selection, lesson),
+        (selection, lesson) => {
+            let first = selection.map(Selection::name);
+            let find = |name: &str| match &first {
+                Some(first) if first == name => lesson.clone(),
+                _ => Lesson::built_in(name, None, args.lang),
+            };
+            return in_page::serve(desk, &new_cluster()?, first.as_deref(), &find).await;
         }
-
-        let cluster = new_cluster()?;
-        let prompt = args.step.then(Prompt::new);
-        return play(selection, lesson, args.lang, &cluster, prompt).await;
-    }
-
-    let Some((selection, prompt)) = choose(args.lang).await? else {
-        return Ok(());
     };
-    let lesson = selection.lesson(args)?;
-    play(
-        &selection,
-        lesson,
-        args.lang,
-        &new_cluster()?,
-        args.step.then_some(prompt),
-    )
-    .await
-}
 
-/// Prints the menu. On a terminal, returns the lesson that the user chooses. The exercise must continue with the same
-/// prompt, which may already have read the next line.
-async fn choose(lang: Lang) -> Result<Option<(Selection, Prompt)>, CliError> {
-    let menu = match lang {
-        Lang::En => include_str!("menu.en.txt"),
-        Lang::Fr => include_str!("menu.fr.txt"),
-    };
-    out::print(menu.trim_end())?;
-
-    let is_terminal = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
-    if !is_terminal {
-        return Ok(None);
+    if let Some(file) = &args.html {
+        let cluster = ExerciseCluster::unlisted(args.lang, desk.clone(), down.clone())?;
+        return save(&lesson, args.lang, &cluster, file).await;
     }
-
-    let invitation = say(
-        lang,
-        "[type a number or a name to begin, or press Enter to leave]",
-    );
-    out::print(&format!("\n{invitation}"))?;
-    let mut prompt = Prompt::new();
-    let line = prompt.line().await;
-
-    let chosen = line.and_then(|line| selection(line.trim()).ok());
-    let chosen = chosen.filter(|chosen| !matches!(chosen, Selection::File(_)));
-    Ok(chosen.map(|chosen| (chosen, prompt)))
+    play(selection, lesson, args.lang, &new_cluster()?, prompt).await
 }
 
 async fn save(
@@ -303,6 +319,7 @@ async fn play(
     let in_browser = say_with(lang, "This lesson in your browser: {command}", in_browser);
     greet(&in_browser, lang)?;
 
+    let is_stepped = prompt.is_some();
     let terminal = Terminal::new(lang, prompt);
     let played = lessons::play(&lesson.without_added_repeats(), lang, cluster, &terminal).await;
     cluster.down().await;
@@ -312,8 +329,8 @@ async fn play(
             .unwrap_or_else(|| lesson_error(error, lang))
     })?;
 
-    let farewell = farewell(selection, terminal.has_surprised(), lang);
-    out::print(&for_terminal(&format!("\n{farewell}"), WIDTH))?;
+    let farewell = farewell(selection, terminal.has_surprised(), is_stepped, lang);
+    out::print(&for_terminal(&format!("\n{farewell}"), width()))?;
     out::print(&in_browser)
 }
 
@@ -333,23 +350,28 @@ fn greet(in_browser: &str, lang: Lang) -> Result<(), CliError> {
     Ok(())
 }
 
-fn farewell(selection: &Selection, has_changed_results: bool, lang: Lang) -> String {
-    let verdict = match selection {
-        _ if has_changed_results => "The exercise is complete, with your own changes.",
-        Selection::Number(1..=3) => "All results are as the chapter says.",
-        _ => "All results are as expected.",
+fn farewell(
+    selection: &Selection,
+    has_changed_results: bool,
+    is_stepped: bool,
+    lang: Lang,
+) -> String {
+    let verdict = if has_changed_results {
+        say(lang, "The exercise is complete, with your own changes.")
+    } else {
+        say(lang, "All results are as expected.")
     };
-    let verdict = say(lang, verdict);
 
-    let go_on = |next: Selection| say_with(lang, "Next: {command}", next.command(lang));
     let next = match selection {
-        Selection::Number(number @ 1..=3) => go_on(Selection::Number(number + 1)),
-        Selection::Named("cap") => go_on(Selection::Named("consistency")),
-        Selection::Named("consistency") => go_on(Selection::Named("log")),
-        Selection::Number(_) => say(lang, "Next: the chapter's questions, with cluster exercise"),
+        Selection::Number(number @ 1..=3) => Selection::Number(number + 1),
+        Selection::Number(_) => Selection::Named(QUESTIONS),
+        Selection::Named("cap") => Selection::Named("consistency"),
+        Selection::Named("consistency") => Selection::Named("log"),
         Selection::Named(_) | Selection::File(_) => return verdict,
     };
-    format!("{verdict} {next}")
+    let next = next.command(lang).flag("step", is_stepped);
+
+    format!("{verdict} {}", say_with(lang, "Next: {command}", next))
 }
 
 fn lesson_error(error: LessonError, lang: Lang) -> CliError {

@@ -7,17 +7,21 @@ use tokio::sync::Mutex;
 
 use crate::base::event::event_text::{Lang, say};
 use crate::base::task::{LocalBoxFuture, boxed_local};
-use crate::base::wrap::{fill, split, wrap};
-use crate::cli::learn::exercise::cluster::run_command;
+use crate::base::wrap::{fill, split, width_of, wrap};
+use crate::cli::learn::exercise::cluster::{run_check, run_typed};
 use crate::cli::learn::exercise::prompt::{Prompt, PromptInput};
+use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::{CliError, out};
 use crate::front::lessons::card::{Answer, Card, ResultKind, ShownQuestion, StepResult, Table};
 use crate::front::lessons::outcome::Outcome;
 use crate::front::lessons::table::describe_leaders;
-use crate::front::lessons::{Audience, Interruption, LessonError, News};
+use crate::front::lessons::{Audience, Interruption, LessonError, News, commands};
 use crate::front::words::{say, say_with};
+use crate::hosts::cluster::host::NodeHost;
 
-pub(super) const WIDTH: usize = 80;
+const MAX_WIDTH: usize = 80;
+/// The indent of a command's output.
+const MARGIN: usize = 4;
 
 pub(super) struct Terminal {
     lang: Lang,
@@ -25,6 +29,8 @@ pub(super) struct Terminal {
     /// Why the terminal has ended the lesson.
     error: RefCell<Option<CliError>>,
     has_surprised: Cell<bool>,
+    /// The output of the latest result, if that was a check.
+    last_check: RefCell<Option<String>>,
 }
 
 impl Audience for Terminal {
@@ -38,7 +44,7 @@ impl Audience for Terminal {
                 News::Text => self.print_text(card),
                 News::Result(result) => self.print_result(result).await,
                 News::Ending => self.print_ending(card),
-                News::PartEnded(_) => Ok(()),
+                News::PartEnded(host) => type_down(host),
                 News::Compared(outcomes) => self.print_summary(card, outcomes),
             };
 
@@ -91,6 +97,7 @@ impl Terminal {
             prompt: prompt.map(Mutex::new),
             error: RefCell::default(),
             has_surprised: Cell::new(false),
+            last_check: RefCell::default(),
         }
     }
 
@@ -122,7 +129,7 @@ impl Terminal {
                 PromptInput::GoOn => return Ok(None),
                 PromptInput::Choice(choice) => return Ok(Some(choice)),
                 PromptInput::Again => return Err(Interruption::Again),
-                PromptInput::Command(words) => run_and_print(words).await,
+                PromptInput::Command(words) => run_typed(words, width() - MARGIN, print_line).await,
                 PromptInput::Refused(why) => out::print(&why),
                 PromptInput::End => Err(CliError::silent(0)),
             };
@@ -160,6 +167,7 @@ impl Terminal {
     }
 
     async fn print_result(&self, result: &StepResult) -> Result<(), CliError> {
+        let last_check = self.last_check.take();
         if result.kind == ResultKind::Remark {
             return out::print(&paragraphs(&result.output));
         }
@@ -167,17 +175,32 @@ impl Terminal {
         let Some(command) = &result.command else {
             return print_output(&result.output);
         };
-        type_command(command)?;
         if result.kind != ResultKind::Check {
+            type_command(command)?;
             return print_output(&result.output);
         }
 
         let words = shlex::split(command).unwrap_or_default();
-        run_and_print(words.into_iter().skip(1).collect()).await?;
-        print_output(&say_with(self.lang, "(after {ms} ms)", result.took_ms))
+        let words = Vec::from_iter(words.into_iter().skip(1));
+        let output = run_check(words, width() - MARGIN).await?;
+        self.last_check.replace(Some(output.clone()));
+
+        // One output can show several conditions.
+        if last_check.is_some_and(|last| last == output) {
+            return Ok(());
+        }
+
+        if result.took_ms > 0 {
+            let later = say_with(self.lang, "(after {ms} ms)", result.took_ms);
+            out::print(&fold(&later))?;
+        }
+        type_command(command)?;
+        print_output(&output)
     }
 
     fn print_ending(&self, card: &Card) -> Result<(), CliError> {
+        self.last_check.take();
+
         for surprise in &card.surprise {
             self.has_surprised.set(true);
             out::print(&fold(&format!("! {surprise}")))?;
@@ -272,38 +295,55 @@ fn print_table(table: &Table, lang: Lang) -> Result<(), CliError> {
     Ok(())
 }
 
-async fn run_and_print(words: Vec<String>) -> Result<(), CliError> {
-    print_output(&run_command(words).await?)
-}
-
 fn print_paragraphs(texts: &[String]) -> Result<(), CliError> {
     texts
         .iter()
         .try_for_each(|text| out::print(&paragraphs(text)))
 }
 
+/// The next part, or the next lesson, begins with `up` again.
+fn type_down(host: &dyn NodeHost) -> Result<(), CliError> {
+    let name = commands::name_among_others(host);
+
+    type_command(
+        &CommandLine::new("down")
+            .in_cluster(name.as_deref())
+            .to_string(),
+    )
+}
+
 /// Prints a command line, as if it was typed.
 fn type_command(command: &str) -> Result<(), CliError> {
     let strong = Style::new().fg_color(Some(anstyle::AnsiColor::Cyan.into()));
     let mut line = format!("  $ {command}");
+
     // As in a shell, a backslash continues the line. A flag of ours has no quotes around it.
-    let fits = |(at, _): &(usize, &str)| *at + 2 <= WIDTH && !line[..*at].contains(['\'', '"']);
-    if let Some((at, _)) = line
-        .rmatch_indices(" --")
-        .find(fits)
-        .filter(|_| line.len() > WIDTH)
-    {
+    let fits = |at: &usize| *at + 2 <= width() && !line[..*at].contains(['\'', '"']);
+    let flags = line.rmatch_indices(" --").map(|(at, _)| at);
+    let end = line.find(" && ").into_iter().chain(flags).find(fits);
+    if let Some(at) = end.filter(|_| width_of(&line) > width()) {
         line.replace_range(at..at + 1, " \\\n      ");
     }
-    out::print(&format!("{strong}{line}{strong:#}"))
+
+    out::print_unwrapped(&format!("{strong}{line}{strong:#}"))
 }
 
 fn print_output(text: &str) -> Result<(), CliError> {
-    let lines = text.lines().map(|line| wrap(line, WIDTH - 4));
-    let lines = Vec::from_iter(lines).join("\n");
-    lines
-        .lines()
-        .try_for_each(|line| out::print(format!("    {line}").trim_end()))
+    text.lines().try_for_each(print_line)
+}
+
+fn print_line(line: &str) -> Result<(), CliError> {
+    wrap(line, width() - MARGIN)
+        .split('\n')
+        .try_for_each(|row| {
+            let indented = format!("{:MARGIN$}{row}", "");
+            out::print_unwrapped(indented.trim_end())
+        })
+}
+
+/// Longer lines are hard to read, so a lesson also wraps in a pipe and on a wide screen.
+pub(super) fn width() -> usize {
+    out::width().unwrap_or(MAX_WIDTH).clamp(MARGIN, MAX_WIDTH)
 }
 
 /// Formats paragraphs for a terminal. A line that begins with `#` is a title.
@@ -313,7 +353,7 @@ pub(super) fn paragraphs(text: &str) -> String {
         text.trim()
             .split("\n\n")
             .map(|paragraph| match paragraph.trim().strip_prefix("# ") {
-                Some(title) => format!("\n{bold}{}{bold:#}", wrap(&format!("== {title}"), WIDTH)),
+                Some(title) => format!("\n{bold}{}{bold:#}", wrap(&format!("== {title}"), width())),
                 None => fold(paragraph),
             });
     paragraphs.collect::<Vec<_>>().join("\n")
@@ -321,12 +361,7 @@ pub(super) fn paragraphs(text: &str) -> String {
 
 /// Breaks a paragraph into lines that fit a terminal.
 fn fold(text: &str) -> String {
-    // French puts a space before these marks. A line must not break there.
-    let marks = [" ;", " :", " ?", " !", " »"];
-    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    let text = marks.iter().fold(text, |text, mark| {
-        text.replace(mark, &mark.replace(' ', "\u{a0}"))
-    });
-    let text = text.replace("« ", "«\u{a0}");
-    fill("  ", 4, &split(&text), WIDTH).join("\n")
+    let text = Vec::from_iter(text.split_whitespace()).join(" ");
+
+    fill("  ", MARGIN, &split(&text), width()).join("\n")
 }

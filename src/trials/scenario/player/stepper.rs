@@ -7,6 +7,7 @@ use crate::client::control::ControlClient;
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::faults::target::Target;
 use crate::model::plan::Micros;
+use crate::model::wire::data::Consistency;
 use crate::model::wire::time::TimePace;
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::ClusterObservation;
@@ -17,7 +18,7 @@ use crate::trials::scenario::full_script::Script;
 use crate::trials::scenario::player::Player;
 use crate::trials::scenario::player::operations::Reply;
 use crate::trials::scenario::question::{Choice, Question};
-use crate::trials::scenario::script::StepAction;
+use crate::trials::scenario::script::{Call, StepAction};
 use crate::trials::scenario::selectors::OLD_LEADER;
 use crate::trials::scenario::time::TimeAction;
 use crate::trials::scenario::truth::Truth;
@@ -34,6 +35,8 @@ pub(crate) struct PlayedStep {
     /// What the action did, unless it only waited.
     pub(crate) description: Option<String>,
     pub(crate) reply: Option<Reply>,
+    /// How long the step waited before its action.
+    pub(crate) waited: Micros,
     pub(crate) took: Micros,
     /// How the result differs from what the step expects.
     pub(crate) mismatch: Option<Mismatch>,
@@ -61,7 +64,8 @@ impl<'s> Stepper<'s> {
         let mut step = self.script.steps[position].clone();
         step.timeout = step.timeout.min(limit);
 
-        self.player.action_began = self.player.node_time();
+        let began = self.player.node_time();
+        self.player.action_began = began;
         let played = self
             .player
             .play_step(&step, &self.script.extras[position])
@@ -75,6 +79,7 @@ impl<'s> Stepper<'s> {
         PlayedStep {
             description: report.map(|report| report.what),
             reply: self.player.reply.take(),
+            waited: self.player.action_began - began,
             took: self.player.node_time() - self.player.action_began,
             mismatch: played.err().map(|error| *error.mismatch),
         }
@@ -98,6 +103,14 @@ impl<'s> Stepper<'s> {
     /// Returns whether the step at `position` relies on a time that runs by itself.
     pub(crate) fn needs_running_time(&self, position: usize) -> bool {
         self.player.time.pace == TimePace::Running && self.script.time(position).is_none()
+    }
+
+    /// Returns whether a node responds to `call` only after messages of other nodes.
+    pub(crate) fn needs_messages(&self, call: &Call) -> bool {
+        match call {
+            Call::Read(level) => *level == Consistency::Linearizable,
+            Call::Put(_) | Call::Delete | Call::Cas(..) => self.player.awaits_replication(),
+        }
     }
 
     /// Returns whether the file says how long the step at `position` may take.
