@@ -90,7 +90,8 @@ fn steps(readme: &str) -> Vec<Step> {
                 steps.extend(block.split("\n$ ").skip(1).map(|shown| {
                     let (command, output) = shown.split_once('\n').unwrap_or((shown, ""));
                     let (command, output) = (command.to_owned(), output.to_owned());
-                    if note == "background" {
+                    // The dashboard runs until its user quits.
+                    if note == "background" || command.starts_with("cluster watch  #") {
                         Step::Start { command }
                     } else {
                         Step::Run {
@@ -446,8 +447,9 @@ fn manual_stays_short() {
     assert!(read(&root().join("README.md")).lines().count() <= 180);
 
     let texts = Vec::from_iter(pages().iter().map(|path| read(path)));
-    let words = texts.iter().flat_map(|text| text.split_whitespace());
-    assert!(words.count() <= 30_000);
+    let prose = texts.iter().flat_map(|text| text.split("```").step_by(2));
+    let words = prose.flat_map(str::split_whitespace).count();
+    assert!(words <= 23_000, "{words} words outside code blocks");
 }
 
 #[test]

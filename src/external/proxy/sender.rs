@@ -6,6 +6,9 @@
 //! faults of all links of the front's node apply.
 //!
 //! The sockets of another user are hidden. So each connection of such a client waits for `CLOSE_TIME`.
+//!
+//! A node of an engine may disconnect before it is identified. If it could have used an intact link, its data arrives
+//! when the fault is healed.
 
 use std::cmp::Reverse;
 use std::net::SocketAddr;

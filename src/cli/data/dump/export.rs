@@ -1,4 +1,7 @@
 //! `export`: writes the keys of a cluster as JSON lines.
+//!
+//! An export of etcd needs a quorum, and fails if its revision is compacted. In Redis, a value that is not a string is an
+//! error.
 
 use std::fs;
 use std::io::{self, IsTerminal, Write};
