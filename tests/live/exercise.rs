@@ -231,13 +231,14 @@ fn exercise_of_a_teacher_waits_until_the_student_has_acted() {
 
 #[test]
 fn prompt_runs_cluster_commands_and_refuses_others() {
-    let typed = "cluster get fruit\nls\ncluster down\ncluster get 'x\n7\n3\n\n2\n";
+    let typed = "cluster get none && cluster put fruit x\ncluster keys && cluster get fruit\nls\ncluster down\ncluster get 'x\n7\n3\n\n2\n";
     let printed = run_exercise(&["2", "--step"], typed, 0);
     let lines = [
         "? What does the follower return?",
         "3. It waits for replication",
         "[press Enter to continue",
-        "mango",
+        "has no key \"none\"",
+        "    fruit\n    mango\n",
         "only cluster commands",
         "not here",
         "a closing quote is missing",

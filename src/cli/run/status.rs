@@ -52,7 +52,7 @@ struct WithLogs<T> {
 
 pub(crate) async fn run(args: &Status, global: &GlobalArgs) -> Result<(), CliError> {
     let store = store(global, &args.peers).await?;
-    let status = target::status(global, &args.peers).await?;
+    let mut status = target::status(global, &args.peers).await?;
     let store = store.as_ref();
     let time = TimeWatch::new(global, &args.peers).state().await;
     let tails = match find_quietly(global).filter(|_| args.entries) {
@@ -69,9 +69,15 @@ pub(crate) async fn run(args: &Status, global: &GlobalArgs) -> Result<(), CliErr
         return out::print_json(&WithLogs { object, tails });
     }
 
+    // A lesson has stated the rule of the mode, and moves the time itself.
+    let is_in_lesson = std::env::var_os(IN_LESSON).is_some();
+    if let Some(mode) = status.info.mode.as_mut().filter(|_| is_in_lesson) {
+        mode.promise.clear();
+    }
+
     let mut text = status_table(&status, store, &time, global);
     if let Some(notice) = pace_notice(time.pace, global.cluster_name()) {
-        if std::env::var_os(IN_LESSON).is_none() {
+        if !is_in_lesson {
             text = format!("{notice}\n{text}");
         }
     } else if let Some(election) = coming_election(&status, store, global).await {

@@ -26,7 +26,7 @@ use crate::model::wire::time::{TimePace, TimeState};
 /// A person needs this long to type some steps in another terminal.
 pub(crate) const STEP_PATIENCE: Duration = Duration::from_secs(60);
 
-/// A lesson sets this variable for its own commands. It moves the time itself, so they give no advice on that.
+/// A lesson sets this variable for its own commands. They then omit what the lesson says or does itself.
 pub(crate) const IN_LESSON: &str = "CLUSTER_IN_LESSON";
 
 /// A control server that does not answer must not delay a request to the nodes for long.

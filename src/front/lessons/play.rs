@@ -215,6 +215,7 @@ impl Group<'_> {
                 .map(|ending| ending.commands.clone())
                 .unwrap_or_default(),
             next: (!self.is_last).then(|| say(self.lang, "Next part")),
+            has_pause: !self.is_last,
             ..run.new_card()
         };
 

@@ -216,6 +216,10 @@ fn headline(status: &ClusterStatus, store: Option<&StoreInfo>) -> String {
     let (storage, promise) = (clean(storage), clean(&mode.promise));
     let recorded = status.recording.as_ref().map(recorded);
     let recorded = recorded.unwrap_or_default();
+
+    if promise.is_empty() {
+        return format!("{head}, {mode_name}, in {storage}{recorded}");
+    }
     format!("{head}, {mode_name}, in {storage}\nwhat to expect: {promise}{recorded}")
 }
 

@@ -3,7 +3,7 @@
 
 use std::cell::RefCell;
 use std::io::{self, BufRead, BufReader};
-use std::process::{Command, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::sync::Arc;
 
 use tokio::task::JoinError;
@@ -207,7 +207,7 @@ pub(super) async fn run_typed(
     words: Vec<String>,
     width: usize,
     show: fn(&str) -> Result<(), CliError>,
-) -> Result<(), CliError> {
+) -> Result<ExitStatus, CliError> {
     let running = task::run_blocking(move || {
         let (reader, writer) = io::pipe()?;
         let mut child = command(&words, width)?
@@ -220,8 +220,8 @@ pub(super) async fn run_typed(
             .split(b'\n')
             .map_while(Result::ok)
             .try_for_each(|line| show(&String::from_utf8_lossy(&line)));
-        child.wait()?;
-        Ok(shown)
+        let status = child.wait()?;
+        Ok(shown.map(|()| status))
     });
 
     flatten(running.await)?

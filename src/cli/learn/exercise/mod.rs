@@ -305,7 +305,7 @@ async fn save(
     cluster.down().await;
 
     output_file::write(file, &page.map_err(|error| lesson_error(error, lang))?)?;
-    out::print(&format!("saved in {}", file.display()))
+    out::print_unwrapped(&format!("saved in {}", file.display()))
 }
 
 async fn play(

@@ -1,5 +1,5 @@
 //! The prompt between two steps. Enter continues, a number is a prediction, `again` begins the part again, and
-//! `cluster …` runs a command against the exercise's cluster. Anything else is refused.
+//! `cluster …` runs a command against the exercise's cluster, or several with `&&` between them. Anything else is refused.
 
 use std::io::BufRead;
 
@@ -17,7 +17,8 @@ pub(super) enum PromptInput {
     /// The position of the choice. The student types 1 for position 0.
     Choice(usize),
     Again,
-    Command(Vec<String>),
+    /// The words of each command. They run until one fails.
+    Commands(Vec<Vec<String>>),
     /// The reason in the language of the exercise.
     Refused(String),
     End,
@@ -59,8 +60,9 @@ impl Prompt {
     pub(super) fn new() -> Prompt {
         let (send, receive) = channel(1);
         std::thread::spawn(move || {
-            for line in std::io::stdin().lock().lines() {
+            for line in std::io::stdin().lock().split(b'\n') {
                 let Ok(line) = line else { return };
+                let line = String::from_utf8_lossy(&line).into_owned();
                 if send.blocking_send(line).is_err() {
                     return;
                 }
@@ -97,19 +99,23 @@ fn parse_line(line: &str, choices: usize, lang: Lang) -> PromptInput {
         Ok(_) if choices > 0 => {
             PromptInput::Refused(say_with(lang, "the choices are 1 to {n}", choices))
         }
-        _ => parse_command(line, lang),
+        _ => parse_commands(line, lang).map_or_else(PromptInput::Refused, PromptInput::Commands),
     }
 }
 
-fn parse_command(line: &str, lang: Lang) -> PromptInput {
-    let Some(mut words) = shlex::split(line) else {
-        return PromptInput::Refused(say(lang, "a closing quote is missing"));
-    };
+fn parse_commands(line: &str, lang: Lang) -> Result<Vec<Vec<String>>, String> {
+    let words = shlex::split(line).ok_or_else(|| say(lang, "a closing quote is missing"))?;
+    let commands = words.split(|word| word == "&&");
+
+    commands.map(|words| parse_command(words, lang)).collect()
+}
+
+fn parse_command(words: &[String], lang: Lang) -> Result<Vec<String>, String> {
     if words.first().map(String::as_str) != Some("cluster") {
-        let why = "you can type only cluster commands here, such as: cluster get name";
-        return PromptInput::Refused(say(lang, why));
+        let why = "you can type only cluster commands here, such as: cluster get name; to leave, press Ctrl-C";
+        return Err(say(lang, why));
     }
-    words.remove(0);
+    let mut words = words[1..].to_vec();
 
     // The exercise shows its commands with this name while another cluster runs.
     if let Some(position) = words
@@ -120,10 +126,10 @@ fn parse_command(line: &str, lang: Lang) -> PromptInput {
     }
 
     if is_refused(&words) {
-        let why = "not here: this command starts or stops a cluster, or does not exit; use another terminal";
-        return PromptInput::Refused(say(lang, why));
+        let why = "not here: this command starts or stops a cluster, or does not exit; to leave the lesson, press Ctrl-C";
+        return Err(say(lang, why));
     }
-    PromptInput::Command(words)
+    Ok(words)
 }
 
 #[cfg(test)]
@@ -136,12 +142,13 @@ mod tests {
 
         assert!(matches!(parse_line("  "), PromptInput::GoOn));
         for run in ["cluster status", "cluster put down up", "cluster nonsense"] {
-            assert!(matches!(parse_line(run), PromptInput::Command(_)), "{run}");
+            assert!(matches!(parse_line(run), PromptInput::Commands(_)), "{run}");
         }
         for refused in [
             "rm -rf /",
             "cluster --color never down",
             "cluster logs -f",
+            "cluster status && cluster down",
             "cluster put 'a",
         ] {
             assert!(

@@ -129,7 +129,7 @@ impl Terminal {
                 PromptInput::GoOn => return Ok(None),
                 PromptInput::Choice(choice) => return Ok(Some(choice)),
                 PromptInput::Again => return Err(Interruption::Again),
-                PromptInput::Command(words) => run_typed(words, width() - MARGIN, print_line).await,
+                PromptInput::Commands(commands) => run_until_failure(commands).await,
                 PromptInput::Refused(why) => out::print(&why),
                 PromptInput::End => Err(CliError::silent(0)),
             };
@@ -290,6 +290,16 @@ fn print_table(table: &Table, lang: Lang) -> Result<(), CliError> {
         print_output(&format!("  {}", row[0]))?;
         for (mode, cell) in table.columns.iter().zip(&row[1..]) {
             print_output(&say!(lang, "    {mode}: {cell}", "    {mode} : {cell}"))?;
+        }
+    }
+    Ok(())
+}
+
+async fn run_until_failure(commands: Vec<Vec<String>>) -> Result<(), CliError> {
+    for words in commands {
+        let status = run_typed(words, width() - MARGIN, print_line).await?;
+        if !status.success() {
+            break;
         }
     }
     Ok(())
