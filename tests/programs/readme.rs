@@ -44,7 +44,7 @@ enum Step {
     /// `<!-- running COMMAND -->`.
     Start { command: String },
     /// Run a command, and compare its output. `…` stands for any text. The comment `<!-- exit N -->` gives the exit
-    /// code of the commands in its block.
+    /// code of the commands in its block. After `<!-- numbers vary -->`, each number counts as `…`.
     Run {
         command: String,
         output: String,
@@ -89,7 +89,13 @@ fn steps(readme: &str) -> Vec<Step> {
                     .map(|code| code.parse().expect("a number"));
                 steps.extend(block.split("\n$ ").skip(1).map(|shown| {
                     let (command, output) = shown.split_once('\n').unwrap_or((shown, ""));
-                    let (command, output) = (command.to_owned(), output.to_owned());
+                    let command = command.to_owned();
+                    let output = if note == "numbers vary" {
+                        without_numbers(output)
+                    } else {
+                        output.to_owned()
+                    };
+
                     // The dashboard runs until its user quits.
                     if note == "background" || command.starts_with("cluster watch  #") {
                         Step::Start { command }
@@ -106,6 +112,12 @@ fn steps(readme: &str) -> Vec<Step> {
         }
     }
     steps
+}
+
+fn without_numbers(text: &str) -> String {
+    let number = regex_lite::Regex::new(r"\d+(\.\d+)?").expect("a pattern");
+
+    number.replace_all(text, "…").into_owned()
 }
 
 /// Replaces several spaces by one, because the width of columns depends on ports and durations.
