@@ -21,26 +21,8 @@ use ratatui_core::text::Span;
 pub(crate) const VERBATIM: &str = "        ";
 
 /// The programs besides `cluster` that hints name after a colon.
-const PROGRAMS: [&str; 18] = [
-    "apt",
-    "brew",
-    "cargo",
-    "chmod",
-    "curl",
-    "docker",
-    "docker-compose",
-    "etcdctl",
-    "eval",
-    "export",
-    "mkdir",
-    "mv",
-    "pip",
-    "rm",
-    "sh",
-    "sudo",
-    "truncate",
-    "ulimit",
-];
+const PROGRAMS: &str = "apt brew cargo chmod cp curl docker docker-compose etcdctl eval export git kill mkdir mv pip \
+    rm sh sudo truncate ulimit unset";
 /// After any other word, `cluster` is a noun.
 const WORDS_BEFORE_COMMAND: [&str; 10] = [
     "avec", "by", "or", "ou", "run", "then", "try", "type", "use", "with",
@@ -87,7 +69,11 @@ pub(crate) fn fill(start: &str, indent: usize, parts: &[String], width: usize) -
 
     for part in parts.iter().skip(1) {
         let length = width_of(part);
-        if column + 1 + length <= width || column <= indent || part.trim().is_empty() {
+        let room = width.checked_sub(width_of(part.trim_start()));
+
+        let fits = column + 1 + length <= width;
+        let fits_nowhere = column <= indent && room.is_none();
+        if fits || fits_nowhere || part.trim().is_empty() {
             line.push(' ');
             line.push_str(part);
             column += 1 + length;
@@ -95,9 +81,7 @@ pub(crate) fn fill(start: &str, indent: usize, parts: &[String], width: usize) -
         }
 
         // A long command gives up some of its indent if it then fits.
-        let part = part.trim_start();
-        let room = width.checked_sub(width_of(part)).unwrap_or(indent);
-        let next = " ".repeat(indent.min(room)) + part;
+        let next = " ".repeat(indent.min(room.unwrap_or(indent))) + part.trim_start();
 
         column = width_of(&next);
         lines.push(std::mem::replace(&mut line, next));
@@ -161,7 +145,10 @@ fn begins_command(before: &[String], word: &str) -> bool {
             let follows_word = previous.ends_with(char::is_alphanumeric) && !is_variable(previous);
             !follows_word || WORDS_BEFORE_COMMAND.contains(&previous)
         }
-        _ => PROGRAMS.contains(&word) && (previous.ends_with([':', ';']) || previous == "or"),
+        _ => {
+            let begins_clause = previous.ends_with([':', ';']) || previous == "or";
+            begins_clause && PROGRAMS.split(' ').any(|program| program == word)
+        }
     }
 }
 
@@ -190,13 +177,17 @@ fn length_of_command(words: &[String]) -> usize {
     words.len()
 }
 
-/// Returns how many of `words` a quote in the first one covers. A value that was cut short has no closing quote.
+/// Returns how many of `words` a quote or a JSON bracket in the first one covers. A value that was cut short has no end.
 fn length_of_value(words: &[String]) -> usize {
     let mut quotes = Quotes::default();
 
+    // `[node-1]` and `[press Enter]` are prose.
+    let inside = words[0].strip_prefix(['[', '{']);
+    let is_json = inside.is_some_and(|inside| !inside.starts_with(char::is_alphabetic));
+
     let last = words.iter().position(|word| {
         quotes.read(word, false);
-        !quotes.is_open()
+        !quotes.is_open() && (!is_json || quotes.brackets == 0)
     });
     last.map_or(words.len(), |last| last + 1)
 }
@@ -236,6 +227,8 @@ fn is_variable(word: &str) -> bool {
 #[derive(Default)]
 struct Quotes {
     open: Option<char>,
+    /// How many brackets are open.
+    brackets: usize,
 }
 
 impl Quotes {
@@ -251,6 +244,8 @@ impl Quotes {
             match (self.open, character) {
                 (Some(open), _) if character == open => self.open = None,
                 (None | Some('"'), '\\') => drop(characters.next()),
+                (None, '[' | '{') => self.brackets += 1,
+                (None, ']' | '}') => self.brackets = self.brackets.saturating_sub(1),
                 (None, '"' | '`') => self.open = Some(character),
                 (None, '\'') if is_command || position == 0 => self.open = Some(character),
                 _ => {}
@@ -297,6 +292,8 @@ mod tests {
             "use|`cluster kill 1`|and|'a b'|here",
             "stores|name = \"a \\\" b; c\"|from|node-1",
             "stores|name = \"cut short…",
+            "has|a = {\"b\": [1, 2], \"c\": \"} \"}|[press|Enter]",
+            "first:|cp -Rp data saved;|then|go",
             "ports:|--port 0 --control-port 0;|or|--raft,|too",
             "the|leader's|log|took|100 ms,|in|term 2",
             "il|dit :|« non » !",
@@ -315,6 +312,11 @@ mod tests {
         assert_eq!(
             wrap(line, 20),
             "    back:\n      cluster revive node-1 node-2"
+        );
+
+        assert_eq!(
+            wrap("  run:    cluster up --exec 'python3 node.py'", 39),
+            "  run:\n    cluster up --exec 'python3 node.py'"
         );
 
         let verbatim = format!("{VERBATIM}go build -o kv");

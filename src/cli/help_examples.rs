@@ -22,7 +22,9 @@ const DEFAULT_WIDTH: usize = 100;
 
 pub(super) fn fitted(command: Command) -> Command {
     // Like clap, this also fits the terminal of `cluster --help | less`.
-    let width = columns_of(std::io::stdout()).or_else(|| columns_of(std::io::stderr()));
+    let width = columns_of(std::io::stdout())
+        .or_else(|| columns_of(std::io::stderr()))
+        .or_else(|| std::env::var("COLUMNS").ok()?.parse().ok());
 
     fit_command(command, width.unwrap_or(DEFAULT_WIDTH))
 }

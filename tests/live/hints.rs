@@ -1,7 +1,7 @@
 //! Each hint of the everyday commands works as printed, and `down` then leaves nothing behind.
 
 use crate::stop_and_start::{User, printed};
-use crate::support::{Home, advice};
+use crate::support::{Home, advice, assert_has};
 
 const UP: &str = "up -d --port 0 --control-port 0 --time stopped --seed 7";
 
@@ -51,8 +51,18 @@ fn follow_hints(script: &str, expected: &[&str]) {
 #[test]
 fn hints_about_the_cluster_work() {
     follow_hints("status", &["up --nodes 3"]);
+    follow_hints("stop node1", &["up --nodes 3"]);
     follow_hints(&format!("{UP}; {UP}"), &["down default", "start"]);
     follow_hints(UP, &["logs -f", "down", "time step --until leader"]);
+}
+
+#[test]
+fn hints_beside_a_second_cluster_work() {
+    let (user, output) = reach(&format!("{UP}; {UP} --cluster default-2; {UP}"));
+
+    assert_has(&output, "--cluster default-3 ");
+    user.run(&advice::commands_in(&output)[1].join(" "))
+        .success();
 }
 
 #[test]

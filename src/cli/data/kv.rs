@@ -215,7 +215,7 @@ impl Receipt {
         if global.json {
             out::print_exactly(self.body.trim(), safe_json)
         } else if self.is_acknowledged {
-            out::print(&format!("{result}  ({node})"))
+            out::print_unwrapped(&format!("{result}  ({node})"))
         } else {
             out::print(&pending_text(node, global))
         }

@@ -343,7 +343,7 @@ async fn get_from_all(
         out::print_json(&rows)?;
     } else {
         for row in &rows {
-            out::print(&clean(&row.line(args.only_version)))?;
+            out::print_unwrapped(&clean(&row.line(args.only_version)))?;
         }
     }
 

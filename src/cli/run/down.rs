@@ -63,9 +63,21 @@ impl Down {
                 Some(node) => error
                     .hint(format!("{node} is a node"))
                     .suggest("to kill it", CommandLine::new("kill").operand(node)),
-                None => error,
+                None => self.without_advice_to_start(error, global),
             }
         })
+    }
+
+    /// After `stop node1`, the user wants no new cluster called node1. So the hint is that of a command without a name.
+    fn without_advice_to_start(&self, error: CliError, global: &GlobalArgs) -> CliError {
+        let is_any_running = registry::list().is_ok_and(|running| !running.is_empty());
+        if self.name.is_none() || is_any_running || self.find_stopped(global).is_some() {
+            return error;
+        }
+
+        let unnamed = target::find_running(global).err();
+        let hint = unnamed.and_then(|unnamed| unnamed.hint_text());
+        hint.into_iter().fold(error, CliError::hint)
     }
 
     /// Finds the cluster that this command means, if that one does not run.

@@ -98,8 +98,11 @@ pub(crate) async fn run(args: &Save, global: &GlobalArgs) -> Result<(), CliError
     if format == Format::MisnamedPage {
         warn_of_page(&args.file, global);
     }
-    let text = format!("saved in {}", args.file.display());
-    out::print_result(global, &json!({ "saved": args.file }), &text)
+
+    if global.json {
+        return out::print_json(&json!({ "saved": args.file }));
+    }
+    out::print_unwrapped(&format!("saved in {}", args.file.display()))
 }
 
 fn diagram(args: &Save, recording: &str, global: &GlobalArgs) -> String {

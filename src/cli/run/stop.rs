@@ -318,7 +318,10 @@ fn next_steps(record: &StoppedCluster) -> String {
 
     let mut lines = vec![
         format!("  to bring it back: {start}"),
-        format!("or, also after a logout: {}", kept_data::open_again(record)),
+        format!(
+            "or, as a directory that `down` keeps, also after a logout: {}",
+            kept_data::open_again(record)
+        ),
     ];
 
     // This line has the name, because another cluster may run by the time that the user types it.

@@ -2,7 +2,7 @@
 //! `typed_command` before it names a flag.
 
 use crate::base::error_code::ErrorCode;
-use crate::base::shell::{CommandLine, quote_path};
+use crate::base::shell::{CommandLine, quote_path, unless_default};
 use crate::cli::shared::{CliError, typed_command};
 use crate::client::registry::{self, RegistryError, UnsafeReason};
 use crate::hosts::cluster::{BootError, StartError};
@@ -65,12 +65,18 @@ impl From<RegistryError> for CliError {
         let message = error.to_string();
         match error {
             RegistryError::Running { name, .. } => {
-                let revive =
-                    CommandLine::new("start").in_cluster(crate::base::shell::unless_default(&name));
+                let running = registry::list().unwrap_or_default();
+                let needs_name = running.len() > 1 || unless_default(&name).is_some();
+                let revive = CommandLine::new("start").in_cluster(needs_name.then_some(&name));
+
+                let mut names = (2..).map(|number| format!("{name}-{number}"));
+                let is_free = |other: &String| running.iter().all(|state| state.name != *other);
+                let other = names.find(is_free).expect("a free name");
+
                 let end = end_other_cluster(&name);
                 let rename = if typed_command::accepts(FREE_PORTS) {
                     format!(
-                        "\n  or give this one another name and free ports: --cluster {name}-2 {FREE_PORTS}"
+                        "\n  or give this one another name and free ports: --cluster {other} {FREE_PORTS}"
                     )
                 } else {
                     String::new()

@@ -195,7 +195,7 @@ impl CliError {
         CliError { hint, ..self }
     }
 
-    fn hint_text(&self) -> Option<String> {
+    pub(crate) fn hint_text(&self) -> Option<String> {
         let parts = self.hint.iter().map(|advice| match advice {
             Advice::Text(text) => text.clone(),
             Advice::Command(purpose, command) => format!("{purpose}: {command}"),

@@ -74,7 +74,8 @@ pub(crate) fn print(text: &str) -> Result<(), CliError> {
     }
 }
 
-/// Prints text like [`print`], but keeps its lines. This is for code, and for text that has its own layout.
+/// Prints text like [`print`], but keeps its lines. This is for code, a value or a path, and for text that has its own
+/// layout.
 pub(crate) fn print_unwrapped(text: &str) -> Result<(), CliError> {
     write_line(anstream::stdout().lock(), &safe(text))
 }

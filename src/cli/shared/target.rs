@@ -166,7 +166,10 @@ fn not_found(error: FindError) -> CliError {
                 "several clusters are running: {}",
                 names.join(", ")
             ))
-            .hint(format!("choose one: {}", shell::option("cluster", &first)))
+            .hint(format!(
+                "choose one: {}; or, for this terminal: export CLUSTER_NAME={first}",
+                shell::option("cluster", &first)
+            ))
         }
     }
 }

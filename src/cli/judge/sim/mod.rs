@@ -250,6 +250,7 @@ fn run_many(args: &Sim, global: &GlobalArgs, config: &SearchConfig) -> Result<Su
         &mut tally,
         after_each_seed,
     );
+    progress.clear();
 
     // The report is printed even if the progress cannot be saved.
     let save_error = file.and_then(|file| file.save(&tally).err());

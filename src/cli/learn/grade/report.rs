@@ -121,7 +121,7 @@ impl<'a> Report<'a> {
                 .mask(&entry.details(self.args.lang, out::width()));
             self.errors.extend(out::print_coloured(&headline).err());
             if !details.is_empty() && entry.verdict != Verdict::Skipped {
-                self.errors.extend(out::print(&details).err());
+                self.errors.extend(out::print_unwrapped(&details).err());
             }
         }
         self.entries.push(entry);

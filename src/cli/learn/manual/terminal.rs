@@ -74,6 +74,10 @@ impl Printer<'_> {
             Tag::Strong => self.styles.push(Style::new().bold()),
             Tag::Emphasis => self.styles.push(Style::new().italic()),
             Tag::Link { dest_url, .. } => self.link = dest_url.into_string(),
+            Tag::Image { dest_url, .. } => {
+                self.add("Picture: ");
+                self.link = dest_url.into_string();
+            }
             Tag::List(first) => {
                 self.break_lines();
                 self.lists.push(first);
@@ -103,7 +107,7 @@ impl Printer<'_> {
                 self.end_block();
             }
             TagEnd::Strong | TagEnd::Emphasis => drop(self.styles.pop()),
-            TagEnd::Link => self.add_target(),
+            TagEnd::Link | TagEnd::Image => self.add_target(),
             TagEnd::Paragraph => self.end_block(),
             TagEnd::Item => self.break_lines(),
             TagEnd::List(_) => {
@@ -264,6 +268,14 @@ mod tests {
         assert_eq!(
             plain("See [a](hunt.md), [b](#c) and [d](../../scripts/e).", 100),
             "See a (cluster manual hunt), b (cluster manual chaos#c) and d (scripts/e in the source of cluster)."
+        );
+    }
+
+    #[test]
+    fn picture_becomes_its_description_and_its_file() {
+        assert_eq!(
+            plain("![Two leaders](../../scripts/a.png)", 100),
+            "Picture: Two leaders (scripts/a.png in the source of cluster)"
         );
     }
 
