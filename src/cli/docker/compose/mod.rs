@@ -29,7 +29,9 @@
 //! - An anonymous volume is removed with its container, even by `--remove-orphans`. Until then it survives builds, and
 //!   a mount that the user removes and restores gets its data back. A new anonymous volume never takes over the data of
 //!   a named volume or a bind mount that had the same target.
+//! - `up -d` waits up to 30 s for the published ports to open.
 //! - The log of a service merges standard error into standard output, and ends with `down` or Ctrl-C.
+//!   It keeps the last 256 KiB of output.
 //! - In `ps --format json`, `ExitCode` is a string. `ps` never shows `(healthy)`, because no health check runs.
 
 mod abort;
