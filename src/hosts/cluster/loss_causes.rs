@@ -5,6 +5,8 @@
 //! the nodes that stopped. When a write turns out to be lost, `LossCauses::explain` keeps its evidence for
 //! `cluster lost`.
 //!
+//! The 30,000 most recent acknowledged writes stay in memory for this, with the beginning of their values.
+//!
 //! Spans count in the time of the cluster. So in a stepped run, a cause does not depend on how fast the user types.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

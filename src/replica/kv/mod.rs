@@ -2,7 +2,8 @@
 //!
 //! Keys are listed in the order of their first put. An overwrite keeps a key's place in that order; a delete and a new
 //! put move it to the end. The maps are persistent (copy on write), so that a clone costs nothing, and later writes
-//! copy only the branches that they change.
+//! copy only the branches that they change. Overwritten keys therefore need more memory, because readers and snapshots
+//! keep their own versions.
 
 pub mod command;
 pub mod dedup;

@@ -15,6 +15,11 @@
 //! them (figure 8 of the Raft paper). They are committed together with the first entry of the leader's own term. So a
 //! leader starts its term with an entry that does nothing.
 //!
+//! # Memory
+//!
+//! By default, each log holds up to 12,500 entries. It holds more if the store has over 10,000 keys, or while a lagging
+//! follower still needs older entries.
+//!
 //! # Unknown outcomes
 //!
 //! A write in the log that is not acknowledged may still take effect. The client learns that its outcome is unknown
