@@ -92,7 +92,7 @@ pub(crate) struct Chaos {
     /// Consistency level of reads [default: the strongest that the store supports]
     #[arg(long, value_enum, value_name = "LEVEL")]
     pub(super) consistency: Option<Consistency>,
-    /// Fail unless at least this percentage of operations receives a response, such as 99%
+    /// Fail unless at least this percentage of operations is served, and not rejected, such as 99%
     #[arg(long, value_name = "PERCENT", value_parser = percent)]
     pub(super) min_availability: Option<f64>,
     /// Write the history to this file, for `cluster check`
