@@ -1,4 +1,6 @@
 //! Writes the result of a sweep for people: the verdict, then the findings, and last what any test without retries does.
+//!
+//! Failures with a repeated write come first, then hangs, failed assertions and other errors.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
