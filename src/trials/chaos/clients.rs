@@ -5,6 +5,9 @@
 //! have happened, unless the write has an idempotency key (`Attempts`). The history gets one operation for all
 //! attempts.
 //!
+//! Each client of external nodes stays on one side of a partition, so that an isolated leader still gets requests. With
+//! `--expect available`, all clients reach all nodes, or those with the minority would make the store look unavailable.
+//!
 //! Clients address nodes by an index that wraps around, so adding 1 means "the next node".
 
 use std::sync::Arc;
