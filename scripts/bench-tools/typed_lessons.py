@@ -34,7 +34,8 @@ def shell(command: str, home: str) -> subprocess.CompletedProcess[str]:
     environment = dict(os.environ, XDG_RUNTIME_DIR=home, TMPDIR=home, PATH=path)
     command = command.replace("cluster up ", "cluster up --port 0 --control-port 0 ")
 
-    return subprocess.run(["sh", "-c", command], env=environment, capture_output=True, text=True, timeout=TIMEOUT_SECONDS)
+    words = ["sh", "-c", command]
+    return subprocess.run(words, check=False, env=environment, capture_output=True, text=True, timeout=TIMEOUT_SECONDS)
 
 
 def read_transcript(transcript: str) -> list[Shown]:

@@ -123,12 +123,12 @@ pub(crate) fn split(line: &str) -> Vec<String> {
         };
         let part = styled[start..start + count].join(" ");
 
-        match parts.last_mut().filter(|_| is_bound(before, &rest[0])) {
-            Some(last) => {
+        match parts.last_mut() {
+            Some(last) if is_bound(before, &rest[0]) => {
                 last.push(' ');
                 last.push_str(&part);
             }
-            None => parts.push(part),
+            _ => parts.push(part),
         }
         start += count;
     }

@@ -162,9 +162,9 @@ pub(crate) async fn run(request: &ChangeRequest, global: &GlobalArgs) -> Result<
     changer.finish(&done).await?;
 
     let keeps_data = request.change != NodeChange::Kill(DiskDamage::Wipe);
-    if let Some(first) = done
-        .first()
-        .filter(|_| request.change.kills() && keeps_data)
+    if request.change.kills()
+        && keeps_data
+        && let Some(first) = done.first()
     {
         explain_simulated_disk(&first.node, &running, global).await;
     }

@@ -71,7 +71,7 @@ pub(crate) async fn run(args: &Status, global: &GlobalArgs) -> Result<(), CliErr
 
     // A lesson has stated the rule of the mode, and moves the time itself.
     let is_in_lesson = std::env::var_os(IN_LESSON).is_some();
-    if let Some(mode) = status.info.mode.as_mut().filter(|_| is_in_lesson) {
+    if is_in_lesson && let Some(mode) = &mut status.info.mode {
         mode.promise.clear();
     }
 

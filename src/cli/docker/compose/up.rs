@@ -257,7 +257,7 @@ impl Project {
         };
 
         let name = self.name();
-        let end = boot_errors::end_other_cluster(&name.to_string());
+        let end = boot_errors::end_other_cluster(name);
         Err(CliError::new(ErrorCode::NameTaken, other).hint(format!(
             "{end}; or give this one another name: export COMPOSE_PROJECT_NAME={name}-2"
         )))

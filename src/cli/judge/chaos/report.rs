@@ -145,7 +145,8 @@ impl ChaosReport<'_> {
 
     /// Returns the hunt on a cluster like that of this run, or the manual if we know no flags that start one.
     fn hunt_command(&self) -> CommandLine {
-        let (args, plan) = (self.args, &self.planned.plan);
+        let args = self.args;
+        let plan = &self.planned.plan;
         let hunt = CommandLine::new("chaos").flag("hunt", true);
 
         let up = up_option::parse(args.up.as_deref(), &args.subject);

@@ -331,7 +331,9 @@ fn type_command(command: &str) -> Result<(), CliError> {
     let fits = |at: &usize| *at + 2 <= width() && !line[..*at].contains(['\'', '"']);
     let flags = line.rmatch_indices(" --").map(|(at, _)| at);
     let end = line.find(" && ").into_iter().chain(flags).find(fits);
-    if let Some(at) = end.filter(|_| width_of(&line) > width()) {
+    if width_of(&line) > width()
+        && let Some(at) = end
+    {
         line.replace_range(at..at + 1, " \\\n      ");
     }
 
