@@ -26,7 +26,7 @@
 //! # }
 //! ```
 //!
-//! Each node describes its HTTP API at `/openapi.json`. To try every fault at every request of a test, in any language,
+//! Each node describes its HTTP API at `/openapi.json`. To try faults at the requests of a test, in any language,
 //! run it under the program: `cluster sweep -- COMMAND`.
 //!
 //! The rest of the crate is that program. Some of its modules are public too, but these pages leave them out. To change

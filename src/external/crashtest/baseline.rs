@@ -19,7 +19,7 @@ use tokio::time::sleep;
 use super::Setup;
 use super::clean_runs::{CleanRun, Gaps, Learner, clean_start, read_clean, successful_run};
 use super::comparison::{Comparison, Start, State};
-use super::execution::{CommandRunner, Failure};
+use super::execution::CommandRunner;
 use super::mistakes::{IDLE_HINT, check_change, check_requests, no_change};
 use super::reading;
 use super::selection::PointList;
@@ -27,7 +27,7 @@ use super::server_set::ServerSet;
 use super::servers::ServerPool;
 use super::trace::Trace;
 use crate::base::text::format_duration;
-use crate::external::points::run::RunError;
+use crate::external::points::run::{Failure, RunError};
 use crate::external::points::schedule::{MIN_LIMIT, Progress};
 use crate::external::points::urls::UrlForms;
 

@@ -18,8 +18,7 @@ use super::listening::{Listening, says_port_is_taken};
 use super::server_set::{Node, ServerSet};
 use super::servers::ServerPool;
 use crate::external::points::command::Running;
-use crate::external::points::errors::StatedError;
-use crate::external::points::run::{Ending, RunError};
+use crate::external::points::run::{Ending, Failure, RunError};
 use crate::external::proxy::Gate;
 use crate::hosts::cluster::requests::Passage;
 
@@ -29,25 +28,10 @@ const STOP_GRACE: Duration = Duration::from_secs(10);
 
 pub(super) type Passages = UnboundedReceiver<Passage>;
 
-/// How a copy has failed.
-#[derive(Clone)]
-pub(crate) struct Failure {
-    pub(crate) ending: Ending,
-    pub(crate) error: StatedError,
-}
-
 impl Failure {
-    pub(super) fn has_hung(&self) -> bool {
-        matches!(self.ending, Ending::TimedOut(_))
-    }
-
     pub(super) fn is_port_conflict(&self) -> bool {
         let mut lines = self.error.excerpt.iter();
         lines.any(|line| says_port_is_taken(line))
-    }
-
-    pub(super) fn sentence(&self) -> String {
-        self.ending.with_line(&self.error.line)
     }
 }
 

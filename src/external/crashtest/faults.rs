@@ -14,12 +14,12 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 use super::comparison::State;
-use super::execution::{CommandRunner, Failure, Passages};
+use super::execution::{CommandRunner, Passages};
 use super::occurrence::{Occurrence, Occurrences};
 use super::reading::{self, Reading};
 use super::trace::Trace;
 use super::{cancel, overlap};
-use crate::external::points::run::RunError;
+use crate::external::points::run::{Failure, RunError};
 use crate::hosts::cluster::requests::Passage;
 use crate::model::wire::triggers::Moment;
 

@@ -10,10 +10,10 @@ use std::time::Duration;
 use regex_lite::Regex;
 
 use super::comparison::difference::{Difference, Kind};
-use super::execution::Failure;
 use super::faults::Story;
 use super::point::CommandFault;
 use crate::base::text::format_duration;
+use crate::external::points::run::Failure;
 
 #[derive(Clone)]
 pub(crate) enum Finding {

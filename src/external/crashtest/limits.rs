@@ -117,7 +117,6 @@ fn notes_of_second_run(setup: &Setup, baseline: &Baseline) -> Vec<String> {
     }
 
     if let Some(failure) = &baseline.second_failure {
-        let failure = failure.sentence();
         notes.push(format!(
             "the command is not idempotent: in a second run without faults, {failure}"
         ));
@@ -158,8 +157,7 @@ impl PointNotes {
             self.add(Topic::ClientTimedOut, text);
         } else if let Some(failure) = story.earlier_failures.first() {
             let cause = cause_of(failure);
-            let sentence = cut(&failure.sentence(), MAX_QUOTED);
-            let text = format!("{but} a copy failed: {sentence}");
+            let text = format!("{but} a copy failed: {failure}");
             self.add(Topic::CopyFailed { cause }, text);
         }
     }

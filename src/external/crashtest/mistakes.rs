@@ -5,11 +5,10 @@
 
 use super::Setup;
 use super::comparison::Comparison;
-use super::execution::Failure;
 use super::servers::UsedStore;
 use super::trace::Trace;
 use crate::base::error_code::ErrorCode;
-use crate::external::points::run::{RunError, indented};
+use crate::external::points::run::{Failure, RunError, indented};
 
 pub(super) const IDLE_HINT: &str = "if it is a worker that never exits, add --stop-when-idle 2s; \
     if it is a server, add --stop-when-listening";

@@ -12,12 +12,12 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use super::execution::{CommandRunner, Execution, Failure, Passages};
+use super::execution::{CommandRunner, Execution, Passages};
 use super::occurrence::{Identity, Occurrences};
 use super::server_set::ServerSet;
 use super::trace::{Step, Trace};
 use crate::base::error_code::ErrorCode;
-use crate::external::points::run::RunError;
+use crate::external::points::run::{Failure, RunError};
 use crate::hosts::cluster::requests::{LoggedRequest, MAX_LOGGED_REQUESTS, Passage};
 use crate::model::wire::effect::Effect;
 use crate::model::wire::triggers::Moment;

@@ -3,6 +3,7 @@
 //! A point names a request of the run without faults, but a later run may send other requests, or in another order. The
 //! trigger therefore counts the requests that are like this one, and a [`Matching`] says how alike they must be. An
 //! attempt that shows nothing about the point is a [`Miss`]. The misses so far decide how the next attempt goes.
+//! A later attempt never erases a failure: the [`Hit`] keeps the misses before it.
 
 use std::time::SystemTime;
 
@@ -10,7 +11,7 @@ use crate::external::grade::overload::{HEAVY_STALLS, accepts_stalls, measure_sta
 use crate::external::points::baseline::Baseline;
 use crate::external::points::data::RunData;
 use crate::external::points::point::{Matching, Point};
-use crate::external::points::run::{Ending, Run, RunError};
+use crate::external::points::run::{Failure, Run, RunError};
 use crate::external::points::runner::Runner;
 use crate::external::points::traffic::has_other_turns;
 use crate::hosts::cluster::requests::LoggedRequest;
@@ -26,26 +27,32 @@ pub(crate) struct Hit {
     /// The position of the request that fired the trigger.
     pub(crate) position: usize,
     pub(crate) fired_at: SystemTime,
+    /// The attempts before this one.
+    pub(crate) misses: Vec<Miss>,
 }
 
 pub(crate) enum Miss {
     Error(RunError),
     /// The command failed while the nodes got no CPU time. They then elect no leader, and a correct client gives up.
-    Busy(Ending),
+    Busy(Failure),
     /// The command succeeded, but the fault met another request.
     OtherRequest,
     /// The command succeeded, but the trigger did not fire.
     NoRequest,
-    /// The command failed before the trigger fired. The text tells how.
-    EarlyFailure(String),
+    /// The command failed before the trigger fired.
+    EarlyFailure(Failure),
 }
 
 impl Miss {
+    fn is_failure(&self) -> bool {
+        matches!(self, Miss::Busy(_) | Miss::EarlyFailure(_))
+    }
+
     pub(crate) fn describe(&self, data: RunData) -> String {
         match self {
             Miss::Error(error) => error.to_string(),
-            Miss::Busy(ending) => format!(
-                "{ending}, but the machine was too busy for the nodes; try again when it is idle"
+            Miss::Busy(failure) => format!(
+                "{failure}, but the machine was too busy for the nodes; try again when it is idle"
             ),
             Miss::OtherRequest => "the sequence of turns before the fault differed from the run \
                 without faults; give the command one connection at a time, or try --jobs 1"
@@ -89,8 +96,8 @@ pub(super) fn next_matching(request: &ClientRequest, misses: &[Miss]) -> Option<
 }
 
 impl Runner<'_> {
-    /// Returns the run that reached `point`, or else the last miss; `None` after an interruption, or if the budget
-    /// ends between two attempts.
+    /// Returns the run that reached `point`, or else the last miss, if possible one in which the command failed.
+    /// Returns `None` after an interruption, or if the budget ends between two attempts.
     pub(crate) async fn try_point(
         &self,
         point: Point,
@@ -116,11 +123,11 @@ impl Runner<'_> {
             };
 
             match outcome {
-                Ok(hit) => return Some(Ok(hit)),
+                Ok(hit) => return Some(Ok(Hit { misses, ..hit })),
                 Err(miss) => misses.push(miss),
             }
         }
-        misses.pop().map(Err)
+        misses.into_iter().max_by_key(Miss::is_failure).map(Err)
     }
 
     /// Runs the command once with the fault of `point`. Returns `None` after an interruption.
@@ -138,16 +145,15 @@ impl Runner<'_> {
             Err(error) => return Some(Err(Miss::Error(error))),
         };
 
-        if !run.ending.is_success() && self.is_too_busy(stalled, misses) {
-            return Some(Err(Miss::Busy(run.ending)));
+        if let Some(failure) = run.failure()
+            && self.is_too_busy(stalled, misses)
+        {
+            return Some(Err(Miss::Busy(failure)));
         }
         Some(assess(point, run, &baseline.run.requests))
     }
 
     /// Whether a failure proves nothing, because this process has stalled for the share `stalled` of the run.
-    ///
-    /// This excuses any failure, even an assertion. So a bug that does not show again in the next attempt goes
-    /// unreported.
     fn is_too_busy(&self, stalled: f64, misses: &[Miss]) -> bool {
         // The user's servers have no elections that a stall could spoil.
         let has_own_nodes = self.data() == RunData::Fresh;
@@ -162,21 +168,19 @@ impl Runner<'_> {
 
 /// Decides whether `run` shows anything about `point`.
 pub(super) fn assess(point: Point, run: Run, baseline: &[LoggedRequest]) -> Result<Hit, Miss> {
-    let is_success = run.ending.is_success();
-    let (position, fired_at) = match find_firing(&run) {
-        Some(firing) => firing,
-        None if is_success => return Err(Miss::NoRequest),
-        None => return Err(Miss::EarlyFailure(run.failure())),
+    let Some((position, fired_at)) = find_firing(&run) else {
+        return Err(run.failure().map_or(Miss::NoRequest, Miss::EarlyFailure));
     };
 
     // A failure after a fault is evidence wherever the fault has hit. A success is not.
-    if is_success && is_other_request(point, &run.requests[..=position], baseline) {
+    if run.ending.is_success() && is_other_request(point, &run.requests[..=position], baseline) {
         return Err(Miss::OtherRequest);
     }
     Ok(Hit {
         run,
         position,
         fired_at,
+        misses: Vec::new(),
     })
 }
 

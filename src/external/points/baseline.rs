@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::external::points::attempt::ATTEMPTS_WITH_TURNS;
-use crate::external::points::run::{Run, RunError};
+use crate::external::points::run::{Failure, Run, RunError};
 use crate::external::points::runner::Runner;
 use crate::external::points::schedule::{MIN_LIMIT, Progress};
 use crate::external::points::traffic::{confirm_turns, has_turns};
@@ -24,12 +24,12 @@ use crate::external::servers::Servers;
 const MIN_ABSENCE: Duration = Duration::from_secs(2);
 /// A run with a fault may take so many times as long as the baseline, besides [`MIN_LIMIT`] and the fault itself.
 const SLOWDOWN: u32 = 10;
-/// The first run after a failure may clean up what that has left, so a second one decides.
-const ATTEMPTS_AFTER_FAILURE: usize = 2;
 
 /// The run without faults, and the times that follow from it.
 pub(crate) struct Baseline {
     pub(crate) run: Run,
+    /// The first run without faults, unless that is `run`.
+    pub(crate) first: Option<Run>,
     /// False if [`ATTEMPTS_WITH_TURNS`] runs within the budget gave no two with the same turns. So true does not prove
     /// that the turns agree: the budget may have ended first.
     pub(crate) is_repeatable: bool,
@@ -70,35 +70,25 @@ impl Runner<'_> {
 
             let count = earlier.len() + 1;
             let turns_agree = reconcile_turns(&mut run, &earlier, min_runs);
-            if turns_agree && count >= min_runs {
-                return Ok(Some(self.baseline_of(run, whole_run)));
-            }
+            let is_confirmed = turns_agree && count >= min_runs;
 
             // The schedule has the same budget, and starts no point after its end. The sweep then cannot pass, so the
             // turns need no doubt of their own.
-            if self.setup.budget.is_spent() {
-                return Ok(Some(self.baseline_of(run, whole_run)));
-            }
+            let is_repeatable = is_confirmed || self.setup.budget.is_spent();
 
-            // The turns keep changing. The sweep goes on with the last run, and reports a doubt.
-            if count >= ATTEMPTS_WITH_TURNS {
+            // If the turns keep changing, the sweep goes on with the last run, and reports a doubt.
+            if is_repeatable || count >= ATTEMPTS_WITH_TURNS {
+                let absence = self.absence();
                 return Ok(Some(Baseline {
-                    is_repeatable: false,
-                    ..self.baseline_of(run, whole_run)
+                    first: earlier.into_iter().next(),
+                    is_repeatable,
+                    limit: self.timeout_with_fault(absence, run.took),
+                    absence,
+                    whole_run,
+                    run,
                 }));
             }
             earlier.push(run);
-        }
-    }
-
-    fn baseline_of(&self, run: Run, whole_run: Duration) -> Baseline {
-        let absence = self.absence();
-        Baseline {
-            is_repeatable: true,
-            limit: self.timeout_with_fault(absence, run.took),
-            absence,
-            whole_run,
-            run,
         }
     }
 
@@ -141,20 +131,16 @@ impl Runner<'_> {
     }
 
     /// Runs the command without faults again. Returns `None` if it succeeds, or if the sweep ends first.
-    pub(crate) async fn why_no_longer_passing(&self, baseline: &Baseline) -> Option<String> {
-        let mut why = None;
-
-        for _ in 0..ATTEMPTS_AFTER_FAILURE {
-            if self.setup.budget.is_spent() {
-                return None;
-            }
-            why = match self.run(None, baseline.limit).await {
-                Ok(Some(run)) if !run.ending.is_success() => Some(run.failure()),
-                Ok(_) => return None,
-                Err(error) => Some(error.to_string()),
-            };
+    pub(crate) async fn fails_without_faults(
+        &self,
+        baseline: &Baseline,
+    ) -> Result<Option<Failure>, RunError> {
+        if self.setup.budget.is_spent() {
+            return Ok(None);
         }
-        why
+
+        let run = self.run(None, baseline.limit).await?;
+        Ok(run.and_then(|run| run.failure()))
     }
 }
 

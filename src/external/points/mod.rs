@@ -7,13 +7,15 @@
 //!    right request.
 //! 4. [`errors`] finds in the output of a failed run the line that states its error.
 //!
-//! [`data`] says whether a run starts with fresh data, or with what the last one left.
+//! [`data`] says whether a run starts with fresh data, or with what the last one left. [`further_runs`] limits the
+//! runs without faults that confirm a failure.
 
 pub(crate) mod attempt;
 pub(crate) mod baseline;
 pub(crate) mod command;
 pub(crate) mod data;
 pub(crate) mod errors;
+pub(crate) mod further_runs;
 pub(crate) mod point;
 mod priority;
 pub(crate) mod run;

@@ -4,6 +4,7 @@ use std::fmt;
 use std::process::ExitStatus;
 use std::time::{Duration, SystemTime};
 
+use crate::base::text::cut;
 use crate::external::points::errors::StatedError;
 use crate::hosts::cluster::StartError;
 use crate::hosts::cluster::requests::{LoggedRequest, Unwatched};
@@ -12,9 +13,14 @@ use crate::model::wire::subject::Subject;
 use crate::model::wire::triggers::Protocol;
 use crate::os::process::describe_exit;
 
+/// A sentence quotes so much of the error of a command.
+const QUOTED_CHARACTERS: usize = 300;
+
 pub(crate) struct Run {
     pub(crate) requests: Vec<LoggedRequest>,
     pub(crate) unwatched: Unwatched,
+    /// Counts the connections that reached a server of the user without the proxy. It is 0 in a run with a fault.
+    pub(crate) direct_connections: usize,
     pub(crate) store: StoreFacts,
     pub(crate) ending: Ending,
     pub(crate) ended_at: SystemTime,
@@ -41,9 +47,39 @@ pub(crate) struct StoreFacts {
 }
 
 impl Run {
-    /// Tells in one line how the command has failed.
-    pub(crate) fn failure(&self) -> String {
-        self.ending.with_line(&self.error.line)
+    /// Returns `None` if the command has succeeded.
+    pub(crate) fn failure(&self) -> Option<Failure> {
+        (!self.ending.is_success()).then(|| Failure {
+            ending: self.ending,
+            error: self.error.clone(),
+        })
+    }
+}
+
+/// How a command has failed.
+#[derive(Clone)]
+pub(crate) struct Failure {
+    pub(crate) ending: Ending,
+    pub(crate) error: StatedError,
+}
+
+impl Failure {
+    pub(crate) fn has_hung(&self) -> bool {
+        matches!(self.ending, Ending::TimedOut(_))
+    }
+
+    /// Whether both most likely have one cause.
+    pub(crate) fn is_like(&self, other: &Failure) -> bool {
+        self.has_hung() == other.has_hung() && self.error.key == other.error.key
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match cut(&self.error.line, QUOTED_CHARACTERS).as_str() {
+            "" => self.ending.fmt(f),
+            line => write!(f, "{} after {line:?}", self.ending),
+        }
     }
 }
 
@@ -55,14 +91,6 @@ pub(crate) enum Ending {
 }
 
 impl Ending {
-    /// Adds the line in which the command has stated its error.
-    pub(crate) fn with_line(self, line: &str) -> String {
-        match line {
-            "" => self.to_string(),
-            line => format!("{self} after {line:?}"),
-        }
-    }
-
     pub(crate) fn is_success(self) -> bool {
         matches!(self, Ending::Exited(status) if status.success())
     }

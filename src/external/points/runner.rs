@@ -20,6 +20,7 @@ use crate::external::points::data::RunData;
 use crate::external::points::errors::StatedError;
 use crate::external::points::run::{Ending, Run, RunError, StoreFacts};
 use crate::external::points::schedule::Budget;
+use crate::external::servers::bypasses::DirectConnections;
 use crate::hosts::cluster::requests::RequestWatch;
 use crate::model::engine::{Caller, EngineError};
 use crate::model::recording::Recorder;
@@ -130,6 +131,10 @@ impl<'a> Runner<'a> {
         let trigger_name = trigger.map(|trigger| arm(cluster, trigger)).transpose()?;
         watch.begin_log();
 
+        // Only a run without faults looks for connections past the proxy.
+        let servers = self.setup.launch.servers().filter(|_| trigger.is_none());
+        let direct = servers.map(DirectConnections::watch);
+
         let command = (self.setup.command)(cluster);
         let began = Instant::now();
         let running = Running::start(&self.guardian, command, "the command")?;
@@ -146,6 +151,7 @@ impl<'a> Runner<'a> {
         Ok(Run {
             requests: watch.log(),
             unwatched: watch.unwatched(),
+            direct_connections: direct.map_or(0, DirectConnections::count),
             error: self.stated_error(&running, ending).await,
             recording: cluster.recording(keeps_recording).await,
             trigger: trigger_name,

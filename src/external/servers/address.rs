@@ -82,6 +82,10 @@ impl Address {
     }
 
     /// Only these names cannot lead to another machine, whatever DNS says.
+    pub(super) fn protocol(&self) -> &str {
+        &self.parts.protocol
+    }
+
     pub(super) fn is_loopback(&self) -> bool {
         let address = self.host.parse::<IpAddr>();
         self.host == "localhost" || address.is_ok_and(|ip| ip.to_canonical().is_loopback())

@@ -6,11 +6,13 @@
 //! 2. [`variables`] reads its address, which [`url`] or [`keywords`] parses into [`parts`].
 //! 3. [`address`] decides whether the proxy may stand in front of that [`server`].
 //! 4. [`host`] opens a *front* for each server: a port of the proxy, which the command gets in place of the real one.
+//! 5. [`bypasses`] finds the ways to a server that avoid its front.
 //!
 //! If we start the servers instead, `external/guard.rs` keeps the command away from those of the user. [`ways`] finds
 //! the variables that lead to them, and [`rewriting`] changes the addresses that [`written`] finds in their values.
 
 mod address;
+pub(crate) mod bypasses;
 mod environment;
 mod host;
 mod keywords;
@@ -117,39 +119,6 @@ impl Servers {
 
         variables.push(("CLUSTER_URLS".to_owned(), urls.join(",")));
         variables
-    }
-
-    /// Returns the variables besides those `named` by `--env` that lead to one of the servers, and so bypass the proxy.
-    ///
-    /// Finds only a whole address on this machine that the proxy could serve. It misses a pair such as `PGHOST` and
-    /// `PGPORT`, a Unix socket, a list of hosts, and a remote server.
-    pub(crate) fn bypassing_variables(
-        &self,
-        named: &[String],
-        environment: &Environment,
-    ) -> Vec<String> {
-        // A URL that a file builds from a named variable follows it to the proxy. With 0 there, it matches no server.
-        let replaced: Vec<_> = named
-            .iter()
-            .map(|name| (name.clone(), "0".to_owned()))
-            .collect();
-        let added = environment.added_with(&replaced);
-
-        added
-            .iter()
-            .chain(&environment.own)
-            .filter(|(name, value)| !named.contains(name) && self.has_local_server_at(value))
-            .map(|(name, _)| name.clone())
-            .collect()
-    }
-
-    fn has_local_server_at(&self, text: &str) -> bool {
-        let Ok(other) = Address::parse(text, &|_| None) else {
-            return false;
-        };
-
-        let mut addresses = self.all.iter().map(|server| &server.address);
-        other.is_loopback() && addresses.any(|own| own.is_loopback() && own.port == other.port)
     }
 
     /// Lets later clusters pass encryption where a connection without it was refused. Returns whether that is a change.

@@ -55,7 +55,7 @@ impl Names {
         }
     }
 
-    fn contains(&self, name: &str) -> bool {
+    pub(super) fn contains(&self, name: &str) -> bool {
         self.each().contains(&name)
     }
 

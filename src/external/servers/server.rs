@@ -111,6 +111,11 @@ impl Server {
         })
     }
 
+    /// Returns what [`Server::backend`] has found.
+    pub(super) fn known_backend(&self) -> Option<SocketAddr> {
+        self.backend.get().copied()
+    }
+
     /// Returns the first address of the host that accepts a connection, or else the first error.
     async fn connect(&self) -> io::Result<SocketAddr> {
         let mut first_error = None;

@@ -13,10 +13,10 @@ use crate::external::points::errors::Cause;
 use crate::external::points::point::Point;
 use crate::external::points::run::{Ending, Run};
 use crate::external::sweep::blame::Blame;
-use crate::external::sweep::reaction::Reaction;
+use crate::external::sweep::reaction::{Reaction, got_further_response, is_same, was_served};
 use crate::external::sweep::repeats::Repeat;
-use crate::model::wire::effect::Effect;
-use crate::model::wire::triggers::{ClientRequest, Protocol};
+use crate::model::wire::effect::{Access, Effect};
+use crate::model::wire::triggers::{ClientRequest, Moment, Protocol};
 
 /// The shell above the command reports a signal as 128 plus its number.
 const SIGNAL_EXIT_CODES: RangeInclusive<i32> = 129..=192;
@@ -31,6 +31,9 @@ pub(crate) enum FailureKind {
     Hung,
     Assertion,
     OtherError,
+    /// Its output ends with a connection error, but it got responses after the fault. So it may have only logged that
+    /// error, and failed a check that it does not print.
+    WentOn,
     /// It shows nothing but the fault: an error of the connection that it did not catch.
     GaveUp,
 }
@@ -95,6 +98,7 @@ impl FaultedRun {
             run,
             position,
             fired_at,
+            ..
         } = hit;
         let planned = &baseline.run.requests;
 
@@ -133,14 +137,53 @@ impl FaultedRun {
         Some(DoubledWrite { doubling, shape })
     }
 
-    /// Has a meaning only if the command has failed.
-    pub(crate) fn kind(&self) -> FailureKind {
-        match self.effect_before_repeat() {
-            Effect::Certain => return FailureKind::Repeated,
-            Effect::Possible => return FailureKind::MayHaveRepeated,
-            Effect::None => {}
+    /// Returns a repeated write that has doubled nothing, unless the server does more than its protocol shows.
+    ///
+    /// | repeated write | what it may do all the same |
+    /// |---|---|
+    /// | an `UPDATE` or a `PUT` with the same values | fire a trigger, or send a second email |
+    /// | a request with the same idempotency key | reach a service that ignores the key |
+    /// | a script of Redis that ended with an error | write before that error |
+    pub(super) fn seemingly_harmless_repeat(&self) -> Option<&ClientRequest> {
+        if self.run.store.subject.is_in_process() || self.doubled_write().is_some() {
+            return None;
         }
 
+        if let Some(write) = self.repeated_write() {
+            let has_overwritten = self.repeat?.has_overwritten;
+            return (has_overwritten && write.protocol != Protocol::Redis).then_some(write);
+        }
+
+        let request = self.request();
+        let has_known_key =
+            request.likeness.idempotency_key.is_some() && request.effect() > Effect::None;
+        let is_failed_script = request.script.is_some() && self.point.at == Moment::Answered;
+        let is_retried = self.reaction == Reaction::Repeated;
+        (is_retried && (has_known_key || is_failed_script)).then_some(request)
+    }
+
+    pub(super) fn has_gone_on(&self) -> bool {
+        got_further_response(&self.run.requests, self.position)
+    }
+
+    /// Has a meaning only if the command has failed.
+    pub(crate) fn kind(&self) -> FailureKind {
+        let kind = self.kind_of_ending();
+
+        // A safe retry does not make a later connection error any graver.
+        let is_connection_error = matches!(kind, FailureKind::WentOn | FailureKind::GaveUp);
+        if is_connection_error && !self.may_have_doubled() {
+            return kind;
+        }
+
+        match self.effect_before_repeat() {
+            Effect::Certain => FailureKind::Repeated,
+            Effect::Possible => FailureKind::MayHaveRepeated,
+            Effect::None => kind,
+        }
+    }
+
+    fn kind_of_ending(&self) -> FailureKind {
         let Ending::Exited(status) = self.run.ending else {
             return FailureKind::Hung;
         };
@@ -151,11 +194,36 @@ impl FaultedRun {
             .code()
             .is_none_or(|code| SIGNAL_EXIT_CODES.contains(&code));
         let has_store_failed = self.blame.as_ref().is_some_and(Blame::is_certain);
+
+        // A test runner goes on with its next test, and reports the failure of each.
+        let is_unexplained = self.has_gone_on() && !self.run.error.is_in_tests;
+
         match self.run.error.cause {
             Cause::Assertion => FailureKind::Assertion,
-            Cause::Connection if !has_crashed && !has_store_failed => FailureKind::GaveUp,
-            _ => FailureKind::OtherError,
+            Cause::Other | Cause::Unrecognized => FailureKind::OtherError,
+            Cause::Connection if has_crashed || has_store_failed => FailureKind::OtherError,
+            Cause::Connection if is_unexplained => FailureKind::WentOn,
+            Cause::Connection => FailureKind::GaveUp,
         }
+    }
+
+    /// Whether both attempts of a repeated write may have changed the data.
+    pub(super) fn may_have_doubled(&self) -> bool {
+        if let Some(repeat) = self.repeat {
+            return repeat.doubling > Effect::None;
+        }
+
+        // The command may have ended before it had sent more writes than without faults.
+        let request = self.request();
+        let mut later = self.run.requests[self.position + 1..].iter();
+        let has_written_again = later.any(|logged| {
+            was_served(logged)
+                && logged.request.effect() > Effect::None
+                && is_same(&logged.request, request)
+        });
+        has_written_again
+            && request.access == Access::Any
+            && self.effect_before_repeat() > Effect::None
     }
 
     /// Returns what the first attempt of a repeated request had done; `Effect::None` without a repeat.

@@ -8,8 +8,11 @@ use crate::base::event::event_text::Lang;
 use crate::base::text::{format_count, format_duration};
 use crate::external::launch::Launch;
 use crate::external::points::baseline::Baseline;
-use crate::external::points::run::Run;
+use crate::external::points::data::RunData;
+use crate::external::points::runner::Runner;
 use crate::external::points::selection::Selection;
+use crate::external::servers::Names;
+use crate::external::sweep::untried::{UntriedWrites, writes_of};
 use crate::hosts::cluster::requests::{LoggedRequest, Unwatched};
 use crate::model::wire::triggers::{ClientRequest, Moment};
 use crate::trials::chaos::reach::describe_bypasses;
@@ -25,19 +28,28 @@ impl Limits {
     /// `moments` are those of `--at`.
     pub(super) fn of(
         moments: &[Moment],
-        launch: &Launch,
+        runner: &Runner,
         baseline: &Baseline,
         selection: &Selection,
     ) -> Limits {
         let mut limits = Limits::default();
 
         limits.check_bypasses(&baseline.run.store.bypasses);
-        limits.check_servers(launch, &baseline.run);
+        limits.check_servers(runner.setup.launch, baseline);
+        if runner.data() == RunData::Shared {
+            limits.check_shared_data(runner.setup.before.is_some(), baseline);
+        }
         limits.check_turns(baseline);
         limits.check_connections(baseline.run.unwatched);
         limits.check_moments(moments, &baseline.run.requests);
         limits.check_drops(selection, baseline);
         limits
+    }
+
+    pub(super) fn add_doubt(&mut self, doubt: String) {
+        if !self.doubts.contains(&doubt) {
+            self.doubts.push(doubt);
+        }
     }
 
     /// Each path that no fault reaches is a doubt of its own.
@@ -48,10 +60,11 @@ impl Limits {
     }
 
     /// The command may reach a server of the user without the proxy.
-    fn check_servers(&mut self, launch: &Launch, run: &Run) {
+    fn check_servers(&mut self, launch: &Launch, baseline: &Baseline) {
         let Some(servers) = launch.servers() else {
             return;
         };
+        let run = &baseline.run;
 
         for (node, name) in run.store.nodes.iter().zip(servers.names()) {
             let is_used = run
@@ -67,11 +80,48 @@ impl Limits {
         }
 
         // We cannot see whether the command reads such a variable. If it does, those requests meet no fault.
-        for name in servers.bypassing_variables(&launch.variables, &launch.environment) {
+        let ways = servers.bypassing_variables(&launch.variables, &launch.environment);
+        self.notes.extend(ways.iter().map(describe_bypassing));
+
+        // The connection may be that of another program, but that is unlikely to come in both runs.
+        let runs = baseline.first.iter().chain([run]);
+        let direct = runs.map(|run| run.direct_connections).min().unwrap_or(0);
+        if direct > 0 {
             self.notes.push(format!(
-                "{name} leads to the same server without the proxy; \
-                 if the command uses it, add --env {name}"
+                "in the run without faults, {} reached the server directly, without the proxy; \
+                 if the command opens such a connection, it meets no fault: \
+                 let the command take each address from a variable of --env",
+                format_count(direct, "connection", "connections")
             ));
+        }
+    }
+
+    /// On the user's servers, a run finds the data of the one before it. That can satisfy a check, or make the command
+    /// skip its writes.
+    fn check_shared_data(&mut self, has_reset: bool, baseline: &Baseline) {
+        let (cause, advice) = if has_reset {
+            ("the runs differ", "let --before reset all data")
+        } else {
+            (
+                "the data was not reset between the runs, so an earlier run can hide a lost write",
+                "reset it with --before COMMAND",
+            )
+        };
+
+        let first = baseline.first.as_ref().unwrap_or(&baseline.run);
+        let untried = UntriedWrites::of(&first.requests, &baseline.run.requests);
+        match untried {
+            None if has_reset => {}
+            None if writes_of(&first.requests).is_empty() => self.notes.push(format!(
+                "{cause}; the command changed nothing, perhaps because it found its work done; {advice}"
+            )),
+            None => self.notes.push(format!("{cause}; {advice}")),
+            Some(untried) if untried.are_all => self.doubts.push(format!(
+                "{cause}; no write was tried, because only the first run wrote ({untried}); {advice}"
+            )),
+            Some(untried) => self.notes.push(format!(
+                "{cause}; some writes were not tried, because only the first run made them ({untried}); {advice}"
+            )),
         }
     }
 
@@ -144,5 +194,18 @@ impl Limits {
                 format_duration(baseline.absence)
             ));
         }
+    }
+}
+
+fn describe_bypassing(names: &Names) -> String {
+    match names {
+        Names::Whole(name) => format!(
+            "{name} leads to the same server without the proxy; \
+             if the command uses it, add --env {name}"
+        ),
+        Names::Pair { host, port } => format!(
+            "{names} lead to the same server without the proxy; \
+             if the command uses them, add --env {host} --env {port}"
+        ),
     }
 }

@@ -1,9 +1,11 @@
-//! Tries every fault at every request of a user's client, and judges how the client behaves.
+//! Injects one fault at a time into the requests of a user's client, and judges how the client behaves.
 //!
 //! [`points`](crate::external::points) runs the command once for each point. [`faulted`] reads from such a run what the
-//! client did after its fault, and [`result`] groups the failures and gives the verdict.
+//! client did after its fault, and [`result`] groups the failures and gives the verdict. After the points, further
+//! runs without faults show whether the command also fails by itself.
 
 mod blame;
+mod exemptions;
 pub(crate) mod faulted;
 pub(crate) mod limits;
 mod reaction;
@@ -11,6 +13,7 @@ mod repeats;
 pub(crate) mod result;
 mod sentence;
 mod shared;
+mod untried;
 
 use std::cell::RefCell;
 use std::ops::ControlFlow::{self, Break, Continue};
@@ -19,15 +22,16 @@ use crate::base::text::{cut, format_duration};
 use crate::external::points::attempt::{Hit, Miss};
 use crate::external::points::baseline::Baseline;
 use crate::external::points::data::RunData;
+use crate::external::points::further_runs::{FURTHER_RUNS, has_time_for_another};
 use crate::external::points::point::Point;
-use crate::external::points::run::Ending;
+use crate::external::points::run::{Ending, Failure};
 use crate::external::points::runner::Runner;
 use crate::external::points::schedule::{Progress, Schedule};
 use crate::external::points::selection::{Need, Selection};
 use crate::external::sweep::faulted::{FailureKind, FaultedRun};
 use crate::external::sweep::limits::Limits;
 use crate::external::sweep::result::{SweepResult, Verdict};
-use crate::external::sweep::shared::SharedRuns;
+use crate::external::sweep::shared::{SharedRuns, fails_twice};
 use crate::model::wire::triggers::Moment;
 
 /// The progress shows so much of the error of a new failure.
@@ -55,7 +59,7 @@ pub(crate) async fn play(
         schedule,
         ..
     } = plan;
-    let limits = Limits::of(plan.moments, runner.setup.launch, baseline, selection);
+    let limits = Limits::of(plan.moments, runner, baseline, selection);
     let sweep = Sweep {
         runner,
         baseline,
@@ -63,11 +67,13 @@ pub(crate) async fn play(
         progress,
         shared: (runner.data() == RunData::Shared).then(SharedRuns::default),
         result: RefCell::new(SweepResult::new(selection, limits, plan.allows_giving_up)),
+        early_failures: RefCell::default(),
     };
 
     progress.summarize(sweep.summary_line());
     let try_point = async |point| sweep.try_point(point).await;
     schedule.play(&selection.points, progress, try_point).await;
+    sweep.rule_out_chance().await;
 
     // Points that remain without an interruption are those for which the budget did not suffice.
     let mut result = sweep.result.into_inner();
@@ -86,6 +92,8 @@ pub(crate) async fn play(
                      so its own checks never ran after a fault; let the client or the test retry";
         result.limits.doubts.push(doubt.to_owned());
     }
+
+    result.limits.notes.extend(result.exemptions.notes());
     result
 }
 
@@ -98,6 +106,8 @@ struct Sweep<'a> {
     /// Present if all runs use the same servers.
     shared: Option<SharedRuns>,
     result: RefCell<SweepResult>,
+    /// The failures of the attempts that ended before their fault.
+    early_failures: RefCell<Vec<Failure>>,
 }
 
 impl Sweep<'_> {
@@ -133,19 +143,27 @@ impl Sweep<'_> {
         Continue(self.summary_line())
     }
 
-    fn record_hit(&self, point: Point, hit: Hit) {
+    fn record_hit(&self, point: Point, mut hit: Hit) {
+        let misses = std::mem::take(&mut hit.misses);
+        for miss in &misses {
+            self.keep_early_failure(miss);
+        }
+
         let mut result = self.result.borrow_mut();
-        let new_failure = result.add(FaultedRun::new(point, hit, self.baseline));
+        let allows_giving_up = result.allows_giving_up;
+        let new_failure = result.add(FaultedRun::new(point, hit, self.baseline), &misses);
 
         // With only one point, the report follows at once.
         if let Some(failure) = new_failure
             && self.selection.points.len() > 1
         {
-            self.progress.tell(&announcement(failure));
+            self.progress.tell(&announcement(failure, allows_giving_up));
         }
     }
 
     fn record_miss(&self, point: Point, miss: &Miss) {
+        self.keep_early_failure(miss);
+
         let mut result = self.result.borrow_mut();
         let was_not_sent = matches!(miss, Miss::NoRequest | Miss::OtherRequest);
         let is_optional = self.selection.needs[&point] != Need::Required;
@@ -158,6 +176,57 @@ impl Sweep<'_> {
         } else {
             result.add_unreached(point, miss.describe(self.runner.data()));
         }
+    }
+
+    fn keep_early_failure(&self, miss: &Miss) {
+        if let Miss::EarlyFailure(failure) = miss {
+            self.early_failures.borrow_mut().push(failure.clone());
+        }
+    }
+
+    /// Withdraws the failures that a run without faults shows too: those of a flaky test, or of one that has used up
+    /// its data.
+    async fn rule_out_chance(&self) {
+        for failure in self.early_failures.take() {
+            self.withdraw_failures_like(&failure);
+        }
+
+        // A flaky test has had only one chance to fail at each point.
+        let tried = self.result.borrow().points.len();
+        for runs in (0..FURTHER_RUNS).take(tried) {
+            let is_needed = self.result.borrow().may_have_failed_by_chance();
+            if !is_needed || !has_time_for_another(runs, self.baseline.whole_run) {
+                return;
+            }
+
+            self.progress
+                .summarize("running the command without faults again".to_owned());
+            let may_find_leftovers = runs == 0 && self.shared.is_some();
+            let outcome = if may_find_leftovers {
+                fails_twice(self.runner, self.baseline).await
+            } else {
+                self.runner.fails_without_faults(self.baseline).await
+            };
+
+            match outcome {
+                Ok(None) => {}
+                Ok(Some(failure)) => return self.withdraw_failures_like(&failure),
+                Err(error) => {
+                    let note = format!("we could not check the failures without faults: {error}");
+                    return self.result.borrow_mut().limits.notes.push(note);
+                }
+            }
+        }
+    }
+
+    fn withdraw_failures_like(&self, clean: &Failure) {
+        let advice = match self.runner.data() {
+            RunData::Fresh => "fix the flaky test, or try --jobs 1 if the runs share files",
+            RunData::Shared => "reset all data with --before COMMAND, or fix the flaky test",
+        };
+        self.result
+            .borrow_mut()
+            .withdraw_failures_like(clean, advice);
     }
 
     /// Checks the shared servers after `point`, if another point follows. `ending` is `None` after a miss.
@@ -184,13 +253,17 @@ impl Sweep<'_> {
 }
 
 /// Describes the first failure of its group.
-fn announcement(failure: &FaultedRun) -> String {
+fn announcement(failure: &FaultedRun, allows_giving_up: bool) -> String {
     let point = failure.point;
     if failure.kind() == FailureKind::GaveUp {
         return format!(
             "at {point}, the command gave up with a connection error; \
              such points share one entry"
         );
+    }
+
+    if failure.kind() == FailureKind::WentOn && allows_giving_up {
+        return format!("no verdict at {point}: {}", failure.sentence());
     }
 
     let error = cut(&failure.run.error.line, ERROR_CHARACTERS);

@@ -48,6 +48,16 @@ pub(super) fn next_request(later: &[LoggedRequest]) -> &ClientRequest {
     first.unwrap_or(&later[0].request)
 }
 
+/// Whether the application got a response to a request that it began after the fault at `position`.
+///
+/// A request in the same pipeline does not count, because it began before the client could notice the fault.
+pub(super) fn got_further_response(run: &[LoggedRequest], position: usize) -> bool {
+    let after_fault = run[position].answered_at.unwrap_or(0).max(position + 1);
+    let mut later = run.iter().skip(after_fault);
+
+    later.any(|logged| was_served(logged) && is_of_application(&logged.request))
+}
+
 /// Whether the node has responded, and not with an error that we can read.
 pub(super) fn was_served(logged: &LoggedRequest) -> bool {
     // The proxy cannot tell whether these succeed, so they never reach `Applied`.
@@ -130,11 +140,15 @@ fn count_similar(log: &[LoggedRequest], request: &ClientRequest) -> usize {
         .count()
 }
 
-/// Leaves out what the client library sends by itself, and what the node sends unasked.
+/// Excludes what the client library sends by itself, and what the node sends unasked.
+fn is_of_application(request: &ClientRequest) -> bool {
+    !request.is_handshake() && request.method != MESSAGE
+}
+
 fn application_requests(log: &[LoggedRequest]) -> Vec<&ClientRequest> {
     log.iter()
         .map(|logged| &logged.request)
-        .filter(|request| !request.is_handshake() && request.method != MESSAGE)
+        .filter(|request| is_of_application(request))
         .collect()
 }
 
@@ -144,7 +158,7 @@ fn are_same(these: &[&ClientRequest], those: &[&ClientRequest]) -> bool {
 }
 
 /// Like [`ClientRequest::is_same`], but a client of Redis may send a script once as text, and once by its hash.
-fn is_same(one: &ClientRequest, other: &ClientRequest) -> bool {
+pub(super) fn is_same(one: &ClientRequest, other: &ClientRequest) -> bool {
     if one.sql.is_some() {
         return one.is_same(other);
     }

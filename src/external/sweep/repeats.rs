@@ -9,7 +9,7 @@
 //! run        INCR a   <fault>   INCR a   INCR a     a repeat
 //! ```
 //!
-//! A command that ends early can therefore hide a repeat.
+//! A command that ends early can therefore hide a repeat here. Its [`reaction`](super::reaction) still shows one.
 //!
 //! Two requests have one *shape* if they differ only in their values, like `INCR user:1` and `INCR user:2`. They are
 //! *equal* if their values agree too.
@@ -32,6 +32,8 @@ pub(super) struct Repeat {
     /// Whether both attempts have changed the data. It is `Effect::None` if the server refused the second one, it found
     /// nothing to change, or it set the same values.
     pub(super) doubling: Effect,
+    /// Whether the second attempt has set the same values again.
+    pub(super) has_overwritten: bool,
 }
 
 impl Repeat {
@@ -46,7 +48,14 @@ impl Repeat {
 
         (0..=faulted)
             .filter_map(|original| search.repeat_of(original))
-            .max_by_key(|repeat| (repeat.doubling, repeat.effect, repeat.original))
+            .max_by_key(|repeat| {
+                (
+                    repeat.doubling,
+                    repeat.has_overwritten,
+                    repeat.effect,
+                    repeat.original,
+                )
+            })
     }
 }
 
@@ -100,7 +109,8 @@ impl<'a> Search<'a> {
         }
 
         // That both attempts have changed the data is only as certain as the less certain one.
-        let doubling = if self.is_idempotent_retry(original) {
+        let has_overwritten = self.is_idempotent_retry(original);
+        let doubling = if has_overwritten {
             Effect::None
         } else {
             effect.min(second_effect)
@@ -109,6 +119,7 @@ impl<'a> Search<'a> {
             original,
             effect,
             doubling,
+            has_overwritten,
         })
     }
 
@@ -193,7 +204,7 @@ impl<'a> Search<'a> {
 }
 
 /// Returns for each request whether it made a change that lasts. One inside a transaction lasts only with its commit.
-fn lasting_effects(log: &[LoggedRequest]) -> Vec<Effect> {
+pub(super) fn lasting_effects(log: &[LoggedRequest]) -> Vec<Effect> {
     // In a transaction, only the commit has an `effect()`. `on_rows` tells whether a statement changed rows before it.
     let committed: BTreeSet<_> = log
         .iter()

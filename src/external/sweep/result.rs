@@ -2,6 +2,8 @@
 //!
 //! Each point begins as *pending*. It then gets a result, or is *left out* of the plan. A sweep passes only if the
 //! command passed each point of the plan, and no doubt remains. To leave out a required point is such a doubt.
+//!
+//! A failure that a run without faults also shows is *withdrawn*, and its points become unknown.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,11 +11,18 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::base::text::{format_count, join};
-use crate::external::points::errors::StatedError;
+use crate::external::points::attempt::Miss;
+use crate::external::points::errors::{Cause, StatedError};
 use crate::external::points::point::Point;
+use crate::external::points::run::Failure;
 use crate::external::points::selection::{Need, Selection};
+use crate::external::sweep::exemptions::Exemptions;
 use crate::external::sweep::faulted::{DoubledWrite, FailureKind, FaultedRun, Signature};
 use crate::external::sweep::limits::Limits;
+
+const WENT_ON: &str = "the command went on after a connection error, got further responses, and then failed, \
+    so that error may hide a failed check; let the test retry, or end at its first error, \
+    or use a test runner such as pytest, which reports each failure";
 
 #[derive(Default)]
 pub(crate) struct SweepResult {
@@ -25,10 +34,11 @@ pub(crate) struct SweepResult {
     /// How many points the sweep does not try.
     pub(crate) left_out: usize,
     pub(crate) points: BTreeMap<Point, PointResult>,
-    /// The gravest kind of failure comes first.
+    /// The gravest kind of failure comes first. The points of a group may also have passed, or be unknown.
     pub(crate) failures: Vec<Group>,
     /// The points at which the command succeeded although it may have doubled a write.
     pub(crate) warnings: BTreeMap<DoubledWrite, Vec<Point>>,
+    pub(super) exemptions: Exemptions,
 }
 
 /// Failures with one signature.
@@ -43,6 +53,12 @@ pub(crate) struct Group {
 }
 
 impl Group {
+    /// Whether the command may also fail like this by itself. No run without faults doubles a write, or loses its
+    /// connection.
+    fn may_be_chance(&self) -> bool {
+        self.first.run.error.cause != Cause::Connection && !self.first.may_have_doubled()
+    }
+
     fn merge(&mut self, other: Group) {
         self.points.extend(other.points);
         if (other.is_set_up, other.first.point) < (self.is_set_up, self.first.point) {
@@ -119,11 +135,25 @@ impl SweepResult {
         self.points.insert(point, entry);
     }
 
-    /// Returns the run if it is the first failure of its group.
-    pub(super) fn add(&mut self, faulted: FaultedRun) -> Option<&FaultedRun> {
+    /// Takes the run of a point, and the attempts before it. Returns the run if it is the first failure of its group.
+    pub(super) fn add(&mut self, faulted: FaultedRun, misses: &[Miss]) -> Option<&FaultedRun> {
         let point = faulted.point;
         let need = self.pending.remove(&point);
-        self.points.insert(point, self.judge(&faulted));
+        let result = self.judge(&faulted);
+
+        if result.verdict == Verdict::Passed {
+            // A busy machine explains a timeout, but a failed check may be a race in the client.
+            if let Some(failure) = misses.iter().find_map(failed_check_on_busy_machine) {
+                self.add_unreached(point, describe_unrepeated(failure));
+                return None;
+            }
+            self.exemptions.add(&faulted, misses);
+        }
+
+        if result.verdict == Verdict::Unknown {
+            self.limits.add_doubt(WENT_ON.to_owned());
+        }
+        self.points.insert(point, result);
 
         if faulted.run.ending.is_success() {
             self.warn_of_doubled_write(&faulted);
@@ -144,6 +174,7 @@ impl SweepResult {
         let verdict = match kind {
             None => Verdict::Passed,
             Some(FailureKind::GaveUp) if self.allows_giving_up => Verdict::Passed,
+            Some(FailureKind::WentOn) if self.allows_giving_up => Verdict::Unknown,
             Some(_) => Verdict::Failed,
         };
 
@@ -185,6 +216,33 @@ impl SweepResult {
         }
         let mut runs = self.failures.iter().map(|group| &group.first);
         runs.find(|run| run.point == point)
+    }
+
+    /// Whether a failure still needs runs without faults to confirm it.
+    pub(super) fn may_have_failed_by_chance(&self) -> bool {
+        let mut groups = self.failures.iter();
+        groups.any(|group| group.may_be_chance() && self.verdict_of(group) == Verdict::Failed)
+    }
+
+    /// Makes each point unknown that has failed like `clean`, which is a run without faults.
+    pub(super) fn withdraw_failures_like(&mut self, clean: &Failure, advice: &str) {
+        for group in self.failures.iter().filter(|group| group.may_be_chance()) {
+            let failure = group.first.run.failure().expect("it has failed");
+            if !failure.is_like(clean) {
+                continue;
+            }
+
+            for point in &group.points {
+                self.points.get_mut(point).expect("it was tried").verdict = Verdict::Unknown;
+            }
+            self.limits.add_doubt(format!(
+                "without any fault, {clean} too, so the fault may not be the cause; {advice}"
+            ));
+        }
+    }
+
+    pub(crate) fn verdict_of(&self, group: &Group) -> Verdict {
+        self.points[&group.first.point].verdict
     }
 
     /// Takes `point` out of the plan, for the reason in `why`. That is a doubt if a pass needs the point.
@@ -269,6 +327,20 @@ impl SweepResult {
             Verdict::Unknown
         }
     }
+}
+
+fn failed_check_on_busy_machine(miss: &Miss) -> Option<&Failure> {
+    match miss {
+        Miss::Busy(failure) if failure.error.cause == Cause::Assertion => Some(failure),
+        _ => None,
+    }
+}
+
+fn describe_unrepeated(failure: &Failure) -> String {
+    format!(
+        "on a busy machine, {failure}; a second attempt passed, so that may be a rare bug; \
+         try again with --jobs 1"
+    )
 }
 
 /// Counts the untried points, and tells their kinds apart unless all are required.

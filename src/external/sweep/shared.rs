@@ -10,6 +10,7 @@ use crate::base::text::name_of;
 use crate::base::types::NodeId;
 use crate::external::points::baseline::Baseline;
 use crate::external::points::point::Point;
+use crate::external::points::run::{Failure, RunError};
 use crate::external::points::runner::Runner;
 use crate::model::wire::triggers::RequestFault;
 
@@ -56,10 +57,13 @@ impl SharedRuns {
         }
 
         let has_reset = runner.setup.before.is_some();
-        let failure = runner.why_no_longer_passing(baseline).await;
+        let failure = fails_twice(runner, baseline).await.transpose();
         self.is_reset_confirmed.set(has_reset);
 
-        let why = failure?;
+        let why = match failure? {
+            Ok(failure) => failure.to_string(),
+            Err(error) => error.to_string(),
+        };
         let advice = if has_reset {
             "--before does not reset all"
         } else {
@@ -70,6 +74,18 @@ impl SharedRuns {
              fault ({why}); data of an earlier run may also be why that point failed; {advice}"
         ))
     }
+}
+
+/// Runs the command without faults. The first run after a failure may clean up what that has left, so a second one
+/// decides.
+pub(super) async fn fails_twice(
+    runner: &Runner<'_>,
+    baseline: &Baseline,
+) -> Result<Option<Failure>, RunError> {
+    if let Ok(None) = runner.fails_without_faults(baseline).await {
+        return Ok(None);
+    }
+    runner.fails_without_faults(baseline).await
 }
 
 fn node_and_fault(point: Point, baseline: &Baseline) -> (NodeId, RequestFault) {

@@ -1,4 +1,4 @@
-//! `sweep`: runs a command once for each fault at each moment of each of its requests.
+//! `sweep`: runs a command many times, each time with one fault at one moment of one of its requests.
 //!
 //! This file reads the flags, runs the baseline, and lets `external/sweep/mod.rs` play the points. [`report`] and [`text`]
 //! write the result.
@@ -42,7 +42,7 @@ use crate::trials::harness::temporary_cluster::TemporaryCluster;
 
 const DEFAULT_UP: &str = "--raft";
 
-/// Test your client with every fault at every request
+/// Rerun your client or test, each time with one fault at one request
 ///
 /// COMMAND is a client or a test suite. It receives the node addresses in the environment variable CLUSTER_URLS. It
 /// must check its own results and fail if they are wrong.
@@ -105,7 +105,8 @@ pub(crate) struct Sweep {
     /// Treat a point as passed if COMMAND fails only with a connection error
     ///
     /// Use this option for tests that do not retry. Such tests fail whenever a connection breaks, even if the code has
-    /// no bug.
+    /// no bug. If COMMAND gets further responses after the fault and then fails, the point is unknown, unless a test
+    /// runner reports a connection error for each failed test.
     #[arg(long)]
     allow_giving_up: bool,
     /// Test only this point, written as REQUEST:MOMENT:FAULT

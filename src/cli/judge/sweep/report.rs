@@ -42,6 +42,9 @@ pub(super) struct Warning {
 pub(super) struct Failure {
     #[serde(skip)]
     pub(super) rank: FailureKind,
+    /// The verdict of its points.
+    #[serde(skip)]
+    pub(super) verdict: Verdict,
     kind: &'static str,
     /// Whether the command only gave up. All such points are folded into this one entry.
     folded: bool,
@@ -89,7 +92,10 @@ fn released_kind(kind: FailureKind) -> &'static str {
     match kind {
         FailureKind::Repeated | FailureKind::MayHaveRepeated => "repeated",
         FailureKind::Hung => "hung",
-        FailureKind::Assertion | FailureKind::OtherError | FailureKind::GaveUp => "gave-up",
+        FailureKind::Assertion
+        | FailureKind::OtherError
+        | FailureKind::WentOn
+        | FailureKind::GaveUp => "gave-up",
     }
 }
 
@@ -111,7 +117,7 @@ struct Summary<'a> {
     points: Vec<PointSummary<'a>>,
     left_out: usize,
     gave_up: usize,
-    failures: &'a [Failure],
+    failures: Vec<&'a Failure>,
     warnings: Vec<Warning>,
 }
 
@@ -148,11 +154,13 @@ impl Report<'_> {
         }
     }
 
-    fn failure(&self, Group { first, points, .. }: &Group) -> Failure {
+    fn failure(&self, group: &Group) -> Failure {
+        let Group { first, points, .. } = group;
         let kind = first.kind();
 
         Failure {
             rank: kind,
+            verdict: self.result.verdict_of(group),
             kind: released_kind(kind),
             folded: kind == FailureKind::GaveUp,
             what: first.sentence(),
@@ -168,11 +176,9 @@ impl Report<'_> {
         let result = &self.result;
         let requests = &self.baseline.run.requests;
 
-        // Points that may give up are no failures. Their entry is the last one.
-        let failures = match failures.split_last() {
-            Some((last, others)) if last.folded && result.allows_giving_up => others,
-            _ => failures,
-        };
+        let mut failures = Vec::from_iter(failures);
+        failures.retain(|failure| failure.verdict == Verdict::Failed);
+
         Summary {
             verdict: result.verdict(),
             interrupted: result.is_interrupted(),
@@ -195,9 +201,9 @@ impl Report<'_> {
         }
     }
 
-    /// Returns the path of the page. A run that was allowed to give up gets none, nor does one without a recording.
+    /// Returns the path of the page. Only a failed point with a recording gets one.
     fn write_page(&self, faulted: &FaultedRun) -> Result<Option<String>, CliError> {
-        if self.result.points[&faulted.point].verdict == Verdict::Passed {
+        if self.result.points[&faulted.point].verdict != Verdict::Failed {
             return Ok(None);
         }
         let Some(page) = self.page(faulted) else {

@@ -115,6 +115,9 @@ impl Report<'_> {
             FailureKind::Hung => "the command hung",
             FailureKind::Assertion => "an assertion failed",
             FailureKind::OtherError => "the command failed with another error",
+            FailureKind::WentOn => {
+                "the command went on after the fault, and then failed with a connection error"
+            }
             FailureKind::GaveUp => {
                 "the command gave up with a connection error, as a test without retries does"
             }
@@ -128,7 +131,12 @@ impl Report<'_> {
         for of_kind in failures.chunk_by(|one, other| one.rank == other.rank) {
             lines.extend(self.heading(of_kind[0].rank));
             for failure in of_kind {
-                lines.extend([String::new(), format!("✗ {}", failure.what)]);
+                let mark = if failure.verdict == Verdict::Unknown {
+                    '?'
+                } else {
+                    '✗'
+                };
+                lines.extend([String::new(), format!("{mark} {}", failure.what)]);
                 lines.extend(failure.output.iter().map(|line| format!("    {line}")));
                 lines.extend(also(&failure.points));
                 lines.extend(failure.page.iter().map(|page| format!("  page:  {page}")));
@@ -216,7 +224,7 @@ impl Report<'_> {
     fn unreached_lines(&self) -> Vec<String> {
         let mut by_reason: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         for (point, result) in &self.result.points {
-            if result.verdict == Verdict::Unknown {
+            if result.verdict == Verdict::Unknown && result.failure.is_none() {
                 by_reason
                     .entry(&result.what)
                     .or_default()

@@ -133,14 +133,19 @@ impl<'a> Failure<'a> {
         self.below.iter().any(|line| link.matches(line.text))
     }
 
+    pub(super) fn is_in_test(&self) -> bool {
+        self.header.is_some()
+    }
+
     /// The excerpt has at most `limit` lines.
-    pub(super) fn to_stated_error(&self, limit: usize) -> StatedError {
+    pub(super) fn to_stated_error(&self, is_in_tests: bool, limit: usize) -> StatedError {
         let line = TABLE.margin.remove(self.line.whole.trim());
 
         StatedError {
             line: line.trim().to_owned(),
             key: self.key(),
             cause: self.cause,
+            is_in_tests,
             excerpt: self.excerpt(limit),
         }
     }

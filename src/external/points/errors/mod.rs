@@ -7,12 +7,8 @@
 //! A sweep may let `Cause::Connection` pass, so every doubt makes the cause `Unrecognized` instead: a section without a
 //! known error, fewer sections than the runner has counted, an alarm, or unknown text at the end of the output.
 //!
-//! Some failures raise no doubt, so a connection error can hide them:
-//!
-//! - one before the end of a report but in none of its sections, unless it is an alarm;
-//! - one that a bare program states in words that no rule knows, before it ends with a connection error;
-//! - one that follows a connection error and looks like a trailer, such as an indented `expected: 1`;
-//! - the only one that a runner has counted, if it has no section and no rule for bare programs knows it.
+//! The output cannot prove that a connection error was the only failure. So a sweep also asks the proxy's log whether
+//! the command went on, and its result says what a connection error can hide.
 
 mod connection;
 mod failure;
@@ -38,6 +34,8 @@ pub(crate) struct StatedError {
     /// Equal for errors with one cause. It has no digits, ids, addresses, ports, temporary paths or times.
     pub(crate) key: String,
     pub(crate) cause: Cause,
+    /// Whether a test runner has named the failed test for each error in the output.
+    pub(crate) is_in_tests: bool,
     /// That line with its useful surroundings. With no rule matched: the last lines.
     pub(crate) excerpt: Vec<String>,
 }
@@ -76,7 +74,8 @@ impl StatedError {
         }
 
         if let Some(failure) = findings.gravest() {
-            return failure.to_stated_error(limit);
+            let is_in_tests = findings.failures.iter().all(Failure::is_in_test);
+            return failure.to_stated_error(is_in_tests, limit);
         }
 
         // A trailer is the same for all errors, so the key comes from the statement before it.
@@ -86,6 +85,7 @@ impl StatedError {
             line: last_line.to_owned(),
             key: TABLE.mask(statement.text),
             cause: Cause::Unrecognized,
+            is_in_tests: false,
             excerpt: output[output.len().saturating_sub(limit)..].to_vec(),
         }
     }

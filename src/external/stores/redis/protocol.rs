@@ -118,7 +118,7 @@ fn without_comments(script: &str) -> String {
 
 /// Reads the `reply` to a command of this `kind`. Returns `None` if the server has only queued it in a transaction.
 ///
-/// An error counts as no effect. That is wrong for a script that fails after a write, which Redis does not undo.
+/// An error counts as no effect. A script may have written before its error, so a sweep names its retry in a note.
 pub(crate) fn answer(kind: &str, access: Access, reply: &[u8]) -> Option<Answer> {
     if kind == IN_TRANSACTION && begins_with(reply, &["+QUEUED"]) {
         return None;

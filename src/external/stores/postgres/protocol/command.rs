@@ -151,7 +151,7 @@ impl<'a> Command<'a> {
         };
 
         // A second run could read other data than the first. We assume that any other `WHERE` selects no new rows the
-        // second time, which is wrong for `WHERE random() < 0.5`.
+        // second time, which is wrong for `WHERE random() < 0.5`. A sweep names each retry for which it assumes that.
         let depends_on_data = self.hides_writes() || self.has("SELECT") || self.has("FROM");
         targets_same_rows && !depends_on_data && sets_only_values(self.tokens)
     }

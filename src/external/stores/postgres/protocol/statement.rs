@@ -4,8 +4,8 @@
 //! combines them. The names are for people and for grouping; the server's answers decide what took effect.
 //!
 //! The tokens may lack the end of the text: `framing` keeps only its beginning, and `lexer` stops at a string such as
-//! `'C:\'`. The fields describe the part before that. So `UPDATE t SET doc = '…', n = n + 1` counts as overwriting if
-//! `doc` gets 16 KiB.
+//! `'C:\'`. The fields describe the part before that, and a text that `framing` may have cut never counts as
+//! overwriting.
 
 // The module `protocol` explains these paths.
 #[path = "command.rs"]
@@ -90,7 +90,7 @@ impl Statement {
             literals: hash_of(sql),
             keeps_transaction: commands.iter().any(Command::keeps_transaction),
             hides_writes: may_have_lost_write || commands.iter().any(Command::hides_writes),
-            overwrites: main.overwrites && writes.all(Command::overwrites),
+            overwrites: main.overwrites && !may_be_cut && writes.all(Command::overwrites),
             changes_schema: commands.iter().any(Command::changes_schema),
             savepoints: commands.iter().filter_map(Command::savepoint).collect(),
             ..main
@@ -320,6 +320,9 @@ mod tests {
         ] {
             assert_eq!(parse(sql).overwrites, overwrites, "{sql}");
         }
+
+        let cut_off = format!("update t set doc = '{}", "x".repeat(MAY_BE_CUT_BYTES));
+        assert!(!parse(&cut_off).overwrites);
     }
 
     #[test]
