@@ -7,8 +7,8 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `crashtest` | kills or doubles a user's command at each write, and compares the data that it leaves |
-//! | `sweep` | judges how a user's client behaves after each fault at each moment of each request |
+//! | `crashtest` | kills or doubles a user's command around its commits, and compares the data that it leaves |
+//! | `sweep` | judges how a user's client behaves after one fault at one request |
 //! | `points` | runs a command on a cluster with one fault in each run; chooses the points, and keeps the budget |
 //! | `grade` | plays checks on a student's node side by side, and explains their failures |
 //! | `compose` | reads and builds Compose projects |

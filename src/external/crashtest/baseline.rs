@@ -4,12 +4,12 @@
 //! 2. The command runs again on the data of the first run. That shows whether it is idempotent.
 //! 3. Beside that, it runs from the start, with *gaps* in all sequences, as a rolled-back transaction leaves them. All
 //!    that differs from the first run is noise, such as ids and times.
-//! 4. A counter of Redis gets a gap in a run of its own, which shows whether it numbers other keys.
 //!
 //! This module puts the runs in order. `clean_runs` does the single runs, and `mistakes` has the errors with which they
 //! can end the crash test.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
@@ -20,10 +20,11 @@ use super::Setup;
 use super::clean_runs::{CleanRun, Gaps, Learner, clean_start, read_clean, successful_run};
 use super::comparison::{Comparison, Start, State};
 use super::execution::CommandRunner;
+use super::exemptions::Exemption;
 use super::mistakes::{IDLE_HINT, check_change, check_requests, no_change};
 use super::reading;
 use super::selection::PointList;
-use super::server_set::ServerSet;
+use super::server_set::{Counters, ServerSet};
 use super::servers::ServerPool;
 use super::trace::Trace;
 use crate::base::text::format_duration;
@@ -46,13 +47,25 @@ pub(crate) struct Baseline<'a> {
     pub(crate) limit: Duration,
     /// How a second run on the same data has failed.
     pub(super) second_failure: Option<Failure>,
+    /// The counters after the first run.
+    pub(super) counters: Counters,
+    /// The kinds of data that the first run has left, and that we never read.
+    pub(crate) unread_kinds: BTreeSet<String>,
     /// Whether the command of `--check` also succeeds before the first run.
     pub(super) passes_at_start: bool,
     /// How long it takes to read the data.
     read_time: Duration,
 }
 
-impl Baseline<'_> {
+impl<'b> Baseline<'b> {
+    pub(super) fn learner<'a>(&'a self, pool: &'a ServerPool<'b>) -> Learner<'a, 'b> {
+        Learner {
+            pool,
+            comparison: &self.comparison,
+            limit: self.limit,
+        }
+    }
+
     /// Returns about how long all points take. Each has two runs, one restore, and one read of the data.
     pub(crate) fn estimate(&self, setup: &Setup) -> Duration {
         let mut one_point = 2 * (self.trace.took + self.read_time);
@@ -101,7 +114,6 @@ async fn try_baseline<'b>(
         limit: in_a_row.limit,
     };
     let other_trace = learner.learn_noise(&in_a_row.trace, with_gaps).await?;
-    learner.learn_counters(&in_a_row.trace).await;
 
     // The change that the first run has shown may have been nothing but noise.
     check_change(&comparison.borrow(), pool.setup)?;
@@ -113,6 +125,8 @@ async fn try_baseline<'b>(
         comparison,
         limit: in_a_row.limit,
         second_failure: in_a_row.second_failure,
+        counters: in_a_row.counters,
+        unread_kinds: in_a_row.unread_kinds,
         passes_at_start: start.has_succeeded,
         read_time: start.took,
     })
@@ -168,6 +182,8 @@ struct RunsInARow {
     /// The time limit of each later run.
     limit: Duration,
     second_failure: Option<Failure>,
+    counters: Counters,
+    unread_kinds: BTreeSet<String>,
 }
 
 /// Does the runs in a row and the run with gaps, side by side if `--jobs` allows it. The run with gaps may fail.
@@ -186,7 +202,12 @@ async fn first_runs<'b>(
     } else {
         (in_a_row.await, with_gaps.await)
     };
-    Ok((in_a_row?, with_gaps.ok()))
+    let in_a_row = in_a_row?;
+
+    if with_gaps.is_err() {
+        pool.exemptions.add(Exemption::FailureWithGaps);
+    }
+    Ok((in_a_row, with_gaps.ok()))
 }
 
 async fn run_in_a_row<'b>(
@@ -197,12 +218,8 @@ async fn run_in_a_row<'b>(
 ) -> Result<RunsInARow, RunError> {
     let setup = pool.setup;
     pool.with(async |servers: &ServerSet| {
-        let runner = CommandRunner {
-            pool,
-            servers,
-            comparison,
-            limit: setup.timeout.unwrap_or(setup.budget.first_limit()),
-        };
+        let first_limit = setup.timeout.unwrap_or(setup.budget.first_limit());
+        let runner = CommandRunner::new(pool, servers, comparison, first_limit);
         let trace = first_run(runner, progress).await?;
 
         let usual_limit = Duration::from_secs((MIN_LIMIT + SLOWDOWN * trace.took).as_secs());
@@ -211,11 +228,16 @@ async fn run_in_a_row<'b>(
         // This fails only if the run with gaps has already ended, and then it needs no limit.
         let _ = limit_sender.send(limit);
 
+        let counters = servers.counters().await?;
+        let unread_kinds = servers.unread_kinds().await?;
+
         let second_failure = second_and_third_run(CommandRunner { limit, ..runner }).await?;
         Ok(RunsInARow {
             trace,
             limit,
             second_failure,
+            counters,
+            unread_kinds,
         })
     })
     .await
@@ -285,17 +307,4 @@ async fn run_with_gaps<'b>(
         Gaps::InSequences
     };
     clean_start(pool, comparison, limit, gaps).await
-}
-
-/// Runs the command without faults once more, so that the comparison learns what differs by chance.
-pub(super) async fn learn_more<'b>(
-    pool: &ServerPool<'b>,
-    baseline: &Baseline<'b>,
-) -> Result<(), RunError> {
-    let learner = Learner {
-        pool,
-        comparison: &baseline.comparison,
-        limit: baseline.limit,
-    };
-    learner.learn_more().await
 }

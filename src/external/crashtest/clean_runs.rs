@@ -14,20 +14,20 @@ use super::mistakes::failed_without_faults;
 use super::reading;
 use super::server_set::ServerSet;
 use super::servers::ServerPool;
-use super::trace::{Counter, Trace};
+use super::trace::Trace;
 use super::tracer::traced_run;
 use crate::external::points::run::RunError;
-
-/// Each counter costs a run, so only the first few by subject and name get one. If a fault leaves a gap in another
-/// counter, the keys that it numbers count as wrong data.
-const MAX_COUNTERS: usize = 4;
+use crate::external::stores::contents::Counter;
 
 /// Where a run without faults finds a gap in the ids.
 #[derive(Clone, Copy)]
 pub(super) enum Gaps<'a> {
     None,
     InSequences,
-    InCounter(&'a Counter),
+    InCounter {
+        subject: usize,
+        counter: &'a Counter,
+    },
 }
 
 impl Gaps<'_> {
@@ -39,9 +39,9 @@ impl Gaps<'_> {
                     database.advance_sequences().await?;
                 }
             }
-            Gaps::InCounter(counter) => {
-                if let Some(database) = servers.database(counter.subject) {
-                    database.advance_counter(&counter.key).await?;
+            Gaps::InCounter { subject, counter } => {
+                if let Some(database) = servers.database(subject) {
+                    database.advance_counter(counter).await?;
                 }
             }
         }
@@ -52,7 +52,7 @@ impl Gaps<'_> {
 /// The requests of a run without faults, and the data that it has left.
 pub(super) struct CleanRun {
     trace: Trace,
-    state: State,
+    pub(super) state: State,
 }
 
 /// Reads the data after a run without faults. A failure of `--state` or `--check` is an error.
@@ -88,13 +88,7 @@ pub(super) async fn clean_start<'b>(
     pool.with(async |servers: &ServerSet| {
         gaps.make(servers).await?;
 
-        let runner = CommandRunner {
-            pool,
-            servers,
-            comparison,
-            limit: limit.await?,
-        };
-        clean_run(runner).await
+        clean_run(CommandRunner::new(pool, servers, comparison, limit.await?)).await
     })
     .await
 }
@@ -133,41 +127,14 @@ impl Learner<'_, '_> {
         }
     }
 
-    /// Gives counters of Redis a gap, one in each run, to learn which keys they number.
-    ///
-    /// This learns nothing from a counter that numbers keys which expire. Under its new name, such a key is not
-    /// compared, so the run seems to lack it.
-    pub(super) async fn learn_counters(&self, first: &Trace) {
-        let setup = self.pool.setup;
-        if setup.check.is_some() || setup.state.is_some() {
-            return;
-        }
-
-        for counter in first.counters().into_iter().take(MAX_COUNTERS) {
-            let Ok(run) = self.run(Gaps::InCounter(&counter)).await else {
-                continue;
-            };
-
-            let numbers_keys = self.comparison.borrow().has_renumbered_keys(&run.state);
-            if numbers_keys {
-                self.learn(run);
-            }
-        }
-    }
-
-    /// Learns from one more run without gaps.
-    pub(super) async fn learn_more(&self) -> Result<(), RunError> {
+    /// Learns from one more run without gaps. Returns whether its data differed from that of the first.
+    pub(super) async fn learn_more(&self) -> Result<bool, RunError> {
         let comparison = self.comparison;
 
         let learning = self.pool.with(async |servers: &ServerSet| {
-            let runner = CommandRunner {
-                pool: self.pool,
-                servers,
-                comparison,
-                limit: self.limit,
-            };
+            let runner = CommandRunner::new(self.pool, servers, comparison, self.limit);
             let run = clean_run(runner).await?;
-            comparison.borrow_mut().learn(&run.state);
+            let has_differed = comparison.borrow_mut().learn(&run.state);
 
             // What a second run adds may have noise of its own.
             let is_idempotent = comparison.borrow().is_idempotent();
@@ -175,12 +142,12 @@ impl Learner<'_, '_> {
                 let state = read_clean(runner).await?;
                 comparison.borrow_mut().learn_from_second_run(&state);
             }
-            Ok(())
+            Ok(has_differed)
         });
         learning.await
     }
 
-    async fn run(&self, gaps: Gaps<'_>) -> Result<CleanRun, RunError> {
+    pub(super) async fn run(&self, gaps: Gaps<'_>) -> Result<CleanRun, RunError> {
         clean_start(self.pool, self.comparison, ready(Ok(self.limit)), gaps).await
     }
 

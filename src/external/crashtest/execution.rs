@@ -13,7 +13,8 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::{Instant, sleep};
 
 use super::comparison::Comparison;
-use super::idle::until_idle;
+use super::exemptions::Exemption;
+use super::idle::{IdleMoment, until_idle};
 use super::listening::{Listening, says_port_is_taken};
 use super::server_set::{Node, ServerSet};
 use super::servers::ServerPool;
@@ -43,6 +44,8 @@ pub(super) struct CommandRunner<'a, 'b> {
     pub(super) comparison: &'a RefCell<Comparison<'b>>,
     /// The time limit of each copy.
     pub(super) limit: Duration,
+    /// We stop a copy that has been idle for this time.
+    pub(super) idle: Option<Duration>,
 }
 
 pub(super) struct Execution<'a, 'b> {
@@ -54,9 +57,26 @@ pub(super) struct Execution<'a, 'b> {
     pub(super) began: Instant,
     /// How long it had run when we found it idle, and began to stop it.
     pub(super) stopped_after: Cell<Option<Duration>>,
+    /// What we saw then.
+    pub(super) idle_moment: Cell<Option<IdleMoment>>,
 }
 
 impl<'a, 'b> CommandRunner<'a, 'b> {
+    pub(super) fn new(
+        pool: &'a ServerPool<'b>,
+        servers: &'a ServerSet,
+        comparison: &'a RefCell<Comparison<'b>>,
+        limit: Duration,
+    ) -> CommandRunner<'a, 'b> {
+        CommandRunner {
+            pool,
+            servers,
+            comparison,
+            limit,
+            idle: pool.setup.idle,
+        }
+    }
+
     /// Starts a copy. Each of its requests and answers waits in the [`Passages`], until those are dropped.
     pub(super) async fn start(self) -> Result<(Execution<'a, 'b>, Passages), RunError> {
         let setup = self.pool.setup;
@@ -80,6 +100,7 @@ impl<'a, 'b> CommandRunner<'a, 'b> {
             listening,
             began: Instant::now(),
             stopped_after: Cell::default(),
+            idle_moment: Cell::default(),
         };
         Ok((execution, passages))
     }
@@ -116,7 +137,8 @@ impl Execution<'_, '_> {
     pub(super) async fn end(&self) -> Result<Option<Failure>, RunError> {
         let own_ending = tokio::select! {
             ending = self.running.ending(self.runner.limit) => Some(ending?),
-            () = self.becomes_idle() => {
+            moment = self.becomes_idle() => {
+                self.idle_moment.set(Some(moment));
                 self.stopped_after.set(Some(self.began.elapsed()));
                 self.running.process.stop(STOP_GRACE).await;
                 None
@@ -143,14 +165,15 @@ impl Execution<'_, '_> {
 
         // The copy has come as far as its port, which another copy had at that moment. That counts as listening.
         if pool.has_listened.get() && failure.is_port_conflict() {
+            pool.exemptions.add(Exemption::PortConflict);
             return None;
         }
         Some(failure)
     }
 
     /// Never returns without `--stop-when-idle`.
-    async fn becomes_idle(&self) {
-        let Some(idle_time) = self.runner.pool.setup.idle else {
+    async fn becomes_idle(&self) -> IdleMoment {
+        let Some(idle_time) = self.runner.idle else {
             return pending().await;
         };
 
@@ -158,7 +181,13 @@ impl Execution<'_, '_> {
         while self.gate.requests().contacts() == 0 {
             sleep(POLL_INTERVAL).await;
         }
-        until_idle(self.runner, idle_time).await;
+        let moment = until_idle(self.runner, idle_time).await;
+
+        self.runner
+            .pool
+            .exemptions
+            .add(Exemption::IdleStop(idle_time));
+        moment
     }
 
     /// Never returns without `--stop-when-listening`.

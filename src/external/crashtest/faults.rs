@@ -5,9 +5,9 @@
 //! start ─▶ hold ─▶ kill, overlap or cancel ─▶ rerun, if a copy was killed or has failed ─▶ read the data
 //! ```
 //!
-//! A crash is only a kill. The other two faults have modules of their own, `overlap` and `cancel`. `--settle` and
-//! `--stop-when-idle` can each add a rerun, and only the last run counts. This module gives no verdict: it returns the
-//! [`Story`] of the copies, and the data that they have left.
+//! A crash is only a kill. The other two faults have modules of their own, `overlap` and `cancel`. `--settle` adds a
+//! rerun. If an idle worker leaves wrong data, it gets one more start, and both results are kept. This module gives no
+//! verdict: it returns the [`Story`] of the copies, and the data that they have left.
 
 use std::time::Duration;
 
@@ -15,13 +15,15 @@ use tokio::time::{sleep, timeout};
 
 use super::comparison::State;
 use super::execution::{CommandRunner, Passages};
+use super::exemptions::Exemption;
 use super::occurrence::{Occurrence, Occurrences};
 use super::reading::{self, Reading};
+use super::server_set::Counters;
 use super::trace::Trace;
 use super::{cancel, overlap};
 use crate::external::points::run::{Failure, RunError};
 use crate::hosts::cluster::requests::Passage;
-use crate::model::wire::triggers::Moment;
+use crate::model::wire::triggers::{Moment, Protocol};
 
 /// If nothing reaches the gate for this long, we assume that all pipelined requests have passed it.
 const QUIET_TIME: Duration = Duration::from_millis(3);
@@ -49,6 +51,14 @@ pub(crate) struct Story {
     pub(crate) has_missed: bool,
     /// Whether we end the command, because it never exits by itself.
     pub(crate) is_stopped_by_us: bool,
+    /// Whether a copy of an overlap still waited for a lock when we found the copies idle.
+    pub(super) has_waited_for_lock: bool,
+    /// Whether the data changed only after we had begun to stop the idle copies of an overlap.
+    pub(super) has_worked_after_stop: bool,
+    /// Whether we started the worker once more, because it was idle with wrong data.
+    pub(crate) has_extra_start: bool,
+    /// The longer idle time of this run, if it repeats one that was right only with our help.
+    pub(super) longer_idle_time: Option<Duration>,
     /// The copies that failed before the last run, which is allowed.
     pub(crate) earlier_failures: Vec<Failure>,
     /// How often the command ran again after the fault.
@@ -59,6 +69,11 @@ pub(crate) struct Story {
 }
 
 impl Story {
+    /// Whether our own stop or start has moved the work on. A real worker gets neither.
+    pub(super) fn had_our_help(&self) -> bool {
+        self.has_worked_after_stop || self.has_extra_start
+    }
+
     /// Takes the copies that have failed during the fault. A supervisor restarts one that exits, but not one that
     /// hangs.
     pub(super) fn note_failures(&mut self, failures: impl IntoIterator<Item = Failure>) {
@@ -71,17 +86,26 @@ impl Story {
 
 pub(super) struct Played {
     pub(super) story: Story,
-    /// `None` if the story ends with a failure.
+    /// `None` only if the story ends with a failure.
     pub(super) reading: Option<Reading>,
+    /// Empty unless the data differs from that without faults.
+    pub(super) counters: Counters,
+    /// The same run after one more start, if an idle worker has left wrong data.
+    pub(super) restarted: Option<Box<Played>>,
 }
 
 impl Played {
-    /// Returns the data at the end, if the command has recovered and the data could be read.
+    /// Returns the data at the end, if it could be read.
     pub(super) fn state(&self) -> Option<&State> {
         match &self.reading {
             Some(Reading::Data(state)) => Some(state),
             _ => None,
         }
+    }
+
+    /// Returns the run after its extra start, if it had one.
+    pub(super) fn last(&self) -> &Played {
+        self.restarted.as_deref().unwrap_or(self)
     }
 }
 
@@ -94,7 +118,12 @@ pub(super) async fn play(
     let (first, passages) = runner.start().await?;
     let hold = tokio::select! {
         hold = Hold::at(target, action, passages) => hold,
-        ended = first.end() => return ended.map(|_| None),
+        ended = first.end() => {
+            if let Some(failure) = ended? {
+                runner.pool.exemptions.add(Exemption::EarlyFailure(failure));
+            }
+            return Ok(None);
+        }
     };
 
     // The requests of a worker that already shuts down come too late.
@@ -120,8 +149,17 @@ pub(super) async fn play(
     let setup = runner.pool.setup;
     story.is_stopped_by_us = setup.idle.is_some() || setup.stops_when_listening;
 
-    let reading = recover(runner, action, &mut story).await?;
-    Ok(Some(Played { story, reading }))
+    recover(runner, action, &mut story).await?;
+    let mut played = read(runner, story).await?;
+
+    // Our SIGTERM may have come before the worker was done. If one more start does not help either, it did not.
+    if runner.idle.is_some() && is_wrong(runner, &played) {
+        let mut story = played.story.clone();
+        story.has_extra_start = true;
+        rerun(runner, &mut story).await?;
+        played.restarted = Some(Box::new(read(runner, story).await?));
+    }
+    Ok(Some(played))
 }
 
 /// The requests and answers of the first copy that wait in its gate. Each goes on when it is dropped.
@@ -189,18 +227,15 @@ async fn answers_until_quiet(passages: &mut Passages) -> Vec<Passage> {
     answers
 }
 
-/// Runs the command again so that it can finish its work, and then reads the data. Returns `None` if a copy has hung
-/// during the fault, or if the last run has failed.
+/// Runs the command again so that it can finish its work, unless a copy has hung during the fault.
 async fn recover(
     runner: CommandRunner<'_, '_>,
     action: Action<'_>,
     story: &mut Story,
-) -> Result<Option<Reading>, RunError> {
-    let setup = runner.pool.setup;
-
+) -> Result<(), RunError> {
     let has_hung = story.failure.is_some();
     if has_hung {
-        return Ok(None);
+        return Ok(());
     }
 
     // A supervisor restarts a copy that was killed or has failed.
@@ -208,25 +243,13 @@ async fn recover(
         rerun(runner, story).await?;
     }
 
-    // `--settle` lets the leases and the locks of a dead copy expire. So this rerun also excuses one that has just
-    // failed or hung.
-    if let Some(time) = setup.settle {
+    // `--settle` lets the leases and the locks of a dead copy expire. So the rerun before it may fail, and gets a note.
+    if let Some(time) = runner.pool.setup.settle {
+        runner.pool.exemptions.add(Exemption::SettleRun);
         sleep(time).await;
         rerun(runner, story).await?;
     }
-
-    let reading = read_unless_failed(runner, story).await?;
-
-    // On a busy machine, our SIGTERM may have come before the worker was done. A real one would still be running.
-    // We can only start it anew, so work that it resumes only at its start counts as done too.
-    if setup.idle.is_some()
-        && let Some(reading) = &reading
-        && is_wrong(runner, reading)
-    {
-        rerun(runner, story).await?;
-        return read_unless_failed(runner, story).await;
-    }
-    Ok(reading)
+    Ok(())
 }
 
 /// Runs the command once more. The failure of the run before it no longer counts as that of the story.
@@ -237,25 +260,40 @@ async fn rerun(runner: CommandRunner<'_, '_>, story: &mut Story) -> Result<(), R
     Ok(())
 }
 
-async fn read_unless_failed(
-    runner: CommandRunner<'_, '_>,
-    story: &Story,
-) -> Result<Option<Reading>, RunError> {
-    if story.failure.is_some() {
-        return Ok(None);
+async fn read(runner: CommandRunner<'_, '_>, story: Story) -> Result<Played, RunError> {
+    let reading = match reading::read(runner.pool, runner.servers).await {
+        Ok(reading) => Some(reading),
+        // The failure is a finding without the data.
+        Err(_) if story.failure.is_some() => None,
+        Err(error) => return Err(error),
+    };
+
+    let mut played = Played {
+        story,
+        reading,
+        counters: Counters::new(),
+        restarted: None,
+    };
+
+    let mut subjects = runner.pool.setup.subjects.iter();
+    let has_counters = subjects.any(|subject| subject.protocol == Protocol::Redis);
+    let differs = |state| !runner.comparison.borrow().is_expected(state);
+    if has_counters && played.state().is_some_and(differs) {
+        played.counters = runner.servers.counters().await?;
     }
-    Ok(Some(reading::read(runner.pool, runner.servers).await?))
+    Ok(played)
 }
 
-/// Whether the data is wrong in a way that a second run without faults does not explain.
-fn is_wrong(runner: CommandRunner<'_, '_>, reading: &Reading) -> bool {
-    match reading {
-        Reading::Data(state) => {
+/// Whether the last run has succeeded, and left data that a second run without faults does not explain.
+fn is_wrong(runner: CommandRunner<'_, '_>, played: &Played) -> bool {
+    match &played.reading {
+        _ if played.story.failure.is_some() => false,
+        Some(Reading::Data(state)) => {
             let (differences, repeat) = runner.comparison.borrow().differences(state);
             !differences.is_empty() && repeat.is_none()
         }
-        Reading::CheckFailed(_) => true,
+        Some(Reading::CheckFailed(_)) => true,
         // This shows nothing about the data.
-        Reading::StateFailed(_) => false,
+        Some(Reading::StateFailed(_)) | None => false,
     }
 }

@@ -68,12 +68,6 @@ impl Finding {
         matches!(self, Finding::WrongData(_) | Finding::CheckFails(_))
     }
 
-    /// Whether a row has another value, as a random choice of the command could give it.
-    pub(super) fn has_other_value(&self) -> bool {
-        let mut differences = self.differences().iter();
-        differences.any(|difference| difference.has_other_value)
-    }
-
     /// Returns the run whose failure is the finding.
     fn failure<'a>(&self, story: &'a Story) -> Option<&'a Failure> {
         match self {
@@ -135,7 +129,7 @@ impl Finding {
         let ending = self.failure(story).map(|run| run.ending.to_string());
         let ending = ending.unwrap_or_default();
 
-        match self {
+        let sentence = match self {
             Finding::CopyFails => format!("in one copy, {ending}"),
             Finding::Hangs if story.reruns == 0 => format!("in one copy, {ending}"),
             Finding::Hangs | Finding::RerunFails => format!("in the rerun, {ending}"),
@@ -145,7 +139,12 @@ impl Finding {
                 let data = describe_data(common_kind(differences), settle);
                 format!("{runs}, but {data}")
             }
+        };
+
+        if story.has_extra_start {
+            return format!("{sentence}, even with one more start");
         }
+        sentence
     }
 }
 
@@ -215,7 +214,6 @@ pub(super) mod tests {
             kind,
             what: format!("{table}: 1 row"),
             pattern: table.to_owned(),
-            has_other_value: false,
             is_whole: true,
         }
     }

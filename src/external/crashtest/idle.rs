@@ -3,13 +3,16 @@
 //! Its requests do not show that, because an idle worker polls its queue and writes heartbeats. So we poll the compared
 //! data, and the statements that the databases are working on. The worker is idle after several polls in a row without
 //! a change and without work. [`until_idle`] polls, and the [`IdleDetector`] decides.
+//!
+//! A worker that waits for a lock shows no activity either, and our SIGTERM to the holder would release it. A standby
+//! waits like that on purpose. So we stop both, and the [`IdleMoment`] tells afterwards whether work was left.
 
 use std::collections::HashMap;
 use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::comparison::Digests;
+use super::comparison::{Digests, State};
 use super::execution::CommandRunner;
 use super::reading::{self, Reading};
 use crate::external::stores::contents::Work;
@@ -18,12 +21,39 @@ use crate::external::stores::contents::Work;
 /// process is busy does not use up the time of the worker.
 const IDLE_POLLS: u32 = 8;
 
+/// What we saw when we found a worker idle.
+pub(super) struct IdleMoment {
+    /// `None` if the command of `--state` has failed.
+    state: Option<State>,
+    pub(super) has_session_waiting_for_lock: bool,
+}
+
+impl IdleMoment {
+    /// Whether the data has changed since this moment.
+    pub(super) async fn precedes_change(&self, runner: CommandRunner<'_, '_>) -> bool {
+        let reading = reading::poll(runner.pool, runner.servers).await;
+        let (Some(then), Ok(Reading::Data(now))) = (&self.state, reading) else {
+            return false;
+        };
+
+        let comparison = runner.comparison.borrow();
+        comparison.activity(then) != comparison.activity(&now)
+    }
+}
+
 /// Returns when the servers of `runner` have shown no activity for `idle_time`.
-pub(super) async fn until_idle(runner: CommandRunner<'_, '_>, idle_time: Duration) {
+pub(super) async fn until_idle(runner: CommandRunner<'_, '_>, idle_time: Duration) -> IdleMoment {
     let mut detector = IdleDetector::default();
 
     loop {
-        let sample = sample_data(runner).await;
+        let (sample, state) = match reading::poll(runner.pool, runner.servers).await {
+            Ok(Reading::Data(state)) => {
+                let activity = runner.comparison.borrow().activity(&state);
+                (Sample::Data(activity), Some(state))
+            }
+            Ok(Reading::StateFailed(_) | Reading::CheckFailed(_)) => (Sample::StateFailed, None),
+            Err(_) => (Sample::ReadFailed, None),
+        };
 
         let mut work = Vec::new();
         for database in runner.servers.databases() {
@@ -32,17 +62,16 @@ pub(super) async fn until_idle(runner: CommandRunner<'_, '_>, idle_time: Duratio
 
         detector.observe(sample, work);
         if detector.is_idle() {
-            return;
+            let waiting = runner
+                .servers
+                .has_session_waiting_for_lock(Duration::ZERO)
+                .await;
+            return IdleMoment {
+                state,
+                has_session_waiting_for_lock: waiting.unwrap_or_default(),
+            };
         }
         sleep(idle_time / IDLE_POLLS).await;
-    }
-}
-
-async fn sample_data(runner: CommandRunner<'_, '_>) -> Sample {
-    match reading::poll(runner.pool, runner.servers).await {
-        Ok(Reading::Data(state)) => Sample::Data(runner.comparison.borrow().activity(&state)),
-        Ok(Reading::StateFailed(_) | Reading::CheckFailed(_)) => Sample::StateFailed,
-        Err(_) => Sample::ReadFailed,
     }
 }
 

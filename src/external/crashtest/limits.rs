@@ -13,6 +13,7 @@ use super::mistakes::check_change;
 use super::outcome::Outcome;
 use super::point::CommandFault;
 use super::result::CrashtestResult;
+use super::servers::ServerPool;
 use crate::base::text::{cut, format_count, format_duration, join};
 use crate::external::sweep::limits::Limits;
 
@@ -22,12 +23,14 @@ pub(crate) const FEWER_POINTS: &str = "let --before build the previous release, 
 /// A note quotes at most so many characters.
 const MAX_QUOTED: usize = 200;
 
-pub(super) fn of(setup: &Setup, baseline: &Baseline, result: &CrashtestResult) -> Limits {
+pub(super) fn of(pool: &ServerPool, baseline: &Baseline, result: &CrashtestResult) -> Limits {
+    let setup = pool.setup;
     let doubts = doubts(setup, baseline, result);
 
     let mut notes = notes_of_baseline(setup, baseline);
     notes.extend(notes_of_points(result));
     notes.extend(notes_of_unused_texts(setup.accepted, result));
+    notes.extend(pool.exemptions.notes());
 
     Limits { doubts, notes }
 }
@@ -131,6 +134,8 @@ enum Topic {
     ClientTimedOut,
     CopyFailed { cause: String },
     Reordered,
+    WaitedForLock,
+    LongerIdleTime,
 }
 
 /// The notes about the points that have passed.
@@ -149,16 +154,41 @@ impl PointNotes {
         note.points += 1;
     }
 
-    fn add_failed_copy(&mut self, story: &Story) {
+    fn add_failed_copies(&mut self, fault: CommandFault, story: &Story) {
         let but = "the data was right in the end, but";
 
         if story.gave_up_waiting {
             let text = format!("{but} the hold outlasted a timeout of the client, which exited");
             self.add(Topic::ClientTimedOut, text);
-        } else if let Some(failure) = story.earlier_failures.first() {
-            let cause = cause_of(failure);
+        }
+
+        // The first failure has its note above, or is that of a cancelled statement, which is meant to fail.
+        let is_first_expected = story.gave_up_waiting || fault == CommandFault::Cancel;
+        let failures = story
+            .earlier_failures
+            .iter()
+            .skip(usize::from(is_first_expected));
+
+        let by_cause = BTreeMap::from_iter(failures.map(|failure| (cause_of(failure), failure)));
+        for (cause, failure) in by_cause {
             let text = format!("{but} a copy failed: {failure}");
             self.add(Topic::CopyFailed { cause }, text);
+        }
+    }
+
+    fn add_idle_stops(&mut self, story: &Story) {
+        if story.has_waited_for_lock {
+            let text = "a copy still waited for a lock when we stopped it; that is right only for a standby";
+            self.add(Topic::WaitedForLock, text.to_owned());
+        }
+
+        if let Some(time) = story.longer_idle_time {
+            let text = format!(
+                "the work was not done when the worker first seemed idle, so we repeated the run \
+                 with an idle time of {}; raise --stop-when-idle",
+                format_duration(time)
+            );
+            self.add(Topic::LongerIdleTime, text);
         }
     }
 }
@@ -169,9 +199,16 @@ fn notes_of_points(result: &CrashtestResult) -> Vec<String> {
 
     for (point, tried) in &result.points {
         match &tried.outcome {
-            Outcome::Accepted { texts, .. } => {
+            Outcome::Accepted {
+                texts,
+                covers_whole_run,
+                ..
+            } => {
                 for text in texts {
-                    let note = format!("there was a finding that --accept {text:?} matches");
+                    let mut note = format!("there was a finding that --accept {text:?} matches");
+                    if *covers_whole_run {
+                        note += ", which also hides any other failure or wrong data there";
+                    }
                     notes.add(Topic::Accepted { text: text.clone() }, note);
                 }
             }
@@ -179,10 +216,8 @@ fn notes_of_points(result: &CrashtestResult) -> Vec<String> {
                 story,
                 reordered_lists,
             } => {
-                // A command whose statement is cancelled is meant to fail.
-                if point.fault != CommandFault::Cancel {
-                    notes.add_failed_copy(story);
-                }
+                notes.add_failed_copies(point.fault, story);
+                notes.add_idle_stops(story);
                 if !reordered_lists.is_empty() {
                     let note = format!("a list had the right values in another order: {lists}");
                     notes.add(Topic::Reordered, note);

@@ -8,14 +8,17 @@
 //!    data.
 //! 4. If the command has failed, or the [`comparison`] sees other data, that is a `suspicion`. The `trial` does further
 //!    runs to rule out other causes than our fault. What remains is a [`finding`].
-//! 5. The [`result`] has the [`outcome`] of each point, the [`limits`] of the test, and the verdict.
+//! 5. The [`result`] has the [`outcome`] of each point, the [`limits`] of the test with its `exemptions`, and the
+//!    verdict.
 
 pub(crate) mod baseline;
 mod boundaries;
 mod cancel;
 mod clean_runs;
 pub(crate) mod comparison;
+mod counters;
 pub(crate) mod execution;
+mod exemptions;
 pub(crate) mod faults;
 pub(crate) mod finding;
 pub(crate) mod groups;
@@ -139,6 +142,6 @@ pub(crate) async fn play<'b>(
 
     let mut result = result.into_inner();
     result.is_interrupted = pool.interrupted.is_cancelled();
-    result.limits = limits::of(setup, baseline, &result);
+    result.limits = limits::of(pool, baseline, &result);
     result
 }

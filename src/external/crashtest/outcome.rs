@@ -15,10 +15,13 @@ use super::point::CommandFault;
 use super::suspicion::Suspicion;
 use crate::base::shell;
 use crate::base::text::join;
+use crate::external::points::run::Failure;
 use crate::external::sweep::result::Verdict;
 
 /// An unknown point shows so many differences.
 const SHOWN_DIFFERENCES: usize = 3;
+const PARTLY: &str = "the data differs only where a second run without faults changes it too, but \
+    no number of whole runs leaves this state, so a job may be half done";
 
 pub(crate) enum Outcome {
     Passed {
@@ -31,6 +34,8 @@ pub(crate) enum Outcome {
         sentence: String,
         /// The texts of `--accept` that match it.
         texts: BTreeSet<String>,
+        /// Whether one text excuses all that is wrong at the point, and not only one difference.
+        covers_whole_run: bool,
     },
     Found(Story, Finding),
     /// The first line says why the point shows nothing. Further lines are evidence.
@@ -46,6 +51,14 @@ impl Outcome {
         }
     }
 
+    /// Returns the story of a point that has passed only with our own stop or start of the worker.
+    pub(super) fn story_of_helped_pass(&self) -> Option<&Story> {
+        match self {
+            Outcome::Passed { story, .. } if story.had_our_help() => Some(story),
+            _ => None,
+        }
+    }
+
     /// Takes a suspicion that has survived its further runs.
     pub(super) fn confirmed(
         Suspicion { finding, repeat }: Suspicion,
@@ -55,7 +68,11 @@ impl Outcome {
     ) -> Outcome {
         if let Some(texts) = finding.accepted_by(setup.accepted, &story) {
             let sentence = finding.sentence(fault, &story, setup.settle);
-            return Outcome::Accepted { sentence, texts };
+            return Outcome::Accepted {
+                sentence,
+                texts,
+                covers_whole_run: finding.differences().is_empty(),
+            };
         }
 
         match repeat {
@@ -101,6 +118,37 @@ impl Outcome {
         Outcome::Unknown(why.to_owned())
     }
 
+    /// `sentence` tells what the overlap has shown.
+    pub(super) fn hold_not_repeated(sentence: &str) -> Outcome {
+        Outcome::Unknown(format!(
+            "{sentence}. The hold alone may be the cause, but the request did not come again; the \
+             command must send the same requests each time"
+        ))
+    }
+
+    pub(super) fn fails_by_itself(failure: &Failure) -> Outcome {
+        Outcome::Unknown(format!(
+            "in the rerun, {failure}, but another run failed like that before its fault; if the \
+             runs share files or a port, add --jobs 1"
+        ))
+    }
+
+    /// Takes the story of the run with the longer idle time.
+    pub(super) fn needs_our_help(story: &Story) -> Outcome {
+        let why = if story.has_waited_for_lock {
+            "a copy waited for a lock until we stopped the idle copies, and only then was the work \
+             done. Real workers would wait for ever; release the lock after each job"
+        } else if story.has_extra_start {
+            "the worker was idle with wrong data, and the data was right only after one more \
+             start. A real worker gets no such start, so let it resume that work while it runs; if \
+             it waits for a lease, raise --stop-when-idle"
+        } else {
+            "the work was done only after we began to stop the idle copies, so one may have waited \
+             for the other. If it only needs more time, raise --stop-when-idle"
+        };
+        Outcome::Unknown(why.to_owned())
+    }
+
     pub(super) fn size_not_confirmed() -> Outcome {
         let why = "a random value has another size than without faults. That may be chance, and \
                    we could not repeat the fault to find out; try again with --jobs 1";
@@ -127,15 +175,14 @@ fn explain_repeat(repeat: Repeat, differences: &[Difference]) -> String {
             "a second run without faults changes the data in the same way. Make the command \
              idempotent; if it may do its work twice, add --allow-repeats",
         ),
-        Repeat::Recorded if are_whole => format!(
-            "the data differs only where a second run without faults changes it too. If that is \
-             only a record of the runs, add {options}, or let your own test decide, with --check \
-             COMMAND"
+        Repeat::Partly if are_whole => format!(
+            "{PARTLY}. If that data is only a record of the runs, add {options}; otherwise let \
+             your own test decide, with --check COMMAND"
         ),
-        Repeat::Recorded => String::from(
-            "the data differs only where a second run without faults changes it too. If that is \
-             only a record of the runs, leave it out with --ignore, or let your own test decide, \
-             with --check COMMAND",
+        Repeat::Partly => format!("{PARTLY}. Let your own test decide, with --check COMMAND"),
+        Repeat::Fails => String::from(
+            "the data is right, but the rerun fails, as a second run without faults does. Let the \
+             command succeed if its work is done, or quote its error with --accept",
         ),
         Repeat::Numbered => format!(
             "the rows of the rerun have the next number. If that column numbers the runs, add \

@@ -3,7 +3,7 @@
 //! If the command takes no lock, the second copy runs to its end. If it does, the second copy waits for the first, and
 //! we must release the answer to avoid a deadlock. These are the signs that it waits:
 //!
-//! - a database reports a session that waits for a lock;
+//! - a database reports a session that waits for a lock of the first copy, whose sessions are the older ones;
 //! - its last request has no answer, as with `BLPOP`;
 //! - it repeats a request more often than a run without faults does;
 //! - one of its processes waits for a file lock.
@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use super::execution::{CommandRunner, Execution};
 use super::faults::Story;
+use super::idle::IdleMoment;
 use super::listening::processes;
 use super::trace::Trace;
 use crate::external::points::run::RunError;
@@ -47,10 +48,30 @@ pub(super) async fn inject(
     let mut story = release(first, answer, began);
     story.has_missed = !has_overlapped;
 
+    // If the second copy was idle during the hold, the first one still has the right to go on.
+    second.idle_moment.take();
+
     let (first_end, ()) = tokio::join!(first.end(), &mut second_end);
     let second_end = second_end.take_output().expect("it has ended");
     story.note_failures(first_end?.into_iter().chain(second_end?));
+
+    let moments = [first.idle_moment.take(), second.idle_moment.take()];
+    for moment in moments.into_iter().flatten() {
+        story.has_waited_for_lock |= moment.has_session_waiting_for_lock;
+        story.has_worked_after_stop |= is_released_by_stop(runner, &moment, clean).await;
+    }
     Ok(story)
+}
+
+/// Whether our stop of one copy has let the other do its work.
+async fn is_released_by_stop(
+    runner: CommandRunner<'_, '_>,
+    moment: &IdleMoment,
+    clean: &Trace,
+) -> bool {
+    // If a worker also writes when it shuts down alone, a change shows nothing without another sign.
+    let is_telling = moment.has_session_waiting_for_lock || !clean.writes_when_stopped;
+    is_telling && moment.precedes_change(runner).await
 }
 
 /// Holds the `answer` for `time` without a second copy. That shows whether the delay alone does harm.
@@ -90,10 +111,12 @@ async fn shows_waiting(
     let limit = (usual + SIGN_TIMEOUT).min(runner.limit * 3 / 4);
 
     while began.elapsed() < limit {
-        for database in runner.servers.databases() {
-            if database.has_session_waiting_for_lock().await? {
-                return Ok(true);
-            }
+        if runner
+            .servers
+            .has_session_waiting_for_lock(second.began.elapsed())
+            .await?
+        {
+            return Ok(true);
         }
 
         // A copy that polls for a lock may soon give up and go on, so the other signs count only after the usual time.

@@ -4,9 +4,10 @@
 //! which has a port of its own for each node. Both learn the addresses from the [`StateFile`]s that a set makes for
 //! them.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use super::Setup;
 use super::comparison::State;
@@ -16,7 +17,7 @@ use crate::base::task::join_few;
 use crate::base::types::NodeId;
 use crate::client::registry::StateFile;
 use crate::external::points::run::RunError;
-use crate::external::stores::contents::{Contents, Table};
+use crate::external::stores::contents::{Contents, Counter, Table};
 use crate::external::stores::known;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 
@@ -31,6 +32,9 @@ pub(super) struct ServerSet {
     /// When the servers last got the initial data.
     reset_at: Option<SystemTime>,
 }
+
+/// The values of the counters, by the position of their subject.
+pub(super) type Counters = BTreeMap<(usize, Counter), i64>;
 
 /// A port to which the command may connect.
 pub(super) struct Node {
@@ -135,6 +139,40 @@ impl ServerSet {
             database.end_sessions().await?;
         }
         Ok(())
+    }
+
+    /// Whether a session waits for a lock of another one that has been open for at least `age`.
+    pub(super) async fn has_session_waiting_for_lock(
+        &self,
+        age: Duration,
+    ) -> Result<bool, RunError> {
+        for database in self.databases() {
+            if database.has_session_waiting_for_lock(age).await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    pub(super) async fn counters(&self) -> Result<Counters, RunError> {
+        let mut counters = Counters::new();
+        for (subject, database) in self.databases.iter().enumerate() {
+            let Some(database) = database else { continue };
+
+            for (counter, value) in database.counters().await? {
+                counters.insert((subject, counter), value);
+            }
+        }
+        Ok(counters)
+    }
+
+    /// Names the kinds of data that the databases have, and that we never read.
+    pub(super) async fn unread_kinds(&self) -> Result<BTreeSet<String>, RunError> {
+        let mut kinds = BTreeSet::new();
+        for database in self.databases() {
+            kinds.extend(database.unread_kinds().await?);
+        }
+        Ok(kinds)
     }
 
     /// Whether each database can undo all that a run has done to it.

@@ -18,6 +18,7 @@ use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
 use super::Setup;
+use super::exemptions::Exemptions;
 use super::server_set::ServerSet;
 use crate::base::error_code::ErrorCode;
 use crate::base::task::join_few;
@@ -71,6 +72,7 @@ pub(crate) struct ServerPool<'a> {
     pub(crate) interrupted: CancellationToken,
     /// Whether any copy of the command has opened its port so far, for `--stop-when-listening`.
     pub(super) has_listened: Cell<bool>,
+    pub(super) exemptions: Exemptions,
     /// The subjects of `setup`, each with its initial data.
     subjects: Vec<UsedStore>,
     /// The servers on which `--before` has run. New servers of PostgreSQL copy their directory.
@@ -98,6 +100,7 @@ impl<'a> ServerPool<'a> {
             guardian,
             interrupted,
             has_listened: Cell::new(false),
+            exemptions: Exemptions::default(),
             subjects: setup.subjects.to_vec(),
             original: ServerSet::default(),
             free: RefCell::default(),
@@ -208,6 +211,7 @@ impl<'a> ServerPool<'a> {
     pub(super) async fn clear(&mut self) {
         self.stop_servers().await;
         self.subjects = self.setup.subjects.to_vec();
+        self.exemptions = Exemptions::default();
     }
 
     pub(crate) async fn stop(mut self) {

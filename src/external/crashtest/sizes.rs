@@ -7,8 +7,8 @@
 
 use std::collections::BTreeSet;
 
-use super::baseline;
 use super::comparison::shapes::Measure;
+use super::exemptions::Exemption;
 use super::faults::{Action, Played};
 use super::finding::Finding;
 use super::outcome::Outcome;
@@ -78,7 +78,7 @@ impl Trial<'_, '_> {
             }
 
             // A measure that varies in this run without faults no longer counts, so we measure the same fault again.
-            baseline::learn_more(self.pool, self.baseline).await?;
+            self.baseline.learner(self.pool).learn_more().await?;
             suspects = &suspects & &self.resized(played);
             if suspects.is_empty() {
                 break;
@@ -88,6 +88,9 @@ impl Trial<'_, '_> {
                 return Ok(None);
             };
             suspects = &suspects & &self.resized(&again);
+            if suspects.is_empty() {
+                self.pool.exemptions.add(Exemption::UnrepeatedSize);
+            }
         }
         Ok(Some(suspects))
     }
@@ -99,11 +102,10 @@ impl Trial<'_, '_> {
         };
 
         let comparison = self.baseline.comparison.borrow();
-        let mut measures = comparison.resized(state);
-        if self.pool.setup.policy.allows_repeats {
-            measures.retain(|measure| !comparison.second_run_resizes(measure));
+        if self.pool.setup.policy.allows_repeats && comparison.has_sizes_of_whole_runs(state) {
+            return BTreeSet::new();
         }
-        measures
+        comparison.resized(state)
     }
 
     fn outcome_of_sizes(
@@ -129,5 +131,5 @@ impl Trial<'_, '_> {
 }
 
 fn has_data(played: &Played) -> bool {
-    played.state().is_some() && !played.story.has_missed
+    played.state().is_some() && played.story.failure.is_none() && !played.story.has_missed
 }

@@ -3,18 +3,19 @@
 //! A copy may fail during the fault. What counts is that the last run succeeds, and leaves the right data. The answer
 //! is only a [`Suspicion`], because the `trial` must still rule out other causes than our fault.
 
-use super::comparison::Comparison;
+use super::baseline::Baseline;
 use super::comparison::difference::Difference;
 use super::comparison::repeats::Repeat;
 use super::faults::{Played, Story};
-use super::finding::Finding;
+use super::finding::{Finding, cause_of};
 use super::point::CommandFault;
 use super::reading::Reading;
+use crate::external::points::run::Failure;
 
 /// The flags that change what counts as wrong.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Policy {
-    /// `--allow-repeats`: the data of several runs in a row is right too.
+    /// `--allow-repeats`: the data of several whole runs in a row is right too.
     pub(crate) allows_repeats: bool,
     /// `--every-copy`: neither copy of an overlap may fail.
     pub(crate) needs_every_copy: bool,
@@ -22,7 +23,7 @@ pub(crate) struct Policy {
 
 pub(super) struct Suspicion {
     pub(super) finding: Finding,
-    /// How a second run without faults explains the wrong data, if it does.
+    /// How a second run without faults explains the finding, if it does.
     pub(super) repeat: Option<Repeat>,
 }
 
@@ -30,23 +31,45 @@ impl Suspicion {
     pub(super) fn of(
         played: &Played,
         fault: CommandFault,
-        comparison: &Comparison,
+        baseline: &Baseline,
         policy: Policy,
     ) -> Option<Suspicion> {
         let story = &played.story;
+        if let Some(failure) = &story.failure {
+            return Some(Suspicion::of_failure(failure, played, baseline));
+        }
 
-        let finding = match &played.reading {
-            Some(Reading::Data(state)) => {
-                let (differences, repeat) = comparison.differences(state);
+        let finding = match played
+            .reading
+            .as_ref()
+            .expect("only a failure has no reading")
+        {
+            Reading::Data(state) => {
+                let (differences, repeat) = baseline.comparison.borrow().differences(state);
                 return Suspicion::of_data(differences, repeat, fault, story, policy);
             }
-            Some(Reading::CheckFailed(error)) => Finding::CheckFails(error.to_string()),
-            Some(Reading::StateFailed(error)) => Finding::Unreadable(error.to_string()),
-            // A run lacks its reading only if its story has a failure, so this `?` lets no run pass.
-            None if story.failure.as_ref()?.has_hung() => Finding::Hangs,
-            None => Finding::RerunFails,
+            Reading::CheckFailed(error) => Finding::CheckFails(error.to_string()),
+            Reading::StateFailed(error) => Finding::Unreadable(error.to_string()),
         };
         Some(Suspicion::unexplained(finding))
+    }
+
+    fn of_failure(failure: &Failure, played: &Played, baseline: &Baseline) -> Suspicion {
+        if failure.has_hung() {
+            return Suspicion::unexplained(Finding::Hangs);
+        }
+
+        // A command may refuse to do its work twice. With half of that work, the same error is a finding.
+        let is_usual =
+            |second: &Failure| !second.has_hung() && cause_of(second) == cause_of(failure);
+        let has_done_work = |state| baseline.comparison.borrow().is_expected(state);
+        let is_refusal = baseline.second_failure.as_ref().is_some_and(is_usual)
+            && played.state().is_some_and(has_done_work);
+
+        Suspicion {
+            finding: Finding::RerunFails,
+            repeat: is_refusal.then_some(Repeat::Fails),
+        }
     }
 
     fn of_data(
@@ -87,7 +110,7 @@ mod tests {
     use super::super::comparison::difference::Kind;
     use super::super::finding::tests::{difference, failure};
     use super::CommandFault::{Crash, Overlap};
-    use super::Repeat::{Again, Recorded};
+    use super::Repeat::{Again, Partly};
     use super::*;
 
     #[test]
@@ -111,7 +134,7 @@ mod tests {
             (plain, Overlap, &[][..], None, None),
             (plain, Crash, &wrong, Some(Again), Some("twice")),
             (repeats, Crash, &wrong, Some(Again), None),
-            (repeats, Crash, &wrong, Some(Recorded), Some("twice")),
+            (repeats, Crash, &wrong, Some(Partly), Some("twice")),
             (every_copy, Crash, &[], None, None),
             (every_copy, Overlap, &[], None, Some("copy-fails")),
             (every_copy, Overlap, &wrong, Some(Again), Some("copy-fails")),

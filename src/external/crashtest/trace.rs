@@ -3,7 +3,7 @@
 //! The `tracer` records a [`Trace`]. It gives the points of the crash test, and shows what is usual for the command:
 //! how long it takes, and how often it sends each request.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::HashSet;
 use std::time::Duration;
 
 use super::occurrence::{Identity, Occurrences, Shape};
@@ -17,6 +17,8 @@ pub(crate) struct Trace {
     pub(crate) steps: Vec<Step>,
     pub(super) occurrences: Occurrences,
     pub(crate) took: Duration,
+    /// Whether the worker changed the data after `--stop-when-idle` had begun to stop it, for example to deregister.
+    pub(super) writes_when_stopped: bool,
 }
 
 /// One request of a trace.
@@ -30,14 +32,6 @@ pub(crate) struct Step {
     pub(super) is_durable: bool,
     /// Whether a worker sent it when its work was done, for example to poll an empty queue.
     pub(super) is_idle: bool,
-}
-
-/// A key of Redis that the command increments.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Counter {
-    /// The position of its subject.
-    pub(super) subject: usize,
-    pub(super) key: String,
 }
 
 impl Step {
@@ -60,18 +54,6 @@ impl Step {
         let has_changed_rows = self.logged.effect.on_rows == Effect::Certain;
         self.sql().is_some() && (self.is_durable || has_changed_rows)
     }
-
-    fn counter(&self) -> Option<Counter> {
-        let request = &self.logged.request;
-        if !matches!(request.method.as_str(), "INCR" | "INCRBY") {
-            return None;
-        }
-
-        Some(Counter {
-            subject: self.subject,
-            key: request.key.clone()?,
-        })
-    }
 }
 
 impl Trace {
@@ -82,10 +64,6 @@ impl Trace {
     pub(crate) fn changes_schema(&self) -> bool {
         let mut statements = self.steps.iter().filter_map(Step::sql);
         statements.any(|sql| sql.changes_schema)
-    }
-
-    pub(super) fn counters(&self) -> BTreeSet<Counter> {
-        self.steps.iter().filter_map(Step::counter).collect()
     }
 
     /// Returns the shapes of the statements that have changed something.
@@ -148,6 +126,7 @@ pub(super) mod tests {
             steps: log(methods).into_iter().enumerate().map(step).collect(),
             occurrences,
             took: Duration::ZERO,
+            writes_when_stopped: false,
         }
     }
 

@@ -45,7 +45,12 @@ pub(super) async fn traced_run(
     }
     servers.end_sessions().await?;
 
-    let idle_from = idle_from(execution.stopped_after.get(), runner.pool.setup.idle);
+    let writes_when_stopped = match execution.idle_moment.take() {
+        Some(moment) => moment.precedes_change(runner).await,
+        None => false,
+    };
+
+    let idle_from = idle_from(execution.stopped_after.get(), runner.idle);
     let mut steps = Vec::new();
     for (position, logged) in log.into_iter().enumerate() {
         let subject = servers.subject_of(&logged.request.node);
@@ -61,6 +66,7 @@ pub(super) async fn traced_run(
         steps,
         occurrences: observations.occurrences,
         took,
+        writes_when_stopped,
     };
     Ok((trace, failure))
 }

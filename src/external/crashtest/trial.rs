@@ -2,19 +2,24 @@
 //!
 //! A [`Suspicion`] can have other causes, so each new kind must survive further runs before it is a finding:
 //!
-//! - One more run without faults shows whether the command also fails, or its data also differs, by chance. A value
-//!   such as a random flag often equals that of the first run, so a changed value gets several such runs.
+//! - Runs without faults show whether the command also fails, or its data also differs, by chance. They go on until
+//!   [`FURTHER_RUNS`] in a row have shown nothing new. Before them, `counters` rules out a skipped id.
 //! - For an overlap, a run with the same hold and no second copy shows whether the hold alone is the cause.
 //!
 //! A random value that only has another size needs more runs, which `sizes` makes.
+//!
+//! Our own stop or start of a worker can also hide a bug. A point that needed one is played again with a longer idle
+//! time, and passes only if it then needs none.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::baseline::{self, Baseline};
+use super::baseline::Baseline;
 use super::comparison::shapes::Measure;
+use super::counters::CounterTrial;
 use super::execution::CommandRunner;
+use super::exemptions::Exemption;
 use super::faults::{self, Action, Played, Story};
 use super::finding::{Finding, Signature};
 use super::outcome::Outcome;
@@ -22,14 +27,11 @@ use super::point::{CommandFault, Point};
 use super::server_set::ServerSet;
 use super::servers::ServerPool;
 use super::suspicion::Suspicion;
+use crate::external::points::further_runs::{FURTHER_RUNS, has_time_for_another};
 use crate::external::points::run::RunError;
 
 /// Connections race, so a run may lack the request of a point.
 const ATTEMPTS: usize = 3;
-/// A random flag is equal in so many further runs without faults only once in a thousand crash tests.
-const MAX_FURTHER_RUNS: u32 = 9;
-/// A slow command gets only as many further runs as fit into this time.
-const TIME_FOR_FURTHER_RUNS: Duration = Duration::from_secs(20);
 
 /// What the points of one crash test share. They run side by side on one thread.
 pub(super) struct Trial<'a, 'b> {
@@ -41,6 +43,9 @@ pub(super) struct Trial<'a, 'b> {
     pub(super) confirmed_sizes: RefCell<BTreeSet<Measure>>,
     /// Counts the further runs without faults of all points, since each of them teaches the one comparison.
     further_runs: Cell<u32>,
+    /// Counts the latest of those that have shown nothing new.
+    equal_runs: Cell<u32>,
+    counters: CounterTrial,
 }
 
 impl<'a, 'b> Trial<'a, 'b> {
@@ -51,10 +56,33 @@ impl<'a, 'b> Trial<'a, 'b> {
             confirmed: RefCell::default(),
             confirmed_sizes: RefCell::default(),
             further_runs: Cell::new(0),
+            equal_runs: Cell::new(0),
+            counters: CounterTrial::default(),
         }
     }
 
     pub(super) async fn try_point(&self, point: Point) -> Result<Outcome, RunError> {
+        let idle = self.pool.setup.idle;
+        let first = self.try_once(point, idle).await?;
+        let Some(idle) = idle.filter(|_| first.story_of_helped_pass().is_some()) else {
+            return Ok(first);
+        };
+
+        // This lasts as long as the run with its extra start did.
+        let longer = 2 * idle + self.baseline.trace.took;
+        let longer = Duration::from_secs(longer.as_secs() + 1);
+        let mut second = self.try_once(point, Some(longer)).await?;
+
+        if let Some(story) = second.story_of_helped_pass() {
+            return Ok(Outcome::needs_our_help(story));
+        }
+        if let Outcome::Passed { story, .. } = &mut second {
+            story.longer_idle_time = Some(longer);
+        }
+        Ok(second)
+    }
+
+    async fn try_once(&self, point: Point, idle: Option<Duration>) -> Result<Outcome, RunError> {
         let fault = point.fault;
         let action = match fault {
             CommandFault::Crash => Action::Crash,
@@ -62,24 +90,58 @@ impl<'a, 'b> Trial<'a, 'b> {
             CommandFault::Cancel => Action::Cancel,
         };
 
-        let Some(played) = self.reach(point, action).await? else {
+        let Some(mut played) = self.reach_with(point, action, idle).await? else {
             return Ok(Outcome::not_reached(ATTEMPTS));
         };
-        let Some(suspicion) = self.rule_out_chance(fault, &played).await? else {
-            return self.judge_sizes(point, action, played).await;
-        };
 
-        let story = played.story;
-        if self
-            .is_caused_by_hold(point, &suspicion.finding, &story)
-            .await?
+        // The extra start counts only if the data before it was really wrong.
+        let mut suspicion = self.rule_out_chance(fault, &played).await?;
+        if suspicion.is_some()
+            && let Some(restarted) = played.restarted.take()
         {
-            return Ok(Outcome::caused_by_hold());
+            played = *restarted;
+            suspicion = self.rule_out_chance(fault, &played).await?;
         }
 
-        let signature = suspicion.finding.signature(fault, &story);
+        match suspicion {
+            Some(suspicion) => self.confirm(point, suspicion, played.story).await,
+            None => self.judge_sizes(point, action, played).await,
+        }
+    }
+
+    /// Takes a suspicion that no further run without faults has explained.
+    async fn confirm(
+        &self,
+        point: Point,
+        suspicion: Suspicion,
+        story: Story,
+    ) -> Result<Outcome, RunError> {
+        if let Some(failure) = &story.failure
+            && self.pool.exemptions.has_early_failure_like(failure)
+        {
+            return Ok(Outcome::fails_by_itself(failure));
+        }
+
+        if let Some(outcome) = self
+            .try_hold_alone(point, &suspicion.finding, &story)
+            .await?
+        {
+            return Ok(outcome);
+        }
+
+        let signature = suspicion.finding.signature(point.fault, &story);
         self.confirmed.borrow_mut().insert(signature);
-        Ok(Outcome::confirmed(suspicion, fault, story, self.pool.setup))
+
+        let outcome = Outcome::confirmed(suspicion, point.fault, story, self.pool.setup);
+        if matches!(outcome, Outcome::Found(..))
+            && !self.has_time()
+            && self.equal_runs.get() < FURTHER_RUNS
+        {
+            self.pool
+                .exemptions
+                .add(Exemption::FewRuns(self.further_runs.get()));
+        }
+        Ok(outcome)
     }
 
     /// Plays `action` at a point. Returns `None` if the command did not send that request in any attempt.
@@ -88,17 +150,27 @@ impl<'a, 'b> Trial<'a, 'b> {
         point: Point,
         action: Action<'_>,
     ) -> Result<Option<Played>, RunError> {
-        let target = self.baseline.plan.targets[&point];
+        self.reach_with(point, action, self.pool.setup.idle).await
+    }
+
+    async fn reach_with(
+        &self,
+        point: Point,
+        action: Action<'_>,
+        idle: Option<Duration>,
+    ) -> Result<Option<Played>, RunError> {
+        let Baseline {
+            plan,
+            comparison,
+            limit,
+            ..
+        } = self.baseline;
 
         for _ in 0..ATTEMPTS {
             let playing = self.pool.with(async |servers: &ServerSet| {
-                let runner = CommandRunner {
-                    pool: self.pool,
-                    servers,
-                    comparison: &self.baseline.comparison,
-                    limit: self.baseline.limit,
-                };
-                faults::play(runner, target, action).await
+                let mut runner = CommandRunner::new(self.pool, servers, comparison, *limit);
+                runner.idle = idle;
+                faults::play(runner, plan.targets[&point], action).await
             });
             if let Some(played) = playing.await? {
                 return Ok(Some(played));
@@ -110,54 +182,71 @@ impl<'a, 'b> Trial<'a, 'b> {
     /// Returns what is still wrong with a run after the comparison has learned from further runs without faults.
     ///
     /// Fails if the command fails in such a run, so that the point is unknown. A new kind of finding always gets one
-    /// run. Only a changed value gets more, so a random flag of a slow command can still become a finding.
+    /// run.
     async fn rule_out_chance(
         &self,
         fault: CommandFault,
         played: &Played,
     ) -> Result<Option<Suspicion>, RunError> {
+        if self.judge(fault, played).is_none() {
+            return Ok(None);
+        }
+
+        self.counters
+            .learn(self.pool, self.baseline, &played.counters)
+            .await;
         let mut suspicion = self.judge(fault, played);
 
         while let Some(Suspicion { finding, .. }) = &suspicion
             && self.is_new(finding, fault, &played.story)
         {
-            let has_other_value = finding.has_other_value();
-
-            baseline::learn_more(self.pool, self.baseline).await?;
-            let runs = self.further_runs.get() + 1;
-            self.further_runs.set(runs);
+            self.run_without_faults().await?;
             suspicion = self.judge(fault, played);
 
-            if !has_other_value || !may_run_again(runs, self.baseline.trace.took) {
+            if self.equal_runs.get() >= FURTHER_RUNS || !self.has_time() {
                 break;
             }
         }
         Ok(suspicion)
     }
 
-    /// Whether an overlap also goes wrong without the second copy, in the same way or in any other.
-    async fn is_caused_by_hold(
+    async fn run_without_faults(&self) -> Result<(), RunError> {
+        let has_differed = self.baseline.learner(self.pool).learn_more().await?;
+
+        self.further_runs.update(|runs| runs + 1);
+        self.equal_runs
+            .update(|runs| if has_differed { 0 } else { runs + 1 });
+        Ok(())
+    }
+
+    fn has_time(&self) -> bool {
+        has_time_for_another(self.further_runs.get(), self.baseline.trace.took)
+    }
+
+    /// Holds the answer of an overlap without a second copy. Returns an outcome unless that run is right.
+    async fn try_hold_alone(
         &self,
         point: Point,
         finding: &Finding,
         story: &Story,
-    ) -> Result<bool, RunError> {
+    ) -> Result<Option<Outcome>, RunError> {
         let fault = point.fault;
         if fault != CommandFault::Overlap {
-            return Ok(false);
+            return Ok(None);
         }
 
         // An equal finding at another point vouches for this one. But if the first copy has exited during this hold,
         // the hold has probably outlasted a timeout of the client.
         if !self.is_new(finding, fault, story) && !story.gave_up_waiting {
-            return Ok(false);
+            return Ok(None);
         }
 
-        // If no attempt reaches the point again, the hold stays untested, and the finding stands.
         let Some(alone) = self.reach(point, Action::Wait(story.held)).await? else {
-            return Ok(false);
+            let sentence = finding.sentence(fault, story, self.pool.setup.settle);
+            return Ok(Some(Outcome::hold_not_repeated(&sentence)));
         };
-        Ok(self.judge(fault, &alone).is_some())
+        let goes_wrong = self.judge(fault, alone.last()).is_some();
+        Ok(goes_wrong.then(Outcome::caused_by_hold))
     }
 
     fn is_new(&self, finding: &Finding, fault: CommandFault, story: &Story) -> bool {
@@ -166,8 +255,7 @@ impl<'a, 'b> Trial<'a, 'b> {
     }
 
     fn judge(&self, fault: CommandFault, played: &Played) -> Option<Suspicion> {
-        let comparison = self.baseline.comparison.borrow();
-        Suspicion::of(played, fault, &comparison, self.pool.setup.policy)
+        Suspicion::of(played, fault, self.baseline, self.pool.setup.policy)
     }
 
     /// Returns the outcome of a run in which nothing is wrong. It passes if the fault has come about.
@@ -185,9 +273,4 @@ impl<'a, 'b> Trial<'a, 'b> {
             reordered_lists,
         }
     }
-}
-
-/// Takes the number of further runs so far, and the time of one run.
-fn may_run_again(runs: u32, run_time: Duration) -> bool {
-    runs < MAX_FURTHER_RUNS && runs * run_time <= TIME_FOR_FURTHER_RUNS
 }

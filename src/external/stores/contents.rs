@@ -6,6 +6,8 @@
 //! One server may hold at most 2,000,000 rows and 1 GiB.
 
 use std::any::Any;
+use std::collections::BTreeMap;
+use std::fmt;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
@@ -202,6 +204,25 @@ pub(crate) struct Work {
     pub(crate) is_running: bool,
 }
 
+/// A key of Redis, or a field of a hash, that holds an integer. The command may take ids from it.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Counter {
+    pub(super) database: String,
+    pub(super) key: Vec<u8>,
+    pub(super) field: Option<Vec<u8>>,
+}
+
+impl fmt::Display for Counter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&String::from_utf8_lossy(&self.key))?;
+
+        match &self.field {
+            Some(field) => write!(f, ".{}", String::from_utf8_lossy(field)),
+            None => Ok(()),
+        }
+    }
+}
+
 /// What a crash test needs of a server. The defaults suit one that has no locks, sequences or long statements.
 pub(crate) trait Contents {
     /// Returns the server's own port.
@@ -224,7 +245,11 @@ pub(crate) trait Contents {
     /// Returns when the sessions of dead clients are gone, and with them their locks and their last statements.
     fn end_sessions(&self) -> LocalBoxFuture<'_, ContentsResult<()>>;
 
-    fn has_session_waiting_for_lock(&self) -> LocalBoxFuture<'_, ContentsResult<bool>> {
+    /// Whether a session waits for a lock of another one that has been open for at least `age`.
+    fn has_session_waiting_for_lock(
+        &self,
+        _age: Duration,
+    ) -> LocalBoxFuture<'_, ContentsResult<bool>> {
         boxed_local(async move { Ok(false) })
     }
 
@@ -233,8 +258,16 @@ pub(crate) trait Contents {
         boxed_local(async move { Ok(()) })
     }
 
-    /// Leaves such a gap in a key that the command counts up.
-    fn advance_counter<'a>(&'a self, _key: &'a str) -> LocalBoxFuture<'a, ContentsResult<()>> {
+    /// Returns all counters with their values, whatever the patterns of the user select.
+    fn counters(&self) -> LocalBoxFuture<'_, ContentsResult<BTreeMap<Counter, i64>>> {
+        boxed_local(async move { Ok(BTreeMap::new()) })
+    }
+
+    /// Leaves a gap in a counter, as a command does that is killed before it has used its id.
+    fn advance_counter<'a>(
+        &'a self,
+        _counter: &'a Counter,
+    ) -> LocalBoxFuture<'a, ContentsResult<()>> {
         boxed_local(async move { Ok(()) })
     }
 
@@ -256,6 +289,9 @@ pub(crate) trait Contents {
 
     /// Returns the `wanted` tables with their rows.
     fn read<'a>(&'a self, wanted: Wanted<'a>) -> LocalBoxFuture<'a, ContentsResult<Vec<Table>>>;
+
+    /// Names the kinds of data that the server has now, and that [`read`](Contents::read) never returns.
+    fn unread_kinds(&self) -> LocalBoxFuture<'_, ContentsResult<Vec<String>>>;
 
     /// Like [`read`](Contents::read) while the command runs. It only has to show whether something has changed.
     fn glance<'a>(&'a self, wanted: Wanted<'a>) -> LocalBoxFuture<'a, ContentsResult<Vec<Table>>> {

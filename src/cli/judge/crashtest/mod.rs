@@ -1,4 +1,4 @@
-//! `crashtest`: kills a command at each write, or runs a second copy beside it, and compares the data.
+//! `crashtest`: kills a command around its commits, or runs a second copy beside it, and compares the data.
 //!
 //! This file has the flags and the order of the steps. `setup` checks the flags and translates them for
 //! `external::crashtest`, which does the work. `report` writes the result, with `text` and `hints`.
@@ -40,7 +40,7 @@ use crate::external::launch::Launch;
 use crate::external::points::schedule::Progress;
 use crate::external::points::urls::UrlForms;
 
-/// Kill a migration or a worker at each write, and compare the data
+/// Kill a migration or a worker around its commits, and compare the data
 ///
 /// The crash test starts a server and runs COMMAND against it without faults. It then reruns COMMAND for each point,
 /// which is a combination of one request and one fault. `crash` kills the command at that request and runs it again.
@@ -82,7 +82,7 @@ pub(crate) struct Crashtest {
     /// Validate the data with this shell command instead of comparing it; exit code 0 means that it is correct
     #[arg(long, value_name = "COMMAND", conflicts_with_all = ["state", "allow_repeats"], value_parser = NonEmptyStringValueParser::new())]
     check: Option<String>,
-    /// Also accept the data produced by two consecutive runs
+    /// Also accept exactly the data that several complete runs in a row produce
     #[arg(long)]
     allow_repeats: bool,
     /// Fail an overlap point if either of the two instances fails
@@ -120,7 +120,7 @@ pub(crate) struct Crashtest {
     /// Inject only these faults [default: all]
     #[arg(long, value_name = "FAULTS", value_delimiter = ',')]
     faults: Vec<CommandFault>,
-    /// Inject faults at every request, not only around writes
+    /// Inject faults at every request, not only around commits
     ///
     /// With --all, there is no time limit unless --budget is set.
     #[arg(long)]

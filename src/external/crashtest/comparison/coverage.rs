@@ -6,11 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use super::group::{Group, GroupName};
+use super::group::{Group, GroupName, Member, Role};
 use super::names::without_numbers;
 use super::noise::Level;
 use super::{Comparison, lines};
-use crate::external::stores::contents::{Table, TableKind};
+use crate::base::text::join;
+use crate::external::stores::contents::{NULL, Reference, Rows, Table, TableKind};
 
 /// How much data is compared.
 #[derive(Default, Serialize)]
@@ -71,6 +72,17 @@ impl Comparison<'_> {
                     reduced.insert(description);
                 }
             }
+
+            // The first word of a line is also one of its columns, and so is named above.
+            let is_renamed = group
+                .members
+                .iter()
+                .any(|member| member.table.name != name.text);
+            if is_renamed && matches!(name.kind, TableKind::Table | TableKind::Key) {
+                reduced.insert(format!("the name of {}", describe_group(name)));
+            }
+
+            uncompared.extend(group.members.iter().flat_map(partly_null_keys));
         }
 
         uncompared.extend(self.rules.groups_left_out().map(describe_group));
@@ -90,6 +102,36 @@ fn inexact_paths(group: &Group) -> BTreeMap<String, Level> {
         }
     });
     levels
+}
+
+/// Names the foreign keys of which some row has only a part. That part leads to no row, and is not compared.
+fn partly_null_keys(member: &Member) -> Vec<String> {
+    let table = member.table;
+    let is_partly_null = |key: &Reference, row: &str| {
+        let is_null = |&column: &usize| Rows::cells(row).nth(column) == Some(NULL);
+        key.columns.iter().any(is_null) && !key.columns.iter().all(is_null)
+    };
+
+    let mut names = Vec::new();
+    for key in table.references.iter().filter(|key| key.columns.len() > 1) {
+        let is_followed = key
+            .columns
+            .iter()
+            .all(|&column| member.roles[column] == Role::ForeignKey);
+
+        if is_followed && table.rows.iter().any(|row| is_partly_null(key, row)) {
+            let columns = key
+                .columns
+                .iter()
+                .map(|&column| &table.columns[column].name);
+            names.push(format!(
+                "{}.{} (where partly null)",
+                table.name,
+                join(columns, "+")
+            ));
+        }
+    }
+    names
 }
 
 fn describe_group(name: &GroupName) -> String {

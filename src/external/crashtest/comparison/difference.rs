@@ -38,9 +38,6 @@ pub(crate) struct Difference {
     pub(crate) what: String,
     /// The value of `--ignore` that leaves this out. Equal findings have equal patterns.
     pub(crate) pattern: String,
-    /// Whether a row has another value, as a random choice would give it.
-    #[serde(skip)]
-    pub(crate) has_other_value: bool,
     /// Whether `pattern` names a whole table, or a key that has only gained values.
     #[serde(skip)]
     pub(crate) is_whole: bool,
@@ -146,7 +143,6 @@ impl<'a> Mismatch<'a> {
             kind,
             what: self.sentence(kind, changed.as_ref()),
             pattern,
-            has_other_value: self.has_right_count(),
             is_whole,
         }
     }

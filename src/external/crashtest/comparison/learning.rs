@@ -48,29 +48,32 @@ impl Comparison<'_> {
         LASTING + self.waits + RUNS_OF_A_POINT * took.unwrap_or_default()
     }
 
-    /// Takes the state after another first run without faults, and reduces all that differs in it.
-    pub(crate) fn learn(&mut self, other: &State) {
-        self.learn_beside(AFTER_ONE_RUN, other);
+    /// Takes the state after another first run without faults, and reduces all that differs in it. Returns whether
+    /// anything did.
+    pub(crate) fn learn(&mut self, other: &State) -> bool {
+        let has_differed = self.learn_beside(AFTER_ONE_RUN, other);
 
         let reordered = self.reordered(other);
         self.unordered.extend(reordered);
 
         let resized = self.resized(other);
         self.unsteady.extend(resized);
+        has_differed
     }
 
     /// Like [`learn`](Comparison::learn), for the state after a second run of a command that is not idempotent. So
     /// [`accept`](Comparison::accept) must have taken two states.
     pub(crate) fn learn_from_second_run(&mut self, other: &State) {
         // If this second run has changed nothing, it differs from the accepted one by work, and not by noise.
-        if self.first().digests != self.view(other).digests() {
+        if !self.is_expected(other) {
             self.learn_beside(AFTER_TWO_RUNS, other);
         }
     }
 
-    /// Changes the rules until `other` looks like the accepted state at `position`.
-    fn learn_beside(&mut self, position: usize, other: &State) {
-        if self.clean[position].digests != self.view(other).digests() {
+    /// Changes the rules until `other` looks like the accepted state at `position`. Returns whether it differed.
+    fn learn_beside(&mut self, position: usize, other: &State) -> bool {
+        let has_differed = self.clean[position].digests != self.view(other).digests();
+        if has_differed {
             self.learn_noise(position, other);
         }
 
@@ -79,6 +82,7 @@ impl Comparison<'_> {
         }
 
         self.apply_rules_to_clean_states();
+        has_differed
     }
 
     fn learn_noise(&mut self, position: usize, other: &State) {

@@ -1,10 +1,12 @@
 //! Turns the output of `--state` into tables, so that the rules for data also apply to lines.
 //!
 //! The words of a line are its columns, and the lines that begin with the same word form a table. So a random value in
-//! the line `token x7Kp` does not hide the number in `balance 100`.
+//! the line `token x7Kp` does not hide the number in `balance 100`. If the first word itself varies, as an id does, `names`
+//! joins those tables like keys of Redis.
 
 use std::collections::BTreeMap;
 
+use super::names::without_numbers;
 use crate::external::stores::contents::{Table, TableKind};
 
 const SEPARATORS: [char; 6] = [' ', '\t', '|', ',', '=', ':'];
@@ -28,13 +30,9 @@ pub(crate) fn tables(output: &str) -> Vec<Table> {
         .collect()
 }
 
-/// The lines that begin with a number or have one word share the table with the empty name.
-///
-/// A random first word, such as a UUID, begins with a digit only by chance. The number of lines in that table then
-/// differs between runs without faults, and the comparison leaves all of them out.
+/// The lines that have one word share the table with the empty name.
 fn table_name<'a>(words: &[&'a str]) -> &'a str {
-    let begins_with_number = words[0].starts_with(|first: char| first.is_ascii_digit());
-    if words.len() == 1 || begins_with_number {
+    if words.len() == 1 {
         return "";
     }
 
@@ -92,7 +90,7 @@ fn is_in_time(line: &[u8], position: usize) -> bool {
 pub(super) fn describe(name: &str, column: Option<&str>) -> String {
     let word = column.map_or(String::new(), |number| format!("word {number} of "));
     match name {
-        "" => format!("{word}the lines that begin with a number or have one word"),
-        _ => format!("{word}the lines \"{name} …\""),
+        "" => format!("{word}the lines that have one word"),
+        _ => format!("{word}the lines \"{} …\"", without_numbers(name)),
     }
 }

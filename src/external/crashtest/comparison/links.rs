@@ -296,7 +296,7 @@ pub(super) fn of_foreign_key(
 }
 
 /// Returns `None` if a cell is null, because such a key leads nowhere. Its other cells are not compared then: they may
-/// hold ids, which differ between correct runs.
+/// hold ids, which differ between correct runs. `coverage` names such a key.
 fn hash_of_key(row: &str, columns: &[usize]) -> Option<u64> {
     let mut hash = 0u64;
     for &column in columns {

@@ -166,7 +166,12 @@ impl<'a> Comparison<'a> {
     }
 
     pub(crate) fn sees_a_change(&self) -> bool {
-        self.view(self.start.state()).digests() != self.first().digests
+        !self.is_expected(self.start.state())
+    }
+
+    /// Whether one run without faults leaves this data.
+    pub(crate) fn is_expected(&self, state: &State) -> bool {
+        self.view(state).digests() == self.first().digests
     }
 
     /// Returns how a second run without faults changes the data.
@@ -205,9 +210,9 @@ impl<'a> Comparison<'a> {
         }
 
         if let Some(second) = self.second_state()
-            && let Some(repeat) = repeats::in_part(views, &self.view(second))
+            && repeats::in_part(views, &self.view(second))
         {
-            return Some(repeat);
+            return Some(Repeat::Partly);
         }
 
         repeats::is_numbered(views).then_some(Repeat::Numbered)
@@ -228,7 +233,19 @@ impl<'a> Comparison<'a> {
         &first.differing(&found) - &self.unsteady
     }
 
-    pub(super) fn second_run_resizes(&self, measure: &Measure) -> bool {
+    /// Whether some number of runs without faults leaves this data, with all its sizes.
+    pub(super) fn has_sizes_of_whole_runs(&self, state: &State) -> bool {
+        let view = self.view(state);
+        let digests = view.digests();
+        let found = Shapes::of(&view);
+
+        let mut runs = self.clean.iter().zip(&self.shapes);
+        runs.any(|(clean, shapes)| {
+            clean.digests == digests && shapes.differing(&found).is_subset(&self.unsteady)
+        })
+    }
+
+    fn second_run_resizes(&self, measure: &Measure) -> bool {
         let mut later = self.shapes.iter().skip(1);
         later.any(|shapes| self.first_shapes().changes_in(shapes, measure))
     }
@@ -242,10 +259,14 @@ impl<'a> Comparison<'a> {
         let found = Shapes::of(&self.view(state));
         let differences = self.first_shapes().describe_all(&found, measures);
 
-        let is_repeat = measures
+        if self.has_sizes_of_whole_runs(state) {
+            return (differences, Some(Repeat::Again));
+        }
+
+        let is_partly = measures
             .iter()
             .all(|measure| self.second_run_resizes(measure));
-        (differences, is_repeat.then_some(Repeat::Again))
+        (differences, is_partly.then_some(Repeat::Partly))
     }
 
     /// Names the lists that have the right values in another order.

@@ -18,15 +18,14 @@ use super::view::{View, Views};
 /// How running the command twice explains data that differs from the data after one run.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Repeat {
-    /// The command has done all or a part of the work of a further run. For example, each run transfers one cent, and
-    /// two cents were transferred. Or each run processes the next jobs, and some jobs of the second run are done too.
-    ///
-    /// `Comparison::explaining_repeat` recognizes whole runs, and `in_part` recognizes a part of the second run.
+    /// Some number of whole runs leaves exactly this data. For example, each run transfers one cent, and two cents were
+    /// transferred.
     Again,
-    /// The command does some work only once, and the data differs only in groups that a second run changes too. For
-    /// example, a migration alters a table once, but appends to a run log each time, and only that log differs. Such
-    /// groups may just record the runs, so it does not matter how they differ.
-    Recorded,
+    /// The data differs only in groups that a second run changes too, but no whole runs leave it. For example, each run
+    /// processes the next two jobs, and three are done. Half of a job looks the same.
+    Partly,
+    /// The data is right, and the rerun fails as a second run without faults does.
+    Fails,
     /// Each run gives all its new rows one number, such as a batch number, and the rerun has used the next number for
     /// the remaining rows. For example, two rows are in batches 2 and 3, whereas one run puts both into batch 2.
     Numbered,
@@ -77,33 +76,25 @@ fn is_recent_time(value: &str, period: Period) -> bool {
     }
 }
 
-/// Explains the wrong groups by the changes of a second run. `second` is the data after two runs without faults.
+/// Whether the changes of a second run may explain every wrong group. `second` is the data after two runs without faults.
 ///
-/// Returns [`Repeat::Again`] or [`Repeat::Recorded`], or `None` if a second run does not explain every wrong group.
-///
-/// This looks at each group alone, and only at its own cells. So it also accepts work of the second run that shows in
-/// one table and is missing in another, and it overlooks a wrong link beside such work.
-pub(super) fn in_part(views: Views, second: &View) -> Option<Repeat> {
+/// This looks at each group alone, so it can only make a point unknown, and never lets one pass.
+pub(super) fn in_part(views: Views, second: &View) -> bool {
     let wrong = differing_groups(views.expected, views.found);
     let changed_by_second_run = differing_groups(views.expected, second);
     if wrong.is_empty() || !wrong.is_subset(&changed_by_second_run) {
-        return None;
+        return false;
     }
 
-    if wrong
-        .iter()
-        .all(|name| has_part_of_second_run(name, views, second))
-    {
-        return Some(Repeat::Again);
-    }
-
-    // If a second run changes every group that the first has changed, the wrong groups hold the work itself, and not a
-    // run log. Half a transfer between two accounts must remain a finding.
+    // If the command does some work only once, the other groups may just record the runs, whatever they hold. Otherwise
+    // they hold the work itself, and half a transfer between two accounts must remain a finding.
     let changed_by_first_run = differing_groups(views.start, views.expected);
-    if changed_by_first_run.is_subset(&changed_by_second_run) {
-        return None;
-    }
-    Some(Repeat::Recorded)
+    let does_some_work_once = !changed_by_first_run.is_subset(&changed_by_second_run);
+
+    does_some_work_once
+        || wrong
+            .iter()
+            .all(|name| has_part_of_second_run(name, views, second))
 }
 
 /// Whether the group has the changes of the first run intact, and otherwise only changes that a second run makes.

@@ -13,7 +13,7 @@ use super::State;
 use super::filter::Filter;
 use super::group::{Group, GroupName, GroupPath};
 use super::links::{self, Pair};
-use super::names::Names;
+use super::names::{Names, without_numbers};
 use super::noise::{Level, Noise, Rule, Survey, Vocabularies, Vocabulary};
 use super::view::{Purpose, View};
 use crate::external::stores::contents::{Expiry, Table};
@@ -29,6 +29,8 @@ pub(super) struct Rules<'a> {
     has_learned_pairs: bool,
     /// The general names of the keys that expire, and that are compared.
     lasting: HashSet<String>,
+    /// The same without their numbers, so that `invoice:2` is compared if `invoice:1` is.
+    lasting_patterns: HashSet<String>,
 }
 
 /// A group whose own cells differ between two states.
@@ -64,6 +66,7 @@ impl<'a> Rules<'a> {
             pairs: BTreeSet::new(),
             has_learned_pairs: false,
             lasting: HashSet::new(),
+            lasting_patterns: HashSet::new(),
         }
     }
 
@@ -94,7 +97,9 @@ impl<'a> Rules<'a> {
             return true;
         };
 
-        let lasts = self.lasting.contains(&self.names.general(&expiry.key));
+        let name = self.names.general(&expiry.key);
+        let lasts =
+            self.lasting.contains(&name) || self.lasting_patterns.contains(&without_numbers(&name));
         if !lasts {
             self.filter.note_expiring(&expiry.key);
         }
@@ -102,10 +107,7 @@ impl<'a> Rules<'a> {
     }
 
     /// A key that expires counts if the data has it before or after a run without faults, for longer than `horizon`.
-    /// A lock that only a crash leaves behind is in neither state.
-    ///
-    /// Any other key that expires does not count, however long it lasts. That includes `invoice:2` in place of
-    /// `invoice:1`, until [`learn_names`](Rules::learn_names) has given the two one general name.
+    /// So does one that differs from it only in a number. A lock that only a crash leaves behind is in neither state.
     pub(super) fn choose_lasting(&mut self, start: &State, end: &State, horizon: Duration) {
         let mut lasting = HashSet::new();
         for expiry in expiries(start).chain(expiries(end)) {
@@ -114,14 +116,17 @@ impl<'a> Rules<'a> {
             }
         }
 
+        let mut patterns = HashSet::from_iter(lasting.iter().map(|name| without_numbers(name)));
+
         // A key that the run leaves with little time may expire during a point. All keys of its general name are
         // compared as one table, so none of them counts.
-        for expiry in expiries(end) {
-            if expiry.left <= horizon {
-                lasting.remove(&self.names.general(&expiry.key));
-            }
+        for expiry in expiries(end).filter(|expiry| expiry.left <= horizon) {
+            let name = self.names.general(&expiry.key);
+            patterns.remove(&without_numbers(&name));
+            lasting.remove(&name);
         }
         self.lasting = lasting;
+        self.lasting_patterns = patterns;
     }
 
     pub(super) fn learn_names(&mut self, [one, other]: [&State; 2]) {

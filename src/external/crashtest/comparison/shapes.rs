@@ -169,7 +169,6 @@ impl Shapes {
             kind: Kind::Differs,
             what: format!("{place}: {size} is {found}, and {expected} without faults"),
             pattern: measure.pattern(),
-            has_other_value: true,
             is_whole: false,
         })
     }

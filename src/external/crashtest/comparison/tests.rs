@@ -334,7 +334,7 @@ fn second_run_explains_only_what_it_does() {
     for (runs, found, expected) in [
         (transfer, transfer[2], Some(Repeat::Again)),
         (transfer, "t name cents: a 8, b 1", None),
-        (batches, "t n runs: 1 1, 2 1, 3 0", Some(Repeat::Again)),
+        (batches, "t n runs: 1 1, 2 1, 3 0", Some(Repeat::Partly)),
         (batches, "t n runs: 1 2, 2 1, 3 0", None),
         (list, "=list: b", None),
     ] {
@@ -373,7 +373,10 @@ fn noise_is_left_out_and_named_but_hides_nothing_else() {
     );
 
     let noisy = comparison.noisy_parts();
-    assert_eq!(Vec::from_iter(noisy.reduced), ["t.token"]);
+    assert_eq!(
+        Vec::from_iter(noisy.reduced),
+        ["t.token", "the name of job:*"]
+    );
     assert_eq!(Vec::from_iter(noisy.uncompared), ["log"]);
 
     assert!(sentences(&comparison, &run("new", 1, "b")).is_empty());

@@ -75,7 +75,7 @@ const OBSTRUCT: [&str; 2] = [
 /// - It runs a statement, and has not written. The kind is the text without digits, because the polls of a worker write
 ///   nothing, and differ at most in their numbers.
 ///
-/// A session that waits for a lock is left out. So a worker that does nothing else counts as idle.
+/// A session that waits for a lock does no work. The crash test asks for it separately.
 /// For a session in neither state, the last `case` is null, which fails the comparison.
 const WORK: &str = "select \
         case when backend_xid is null then regexp_replace(query, '\\d', '', 'g') else query_start::text end, \
@@ -88,6 +88,12 @@ const WORK: &str = "select \
             when backend_xid is not null then xact_start \
             when state = 'active' then query_start \
         end > '0.1 s'";
+
+/// Names the data of a database that `tables.sql` does not list.
+const UNREAD_KINDS: &str = "select 'large objects' where exists (select from pg_largeobject_metadata) \
+    union select 'foreign tables' from pg_class where relkind = 'f' \
+    union select 'tables of extensions' from pg_class join pg_depend \
+        on (classid, objid, deptype) = ('pg_class'::regclass, pg_class.oid, 'e') where relkind in ('r', 'p', 'm')";
 
 /// Changes with most changes of the schema, and takes no lock on a table.
 const SCHEMA_FINGERPRINT: &str = "select count(*), max(xmin::text::bigint), \
@@ -193,11 +199,18 @@ impl Contents for Postgres {
         })
     }
 
-    fn has_session_waiting_for_lock(&self) -> LocalBoxFuture<'_, ContentsResult<bool>> {
+    fn has_session_waiting_for_lock(
+        &self,
+        age: Duration,
+    ) -> LocalBoxFuture<'_, ContentsResult<bool>> {
         boxed_local(async move {
+            // `&&` is true if two arrays overlap.
             let waiting = format!(
                 "select 1 {OTHER_SESSIONS} \
-                 and wait_event_type = 'Lock' and application_name <> 'cluster'"
+                 and wait_event_type = 'Lock' and application_name <> 'cluster' \
+                 and pg_blocking_pids(pid) && array(select pid from pg_stat_activity \
+                 where backend_start <= clock_timestamp() - interval '{} ms')",
+                age.as_millis()
             );
             finds_rows(&self.own, &waiting).await
         })
@@ -268,6 +281,17 @@ impl Contents for Postgres {
 
             tables.extend(schema.into_tables().filter(wanted));
             Ok(tables)
+        })
+    }
+
+    fn unread_kinds(&self) -> LocalBoxFuture<'_, ContentsResult<Vec<String>>> {
+        boxed_local(async move {
+            let mut kinds = Vec::new();
+            for database in databases(&self.own).await? {
+                let found = rows::<1>(&self.pool(&database.name), UNREAD_KINDS).await?;
+                kinds.extend(found.into_iter().flatten());
+            }
+            Ok(kinds)
         })
     }
 

@@ -3,6 +3,7 @@
 //! Saving takes a `DUMP` of each key, and a restore flushes the server and replays them. For a comparison, `keyspace`
 //! lists the keys, and `tables` turns their values into tables.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
 
@@ -10,10 +11,12 @@ use redis::{Cmd, Value as Reply, cmd};
 
 use super::command::{command, read_value};
 use super::connection::{Connection, Pool};
-use super::keyspace::{ListedKey, databases, joined_text, select, send_all, texts, words};
+use super::keyspace::{BATCH, ListedKey, databases, joined_text, select, send_all, texts, words};
 use super::tables;
 use crate::base::task::{LocalBoxFuture, boxed_local};
-use crate::external::stores::contents::{Contents, ContentsResult, Saved, Size, Table, Wanted};
+use crate::external::stores::contents::{
+    Contents, ContentsResult, Counter, Saved, Size, Table, Wanted,
+};
 
 /// How far [`Contents::advance_counter`] advances a key.
 const COUNTER_GAP: u32 = 1000;
@@ -104,13 +107,43 @@ impl Contents for Redis {
         })
     }
 
-    /// Advances the key in database 0 only. A counter in another database gets no gap, so the crash test does not learn
-    /// which keys it numbers.
-    fn advance_counter<'a>(&'a self, key: &'a str) -> LocalBoxFuture<'a, ContentsResult<()>> {
+    fn counters(&self) -> LocalBoxFuture<'_, ContentsResult<BTreeMap<Counter, i64>>> {
         boxed_local(async move {
-            let advance = command("INCRBY", (key, COUNTER_GAP));
-            self.pool.send([advance]).await?;
+            let connection = &mut self.pool.take().await?;
+
+            let mut counters = BTreeMap::new();
+            for database in databases(connection).await? {
+                counters.extend(counters_of(connection, &database).await?);
+            }
+            Ok(counters)
+        })
+    }
+
+    fn advance_counter<'a>(
+        &'a self,
+        counter: &'a Counter,
+    ) -> LocalBoxFuture<'a, ContentsResult<()>> {
+        boxed_local(async move {
+            let advance = match &counter.field {
+                Some(field) => command("HINCRBY", (&counter.key, field, COUNTER_GAP)),
+                None => command("INCRBY", (&counter.key, COUNTER_GAP)),
+            };
+
+            let connection = &mut self.pool.take().await?;
+            send_all(connection, &[command("SELECT", &counter.database), advance]).await?;
             Ok(())
+        })
+    }
+
+    fn unread_kinds(&self) -> LocalBoxFuture<'_, ContentsResult<Vec<String>>> {
+        boxed_local(async move {
+            // Versions before 7 answer with an error, which has no words.
+            let [functions] = self.pool.send([command("FUNCTION", "LIST")]).await?;
+
+            let has_functions = !words(functions).is_empty();
+            Ok(Vec::from_iter(
+                has_functions.then(|| "functions of Redis".to_owned()),
+            ))
         })
     }
 
@@ -129,6 +162,39 @@ impl Contents for Redis {
             Ok(reader.tables)
         })
     }
+}
+
+async fn counters_of(
+    connection: &mut Connection,
+    database: &str,
+) -> ContentsResult<Vec<(Counter, i64)>> {
+    let keys = select(connection, database).await?;
+
+    // The command for the wrong type of key gets an error, which has no words.
+    let mut counters = Vec::new();
+    for batch in keys.chunks(BATCH) {
+        let ask_all = |name| Vec::from_iter(batch.iter().map(|key| command(name, &key.name)));
+        let strings = connection.send_all(&ask_all("GET")).await?;
+        let hashes = connection.send_all(&ask_all("HGETALL")).await?;
+
+        for ((key, string), hash) in batch.iter().zip(strings).zip(hashes) {
+            let counter = |field: Option<&Vec<u8>>, value: &[u8]| {
+                let number = str::from_utf8(value).ok()?.parse().ok()?;
+                let counter = Counter {
+                    database: database.to_owned(),
+                    key: key.name.clone(),
+                    field: field.cloned(),
+                };
+                Some((counter, number))
+            };
+
+            counters.extend(words(string).first().and_then(|value| counter(None, value)));
+            for pair in words(hash).chunks_exact(2) {
+                counters.extend(counter(Some(&pair[0]), &pair[1]));
+            }
+        }
+    }
+    Ok(counters)
 }
 
 /// Returns the commands that bring the keys of one database back.

@@ -13,7 +13,7 @@ use crate::client::data::RequestError;
 use crate::external::stores::contents::{ContentsResult, Size};
 
 /// So many commands share one round trip.
-const BATCH: usize = 2000;
+pub(super) const BATCH: usize = 2000;
 
 pub(super) struct ListedKey {
     pub(super) name: Vec<u8>,
@@ -23,7 +23,7 @@ pub(super) struct ListedKey {
 
 /// Returns the numbers of the databases that have keys.
 pub(super) async fn databases(connection: &mut Connection) -> ContentsResult<Vec<String>> {
-    let [info] = connection.send([command("INFO", "keyspace")]).await?;
+    let info = ask(connection, command("INFO", "keyspace")).await?;
 
     // A line reads `db0:keys=3,expires=0`.
     let number = |line: &str| Some(line.strip_prefix("db")?.split(':').next()?.to_owned());
@@ -35,14 +35,13 @@ pub(super) async fn select(
     connection: &mut Connection,
     database: &str,
 ) -> ContentsResult<Vec<ListedKey>> {
-    let commands = [command("SELECT", database), cmd("DBSIZE")];
-    let [_, count] = connection.send(commands).await?;
+    ask(connection, command("SELECT", database)).await?;
+    let count = ask(connection, cmd("DBSIZE")).await?;
 
     // Refuse too many keys before their list takes the memory.
     Size::default().add(joined_text(count).parse().unwrap_or(0), 0)?;
 
-    let [names] = connection.send([command("KEYS", "*")]).await?;
-    let names = words(names);
+    let names = words(ask(connection, command("KEYS", "*")).await?);
     let questions = Vec::from_iter(names.iter().map(|name| command("PTTL", name)));
     let answers = send_all(connection, &questions).await?;
 
@@ -56,6 +55,12 @@ pub(super) async fn select(
         keys.push(ListedKey { name, time_left });
     }
     Ok(keys)
+}
+
+/// Fails if the reply is an error, which would otherwise read as an empty database.
+async fn ask(connection: &mut Connection, question: Cmd) -> ContentsResult<Reply> {
+    let mut replies = send_all(connection, &[question]).await?;
+    Ok(replies.remove(0))
 }
 
 /// Sends any number of commands. Fails if a reply is an error.
