@@ -276,3 +276,29 @@ fn secrets_are_known_in_each_spelling() {
         "--server=http://h/v1/*** --server 'host=h password=***' --set keys=b-2"
     );
 }
+
+#[test]
+fn each_other_way_to_the_server_is_a_bypass() {
+    let own = "REDIS_URL=redis://127.0.0.1:6379";
+
+    for (other, file, expected) in [
+        ("CACHE=redis://localhost/2", "", "CACHE"),
+        (
+            "REDIS_HOST=localhost REDIS_PORT=6379",
+            "",
+            "REDIS_HOST and REDIS_PORT",
+        ),
+        ("REDIS_HOST=localhost", "", "REDIS_HOST and REDIS_PORT"),
+        ("NODES=redis://other:7000,localhost:6379", "", "NODES"),
+        ("QUEUE=redis+unix:///run/redis.sock", "", "QUEUE"),
+        ("", "BROKER=redis://[::1]:6379", "BROKER"),
+        ("REDIS_HOST=localhost REDIS_PORT=6380", "", ""),
+        ("CACHE=redis://other:6379 DB_HOST=localhost", "", ""),
+    ] {
+        let own = format!("{own} {other}");
+        let servers = servers("REDIS_URL", &own, file).unwrap();
+
+        let found = servers.bypassing_variables(&words("REDIS_URL"), &environment(&own, file));
+        assert_eq!(join(found, ", "), expected, "{other}");
+    }
+}

@@ -185,7 +185,25 @@ fn script_or_key(request: &ClientRequest) -> Option<&String> {
 #[cfg(test)]
 mod tests {
     use super::Reaction::{self, Nothing, Repeated, StayedWithNode, WentOn};
+    use super::got_further_response;
     use crate::external::points::test_log::{log, position_of_fault};
+
+    #[test]
+    fn only_a_later_success_of_the_application_is_a_further_response() {
+        for (run, expected) in [
+            ("GET a, SET a !", false),
+            ("SET a !, GET a failed", false),
+            ("SET a !, PING", false),
+            ("SET a !, PING, GET a", true),
+        ] {
+            let found = got_further_response(&log(run), position_of_fault(run));
+            assert_eq!(found, expected, "{run}");
+        }
+
+        let mut pipeline = log("SET a !, SET b");
+        pipeline[0].answered_at = Some(2);
+        assert!(!got_further_response(&pipeline, 0));
+    }
 
     #[test]
     fn retry_differs_from_the_next_round_of_a_loop() {

@@ -2,6 +2,7 @@
 
 mod command;
 mod crashtest;
+mod crashtest_claims;
 mod crashtest_rules;
 mod findings;
 mod guard;
@@ -10,6 +11,7 @@ mod library;
 mod protocols;
 mod servers;
 mod sweep;
+mod sweep_claims;
 mod triggers;
 mod url_forms;
 mod variables;
