@@ -9,7 +9,6 @@
 //! can end the crash test.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
@@ -49,8 +48,6 @@ pub(crate) struct Baseline<'a> {
     pub(super) second_failure: Option<Failure>,
     /// The counters after the first run.
     pub(super) counters: Counters,
-    /// The kinds of data that the first run has left, and that we never read.
-    pub(crate) unread_kinds: BTreeSet<String>,
     /// Whether the command of `--check` also succeeds before the first run.
     pub(super) passes_at_start: bool,
     /// How long it takes to read the data.
@@ -126,7 +123,6 @@ async fn try_baseline<'b>(
         limit: in_a_row.limit,
         second_failure: in_a_row.second_failure,
         counters: in_a_row.counters,
-        unread_kinds: in_a_row.unread_kinds,
         passes_at_start: start.has_succeeded,
         read_time: start.took,
     })
@@ -183,7 +179,6 @@ struct RunsInARow {
     limit: Duration,
     second_failure: Option<Failure>,
     counters: Counters,
-    unread_kinds: BTreeSet<String>,
 }
 
 /// Does the runs in a row and the run with gaps, side by side if `--jobs` allows it. The run with gaps may fail.
@@ -204,8 +199,9 @@ async fn first_runs<'b>(
     };
     let in_a_row = in_a_row?;
 
-    if with_gaps.is_err() {
-        pool.exemptions.add(Exemption::FailureWithGaps);
+    if let Err(error) = &with_gaps {
+        pool.exemptions
+            .add(Exemption::FailureWithGaps(error.to_string()));
     }
     Ok((in_a_row, with_gaps.ok()))
 }
@@ -228,8 +224,10 @@ async fn run_in_a_row<'b>(
         // This fails only if the run with gaps has already ended, and then it needs no limit.
         let _ = limit_sender.send(limit);
 
-        let counters = servers.counters().await?;
-        let unread_kinds = servers.unread_kinds().await?;
+        let counters = match setup.check {
+            None => servers.counters().await?,
+            Some(_) => Counters::new(),
+        };
 
         let second_failure = second_and_third_run(CommandRunner { limit, ..runner }).await?;
         Ok(RunsInARow {
@@ -237,7 +235,6 @@ async fn run_in_a_row<'b>(
             limit,
             second_failure,
             counters,
-            unread_kinds,
         })
     })
     .await

@@ -77,6 +77,21 @@ async fn clean_run(runner: CommandRunner<'_, '_>) -> Result<CleanRun, RunError> 
     Ok(CleanRun { trace, state })
 }
 
+/// Like [`clean_run`], after the points have begun. It keeps a failure, because a finding may look the same.
+async fn further_run(runner: CommandRunner<'_, '_>) -> Result<State, RunError> {
+    let pool = runner.pool;
+
+    if let (_, Some(failure)) = traced_run(runner).await? {
+        pool.clean_failures.add(&failure);
+        return Err(failed_without_faults(&failure, pool.setup));
+    }
+
+    let reading = reading::read(pool, runner.servers).await?;
+    reading
+        .into_state()
+        .inspect_err(|_| pool.clean_failures.has_helper_failed.set(true))
+}
+
 /// Runs the command without faults on the initial data with `gaps`. The time `limit` is a future, so that the servers
 /// can boot while the first run still measures it.
 pub(super) async fn clean_start<'b>(
@@ -133,8 +148,8 @@ impl Learner<'_, '_> {
 
         let learning = self.pool.with(async |servers: &ServerSet| {
             let runner = CommandRunner::new(self.pool, servers, comparison, self.limit);
-            let run = clean_run(runner).await?;
-            let has_differed = comparison.borrow_mut().learn(&run.state);
+            let state = further_run(runner).await?;
+            let has_differed = comparison.borrow_mut().learn(&state);
 
             // What a second run adds may have noise of its own.
             let is_idempotent = comparison.borrow().is_idempotent();

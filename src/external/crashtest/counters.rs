@@ -18,12 +18,15 @@ use super::clean_runs::Gaps;
 use super::exemptions::Exemption;
 use super::server_set::Counters;
 use super::servers::ServerPool;
-use crate::external::points::further_runs::has_time_for_another;
+use crate::external::points::further_runs::FurtherRuns;
 use crate::external::stores::contents::Counter;
 
-/// Has the counters that were tried. A point waits for the lock, and so for what another point is learning.
 #[derive(Default)]
-pub(super) struct CounterTrial(Mutex<BTreeSet<(usize, Counter)>>);
+pub(super) struct CounterTrial {
+    /// A point waits for this lock, and so for what another point is learning.
+    tried: Mutex<BTreeSet<(usize, Counter)>>,
+    runs: FurtherRuns,
+}
 
 impl CounterTrial {
     /// Tries each counter that has another value in `found` than after a run without faults.
@@ -33,7 +36,7 @@ impl CounterTrial {
         baseline: &Baseline<'b>,
         found: &Counters,
     ) {
-        let mut tried = self.0.lock().await;
+        let mut tried = self.tried.lock().await;
 
         for (place, value) in found {
             let differs = baseline
@@ -45,13 +48,15 @@ impl CounterTrial {
             }
 
             let (subject, counter) = place;
-            if !has_time_for_another(tried.len() as u32, baseline.trace.took) {
+            if !tried.is_empty() && !self.runs.has_time(pool.setup.budget) {
                 return pool
                     .exemptions
                     .add(Exemption::UntriedCounter(counter.to_string()));
             }
 
-            try_gap(pool, baseline, *subject, counter).await;
+            self.runs
+                .measure(try_gap(pool, baseline, *subject, counter))
+                .await;
             tried.insert(place.clone());
         }
     }
@@ -75,7 +80,7 @@ async fn try_gap<'b>(
         return;
     }
 
-    // One difference is that of the counter itself.
+    // The counter itself usually accounts for one difference.
     let (differences, _) = comparison.differences(&run.state);
     if differences.len() > 1 {
         pool.exemptions

@@ -49,7 +49,7 @@ pub(super) struct CommandRunner<'a, 'b> {
 }
 
 pub(super) struct Execution<'a, 'b> {
-    runner: CommandRunner<'a, 'b>,
+    pub(super) runner: CommandRunner<'a, 'b>,
     pub(super) gate: Gate,
     pub(super) running: Arc<Running>,
     /// Only with `--stop-when-listening`.

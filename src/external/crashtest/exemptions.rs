@@ -7,7 +7,8 @@ use std::cell::RefCell;
 use std::mem::discriminant;
 use std::time::Duration;
 
-use crate::base::text::{cut, format_count, format_duration};
+use crate::base::text::{cut, format_duration};
+use crate::external::points::further_runs::describe_too_few;
 use crate::external::points::run::Failure;
 
 /// A note quotes so much of a name.
@@ -22,8 +23,8 @@ pub(super) enum Exemption {
     PortConflict,
     /// A run has failed before its fault, and we have repeated it.
     EarlyFailure(Failure),
-    /// The run with gaps in the sequences has failed.
-    FailureWithGaps,
+    /// The run with gaps in the sequences has ended with this error.
+    FailureWithGaps(String),
     /// A finding rests on only so many equal runs without faults.
     FewRuns(u32),
     /// This counter has another value after a fault, and other values depend on it.
@@ -54,17 +55,14 @@ impl Exemption {
                 "we repeated a run that failed before its fault ({failure}); \
                  if the runs share files or a port, add --jobs 1"
             ),
-            Exemption::FailureWithGaps => String::from(
-                "a run failed that began with gaps in the sequences, as a rollback leaves them; \
-                 check whether the command relies on fixed ids",
+            Exemption::FailureWithGaps(error) => format!(
+                "a run failed that began with gaps in the sequences, as a rollback leaves them \
+                 ({}); check whether the command relies on fixed ids",
+                error.lines().next().unwrap_or_default()
             ),
-            Exemption::FewRuns(runs) => format!(
-                "there was time for only {} without faults, so a random choice of the command \
-                 may look like a finding; give it less work, or repeat the point",
-                format_count(*runs, "further run", "further runs")
-            ),
+            Exemption::FewRuns(runs) => describe_too_few(*runs),
             Exemption::CounterInValues(name) => format!(
-                "other values follow the counter {}, and we accept a gap only in the names of keys; \
+                "a gap in the counter {} changes other values, and we accept that only for the names of keys; \
                  if it only gives out ids, use --ignore or --check",
                 cut(name, NAME_CHARACTERS)
             ),
@@ -94,13 +92,6 @@ impl Exemptions {
         {
             all.push(new);
         }
-    }
-
-    /// Whether a run has failed like this before its fault.
-    pub(super) fn has_early_failure_like(&self, failure: &Failure) -> bool {
-        let all = self.0.borrow();
-        all.iter()
-            .any(|known| matches!(known, Exemption::EarlyFailure(early) if early.is_like(failure)))
     }
 
     pub(super) fn notes(&self) -> Vec<String> {

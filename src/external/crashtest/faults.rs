@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 use super::comparison::State;
-use super::execution::{CommandRunner, Passages};
+use super::execution::{CommandRunner, Execution, Passages};
 use super::exemptions::Exemption;
 use super::occurrence::{Occurrence, Occurrences};
 use super::reading::{self, Reading};
@@ -30,10 +30,9 @@ const QUIET_TIME: Duration = Duration::from_millis(3);
 
 /// What happens while the answer is held.
 #[derive(Clone, Copy)]
-pub(super) enum Action<'a> {
+pub(super) enum Action {
     Crash,
-    /// Takes the run without faults, which shows how long a copy needs, and what it sends.
-    Overlap(&'a Trace),
+    Overlap,
     /// The request itself is held, and then interrupted.
     Cancel,
     /// Only the time passes. That shows what a hold does without a second copy.
@@ -51,9 +50,9 @@ pub(crate) struct Story {
     pub(crate) has_missed: bool,
     /// Whether we end the command, because it never exits by itself.
     pub(crate) is_stopped_by_us: bool,
-    /// Whether a copy of an overlap still waited for a lock when we found the copies idle.
+    /// Whether a session still waited for a lock when we found a copy idle.
     pub(super) has_waited_for_lock: bool,
-    /// Whether the data changed only after we had begun to stop the idle copies of an overlap.
+    /// Whether the data changed after we had begun to stop an idle copy.
     pub(super) has_worked_after_stop: bool,
     /// Whether we started the worker once more, because it was idle with wrong data.
     pub(crate) has_extra_start: bool,
@@ -72,6 +71,20 @@ impl Story {
     /// Whether our own stop or start has moved the work on. A real worker gets neither.
     pub(super) fn had_our_help(&self) -> bool {
         self.has_worked_after_stop || self.has_extra_start
+    }
+
+    /// Takes a copy that has ended. If we have stopped it, our signal may have made it finish its work, or released a
+    /// lock for another copy.
+    pub(super) async fn note_stop(&mut self, copy: &Execution<'_, '_>, clean: &Trace) {
+        let Some(moment) = copy.idle_moment.take() else {
+            return;
+        };
+        self.has_waited_for_lock |= moment.has_session_waiting_for_lock;
+
+        // If the worker also writes when it shuts down without faults, a change shows nothing without another sign.
+        if moment.has_session_waiting_for_lock || !clean.writes_when_stopped {
+            self.has_worked_after_stop |= moment.precedes_change(copy.runner).await;
+        }
     }
 
     /// Takes the copies that have failed during the fault. A supervisor restarts one that exits, but not one that
@@ -109,17 +122,19 @@ impl Played {
     }
 }
 
-/// Returns `None` if the command ended before it sent the request of `target`.
+/// Returns `None` if the command ended before it sent the request of `target`. `clean` is the run without faults.
 pub(super) async fn play(
     runner: CommandRunner<'_, '_>,
+    clean: &Trace,
     target: Occurrence,
-    action: Action<'_>,
+    action: Action,
 ) -> Result<Option<Played>, RunError> {
     let (first, passages) = runner.start().await?;
     let hold = tokio::select! {
         hold = Hold::at(target, action, passages) => hold,
         ended = first.end() => {
             if let Some(failure) = ended? {
+                runner.pool.clean_failures.add(&failure);
                 runner.pool.exemptions.add(Exemption::EarlyFailure(failure));
             }
             return Ok(None);
@@ -139,24 +154,23 @@ pub(super) async fn play(
             Story::default()
         }
         Action::Cancel => cancel::inject(runner, &first, hold.target, hold.later).await?,
-        Action::Overlap(clean) => {
-            overlap::inject(runner, &first, hold.release_others(), clean).await?
-        }
+        Action::Overlap => overlap::inject(runner, &first, hold.release_others(), clean).await?,
         Action::Wait(time) => overlap::only_hold(&first, hold.release_others(), time).await?,
     };
+    story.note_stop(&first, clean).await;
     runner.servers.end_sessions().await?;
 
     let setup = runner.pool.setup;
     story.is_stopped_by_us = setup.idle.is_some() || setup.stops_when_listening;
 
-    recover(runner, action, &mut story).await?;
+    recover(runner, clean, action, &mut story).await?;
     let mut played = read(runner, story).await?;
 
     // Our SIGTERM may have come before the worker was done. If one more start does not help either, it did not.
     if runner.idle.is_some() && is_wrong(runner, &played) {
         let mut story = played.story.clone();
         story.has_extra_start = true;
-        rerun(runner, &mut story).await?;
+        rerun(runner, clean, &mut story).await?;
         played.restarted = Some(Box::new(read(runner, story).await?));
     }
     Ok(Some(played))
@@ -174,7 +188,7 @@ struct Hold {
 
 impl Hold {
     /// Lets everything pass until the command reaches `target`. Never returns if it does not.
-    async fn at(target: Occurrence, action: Action<'_>, mut passages: Passages) -> Hold {
+    async fn at(target: Occurrence, action: Action, mut passages: Passages) -> Hold {
         let holds_request = matches!(action, Action::Cancel);
 
         let mut occurrences = Occurrences::default();
@@ -230,7 +244,8 @@ async fn answers_until_quiet(passages: &mut Passages) -> Vec<Passage> {
 /// Runs the command again so that it can finish its work, unless a copy has hung during the fault.
 async fn recover(
     runner: CommandRunner<'_, '_>,
-    action: Action<'_>,
+    clean: &Trace,
+    action: Action,
     story: &mut Story,
 ) -> Result<(), RunError> {
     let has_hung = story.failure.is_some();
@@ -240,24 +255,32 @@ async fn recover(
 
     // A supervisor restarts a copy that was killed or has failed.
     if matches!(action, Action::Crash) || !story.earlier_failures.is_empty() {
-        rerun(runner, story).await?;
+        rerun(runner, clean, story).await?;
     }
 
     // `--settle` lets the leases and the locks of a dead copy expire. So the rerun before it may fail, and gets a note.
     if let Some(time) = runner.pool.setup.settle {
         runner.pool.exemptions.add(Exemption::SettleRun);
         sleep(time).await;
-        rerun(runner, story).await?;
+        rerun(runner, clean, story).await?;
     }
     Ok(())
 }
 
 /// Runs the command once more. The failure of the run before it no longer counts as that of the story.
-async fn rerun(runner: CommandRunner<'_, '_>, story: &mut Story) -> Result<(), RunError> {
+async fn rerun(
+    runner: CommandRunner<'_, '_>,
+    clean: &Trace,
+    story: &mut Story,
+) -> Result<(), RunError> {
     story.earlier_failures.extend(story.failure.take());
-    story.failure = runner.run().await?;
     story.reruns += 1;
-    Ok(())
+
+    let copy = runner.start_unhindered().await?;
+    story.failure = copy.end().await?;
+    story.note_stop(&copy, clean).await;
+
+    runner.servers.end_sessions().await
 }
 
 async fn read(runner: CommandRunner<'_, '_>, story: Story) -> Result<Played, RunError> {

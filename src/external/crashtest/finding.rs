@@ -69,7 +69,7 @@ impl Finding {
     }
 
     /// Returns the run whose failure is the finding.
-    fn failure<'a>(&self, story: &'a Story) -> Option<&'a Failure> {
+    pub(super) fn failure<'a>(&self, story: &'a Story) -> Option<&'a Failure> {
         match self {
             Finding::CopyFails => story.earlier_failures.first(),
             _ => story.failure.as_ref(),

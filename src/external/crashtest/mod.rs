@@ -14,6 +14,7 @@
 pub(crate) mod baseline;
 mod boundaries;
 mod cancel;
+mod clean_failures;
 mod clean_runs;
 pub(crate) mod comparison;
 mod counters;
@@ -141,6 +142,7 @@ pub(crate) async fn play<'b>(
     schedule.play(points, progress, try_point).await;
 
     let mut result = result.into_inner();
+    pool.clean_failures.withdraw_findings(&mut result);
     result.is_interrupted = pool.interrupted.is_cancelled();
     result.limits = limits::of(pool, baseline, &result);
     result

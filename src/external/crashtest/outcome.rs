@@ -15,7 +15,7 @@ use super::point::CommandFault;
 use super::suspicion::Suspicion;
 use crate::base::shell;
 use crate::base::text::join;
-use crate::external::points::run::Failure;
+use crate::external::points::run::indented;
 use crate::external::sweep::result::Verdict;
 
 /// An unknown point shows so many differences.
@@ -126,10 +126,12 @@ impl Outcome {
         ))
     }
 
-    pub(super) fn fails_by_itself(failure: &Failure) -> Outcome {
+    /// Takes the evidence of a finding that a run without faults has shown too.
+    pub(super) fn fails_by_itself(output: &[String]) -> Outcome {
         Outcome::Unknown(format!(
-            "in the rerun, {failure}, but another run failed like that before its fault; if the \
-             runs share files or a port, add --jobs 1"
+            "a run without any fault failed like this too, so the fault may not be the cause. Fix \
+             that failure, or add --jobs 1 if the runs share files or a port{}",
+            indented(output)
         ))
     }
 
@@ -143,8 +145,9 @@ impl Outcome {
              start. A real worker gets no such start, so let it resume that work while it runs; if \
              it waits for a lease, raise --stop-when-idle"
         } else {
-            "the work was done only after we began to stop the idle copies, so one may have waited \
-             for the other. If it only needs more time, raise --stop-when-idle"
+            "the work was done only after we began to stop the idle worker. A real worker gets no \
+             such signal, so let it do that work while it runs; if it only needs more time, raise \
+             --stop-when-idle"
         };
         Outcome::Unknown(why.to_owned())
     }

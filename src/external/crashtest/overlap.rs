@@ -18,7 +18,6 @@ use tokio::time::{Instant, sleep};
 
 use super::execution::{CommandRunner, Execution};
 use super::faults::Story;
-use super::idle::IdleMoment;
 use super::listening::processes;
 use super::trace::Trace;
 use crate::external::points::run::RunError;
@@ -54,24 +53,8 @@ pub(super) async fn inject(
     let (first_end, ()) = tokio::join!(first.end(), &mut second_end);
     let second_end = second_end.take_output().expect("it has ended");
     story.note_failures(first_end?.into_iter().chain(second_end?));
-
-    let moments = [first.idle_moment.take(), second.idle_moment.take()];
-    for moment in moments.into_iter().flatten() {
-        story.has_waited_for_lock |= moment.has_session_waiting_for_lock;
-        story.has_worked_after_stop |= is_released_by_stop(runner, &moment, clean).await;
-    }
+    story.note_stop(&second, clean).await;
     Ok(story)
-}
-
-/// Whether our stop of one copy has let the other do its work.
-async fn is_released_by_stop(
-    runner: CommandRunner<'_, '_>,
-    moment: &IdleMoment,
-    clean: &Trace,
-) -> bool {
-    // If a worker also writes when it shuts down alone, a change shows nothing without another sign.
-    let is_telling = moment.has_session_waiting_for_lock || !clean.writes_when_stopped;
-    is_telling && moment.precedes_change(runner).await
 }
 
 /// Holds the `answer` for `time` without a second copy. That shows whether the delay alone does harm.

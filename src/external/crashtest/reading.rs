@@ -103,7 +103,12 @@ async fn read_databases(
     for (position, database) in servers.databases().enumerate() {
         let mut tables = match timing {
             Timing::DuringRun => database.glance(&wanted).await?,
-            Timing::AfterRun => database.read(&wanted).await?,
+            Timing::AfterRun => {
+                let (tables, unread) =
+                    tokio::try_join!(database.read(&wanted), database.unread_kinds())?;
+                pool.setup.filter.seen.borrow_mut().unread.extend(unread);
+                tables
+            }
         };
 
         // Two servers of one kind may have tables with the same name. The first server keeps the plain names.

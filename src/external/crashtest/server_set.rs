@@ -4,7 +4,7 @@
 //! which has a port of its own for each node. Both learn the addresses from the [`StateFile`]s that a set makes for
 //! them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
@@ -164,15 +164,6 @@ impl ServerSet {
             }
         }
         Ok(counters)
-    }
-
-    /// Names the kinds of data that the databases have, and that we never read.
-    pub(super) async fn unread_kinds(&self) -> Result<BTreeSet<String>, RunError> {
-        let mut kinds = BTreeSet::new();
-        for database in self.databases() {
-            kinds.extend(database.unread_kinds().await?);
-        }
-        Ok(kinds)
     }
 
     /// Whether each database can undo all that a run has done to it.

@@ -18,6 +18,7 @@ use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
 use super::Setup;
+use super::clean_failures::CleanFailures;
 use super::exemptions::Exemptions;
 use super::server_set::ServerSet;
 use crate::base::error_code::ErrorCode;
@@ -73,6 +74,7 @@ pub(crate) struct ServerPool<'a> {
     /// Whether any copy of the command has opened its port so far, for `--stop-when-listening`.
     pub(super) has_listened: Cell<bool>,
     pub(super) exemptions: Exemptions,
+    pub(super) clean_failures: CleanFailures,
     /// The subjects of `setup`, each with its initial data.
     subjects: Vec<UsedStore>,
     /// The servers on which `--before` has run. New servers of PostgreSQL copy their directory.
@@ -101,6 +103,7 @@ impl<'a> ServerPool<'a> {
             interrupted,
             has_listened: Cell::new(false),
             exemptions: Exemptions::default(),
+            clean_failures: CleanFailures::default(),
             subjects: setup.subjects.to_vec(),
             original: ServerSet::default(),
             free: RefCell::default(),

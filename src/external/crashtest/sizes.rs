@@ -29,7 +29,7 @@ impl Trial<'_, '_> {
     pub(super) async fn judge_sizes(
         &self,
         point: Point,
-        action: Action<'_>,
+        action: Action,
         played: Played,
     ) -> Result<Outcome, RunError> {
         let suspects = self.resized(&played);
@@ -68,7 +68,7 @@ impl Trial<'_, '_> {
     async fn narrow_suspects(
         &self,
         point: Point,
-        action: Action<'_>,
+        action: Action,
         played: &Played,
         mut suspects: BTreeSet<Measure>,
     ) -> Result<Option<BTreeSet<Measure>>, RunError> {

@@ -27,7 +27,7 @@ use super::point::{CommandFault, Point};
 use super::server_set::ServerSet;
 use super::servers::ServerPool;
 use super::suspicion::Suspicion;
-use crate::external::points::further_runs::{FURTHER_RUNS, has_time_for_another};
+use crate::external::points::further_runs::{FURTHER_RUNS, FurtherRuns};
 use crate::external::points::run::RunError;
 
 /// Connections race, so a run may lack the request of a point.
@@ -42,7 +42,7 @@ pub(super) struct Trial<'a, 'b> {
     /// The same for values that only have another size.
     pub(super) confirmed_sizes: RefCell<BTreeSet<Measure>>,
     /// Counts the further runs without faults of all points, since each of them teaches the one comparison.
-    further_runs: Cell<u32>,
+    further_runs: FurtherRuns,
     /// Counts the latest of those that have shown nothing new.
     equal_runs: Cell<u32>,
     counters: CounterTrial,
@@ -55,7 +55,7 @@ impl<'a, 'b> Trial<'a, 'b> {
             baseline,
             confirmed: RefCell::default(),
             confirmed_sizes: RefCell::default(),
-            further_runs: Cell::new(0),
+            further_runs: FurtherRuns::default(),
             equal_runs: Cell::new(0),
             counters: CounterTrial::default(),
         }
@@ -86,7 +86,7 @@ impl<'a, 'b> Trial<'a, 'b> {
         let fault = point.fault;
         let action = match fault {
             CommandFault::Crash => Action::Crash,
-            CommandFault::Overlap => Action::Overlap(&self.baseline.trace),
+            CommandFault::Overlap => Action::Overlap,
             CommandFault::Cancel => Action::Cancel,
         };
 
@@ -116,12 +116,6 @@ impl<'a, 'b> Trial<'a, 'b> {
         suspicion: Suspicion,
         story: Story,
     ) -> Result<Outcome, RunError> {
-        if let Some(failure) = &story.failure
-            && self.pool.exemptions.has_early_failure_like(failure)
-        {
-            return Ok(Outcome::fails_by_itself(failure));
-        }
-
         if let Some(outcome) = self
             .try_hold_alone(point, &suspicion.finding, &story)
             .await?
@@ -139,7 +133,7 @@ impl<'a, 'b> Trial<'a, 'b> {
         {
             self.pool
                 .exemptions
-                .add(Exemption::FewRuns(self.further_runs.get()));
+                .add(Exemption::FewRuns(self.further_runs.count()));
         }
         Ok(outcome)
     }
@@ -148,7 +142,7 @@ impl<'a, 'b> Trial<'a, 'b> {
     pub(super) async fn reach(
         &self,
         point: Point,
-        action: Action<'_>,
+        action: Action,
     ) -> Result<Option<Played>, RunError> {
         self.reach_with(point, action, self.pool.setup.idle).await
     }
@@ -156,10 +150,11 @@ impl<'a, 'b> Trial<'a, 'b> {
     async fn reach_with(
         &self,
         point: Point,
-        action: Action<'_>,
+        action: Action,
         idle: Option<Duration>,
     ) -> Result<Option<Played>, RunError> {
         let Baseline {
+            trace,
             plan,
             comparison,
             limit,
@@ -169,8 +164,11 @@ impl<'a, 'b> Trial<'a, 'b> {
         for _ in 0..ATTEMPTS {
             let playing = self.pool.with(async |servers: &ServerSet| {
                 let mut runner = CommandRunner::new(self.pool, servers, comparison, *limit);
+                // Our longer wait must not use up the time of the command.
+                runner.limit += idle.unwrap_or_default() - runner.idle.unwrap_or_default();
                 runner.idle = idle;
-                faults::play(runner, plan.targets[&point], action).await
+
+                faults::play(runner, trace, plan.targets[&point], action).await
             });
             if let Some(played) = playing.await? {
                 return Ok(Some(played));
@@ -211,16 +209,16 @@ impl<'a, 'b> Trial<'a, 'b> {
     }
 
     async fn run_without_faults(&self) -> Result<(), RunError> {
-        let has_differed = self.baseline.learner(self.pool).learn_more().await?;
+        let learner = self.baseline.learner(self.pool);
+        let has_differed = self.further_runs.measure(learner.learn_more()).await?;
 
-        self.further_runs.update(|runs| runs + 1);
         self.equal_runs
             .update(|runs| if has_differed { 0 } else { runs + 1 });
         Ok(())
     }
 
     fn has_time(&self) -> bool {
-        has_time_for_another(self.further_runs.get(), self.baseline.trace.took)
+        self.further_runs.has_time(self.pool.setup.budget)
     }
 
     /// Holds the answer of an overlap without a second copy. Returns an outcome unless that run is right.

@@ -77,15 +77,15 @@ impl Address {
         Ok(Address { parts, host, port })
     }
 
+    pub(super) fn protocol(&self) -> &str {
+        &self.parts.protocol
+    }
+
     pub(super) fn add_secrets(&self, secrets: &mut Secrets) {
         self.parts.add_secrets(secrets);
     }
 
     /// Only these names cannot lead to another machine, whatever DNS says.
-    pub(super) fn protocol(&self) -> &str {
-        &self.parts.protocol
-    }
-
     pub(super) fn is_loopback(&self) -> bool {
         let address = self.host.parse::<IpAddr>();
         self.host == "localhost" || address.is_ok_and(|ip| ip.to_canonical().is_loopback())

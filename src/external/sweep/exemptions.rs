@@ -95,7 +95,7 @@ impl Exemptions {
 
         let went_on = match self.went_on {
             0 => String::new(),
-            count => format!(" (at {count}, the test runner went on)"),
+            count => format!(" (the test runner went on at {count} of them)"),
         };
         Some(format!(
             "at {}, a connection error may hide another failure{went_on}; \

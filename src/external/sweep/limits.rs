@@ -83,12 +83,12 @@ impl Limits {
         let ways = servers.bypassing_variables(&launch.variables, &launch.environment);
         self.notes.extend(ways.iter().map(describe_bypassing));
 
-        // The connection may be that of another program, but that is unlikely to come in both runs.
+        // The table of sockets does not show whose connection it was.
         let runs = baseline.first.iter().chain([run]);
-        let direct = runs.map(|run| run.direct_connections).min().unwrap_or(0);
+        let direct = runs.map(|run| run.direct_connections).max().unwrap_or(0);
         if direct > 0 {
             self.notes.push(format!(
-                "in the run without faults, {} reached the server directly, without the proxy; \
+                "in a run without faults, {} reached the server directly, without the proxy; \
                  if the command opens such a connection, it meets no fault: \
                  let the command take each address from a variable of --env",
                 format_count(direct, "connection", "connections")
@@ -113,7 +113,7 @@ impl Limits {
         match untried {
             None if has_reset => {}
             None if writes_of(&first.requests).is_empty() => self.notes.push(format!(
-                "{cause}; the command changed nothing, perhaps because it found its work done; {advice}"
+                "{cause}; we saw no write, perhaps because the command found its work done; {advice}"
             )),
             None => self.notes.push(format!("{cause}; {advice}")),
             Some(untried) if untried.are_all => self.doubts.push(format!(

@@ -22,9 +22,9 @@ use crate::base::text::{cut, format_duration};
 use crate::external::points::attempt::{Hit, Miss};
 use crate::external::points::baseline::Baseline;
 use crate::external::points::data::RunData;
-use crate::external::points::further_runs::{FURTHER_RUNS, has_time_for_another};
+use crate::external::points::further_runs::{FURTHER_RUNS, FurtherRuns, describe_too_few};
 use crate::external::points::point::Point;
-use crate::external::points::run::{Ending, Failure};
+use crate::external::points::run::{Ending, Failure, RunError};
 use crate::external::points::runner::Runner;
 use crate::external::points::schedule::{Progress, Schedule};
 use crate::external::points::selection::{Need, Selection};
@@ -93,6 +93,7 @@ pub(crate) async fn play(
         result.limits.doubts.push(doubt.to_owned());
     }
 
+    result.note_failures_in_set_up();
     result.limits.notes.extend(result.exemptions.notes());
     result
 }
@@ -193,40 +194,57 @@ impl Sweep<'_> {
 
         // A flaky test has had only one chance to fail at each point.
         let tried = self.result.borrow().points.len();
-        for runs in (0..FURTHER_RUNS).take(tried) {
-            let is_needed = self.result.borrow().may_have_failed_by_chance();
-            if !is_needed || !has_time_for_another(runs, self.baseline.whole_run) {
+        let runs = FurtherRuns::default();
+
+        for number in (0..FURTHER_RUNS).take(tried) {
+            if !self.result.borrow().may_have_failed_by_chance() {
                 return;
+            }
+            if !runs.has_time(self.runner.setup.budget) {
+                return self.add_note(describe_too_few(number));
             }
 
             self.progress
                 .summarize("running the command without faults again".to_owned());
-            let may_find_leftovers = runs == 0 && self.shared.is_some();
-            let outcome = if may_find_leftovers {
-                fails_twice(self.runner, self.baseline).await
-            } else {
-                self.runner.fails_without_faults(self.baseline).await
-            };
-
-            match outcome {
+            match runs.measure(self.run_without_faults(number)).await {
+                _ if self.runner.interrupted.is_cancelled() => {
+                    return self.add_note(describe_too_few(number));
+                }
                 Ok(None) => {}
-                Ok(Some(failure)) => return self.withdraw_failures_like(&failure),
+                Ok(Some(failure)) => self.withdraw_failures_like(&failure),
                 Err(error) => {
-                    let note = format!("we could not check the failures without faults: {error}");
-                    return self.result.borrow_mut().limits.notes.push(note);
+                    return self.add_note(format!(
+                        "we could not run the command without faults again: {error}"
+                    ));
                 }
             }
         }
     }
 
+    /// `number` counts the further runs before this one.
+    async fn run_without_faults(&self, number: u32) -> Result<Option<Failure>, RunError> {
+        let may_find_leftovers = number == 0 && self.shared.is_some();
+        if may_find_leftovers {
+            return fails_twice(self.runner, self.baseline).await;
+        }
+        self.runner.fails_without_faults(self.baseline).await
+    }
+
     fn withdraw_failures_like(&self, clean: &Failure) {
-        let advice = match self.runner.data() {
-            RunData::Fresh => "fix the flaky test, or try --jobs 1 if the runs share files",
-            RunData::Shared => "reset all data with --before COMMAND, or fix the flaky test",
+        let advice = match (self.runner.data(), &self.runner.setup.before) {
+            (RunData::Fresh, _) => "fix the flaky test, or try --jobs 1 if the runs share files",
+            (RunData::Shared, None) => {
+                "reset the data with --before COMMAND, or fix the flaky test"
+            }
+            (RunData::Shared, Some(_)) => "fix the flaky test, or let --before reset all data",
         };
         self.result
             .borrow_mut()
             .withdraw_failures_like(clean, advice);
+    }
+
+    fn add_note(&self, note: String) {
+        self.result.borrow_mut().limits.notes.push(note);
     }
 
     /// Checks the shared servers after `point`, if another point follows. `ending` is `None` after a miss.

@@ -39,6 +39,8 @@ pub(crate) struct SweepResult {
     /// The points at which the command succeeded although it may have doubled a write.
     pub(crate) warnings: BTreeMap<DoubledWrite, Vec<Point>>,
     pub(super) exemptions: Exemptions,
+    /// One of each kind of failure that runs without faults have shown.
+    clean_failures: Vec<Failure>,
 }
 
 /// Failures with one signature.
@@ -53,12 +55,6 @@ pub(crate) struct Group {
 }
 
 impl Group {
-    /// Whether the command may also fail like this by itself. No run without faults doubles a write, or loses its
-    /// connection.
-    fn may_be_chance(&self) -> bool {
-        self.first.run.error.cause != Cause::Connection && !self.first.may_have_doubled()
-    }
-
     fn merge(&mut self, other: Group) {
         self.points.extend(other.points);
         if (other.is_set_up, other.first.point) < (self.is_set_up, self.first.point) {
@@ -144,7 +140,7 @@ impl SweepResult {
         if result.verdict == Verdict::Passed {
             // A busy machine explains a timeout, but a failed check may be a race in the client.
             if let Some(failure) = misses.iter().find_map(failed_check_on_busy_machine) {
-                self.add_unreached(point, describe_unrepeated(failure));
+                self.add_unrepeated(point, failure);
                 return None;
             }
             self.exemptions.add(&faulted, misses);
@@ -166,6 +162,25 @@ impl SweepResult {
             first: faulted,
             points: vec![point],
         })
+    }
+
+    /// Takes a point whose check has failed on a busy machine, and whose next attempt has passed.
+    fn add_unrepeated(&mut self, point: Point, failure: &Failure) {
+        let what = format!("on a busy machine, {failure}, and then a second attempt passed");
+        self.limits.add_doubt(format!(
+            "at {point}, {what}; that may be a rare bug, so try again with --jobs 1"
+        ));
+
+        let entry = PointResult {
+            verdict: Verdict::Unknown,
+            failure: Some(PointFailure {
+                kind: FailureKind::Assertion,
+                error: failure.error.clone(),
+            }),
+            what,
+            took: Duration::ZERO,
+        };
+        self.points.insert(point, entry);
     }
 
     fn judge(&self, faulted: &FaultedRun) -> PointResult {
@@ -220,23 +235,60 @@ impl SweepResult {
 
     /// Whether a failure still needs runs without faults to confirm it.
     pub(super) fn may_have_failed_by_chance(&self) -> bool {
-        let mut groups = self.failures.iter();
-        groups.any(|group| group.may_be_chance() && self.verdict_of(group) == Verdict::Failed)
+        self.failures.iter().any(|group| self.may_be_chance(group))
+    }
+
+    /// No run without faults doubles a write, so such a failure needs no confirmation.
+    fn may_be_chance(&self, group: &Group) -> bool {
+        self.verdict_of(group) == Verdict::Failed && !group.first.may_have_doubled()
     }
 
     /// Makes each point unknown that has failed like `clean`, which is a run without faults.
     pub(super) fn withdraw_failures_like(&mut self, clean: &Failure, advice: &str) {
-        for group in self.failures.iter().filter(|group| group.may_be_chance()) {
-            let failure = group.first.run.failure().expect("it has failed");
-            if !failure.is_like(clean) {
-                continue;
-            }
+        if !self.may_have_failed_by_chance()
+            || self.clean_failures.iter().any(|known| known.is_like(clean))
+        {
+            return;
+        }
+        self.clean_failures.push(clean.clone());
 
-            for point in &group.points {
-                self.points.get_mut(point).expect("it was tried").verdict = Verdict::Unknown;
+        let mut withdrawn = Vec::<Point>::new();
+        for group in self
+            .failures
+            .iter()
+            .filter(|group| self.may_be_chance(group))
+        {
+            let failure = group.first.run.failure().expect("it has failed");
+            if failure.is_like(clean) {
+                withdrawn.extend(&group.points);
             }
-            self.limits.add_doubt(format!(
-                "without any fault, {clean} too, so the fault may not be the cause; {advice}"
+        }
+
+        if withdrawn.is_empty() {
+            let note =
+                format!("the command also failed without any fault, but in another way: {clean}");
+            return self.limits.notes.push(note);
+        }
+
+        for point in &withdrawn {
+            self.points.get_mut(point).expect("it was tried").verdict = Verdict::Unknown;
+        }
+        self.limits.add_doubt(format!(
+            "without any fault, {clean} too, so the fault may not be the cause; {advice}"
+        ));
+    }
+
+    /// A test framework often reports a lost connection in words of its own, which look like a bug of the client.
+    pub(super) fn note_failures_in_set_up(&mut self) {
+        let is_counted = |group: &Group| {
+            let is_other_error = group.first.kind() < FailureKind::GaveUp;
+            group.is_set_up && is_other_error && self.verdict_of(group) == Verdict::Failed
+        };
+
+        if self.failures.iter().any(is_counted) {
+            self.limits.notes.push(String::from(
+                "some failures are in the set-up of the database, so they may be those of your test \
+                 framework; to test only your own code, select one of its tables with --key",
             ));
         }
     }
@@ -334,13 +386,6 @@ fn failed_check_on_busy_machine(miss: &Miss) -> Option<&Failure> {
         Miss::Busy(failure) if failure.error.cause == Cause::Assertion => Some(failure),
         _ => None,
     }
-}
-
-fn describe_unrepeated(failure: &Failure) -> String {
-    format!(
-        "on a busy machine, {failure}; a second attempt passed, so that may be a rare bug; \
-         try again with --jobs 1"
-    )
 }
 
 /// Counts the untried points, and tells their kinds apart unless all are required.

@@ -50,7 +50,7 @@ fn failure_names_a_counter_that_other_values_follow() {
     let import = r#"[ "$(r get order)" ] || r set order $(r incr next)"#;
 
     let text = crash_on_redis("", ":", import, 1);
-    assert_has(&text, "other values follow the counter next");
+    assert_has(&text, "a gap in the counter next changes other values");
 }
 
 /// Sets `draw` to `rare` in the third and the eighth run that does the work, and otherwise to `usual`. The third is that
@@ -164,4 +164,42 @@ fn data_that_is_never_read_is_named() {
         &crashtest(&flags, before, script, 0).0,
         "not compared: b.x+y (where partly null), functions of Redis, large objects\n",
     );
+}
+
+#[test]
+fn amount_at_the_start_of_a_line_is_no_id() {
+    let state = r#"--state 'echo "$(redis-cli -u $REDIS_URL get charged) cents charged"'"#;
+    let pays = r#"[ "$(r get paid)" ] || { r incrby charged 30; r set paid 1; }"#;
+
+    assert_has(&crash_on_redis(state, ":", pays, 1), "60 cents charged");
+}
+
+#[test]
+fn heartbeat_that_a_crash_leaves_is_not_taken_for_a_lasting_key() {
+    let script = "r set worker-$$ alive ex 3600; r set invoice-1 paid ex 86400; r del worker-$$";
+
+    assert_has(&crash_on_redis("", ":", script, 0), "(expires)");
+}
+
+#[test]
+fn failure_that_a_later_run_without_faults_shows_is_withdrawn() {
+    // The first three runs are those without faults. Each point then has a killed run and a rerun, and the first also
+    // has nine further runs. The fifth run is the first rerun, and the fifteenth begins the second point.
+    let script = "echo >> runs; case $(($(wc -l < runs))) in 5|15) echo 'Error: flaky'; exit 1;; esac; r set a 1; r set b 1";
+
+    let text = crash_on_redis("--jobs 1", ":", script, 4);
+    assert_has(&text, "a run without any fault failed like this too");
+    assert_has(&text, "we repeated a run that failed before its fault");
+}
+
+#[test]
+fn work_that_only_our_signal_finishes_is_unknown() {
+    let take = "r lmove todo busy left left";
+    let finish = "r lmove busy done left left";
+    let worker =
+        format!(r#"trap '{finish}; exit' TERM; [ -z "$({take})" ] || {finish}; sleep 600 & wait"#);
+
+    let flags = format!("{REDIS} --stop-when-idle 800ms --point 1:crash");
+    let (text, _) = crashtest(&flags, "r rpush todo mail", &worker, 4);
+    assert_has(&text, "only after we began to stop the idle worker");
 }

@@ -249,8 +249,7 @@ fn recipe_for_django_finds_the_bug_first() {
 fn database_that_a_failed_run_leaves_shows_in_the_words_of_the_command() {
     let line = "cluster sweep --env DATABASE_URL --method CREATE --faults reset -- python manage.py test shop";
     let output = in_django(&Home::new(), line).output().unwrap();
-    assert_has(
-        &String::from_utf8_lossy(&output.stdout),
-        r#"test_postgres\" already exists"#,
-    );
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert_has(&text, r#"test_postgres\" already exists"#);
+    assert_has(&text, "some failures are in the set-up of the database");
 }

@@ -221,11 +221,8 @@ impl Report<'_> {
         }
 
         let mut names = Vec::from_iter(varying);
-        if self.setup.state.is_none() {
-            names.extend(self.baseline.unread_kinds.iter().cloned());
-        }
-
         let seen = self.setup.filter.seen.borrow();
+        names.extend(seen.unread.iter().cloned());
         for key in &seen.expiring {
             names.push(format!("{key} (expires)"));
         }

@@ -224,8 +224,7 @@ impl<'a> Mismatch<'a> {
 
     fn show_change(&self, row: &ChangedRow) -> String {
         if self.name.kind == TableKind::Lines {
-            let lines = show_both(&row.found.line(), &row.expected.line());
-            return format!(": a line {lines}");
+            return show_changed_line(row);
         }
 
         match self.basis {
@@ -298,6 +297,19 @@ impl ChangedRow<'_> {
 impl Change<'_> {
     fn show(&self) -> String {
         format!("{} {}", self.path, show_both(&self.found, &self.expected))
+    }
+}
+
+/// A long line is shown from its first difference, which may be a random id. So this also names the word that counts.
+fn show_changed_line(row: &ChangedRow) -> String {
+    let found = row.found.line();
+    let lines = format!(": a line {}", show_both(&found, &row.expected.line()));
+
+    match row.changes.first() {
+        Some(change) if found.len() > SHOWN_CHARACTERS => {
+            format!("{lines}; word {}", change.show())
+        }
+        _ => lines,
     }
 }
 

@@ -46,6 +46,8 @@ pub(crate) struct Seen {
     pub(crate) libraries: BTreeMap<String, BTreeSet<String>>,
     /// The keys that are left out because they expire soon.
     pub(crate) expiring: BTreeSet<String>,
+    /// The kinds of data that a run has left, and that we never read.
+    pub(crate) unread: BTreeSet<String>,
 }
 
 fn matches(pattern: &str, name: &str) -> bool {

@@ -1,12 +1,11 @@
 //! Turns the output of `--state` into tables, so that the rules for data also apply to lines.
 //!
 //! The words of a line are its columns, and the lines that begin with the same word form a table. So a random value in
-//! the line `token x7Kp` does not hide the number in `balance 100`. If the first word itself varies, as an id does, `names`
-//! joins those tables like keys of Redis.
+//! the line `token x7Kp` does not hide the number in `balance 100`. The lines whose first word has a digit, or varies between runs, are
+//! compared as one table.
 
 use std::collections::BTreeMap;
 
-use super::names::without_numbers;
 use crate::external::stores::contents::{Table, TableKind};
 
 const SEPARATORS: [char; 6] = [' ', '\t', '|', ',', '=', ':'];
@@ -91,6 +90,6 @@ pub(super) fn describe(name: &str, column: Option<&str>) -> String {
     let word = column.map_or(String::new(), |number| format!("word {number} of "));
     match name {
         "" => format!("{word}the lines that have one word"),
-        _ => format!("{word}the lines \"{} …\"", without_numbers(name)),
+        _ => format!("{word}the lines \"{name} …\""),
     }
 }

@@ -16,7 +16,7 @@ use super::links::{self, Pair};
 use super::names::{Names, without_numbers};
 use super::noise::{Level, Noise, Rule, Survey, Vocabularies, Vocabulary};
 use super::view::{Purpose, View};
-use crate::external::stores::contents::{Expiry, Table};
+use crate::external::stores::contents::{Expiry, Table, TableKind};
 
 const MAX_RETRIED_PAIRS: usize = 32;
 
@@ -29,8 +29,10 @@ pub(super) struct Rules<'a> {
     has_learned_pairs: bool,
     /// The general names of the keys that expire, and that are compared.
     lasting: HashSet<String>,
-    /// The same without their numbers, so that `invoice:2` is compared if `invoice:1` is.
+    /// The same without their digits, so that `invoice:2` is compared if `invoice:1` is.
     lasting_patterns: HashSet<String>,
+    /// A key that only matches such a pattern must have more time left than this.
+    horizon: Duration,
 }
 
 /// A group whose own cells differ between two states.
@@ -67,11 +69,18 @@ impl<'a> Rules<'a> {
             has_learned_pairs: false,
             lasting: HashSet::new(),
             lasting_patterns: HashSet::new(),
+            horizon: Duration::ZERO,
         }
     }
 
     pub(super) fn group_name(&self, table: &Table) -> GroupName {
-        GroupName::new(table.kind, self.names.general(&table.name))
+        let general = self.names.general(&table.name);
+
+        // The lines that begin with an id are the rows of one table, even if each run gives the same ids.
+        match table.kind {
+            TableKind::Lines => GroupName::new(table.kind, without_numbers(&general)),
+            _ => GroupName::new(table.kind, general),
+        }
     }
 
     pub(super) fn noise(&self, name: &GroupName) -> &Noise {
@@ -98,8 +107,8 @@ impl<'a> Rules<'a> {
         };
 
         let name = self.names.general(&expiry.key);
-        let lasts =
-            self.lasting.contains(&name) || self.lasting_patterns.contains(&without_numbers(&name));
+        let is_renumbered = || self.lasting_patterns.contains(&without_digits(&name));
+        let lasts = self.lasting.contains(&name) || (expiry.left > self.horizon && is_renumbered());
         if !lasts {
             self.filter.note_expiring(&expiry.key);
         }
@@ -116,17 +125,15 @@ impl<'a> Rules<'a> {
             }
         }
 
-        let mut patterns = HashSet::from_iter(lasting.iter().map(|name| without_numbers(name)));
-
         // A key that the run leaves with little time may expire during a point. All keys of its general name are
         // compared as one table, so none of them counts.
         for expiry in expiries(end).filter(|expiry| expiry.left <= horizon) {
-            let name = self.names.general(&expiry.key);
-            patterns.remove(&without_numbers(&name));
-            lasting.remove(&name);
+            lasting.remove(&self.names.general(&expiry.key));
         }
+
+        self.lasting_patterns = lasting.iter().map(|name| without_digits(name)).collect();
         self.lasting = lasting;
-        self.lasting_patterns = patterns;
+        self.horizon = horizon;
     }
 
     pub(super) fn learn_names(&mut self, [one, other]: [&State; 2]) {
@@ -321,6 +328,10 @@ impl<'a> Rules<'a> {
         one.retain(|name, digest| other.get(name) != Some(&*digest));
         one.into_keys().collect()
     }
+}
+
+fn without_digits(name: &str) -> String {
+    name.replace(|character: char| character.is_ascii_digit(), "")
 }
 
 fn expiries(state: &State) -> impl Iterator<Item = &Expiry> {

@@ -419,6 +419,29 @@ fn random_word_in_one_line_does_not_hide_another_line() {
 }
 
 #[test]
+fn lines_that_begin_with_an_id_are_one_table() {
+    let filter = Filter::new(&[], &[]);
+    let run = |text: &str| of_tables(lines::tables(text));
+
+    for (one, other, right, wrong) in [
+        // A flag that has varied in one row may vary in all.
+        (
+            "1 ann t\n2 bob f",
+            "1 ann f\n2 bob f",
+            "1 ann f\n2 bob t",
+            "1 ann f",
+        ),
+        // A random id may also lack digits.
+        ("7a1c9 ann", "f03b2 ann", "beefd ann", "beefd bob"),
+    ] {
+        let comparison = comparison(&filter, state(&[]), [run(one), run(other)]);
+
+        assert_eq!(sentences(&comparison, &run(right)), [""; 0]);
+        assert_eq!(sentences(&comparison, &run(wrong)).len(), 1, "{wrong}");
+    }
+}
+
+#[test]
 fn patterns_choose_tables_and_columns() {
     let found = |only: &[&str], ignore: &[&str]| {
         let [only, ignore] =
