@@ -19,6 +19,8 @@ use crate::external::stores::routes::exchange::POLL_INTERVAL;
 use crate::model::recording::http_messages::PeerTraffic;
 
 const ATTEMPTS: u64 = 3;
+const REPEATED: &str = "the first test of the routes failed while the leader changed without any fault, \
+    and a later one passed";
 
 /// Why the trial of the routes has not passed.
 pub(crate) enum TrialError {
@@ -50,7 +52,8 @@ impl RoutesClient {
                 first_writer: OnceLock::new(),
             };
             match trial.run_and_watch().await {
-                Ok(notices) => {
+                Ok(mut notices) => {
+                    notices.extend((attempt > 0).then(|| REPEATED.to_owned()));
                     self.routes.is_tried.store(true, Ordering::Relaxed);
                     return Ok(notices);
                 }

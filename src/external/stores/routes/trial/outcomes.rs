@@ -6,12 +6,13 @@
 use futures_util::future::try_join_all;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::reads::Presence;
 use super::writes::{Change, Outcome, Write};
-use super::{KeyUse, REPLICATION_TIMEOUT, Trial};
+use super::{KeyUse, READ_TIMEOUT, REPLICATION_TIMEOUT, Trial};
 use crate::base::types::NodeId;
 use crate::base::value::Key;
 use crate::external::stores::routes::Routes;
-use crate::external::stores::routes::exchange::{POLL_INTERVAL, REJECTION_TIMEOUT};
+use crate::external::stores::routes::exchange::{Exchange, POLL_INTERVAL, REJECTION_TIMEOUT};
 
 impl Trial<'_> {
     pub(super) async fn write_at_each_node(&self) -> Result<Vec<Write>, String> {
@@ -43,34 +44,66 @@ impl Trial<'_> {
 
     /// Checks the writes that did not count as done, and deletes the keys if the routes can. Returns notices.
     pub(super) async fn check_outcomes(&self, writes: &[Write]) -> Result<Vec<String>, String> {
+        let mut notices = Vec::from_iter(notice_of_unknown(self.routes, writes));
+        let deadline = Instant::now() + READ_TIMEOUT;
+
         for write in writes {
-            let exists = self.exists_at_any_node(&write.key).await;
-            if exists {
-                check_applied(self.routes, write)?;
+            if write.outcome == Outcome::NotDone {
+                let presence = self.presence(&write.key, deadline).await;
+                notices.extend(check_not_applied(self.routes, write, &presence)?);
+                continue;
             }
             check_unlike_absence(self.routes, write)?;
 
-            if exists && self.routes.delete.is_some() {
+            if self.routes.delete.is_some() && self.exists_at_any_node(&write.key).await {
                 // A key that stays does no harm.
                 let delete = self.write(|_attempt| write.key.clone(), Change::Delete);
                 let _ = timeout(REJECTION_TIMEOUT, delete).await;
             }
         }
 
-        Ok(Vec::from_iter(notice_of_unknown(self.routes, writes)))
+        Ok(notices)
     }
 }
 
-/// A write that has taken effect must not count as not done.
-fn check_applied(routes: &Routes, write: &Write) -> Result<(), String> {
-    if write.outcome != Outcome::NotDone {
-        return Ok(());
-    }
-
-    let problem =
-        "this write counts as not done, but it took effect; take its answer out of `not-done`";
+/// A write that counts as not done must be seen to have had no effect. Returns a notice if only some nodes show that.
+fn check_not_applied(
+    routes: &Routes,
+    write: &Write,
+    presence: &Presence,
+) -> Result<Option<String>, String> {
     let line = routes.not_done.as_ref().map(|list| list.line);
-    Err(write.exchange.report_at(routes, line, problem))
+
+    match presence {
+        Presence::Absent => Ok(None),
+        Presence::PartlyRead(read) => Ok(Some(notice_of_unread(routes, write, read))),
+        Presence::Present => {
+            let problem = "this write counts as not done, but it took effect; \
+                take its answer out of `not-done`";
+            Err(write.exchange.report_at(routes, line, problem))
+        }
+        Presence::Unread(read) => {
+            let problem = "this write counts as not done, but no read shows that it had no effect; \
+                if it may have one, take its answer out of `not-done`";
+            let error = write.exchange.report_at(routes, line, problem);
+            Err(format!(
+                "{error}\n  {}",
+                read.report(routes, "the read after it")
+            ))
+        }
+    }
+}
+
+fn notice_of_unread(routes: &Routes, write: &Write, read: &Exchange) -> String {
+    format!(
+        "{} refused a write with {}, but {} answered the read of its key with {}; \
+         so the write may have taken effect there, and `not-done` in {} is not confirmed",
+        write.exchange.node,
+        write.exchange.answer_text(),
+        read.node,
+        read.answer_text(),
+        routes.file
+    )
 }
 
 /// Suppose that a follower answers each write with 404. A delete there would count as a proof that the key is absent.

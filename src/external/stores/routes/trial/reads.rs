@@ -31,6 +31,32 @@ impl Read {
     }
 }
 
+/// What the nodes say about a key.
+pub(super) enum Presence {
+    Present,
+    Absent,
+    /// Some nodes lack the key, and this read at another has failed.
+    PartlyRead(Exchange),
+    /// Each read has failed, and this is one of them.
+    Unread(Exchange),
+}
+
+impl Presence {
+    /// With `is_leader_only`, the other nodes need not answer.
+    fn of(round: Vec<Read>, is_leader_only: bool) -> Presence {
+        if round.iter().any(|read| matches!(read.found, Ok(Some(_)))) {
+            return Presence::Present;
+        }
+
+        let has_answer = round.iter().any(|read| read.returns(None));
+        match round.into_iter().find(|read| read.found.is_err()) {
+            Some(failed) if !has_answer => Presence::Unread(failed.exchange),
+            Some(failed) if !is_leader_only => Presence::PartlyRead(failed.exchange),
+            _ => Presence::Absent,
+        }
+    }
+}
+
 impl Trial<'_> {
     /// Waits until each node returns `wanted`. With `leader-only`, one node is enough.
     pub(super) async fn await_value(
@@ -99,6 +125,20 @@ impl Trial<'_> {
             }
         }
         false
+    }
+
+    /// A failed read does not show that a key is absent, so this reads again until `deadline`.
+    pub(super) async fn presence(&self, key: &Key, deadline: Instant) -> Presence {
+        loop {
+            let round = self.read_at_each_node(key).await;
+            let presence = Presence::of(round, self.routes.is_leader_only);
+
+            let is_known = matches!(presence, Presence::Present | Presence::Absent);
+            if is_known || Instant::now() > deadline {
+                return presence;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
     }
 
     /// Returns the first round in which a node gives a lasting answer, or else the last one.
@@ -231,6 +271,33 @@ mod tests {
             assert!(problem.contains(advice), "{problem}");
             assert_eq!(mismatch.time_limit(), time_limit, "{problem}");
         }
+    }
+
+    #[test]
+    fn failed_read_does_not_show_that_a_key_is_absent() {
+        let presence =
+            |answers, is_leader_only| Presence::of(round(answers).into(), is_leader_only);
+
+        assert!(matches!(
+            presence(["refusal", "7"], false),
+            Presence::Present
+        ));
+        assert!(matches!(
+            presence(["absent", "absent"], false),
+            Presence::Absent
+        ));
+        assert!(matches!(
+            presence(["refusal", "absent"], true),
+            Presence::Absent
+        ));
+        assert!(matches!(
+            presence(["refusal", "absent"], false),
+            Presence::PartlyRead(_)
+        ));
+        assert!(matches!(
+            presence(["refusal", "refusal"], true),
+            Presence::Unread(_)
+        ));
     }
 
     #[test]
