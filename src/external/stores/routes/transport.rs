@@ -144,9 +144,8 @@ impl Transport {
             match response.chunk().await {
                 Ok(Some(chunk)) => body.extend(chunk),
                 Ok(None) => return Ok(body),
-                // A server that refuses a write without reading it resets the connection after its answer. Whole
-                // JSON stands for a whole answer here, although a bare number may have lost its last digits.
-                Err(_) if Value::parse(&body).is_ok() => return Ok(body),
+                // A server that refuses a write without reading it resets the connection after its answer.
+                Err(_) if is_whole_json(&body) => return Ok(body),
                 Err(error) => return Err(no_answer(error, self.lang)),
             }
 
@@ -230,6 +229,11 @@ fn note_connection<C: Connection>(connection: C) -> C {
         own_connections::note(ends.local_addr().port(), ends.remote_addr().port());
     }
     connection
+}
+
+/// A bare number may have lost its last digits.
+fn is_whole_json(body: &[u8]) -> bool {
+    Value::parse(body).is_ok() && !body.last().is_some_and(u8::is_ascii_digit)
 }
 
 fn no_answer(error: reqwest::Error, lang: Lang) -> RequestError {
