@@ -64,6 +64,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         let policy = self.retry_policy(operation);
         let mut suspicion = Suspicion::of(&operation.call);
         let mut unanswered_before = 0;
+        let mut may_have_taken_effect = false;
         let mut turn = 0;
         let mut leaderless_since = None;
 
@@ -93,6 +94,10 @@ impl<D: ClusterDriver> Player<'_, D> {
             if operation.expect.is_empty() || reply.is_one_of(&operation.expect) {
                 return Ok(describe_reply(operation, &reply));
             }
+            if may_have_taken_effect && confirms_delete(operation, &reply) {
+                return Ok(describe_reply(operation, &reply));
+            }
+            may_have_taken_effect |= matches!(reply.result, OperationResult::Unknown(_));
 
             let cause = self.diagnose(operation, &reply, &observed, &mut suspicion)?;
             let attempt = Attempt {
@@ -287,6 +292,13 @@ impl<D: ClusterDriver> Player<'_, D> {
             self.driver.now(),
         )
     }
+}
+
+/// Whether a delete that is to succeed finds no key, as it does if an earlier attempt has taken effect.
+fn confirms_delete(operation: &ExpectedOperation, reply: &Reply) -> bool {
+    operation.call == Call::Delete
+        && operation.expect.contains(&ExpectedReply::Applied)
+        && matches!(reply.result, OperationResult::NotFound)
 }
 
 fn matches_expected(expected: &ExpectedReply, result: &OperationResult) -> bool {

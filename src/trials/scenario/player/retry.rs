@@ -9,8 +9,8 @@
 //! | unknown outcome | only in a check; a correct leader that is deposed during a write cannot tell its outcome |
 //! | anything else, such as a wrong value | no |
 //!
-//! A write with an unknown outcome may have taken effect. The retry of a `delete` then gets 404, and that of a `cas`
-//! gets `unmet`. The step fails unless it expects that answer, too.
+//! A write with an unknown outcome may have taken effect. The retry of a `delete` then gets 404, which counts as
+//! done. That of a `cas` gets `unmet`, and the step fails unless it expects that answer, too.
 //!
 //! A step that names another target, such as `node = "node-2"`, asks what that node answers, and is never retried.
 
