@@ -36,7 +36,8 @@ pub(crate) struct Finding {
     pub(crate) hint: Option<String>,
     /// The schedules of a passed check that came about.
     pub(crate) schedules: Vec<String>,
-    /// The schedules that the nodes made impossible, each with the reason, and where our network differed from a real one.
+    /// The schedules that the nodes made impossible, each with the reason, where our network differed from a real one,
+    /// and the runs that this result replaces.
     pub(crate) notes: Vec<String>,
 }
 

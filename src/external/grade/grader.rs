@@ -12,8 +12,10 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::{Lang, say};
 use crate::base::text::clean;
+use crate::client::control::ControlClient;
 use crate::external::grade::finding::Finding;
 use crate::external::grade::overload::{self, Overload, measure_stalls};
+use crate::external::grade::retry::{self, Choice, Next};
 use crate::external::grade::suite::under_contract;
 use crate::external::grade::{Check, Graded, Verdict};
 use crate::external::processes::{EngineSpec, NodeFailure};
@@ -25,6 +27,7 @@ use crate::trials::chaos::reach::describe_openings_in_cuts;
 use crate::trials::harness::temporary_cluster::{Booting, TemporaryCluster};
 use crate::trials::scenario::Setup;
 use crate::trials::scenario::check::{CheckVerdict, Level, PlayedCheck, play_check};
+use crate::trials::scenario::failure::Failure;
 use crate::trials::scenario::findings::describe_missed;
 
 const RECORDING_BYTES: usize = 16 << 20;
@@ -109,56 +112,38 @@ impl<'a> Grader<'a> {
             let finding = Finding::of_cause(exclusion.describe(self.setup.lang));
             return Graded::new(check, Verdict::Skipped, finding);
         }
+
         let shared = self.machine.read().await;
-        let mut first = self.grade_once(check, stop).await;
+        let first = self.grade_once(check, stop).await;
         drop(shared);
-        if !check.is_demanded && first.verdict != Verdict::Passed && !first.is_final {
-            let id = &check.table.id;
-            let why = say!(
-                self.setup.lang,
-                "it did not pass, but Raft does not demand it; to demand it, use --check {id}",
-                "elle n'a pas réussi, mais Raft ne l'exige pas ; pour l'exiger, utilisez --check {id}"
-            );
-            return Graded {
-                is_missed: true,
-                ..Graded::new(check, Verdict::Skipped, Finding::of_cause(why))
-            };
+
+        match retry::after_first(first.as_run(), check.is_demanded) {
+            Next::Report => first,
+            Next::Waive => waived(first, self.setup.lang),
+            Next::RunAlone => self.repeat_alone(first, stop).await,
         }
-        if first.overload == Overload::None {
-            return first;
-        }
+    }
+
+    async fn repeat_alone(&self, first: Graded<'a>, stop: &CancellationToken) -> Graded<'a> {
+        let check = first.check;
+        let lang = self.setup.lang;
         (self.setup.log)(&format!(
             "{}: a busy machine may have caused this result, so the check runs again, alone",
             check.table.id
         ));
+
         let _alone = stop.run_until_cancelled(self.machine.write()).await;
-        let mut second = self.grade_once(check, stop).await;
-        let lang = self.setup.lang;
-        if second.overload == Overload::Likely {
-            if second.verdict == Verdict::Passed {
-                second.finding = Finding::of_cause(say!(
-                    lang,
-                    "no mistake showed, but late messages can hide one",
-                    "aucune erreur n'est apparue, mais des messages en retard peuvent en cacher une"
-                ));
-                second.is_missed = true;
-            }
-            second.verdict = Verdict::Unknown;
-            second.finding.hint = Some(say!(
-                lang,
-                "This run shows nothing, because the machine was too busy. Close other programs, and grade again.",
-                "Cet essai ne montre rien, car la machine était trop chargée. Fermez d'autres programmes, et relancez l'évaluation."
-            ));
-        } else if first.verdict == Verdict::Failed && second.verdict == Verdict::Passed {
-            (first.verdict, first.is_missed) = (Verdict::Unknown, true);
-            first.finding.hint = Some(say!(
-                lang,
-                "The check passed when it ran again, alone. Perhaps the machine was too busy, or the mistake shows only sometimes. Grade again with --jobs 1.",
-                "La vérification a réussi lorsqu'elle a été rejouée seule. La machine était peut-être trop chargée, ou l'erreur n'apparaît que parfois. Relancez avec --jobs 1."
-            ));
-            return first;
-        }
-        second
+        let second = self.grade_once(check, stop).await;
+
+        let choice = retry::after_second(first.as_run(), second.as_run(), check.is_demanded);
+        let mut shown = match choice {
+            Choice::UnconfirmedFirst => return unconfirmed(first, lang),
+            Choice::Second => second,
+            Choice::OverloadedSecond => overloaded(second, lang),
+            Choice::WaivedSecond => waived(second, lang),
+        };
+        shown.finding.notes.push(describe_first_run(&first, lang));
+        shown
     }
 
     /// Plays a check, and then again with private networks if its failure is in doubt.
@@ -286,43 +271,24 @@ impl<'a> Grader<'a> {
             Ok(played) => played,
             Err(why) => return Graded::unknown(check, why),
         };
+
         let mut graded = match &played.verdict {
-            CheckVerdict::Passed => {
-                let finding = Finding::of_pass(&played.schedules, lang);
-                let mut passed = Graded::new(check, Verdict::Passed, finding);
-                if check.script.has_given() && overload::is_heavy(stalled).await {
-                    passed.overload = Overload::Likely;
-                }
-                passed
+            CheckVerdict::Passed => passed(check, &played, stalled, lang).await,
+            CheckVerdict::Failed(failure) => {
+                failed(check, failure, &played, control, stalled, lang).await
             }
             CheckVerdict::Missed(_) if played.lacks_candidates => {
-                let why = say!(
-                    lang,
-                    "it needs a `term`, or a `role` that tells a candidate from a follower",
-                    "il lui faut un `term`, ou un `role` qui distingue un candidat d'un follower"
-                );
-                return Graded {
-                    is_missed: true,
-                    ..Graded::new(check, Verdict::Skipped, Finding::of_cause(why))
-                };
+                return without_candidates(check, lang);
             }
             CheckVerdict::Missed(why) => Graded {
                 is_missed: true,
                 ..Graded::unknown(check, describe_missed(why, lang))
             },
             CheckVerdict::Unknown(why) => Graded::unknown(check, why.clone()),
-            CheckVerdict::Failed(failure) => {
-                let finding = Finding::of_failure(failure, &played.played.run, control, lang).await;
-                let is_heavy = !failure.is_final && overload::is_heavy(stalled).await;
-                Graded {
-                    overload: overload::assess(failure, &played.played.run, stalled, is_heavy),
-                    is_final: failure.is_final,
-                    ..Graded::new(check, Verdict::Failed, finding)
-                }
-            }
         };
         graded.finding.adapt_to(&self.setup.program);
         self.collect_warnings(cluster, &mut graded);
+
         if let Some(store) = cluster.host().store() {
             let openings = describe_openings_in_cuts(&store, lang);
             graded.finding.notes.extend(openings);
@@ -331,9 +297,143 @@ impl<'a> Grader<'a> {
                 graded = doubted(graded, &describe_doubt(&store, lang), lang);
             }
         }
+
         let recording = cluster.recording(graded.verdict != Verdict::Passed).await;
         graded.page = recording.map(|recording| (self.setup.draw)(&graded, &played, recording));
         graded
+    }
+}
+
+async fn passed<'a>(
+    check: &'a Check,
+    played: &PlayedCheck,
+    stalled: f64,
+    lang: Lang,
+) -> Graded<'a> {
+    let finding = Finding::of_pass(&played.schedules, lang);
+    let mut passed = Graded::new(check, Verdict::Passed, finding);
+
+    // Late messages can hide the mistake for which a `given` prepares.
+    if check.script.has_given() && overload::is_heavy(stalled).await {
+        passed.overload = Overload::Likely;
+    }
+    passed
+}
+
+async fn failed<'a>(
+    check: &'a Check,
+    failure: &Failure,
+    played: &PlayedCheck,
+    control: &ControlClient,
+    stalled: f64,
+    lang: Lang,
+) -> Graded<'a> {
+    let run = &played.played.run;
+    let finding = Finding::of_failure(failure, run, control, lang).await;
+
+    let is_heavy = !failure.is_final && overload::is_heavy(stalled).await;
+    Graded {
+        overload: overload::assess(failure, run, stalled, is_heavy),
+        is_final: failure.is_final,
+        ..Graded::new(check, Verdict::Failed, finding)
+    }
+}
+
+fn without_candidates(check: &Check, lang: Lang) -> Graded<'_> {
+    let why = say!(
+        lang,
+        "it needs a `term`, or a `role` that tells a candidate from a follower",
+        "il lui faut un `term`, ou un `role` qui distingue un candidat d'un follower"
+    );
+
+    Graded {
+        is_missed: true,
+        ..Graded::new(check, Verdict::Skipped, Finding::of_cause(why))
+    }
+}
+
+/// Skips a check that a correct program need not pass, and keeps what its run has seen as a note.
+fn waived(run: Graded<'_>, lang: Lang) -> Graded<'_> {
+    let id = &run.check.table.id;
+    let mut finding = Finding::of_cause(say!(
+        lang,
+        "it did not pass, but Raft does not demand it; to demand it, use --check {id}",
+        "elle n'a pas réussi, mais Raft ne l'exige pas ; pour l'exiger, utilisez --check {id}"
+    ));
+
+    let outcome = describe_outcome(&run, lang);
+    let note = say!(lang, "The run {outcome}", "L'essai {outcome}");
+    finding.notes.push(note);
+
+    Graded {
+        is_missed: true,
+        ..Graded::new(run.check, Verdict::Skipped, finding)
+    }
+}
+
+/// Takes back a failure that a second run did not repeat.
+fn unconfirmed(mut first: Graded<'_>, lang: Lang) -> Graded<'_> {
+    first.verdict = Verdict::Unknown;
+    first.is_missed = true;
+    first.finding.hint = Some(say!(
+        lang,
+        "The check passed when it ran again, alone. Perhaps the machine was too busy, or the mistake shows only sometimes. Grade again with --jobs 1.",
+        "La vérification a réussi lorsqu'elle a été rejouée seule. La machine était peut-être trop chargée, ou l'erreur n'apparaît que parfois. Relancez avec --jobs 1."
+    ));
+    first
+}
+
+fn overloaded(mut run: Graded<'_>, lang: Lang) -> Graded<'_> {
+    if run.verdict == Verdict::Passed {
+        run.finding = Finding::of_cause(say!(
+            lang,
+            "no mistake showed, but late messages can hide one",
+            "aucune erreur n'est apparue, mais des messages en retard peuvent en cacher une"
+        ));
+        run.is_missed = true;
+    }
+
+    run.verdict = Verdict::Unknown;
+    run.finding.hint = Some(say!(
+        lang,
+        "This run shows nothing, because the machine was too busy. Close other programs, and grade again.",
+        "Cet essai ne montre rien, car la machine était trop chargée. Fermez d'autres programmes, et relancez l'évaluation."
+    ));
+    run
+}
+
+fn describe_first_run(first: &Graded, lang: Lang) -> String {
+    let outcome = describe_outcome(first, lang);
+
+    say!(
+        lang,
+        "This is the result of a second run, alone. The first {outcome}",
+        "Ceci est le résultat d'un second essai, seul. Le premier {outcome}"
+    )
+}
+
+/// Returns the predicate of a sentence about a run whose result is not shown.
+fn describe_outcome(run: &Graded, lang: Lang) -> String {
+    let seen = run.finding.seen.as_deref().unwrap_or_default();
+    let seen = seen.lines().next().unwrap_or_default();
+
+    match (run.verdict, &run.finding.expected) {
+        (Verdict::Passed, _) => say!(
+            lang,
+            "passed, but on a machine that was too busy.",
+            "a réussi, mais sur une machine trop chargée."
+        ),
+        (Verdict::Failed, Some(expected)) => say!(
+            lang,
+            "failed. Expected: {expected}. Seen: {seen}",
+            "a échoué. Attendu : {expected}. Observé : {seen}"
+        ),
+        (Verdict::Failed, None) => say!(lang, "failed: {seen}", "a échoué : {seen}"),
+        (Verdict::Unknown | Verdict::Skipped, _) => say!(
+            lang,
+            "had no verdict: {seen}",
+            "n'a pas eu de verdict : {seen}"
+        ),
     }
 }
 

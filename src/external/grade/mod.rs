@@ -4,6 +4,7 @@ pub(crate) mod finding;
 pub(crate) mod grader;
 pub(crate) mod minimum;
 pub(crate) mod overload;
+mod retry;
 pub(crate) mod schedule;
 pub(crate) mod suite;
 mod traffic;
@@ -146,6 +147,14 @@ impl<'a> Graded<'a> {
 
     pub(crate) fn unknown(check: &'a Check, why: String) -> Graded<'a> {
         Graded::new(check, Verdict::Unknown, Finding::of_cause(why))
+    }
+
+    fn as_run(&self) -> retry::Run {
+        retry::Run {
+            verdict: self.verdict,
+            overload: self.overload,
+            is_final: self.is_final,
+        }
     }
 
     fn skipped(check: &'a Check, need: &'a Check) -> Graded<'a> {

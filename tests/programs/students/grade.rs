@@ -537,6 +537,11 @@ fn heavy_load_makes_a_timeout_and_the_pass_of_a_given_unknown() {
     let output = command.env("CLUSTER_MAX_LOAD", "0").output().unwrap();
     let report = serde_json::from_str(&printed(output, 4).0).unwrap();
     assert_eq!(ids(&report, "unknown"), ["a", "b"]);
+
+    for (index, first_run) in ["The first passed", "The first failed"].iter().enumerate() {
+        let note = report["checks"][index]["notes"][0].as_str().unwrap();
+        assert_has_all(note, &["a second run", first_run]);
+    }
 }
 
 #[test]
@@ -556,7 +561,11 @@ fn store_with_routes_fails_a_check_beyond_raft_only_on_request() {
         &routes,
         "--checks=.",
     ];
-    assert_eq!(ids(&student.grade(&arguments, 4), "skipped"), ["a"]);
+    let (text, _) = student.run(&arguments, 4);
+    assert_has_all(
+        &text,
+        &["- a  skipped", "The run failed. Expected: 3 leading"],
+    );
     student.grade(&[&arguments[..], &["--check=a"]].concat(), 1);
 }
 

@@ -116,11 +116,15 @@ impl<'a> Report<'a> {
         } else if self.global.json {
             out::note(self.global, &headline);
         } else {
-            let details = self
-                .ending
-                .mask(&entry.details(self.args.lang, out::width()));
+            let details = match entry.verdict {
+                // The headline has the reason.
+                Verdict::Skipped => rows([entry.notes(self.args.lang)], out::width()),
+                _ => entry.details(self.args.lang, out::width()),
+            };
+            let details = self.ending.mask(&details);
+
             self.errors.extend(out::print_coloured(&headline).err());
-            if !details.is_empty() && entry.verdict != Verdict::Skipped {
+            if !details.is_empty() {
                 self.errors.extend(out::print_unwrapped(&details).err());
             }
         }
@@ -315,6 +319,10 @@ impl Entry<'_> {
         }
     }
 
+    fn notes(&self, lang: Lang) -> (String, &[String]) {
+        (say!(lang, "note:", "note :"), &self.finding.notes)
+    }
+
     fn details(&self, lang: Lang, width: Option<usize>) -> String {
         // These are for copying, so they stay on one line.
         let unbroken = [
@@ -326,7 +334,7 @@ impl Entry<'_> {
                 say!(lang, "tested:", "testé :"),
                 &self.finding.schedules[..],
             ),
-            (say!(lang, "note:", "note :"), &self.finding.notes[..]),
+            self.notes(lang),
         ];
         rows(self.finding.parts(lang).into_iter().chain(passed), width) + &rows(unbroken, None)
     }
