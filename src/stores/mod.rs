@@ -3,6 +3,7 @@
 
 pub(crate) mod bytes;
 pub(crate) mod digest;
+pub(crate) mod responses;
 pub(crate) mod sites;
 
 use std::collections::BTreeMap;
@@ -10,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use self::digest::Digest;
+use self::responses::ResponseLog;
 use crate::base::event::event_text::{Lang, say};
 use crate::base::task::{BoxFuture, boxed};
 use crate::base::types::NodeId;
@@ -35,6 +37,9 @@ pub(crate) trait StoreClient: Send + Sync {
     fn take_bad_answer(&self) -> Option<BadAnswer> {
         None
     }
+
+    /// Adds each further read and write to `log`. Only a client that speaks HTTP by routes does so.
+    fn log_responses(&self, _log: &ResponseLog) {}
 
     /// Returns a user's own routes, if the client follows such.
     fn recognizer(&self) -> Option<Arc<dyn Recognizer>> {

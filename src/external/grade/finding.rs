@@ -31,6 +31,8 @@ pub(crate) struct Finding {
     pub(crate) done: Vec<String>,
     pub(crate) expected: Option<String>,
     pub(crate) seen: Option<String>,
+    /// The responses on which a failure rests, each with what we took it for.
+    pub(crate) assumed: Vec<String>,
     pub(crate) messages: Vec<String>,
     pub(crate) output: Vec<String>,
     pub(crate) hint: Option<String>,
@@ -159,7 +161,7 @@ impl Finding {
     }
 
     /// Returns the parts with their labels, in reading order.
-    pub(crate) fn parts(&self, lang: Lang) -> [(String, &[String]); 6] {
+    pub(crate) fn parts(&self, lang: Lang) -> [(String, &[String]); 7] {
         [
             (say!(lang, "done:", "fait :"), &self.done),
             (
@@ -167,6 +169,7 @@ impl Finding {
                 self.expected.as_slice(),
             ),
             (say!(lang, "seen:", "observé :"), self.seen.as_slice()),
+            (say!(lang, "assumed:", "supposé :"), &self.assumed),
             (say!(lang, "messages:", "messages :"), &self.messages),
             (say!(lang, "output:", "sortie :"), &self.output),
             (say!(lang, "hint:", "conseil :"), self.hint.as_slice()),

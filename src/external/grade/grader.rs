@@ -329,7 +329,8 @@ async fn failed<'a>(
     lang: Lang,
 ) -> Graded<'a> {
     let run = &played.played.run;
-    let finding = Finding::of_failure(failure, run, control, lang).await;
+    let mut finding = Finding::of_failure(failure, run, control, lang).await;
+    finding.assumed.clone_from(&played.premises);
 
     let is_heavy = !failure.is_final && overload::is_heavy(stalled).await;
     Graded {

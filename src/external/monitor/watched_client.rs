@@ -17,6 +17,7 @@ use crate::model::wire::data::{Consistency, NodeStatus};
 use crate::model::wire::outcome::Outcome;
 use crate::model::wire::store::ClientCapabilities;
 use crate::stores::digest::Digest;
+use crate::stores::responses::ResponseLog;
 use crate::stores::{
     BadAnswer, Page, RawEntry, ReadResult, Recognizer, Scan, StoreClient, WriteResult,
 };
@@ -158,6 +159,10 @@ impl StoreClient for WatchedClient {
 
     fn take_bad_answer(&self) -> Option<BadAnswer> {
         self.inner.take_bad_answer()
+    }
+
+    fn log_responses(&self, log: &ResponseLog) {
+        self.inner.log_responses(log);
     }
 
     fn recognizer(&self) -> Option<Arc<dyn Recognizer>> {

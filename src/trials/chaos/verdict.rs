@@ -17,7 +17,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::base::event::event_text::Lang;
+use crate::base::event::event_text::{Lang, say};
 use crate::base::types::NodeId;
 use crate::check::history::Completion;
 use crate::model::plan::{Expect, Plan};
@@ -227,9 +227,9 @@ impl<'a> Judge<'a> {
         let without_list = with_unknown_refusals(run);
         let lenient = self.assess_guarantees(&without_list, &self.losses(&without_list));
         if lenient.failure().is_none() {
+            let advice = advise_on_not_done(Lang::En);
             record.annotate_violation(&format!(
-                "this verdict depends on `not-done` ({place}): if a write can take effect \
-                although it got such an answer, remove that answer from the list"
+                "this verdict depends on `not-done` ({place}): {advice}"
             ));
         }
     }
@@ -308,6 +308,14 @@ fn describe_empty_promise(store: &StoreInfo) -> String {
     format!(
         "{} promises nothing that can be checked: {advice}",
         store.engine
+    )
+}
+
+pub(crate) fn advise_on_not_done(lang: Lang) -> String {
+    say!(
+        lang,
+        "if a write can take effect although it got such an answer, remove that answer from the list",
+        "si une écriture peut prendre effet malgré une telle réponse, retirez cette réponse de la liste"
     )
 }
 

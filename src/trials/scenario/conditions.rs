@@ -12,7 +12,7 @@ use crate::model::wire::data::Consistency;
 use crate::trials::harness::cluster_driver::{ClusterDriver, OperationKind, OperationResult};
 use crate::trials::harness::cluster_observation::{Agreement, ClusterObservation};
 use crate::trials::harness::settle::{SettleError, compare};
-use crate::trials::scenario::failure::{Concern, Mismatch};
+use crate::trials::scenario::failure::{Basis, Concern, Mismatch};
 use crate::trials::scenario::format::ConditionTable;
 use crate::trials::scenario::log_condition::evaluate_log;
 use crate::trials::scenario::narration::Narration;
@@ -91,11 +91,15 @@ async fn are_equal<D: ClusterDriver>(state: State<'_>, driver: &D, keys: &[Strin
             break;
         }
 
+        let differ_at_key = |why: &str| Mismatch {
+            basis: Basis::LastReads(Key::new(key)),
+            ..unequal_data(why)
+        };
         truth = match compare(driver, observed, key).await {
             Ok(()) => truth,
-            Err(SettleError::NotConverged(why)) => Truth::is_not(unequal_data(&why)),
+            Err(SettleError::NotConverged(why)) => Truth::is_not(differ_at_key(&why)),
             // Each further key would wait for the same node.
-            Err(SettleError::NotObserved(why)) => return Truth::unobserved(unequal_data(&why)),
+            Err(SettleError::NotObserved(why)) => return Truth::unobserved(differ_at_key(&why)),
         };
     }
     truth
@@ -201,7 +205,8 @@ impl WantedKey {
         };
 
         let seen = Narration::new(|lang| describe_value(node, key, actual, lang));
-        Truth::is_not(Mismatch::new(concern, self.describe(node), seen).worded(what))
+        let mismatch = Mismatch::new(concern, self.describe(node), seen).worded(what);
+        Truth::is_not(mismatch.of_request(node.as_str(), &self.key))
     }
 
     fn no_answer(&self, node: &NodeId) -> Mismatch {
@@ -215,9 +220,10 @@ impl WantedKey {
             )
         });
 
+        let mismatch = Mismatch::new(Concern::Answer, self.describe(node), seen).worded(what);
         Mismatch {
             unread: Some(node.clone()),
-            ..Mismatch::new(Concern::Answer, self.describe(node), seen).worded(what)
+            ..mismatch.of_request(node.as_str(), &self.key)
         }
     }
 

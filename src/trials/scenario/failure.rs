@@ -5,6 +5,7 @@
 
 use crate::base::event::event_text::{Lang, say};
 use crate::base::types::NodeId;
+use crate::base::value::Key;
 use crate::model::plan::Micros;
 use crate::trials::harness::cluster_driver::OperationResult;
 use crate::trials::harness::cluster_observation::{ClusterObservation, Liveness, NodeObservation};
@@ -43,6 +44,22 @@ pub(crate) struct Mismatch {
     pub(super) unread: Option<NodeId>,
     /// A cause that the roles show, and that the hint of the step would miss.
     pub(crate) cause: Option<Narration>,
+    pub(super) basis: Basis,
+}
+
+/// The reads and writes whose responses a mismatch rests on.
+#[derive(Debug, Clone)]
+pub(super) enum Basis {
+    Nothing,
+    /// The last request for this key at this node.
+    LastRequest {
+        node: String,
+        key: Key,
+    },
+    /// The last read of this key at each node.
+    LastReads(Key),
+    /// Operations of the history, by the numbers of their invocations.
+    Operations(Vec<usize>),
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -81,6 +98,7 @@ impl Mismatch {
             is_unobserved: false,
             unread: None,
             cause: None,
+            basis: Basis::Nothing,
             expected,
             seen,
         }
@@ -109,6 +127,15 @@ impl Mismatch {
     /// Replaces the English line.
     pub(super) fn worded(self, what: String) -> Mismatch {
         Mismatch { what, ..self }
+    }
+
+    /// Says that the mismatch rests on the last response of `node` about `key`.
+    pub(super) fn of_request(self, node: &str, key: &Key) -> Mismatch {
+        let basis = Basis::LastRequest {
+            node: node.to_owned(),
+            key: key.clone(),
+        };
+        Mismatch { basis, ..self }
     }
 
     pub(super) fn unobserved(self) -> Mismatch {

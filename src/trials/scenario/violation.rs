@@ -11,7 +11,7 @@ use crate::base::types::NodeId;
 use crate::check::history::{Call, Completion};
 use crate::trials::chaos::verdict::BrokenPromise;
 use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
-use crate::trials::scenario::failure::{Concern, Mismatch};
+use crate::trials::scenario::failure::{Basis, Concern, Mismatch};
 use crate::trials::scenario::narration::Narration;
 
 /// A longer list loses its beginning, because the wrong answer comes last.
@@ -54,7 +54,11 @@ impl Mismatch {
                 et jamais une écriture refusée"
             )
         });
-        Some(Mismatch::new(Concern::History, expected, seen))
+        let shown = shown_operations(run, &example);
+        Some(Mismatch {
+            basis: Basis::Operations(shown.iter().map(|operation| operation.invoked).collect()),
+            ..Mismatch::new(Concern::History, expected, seen)
+        })
     }
 }
 
@@ -89,23 +93,31 @@ fn example_of_loss<'r>(
     Some([write].into_iter().chain(read).collect())
 }
 
+/// The verdict cites no refused write, although one of them may be the source of a value.
+fn shown_operations<'r>(
+    run: &'r RecordedRun,
+    cited: &[&RecordedOperation],
+) -> Vec<&'r RecordedOperation> {
+    let is_shown = |operation: &&RecordedOperation| {
+        let mut cited = cited.iter();
+        cited.any(|other| other.invoked == operation.invoked || is_source(operation, other))
+    };
+
+    let mut shown = Vec::from_iter(run.operations.iter().filter(is_shown));
+    shown.drain(..shown.len().saturating_sub(MAX_SHOWN));
+    shown
+}
+
 fn list_operations(
     run: &RecordedRun,
     cited: &[&RecordedOperation],
     asked: &BTreeMap<usize, NodeId>,
 ) -> Narration {
     let mut parts = Vec::new();
-    for operation in &run.operations {
-        // The verdict cites no refused write, although one of them may be the source of a value.
-        let is_shown = cited
-            .iter()
-            .any(|other| other.invoked == operation.invoked || is_source(operation, other));
-        if is_shown {
-            let node = asked.get(&operation.invoked);
-            parts.push(Narration::new(|lang| describe(run, operation, node, lang)));
-        }
+    for operation in shown_operations(run, cited) {
+        let node = asked.get(&operation.invoked);
+        parts.push(Narration::new(|lang| describe(run, operation, node, lang)));
     }
-    parts.drain(..parts.len().saturating_sub(MAX_SHOWN));
 
     // No read shows the loss of this write, so a sentence must.
     if let [only] = cited

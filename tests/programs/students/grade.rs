@@ -716,6 +716,17 @@ fn answer_that_can_mean_no_leader_is_no_failure() {
 }
 
 #[test]
+fn delete_that_finds_no_key_is_done_only_after_an_unanswered_attempt() {
+    grade_scripted("hangs-up", OPERATIONS, true, 0);
+
+    let (check, _) = grade_scripted("", "delete = { key = 'basket' }", true, 1);
+    assert_has_all(
+        check["assumed"][0].as_str().unwrap(),
+        &["404 Not Found", "an absent key", "`absent`"],
+    );
+}
+
+#[test]
 fn example_of_the_manual_finds_the_bug_that_it_names() {
     let manual = include_str!("../../../src/manual/grade.md");
     let example = manual

@@ -19,8 +19,8 @@ pub(super) fn draw(
         HistoryVerdict::Broken(broken) if finding.line.is_none() => Some(broken),
         _ => None,
     };
-    let [done, expected, seen, messages, output, hint] = finding.parts(lang);
-    let paragraphs = [done, expected, seen, hint]
+    let [done, expected, seen, assumed, messages, output, hint] = finding.parts(lang);
+    let paragraphs = [done, expected, seen, assumed, hint]
         .into_iter()
         .filter(|(_, texts)| !texts.is_empty());
     let page = RunPage {

@@ -103,7 +103,7 @@ impl Routes {
 
     /// `not-done` also applies to reads, except for a bare 404. A user lists that for a follower without a route for
     /// writes, but for a read it means an absent key.
-    fn refuses_read(&self, answer: &Answer, key: &Key) -> bool {
+    pub(super) fn refuses_read(&self, answer: &Answer, key: &Key) -> bool {
         let mut patterns = self.not_done.iter().flat_map(|list| &list.patterns);
         patterns.any(|pattern| {
             !pattern.is_only(StatusCode::NOT_FOUND) && pattern.matches(answer, key.as_str())

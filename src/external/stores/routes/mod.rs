@@ -9,7 +9,8 @@
 //! it before any fault.
 //!
 //! In a check of `grade`, an answer such as 400 or 404 from the leader soon fails the check. A store that rejects
-//! writes in that way during an election must list the status in `not-done`.
+//! writes in that way during an election must list the status in `not-done`. The failure says so, from what
+//! `logging` has kept.
 
 mod answer;
 mod bad_answer;
@@ -18,6 +19,7 @@ mod chapter_answer;
 mod description;
 mod exchange;
 mod file;
+mod logging;
 mod meaning;
 mod pattern;
 mod recognition;
@@ -29,7 +31,7 @@ mod tests;
 mod transport;
 mod trial;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use reqwest::StatusCode;
 
@@ -42,6 +44,7 @@ use crate::client::data::{RequestError, WriteOptions, WriteOutcome};
 use crate::model::wire::data::{Consistency, NodeStatus};
 use crate::model::wire::store::ClientCapabilities;
 use crate::stores::bytes::compact;
+use crate::stores::responses::{Method, ResponseLog};
 use crate::stores::{
     BadAnswer, Page, ProbeFailure, RawEntry, ReadResult, Recognizer, Scan, StoreClient,
     WriteResult, put_each, unsupported,
@@ -63,6 +66,7 @@ pub(crate) struct RoutesClient {
     /// Whether the nodes follow the contract `raft`.
     is_raft: bool,
     bad_answer: Mutex<Option<BadAnswer>>,
+    response_log: OnceLock<ResponseLog>,
 }
 
 impl RoutesClient {
@@ -77,6 +81,7 @@ impl RoutesClient {
             routes,
             is_raft,
             bad_answer: Mutex::default(),
+            response_log: OnceLock::new(),
         })
     }
 
@@ -167,9 +172,13 @@ impl RoutesClient {
         if self.routes.is_chapter && consistency != Consistency::Local {
             request.path += "?consistency=linearizable";
         }
+        let logged = self.log_request(node, key, || Method::Get);
         let answer = self.send(node, &request).await?;
 
         let value = self.read_outcome(&answer, key);
+        if let Some(logged) = logged {
+            logged.complete_read(&answer, key, &value);
+        }
         if let Err(Unavailable(why) | UnexpectedResponse(why)) = &value {
             self.note_bad_answer(node, key, &answer, why);
         }
@@ -187,12 +196,17 @@ impl RoutesClient {
             }
         };
         let request = self.request(route, key, value)?;
+        let method = || value.cloned().map_or(Method::Delete, Method::Put);
+        let logged = self.log_request(node, key, method);
         let answer = self.send(node, &request).await?;
 
         let outcome = match value {
             Some(_) => self.write_outcome(&answer, key),
             None => self.delete_outcome(&answer, key),
         };
+        if let Some(logged) = logged {
+            logged.complete_write(&answer, &outcome);
+        }
         if let Some(why) = failure_reason(&outcome) {
             self.note_bad_answer(node, key, &answer, why);
         }
@@ -244,6 +258,10 @@ impl StoreClient for RoutesClient {
 
     fn take_bad_answer(&self) -> Option<BadAnswer> {
         self.bad_answer.lock().take()
+    }
+
+    fn log_responses(&self, log: &ResponseLog) {
+        self.response_log.get_or_init(|| log.clone());
     }
 
     fn recognizer(&self) -> Option<Arc<dyn Recognizer>> {

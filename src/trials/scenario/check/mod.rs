@@ -2,6 +2,7 @@
 //!
 //! A check is a scenario file with a table `[check]`. [`play_check`] plays it, and `verdict` decides what it has shown.
 
+mod premises;
 mod verdict;
 
 use serde::{Deserialize, Serialize};
@@ -13,6 +14,7 @@ use crate::base::event::event_text::Lang;
 use crate::base::task;
 use crate::client::control::ControlClient;
 use crate::stores::StoreClients;
+use crate::stores::responses::ResponseLog;
 use crate::trials::chaos::reach::store_after;
 use crate::trials::chaos::replication::find_doubt;
 use crate::trials::harness::observer::describe_error;
@@ -89,6 +91,8 @@ pub(crate) struct PlayedCheck {
     pub(crate) verdict: CheckVerdict,
     /// A failure may come from connections that opened during a cut.
     pub(crate) is_doubted: bool,
+    /// The responses on which a failure rests, each with what we took it for.
+    pub(crate) premises: Vec<String>,
     pub(crate) schedules: Vec<PlayedSchedule>,
     /// The nodes report no terms, and showed each election only when it was won.
     pub(crate) lacks_candidates: bool,
@@ -107,6 +111,12 @@ pub(crate) async fn play_check(
     log: LogFn<'_>,
     stop: &CancellationToken,
 ) -> Result<PlayedCheck, String> {
+    let responses = ResponseLog::default();
+    if let Some(clients) = &clients {
+        clients.client.log_responses(&responses);
+        clients.observer.log_responses(&responses);
+    }
+
     let (played, findings) =
         play_with_clients(script, control.clone(), clients, seed, log, stop).await?;
     let store = store_after(&control, &played.run, lang)
@@ -148,9 +158,18 @@ pub(crate) async fn play_check(
         verdict = CheckVerdict::Unknown(doubt.describe(lang));
     }
 
+    let premises = match &verdict {
+        CheckVerdict::Failed(failure) => {
+            let basis = &failure.mismatch.basis;
+            premises::describe(basis, &played.run, &findings, &responses.requests(), lang)
+        }
+        _ => Vec::new(),
+    };
+
     Ok(PlayedCheck {
         verdict,
         is_doubted,
+        premises,
         lacks_candidates: findings.candidates == Candidates::NeverSeen && !script.is_hunt(),
         schedules: findings.schedules,
         played,

@@ -114,7 +114,9 @@ impl<D: ClusterDriver> Player<'_, D> {
 
 impl StepError {
     pub(super) fn of_wrong_answer(call: &str, expected: Narration, answer: BadAnswer) -> StepError {
-        let BadAnswer { node, text, .. } = answer;
+        let BadAnswer {
+            node, key, text, ..
+        } = answer;
         let seen = Narration::new(|lang| {
             say!(
                 lang,
@@ -123,9 +125,10 @@ impl StepError {
             )
         });
 
+        let mismatch = Mismatch::new(Concern::Answer, expected, seen);
         StepError {
             is_final: answer.badness == Badness::Wrong,
-            ..Mismatch::new(Concern::Answer, expected, seen).into()
+            ..mismatch.of_request(node.as_str(), &key).into()
         }
     }
 }

@@ -331,9 +331,10 @@ fn unexpected_reply(operation: &ExpectedOperation, reply: &Reply, cause: Cause) 
     let asked = Narration::new(|lang| say!(lang, "{request} at {node}:", "{request} sur {node} :"));
     let seen = Narration::join(&[asked, describe_result(&reply.result)], " ");
 
+    let mismatch = Mismatch::new(Concern::Answer, expected, seen).worded(what);
     Mismatch {
         is_timeout: cause != Cause::Definite,
-        ..Mismatch::new(Concern::Answer, expected, seen).worded(what)
+        ..mismatch.of_request(node, &operation.key)
     }
 }
 

@@ -2,6 +2,7 @@
 
 METHOD STATUS [TIMES]: the first TIMES requests with this method, or all, get this status and the body {"success": false}.
 hides:                 a read misses an empty value.
+hangs-up:              a delete takes effect, but gets no response.
 """
 
 import json
@@ -35,6 +36,8 @@ class Handler(BaseHTTPRequestHandler):
             self.answer(200, success=True)
         elif key not in data or (METHOD == "hides" and not data[key]):
             self.answer(404, error="absent")
+        elif (METHOD, self.command, key) == ("hangs-up", "DELETE", "basket"):
+            del data[key]
         else:
             self.answer(200, value=data.pop(key) if self.command == "DELETE" else data[key])
 
