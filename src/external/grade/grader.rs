@@ -312,6 +312,7 @@ async fn passed<'a>(
 ) -> Graded<'a> {
     let finding = Finding::of_pass(&played.schedules, lang);
     let mut passed = Graded::new(check, Verdict::Passed, finding);
+    passed.limits = [&played.limits[..], &check.left_out].concat();
 
     // Late messages can hide the mistake for which a `given` prepares.
     if check.script.has_given() && overload::is_heavy(stalled).await {
@@ -391,6 +392,7 @@ fn overloaded(mut run: Graded<'_>, lang: Lang) -> Graded<'_> {
             "no mistake showed, but late messages can hide one",
             "aucune erreur n'est apparue, mais des messages en retard peuvent en cacher une"
         ));
+        run.limits.clear();
         run.is_missed = true;
     }
 

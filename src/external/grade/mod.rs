@@ -17,7 +17,7 @@ use crate::base::event::event_text::{Lang, say};
 use crate::external::grade::finding::Finding;
 use crate::external::grade::overload::Overload;
 use crate::model::wire::data::Consistency;
-use crate::trials::scenario::check::CheckTable;
+use crate::trials::scenario::check::{CheckTable, Limit};
 use crate::trials::scenario::engine::Lack;
 use crate::trials::scenario::full_script::Script;
 
@@ -29,6 +29,8 @@ pub(crate) struct Check {
     pub(crate) exclusion: Option<Exclusion>,
     /// Otherwise only a pass, a crash or a wrong history counts.
     pub(crate) is_demanded: bool,
+    /// The steps that were left out, because the user's routes cannot express them.
+    pub(crate) left_out: Vec<Limit>,
 }
 
 /// Why the user's routes or Compose file rule a check out.
@@ -85,6 +87,22 @@ impl Check {
         let french = self.table.title_fr.as_ref().filter(|_| lang == Lang::Fr);
         french.unwrap_or(&self.table.title)
     }
+
+    /// Returns what a pass shows if no own copy was seen.
+    fn title_if_forwarded(&self, lang: Lang) -> String {
+        let french = self.table.title_if_forwarded_fr.as_ref();
+        let french = french.filter(|_| lang == Lang::Fr);
+        if let Some(title) = french.or(self.table.title_if_forwarded.as_ref()) {
+            return title.clone();
+        }
+
+        let title = self.title(lang);
+        say!(
+            lang,
+            "{title}, as far as reads show",
+            "{title}, à en juger par les lectures"
+        )
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -115,6 +133,8 @@ pub(crate) struct Graded<'a> {
     pub(crate) verdict: Verdict,
     pub(crate) took: Duration,
     pub(crate) finding: Finding,
+    /// What a pass has not seen.
+    pub(crate) limits: Vec<Limit>,
     /// The id of the check whose result skips this one.
     pub(crate) blocked_by: Option<&'a str>,
     /// The HTML of a run that did not pass.
@@ -136,6 +156,7 @@ impl<'a> Graded<'a> {
             verdict,
             took: Duration::ZERO,
             finding,
+            limits: Vec::new(),
             blocked_by: None,
             page: None,
             overload: Overload::None,
@@ -147,6 +168,15 @@ impl<'a> Graded<'a> {
 
     pub(crate) fn unknown(check: &'a Check, why: String) -> Graded<'a> {
         Graded::new(check, Verdict::Unknown, Finding::of_cause(why))
+    }
+
+    /// Returns the title of the check, unless that would claim a copy which the run has not seen.
+    pub(crate) fn title(&self, lang: Lang) -> String {
+        if self.limits.contains(&Limit::NoOwnCopy) {
+            self.check.title_if_forwarded(lang)
+        } else {
+            self.check.title(lang).to_owned()
+        }
     }
 
     fn as_run(&self) -> retry::Run {

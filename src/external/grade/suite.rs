@@ -12,7 +12,7 @@ use crate::external::processes::EngineSpec;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::StoreInfo;
 use crate::trials::hunt::shapes;
-use crate::trials::scenario::check::{CheckTable, Feature, Level};
+use crate::trials::scenario::check::{CheckTable, Feature, Level, Limit};
 use crate::trials::scenario::engine::ScenarioSource;
 
 macro_rules! embedded {
@@ -128,6 +128,8 @@ fn parse_one(
     let mut script = source()?
         .for_store(&chapter)
         .map_err(|it| it.error.to_string())?;
+
+    let mut left_out = Vec::new();
     let exclusion = if !program.has_routes() {
         None
     } else if script.remove_http() && !table.http_is_optional {
@@ -136,6 +138,7 @@ fn parse_one(
         let offer = offer_of_routes(program, level, &table);
         if table.optional.contains(&Feature::Delete) && lacks_delete(&program.store()) {
             script.remove_deleted_keys();
+            left_out.push(Limit::NoDelete);
         }
         let refused = source()?.for_store(&offer);
         refused.err().and_then(|it| it.lack).map(Exclusion::Lacks)
@@ -149,6 +152,7 @@ fn parse_one(
         table,
         script,
         exclusion,
+        left_out,
     })
 }
 

@@ -11,7 +11,8 @@
 //!    checks with their modules. `trial` joins these steps, and adds the exit code of a user's command.
 //!
 //! `explanation`, `loss_causes` and `witness` only describe what went wrong, and decide no verdict. `openings` and
-//! `duplicates` say when a violation may be an effect of our own faults.
+//! `duplicates` say when a violation may be an effect of our own faults. `replication` and `own_copies` probe a
+//! user's nodes after a run.
 //!
 //! # Caveats
 //!
@@ -45,6 +46,7 @@ mod nemesis;
 pub mod node_states;
 pub(crate) mod openings;
 mod operations;
+pub(crate) mod own_copies;
 pub mod plan_generator;
 mod premises;
 pub(crate) mod reach;

@@ -43,7 +43,7 @@ use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::harness::settle::settle;
 
 /// The key that the probe writes. It has the prefix of the keys with which `cluster` tries a user's routes.
-const KEY: &str = "trialprobe";
+pub(super) const KEY: &str = "trialprobe";
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const READ_INTERVAL: Duration = Duration::from_millis(100);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -54,10 +54,29 @@ const CROSSING_TIME: Duration = Duration::from_millis(1500);
 /// The faults of the probe end by themselves, in case this process is killed.
 const FAULT_MICROS: u64 = 120_000_000;
 
-const USES_SERVICES: &str =
-    "the nodes use a service that no fault reaches, so their writes may bypass each partition";
-const PROBE_FAILED: &str =
-    "a test write after the run could not be followed from node to node over the network";
+/// Why the probe shows nothing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Unprobed {
+    UsesServices,
+    Failed,
+}
+
+impl Unprobed {
+    pub(crate) fn describe(self, lang: Lang) -> String {
+        match self {
+            Unprobed::UsesServices => say!(
+                lang,
+                "the nodes use a service that no fault reaches, so their writes may bypass each partition",
+                "les nœuds utilisent un service qu'aucune panne n'atteint, donc leurs écritures peuvent contourner chaque partition"
+            ),
+            Unprobed::Failed => say!(
+                lang,
+                "a test write after the run could not be followed from node to node over the network",
+                "une écriture de test après l'essai n'a pas pu être suivie d'un nœud à l'autre sur le réseau"
+            ),
+        }
+    }
+}
 
 /// Why a run shows no replication.
 pub(crate) enum Doubt {
@@ -113,12 +132,12 @@ pub(crate) async fn find_doubt(
     look_for_doubt(control, store, run).await.unwrap_or(None)
 }
 
-/// An error says why the probe shows nothing.
-async fn look_for_doubt(
+/// Like [`find_doubt`], but an error says why the probe shows nothing.
+pub(crate) async fn look_for_doubt(
     control: &ControlClient,
     store: &StoreInfo,
     run: &RecordedRun,
-) -> Result<Option<Doubt>, &'static str> {
+) -> Result<Option<Doubt>, Unprobed> {
     if !needs_evidence(store, run) {
         return Ok(None);
     }
@@ -132,7 +151,7 @@ async fn look_for_doubt(
         return Ok(None);
     };
     if carried.uses_services {
-        return Err(USES_SERVICES);
+        return Err(Unprobed::UsesServices);
     }
 
     let mut operations = run.operations.iter();
@@ -144,12 +163,12 @@ async fn look_for_doubt(
 
     let driver = LiveDriver::connect(control.clone(), "probe", ANSWER_TIMEOUT).await;
     let probe = Probe {
-        driver: driver.map_err(|_| PROBE_FAILED)?,
+        driver: driver.map_err(|_| Unprobed::Failed)?,
         control,
         store,
         number: run.started_at,
     };
-    probe.run(&carried).await.map_err(|_| PROBE_FAILED)
+    probe.run(&carried).await.map_err(|_| Unprobed::Failed)
 }
 
 /// A doubt only keeps a run from a pass, so a run that cannot pass needs no evidence. A single node has nothing to
@@ -168,11 +187,11 @@ fn needs_evidence(store: &StoreInfo, run: &RecordedRun) -> bool {
 pub(crate) async fn examine(control: &ControlClient, store: &mut StoreInfo, run: &RecordedRun) {
     match look_for_doubt(control, store, run).await {
         Ok(doubt) => store.replication_doubt = doubt.map(|doubt| doubt.describe(Lang::En)),
-        Err(why) => store.replication_unprobed = Some(why.to_owned()),
+        Err(why) => store.replication_unprobed = Some(why.describe(Lang::En)),
     }
 }
 
-async fn carried(control: &ControlClient) -> Result<CarriedTraffic, ProbeFailed> {
+pub(super) async fn carried(control: &ControlClient) -> Result<CarriedTraffic, ProbeFailed> {
     let traffic = control.traffic().await.map_err(|_| ProbeFailed)?;
     traffic
         .and_then(|traffic| traffic.carried)
@@ -180,7 +199,7 @@ async fn carried(control: &ControlClient) -> Result<CarriedTraffic, ProbeFailed>
 }
 
 /// A request of the probe has failed, or the store offers no read that could show a crossing.
-struct ProbeFailed;
+pub(super) struct ProbeFailed;
 
 /// The two sides of the probe's partition. One of them consists of the isolated node.
 struct Cut {
@@ -211,12 +230,12 @@ impl Cut {
     }
 }
 
-struct Probe<'a> {
-    driver: LiveDriver,
-    control: &'a ControlClient,
-    store: &'a StoreInfo,
+pub(super) struct Probe<'a> {
+    pub(super) driver: LiveDriver,
+    pub(super) control: &'a ControlClient,
+    pub(super) store: &'a StoreInfo,
     /// Makes the values differ from those of an earlier probe.
-    number: u64,
+    pub(super) number: u64,
 }
 
 impl Probe<'_> {
@@ -275,10 +294,13 @@ impl Probe<'_> {
         Some(nodes.iter().map(|node| node.id.clone()).collect())
     }
 
+    pub(super) fn mark(&self) -> Value {
+        Value::string(&format!("{MARK}{}", self.number))
+    }
+
     /// Returns the position of the node that has taken the write.
-    async fn write_mark(&self, nodes: &[NodeId]) -> Option<usize> {
-        let value = Value::string(&format!("{MARK}{}", self.number));
-        let write = OperationKind::Put(value, None);
+    pub(super) async fn write_mark(&self, nodes: &[NodeId]) -> Option<usize> {
+        let write = OperationKind::Put(self.mark(), None);
         for (position, node) in nodes.iter().enumerate() {
             if let OperationResult::Applied(_) = self.send(node, &write).await {
                 return Some(position);
@@ -288,7 +310,7 @@ impl Probe<'_> {
     }
 
     /// Returns one of `nodes` to which the proxy has not carried the mark in time, or `None` if all have got it.
-    async fn await_marks<'n>(
+    pub(super) async fn await_marks<'n>(
         &self,
         nodes: &'n [NodeId],
         before: &CarriedTraffic,
@@ -382,7 +404,10 @@ impl Probe<'_> {
         has_leaders && !self.store.has_fixed_leader()
     }
 
-    async fn cut_clients_from(&self, nodes: &[NodeId]) -> Result<FaultHandle, ProbeFailed> {
+    pub(super) async fn cut_clients_from(
+        &self,
+        nodes: &[NodeId],
+    ) -> Result<FaultHandle, ProbeFailed> {
         let cut = Fault::Client {
             nodes: targets(nodes),
             fault: LinkFault {
@@ -393,12 +418,12 @@ impl Probe<'_> {
         self.inject(&cut).await
     }
 
-    async fn inject(&self, fault: &Fault) -> Result<FaultHandle, ProbeFailed> {
+    pub(super) async fn inject(&self, fault: &Fault) -> Result<FaultHandle, ProbeFailed> {
         let injected = self.driver.inject(fault, 0, Some(FAULT_MICROS)).await;
         injected.map_err(|_| ProbeFailed)
     }
 
-    async fn heal(&self, fault: FaultHandle) {
+    pub(super) async fn heal(&self, fault: FaultHandle) {
         // After an error, the fault ends by itself.
         self.driver
             .heal(&fault.names)
@@ -407,6 +432,6 @@ impl Probe<'_> {
     }
 }
 
-fn targets(nodes: &[NodeId]) -> Vec<Target> {
+pub(super) fn targets(nodes: &[NodeId]) -> Vec<Target> {
     nodes.iter().cloned().map(Target::from).collect()
 }

@@ -32,6 +32,8 @@ pub(crate) struct Findings {
     pub(super) hidden_waits: BTreeMap<usize, NodeId>,
     /// The failures after which a section began again.
     pub(super) retried: Vec<StepFailure>,
+    /// One of those failures was more than a `given` that did not hold.
+    pub(super) has_excused_failure: bool,
     /// The simulator has not checked the invariants inside the nodes.
     pub(super) ignores_invariants: bool,
 }

@@ -10,7 +10,7 @@
 
 use crate::base::event::event_text::Lang;
 use crate::model::faults::Hold;
-use crate::model::plan::{Expect, Plan};
+use crate::model::plan::{Expect, Micros, Plan};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::StoreInfo;
 use crate::trials::chaos::duplicates;
@@ -240,6 +240,20 @@ pub(crate) fn shows_replication(script: &Script, played: &PlayedScenario) -> boo
 
     let mut conditions = script.steps.iter().flat_map(Step::conditions);
     conditions.any(expects_write_at_node) || relies_on_replicated_write(script, &played.run)
+}
+
+/// Returns how long a check lets a write take to reach the other nodes, or `None` if it claims no copies there.
+pub(super) fn allowed_lag(script: &Script) -> Option<Micros> {
+    let check = script.check.as_ref()?;
+    let is_about_copies = |condition: &ConditionTable| {
+        expects_write_at_node(condition)
+            || condition.flag(Flag::Equal) == Some(true)
+            || (check.title_if_forwarded.is_some() && condition.key.is_some())
+    };
+
+    let steps = script.steps.iter();
+    let waits = steps.filter(|step| step.conditions().any(is_about_copies));
+    waits.map(|step| step.timeout).max()
 }
 
 /// Whether a condition looks for a value or a log entry at nodes that it names.

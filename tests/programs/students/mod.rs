@@ -5,6 +5,7 @@ mod build_files;
 mod builds;
 mod compose;
 mod container_files;
+mod evidence;
 mod exec;
 mod fallback;
 mod grade;

@@ -18,7 +18,7 @@ use crate::external::grade::minimum::Demand;
 use crate::external::grade::overload::Overload;
 use crate::external::grade::{Check, Graded, Verdict};
 use crate::front::views::junit::{Outcome, TestCase};
-use crate::trials::scenario::check::Level;
+use crate::trials::scenario::check::{Level, Limit};
 
 /// The columns before the text of a row.
 const MARGIN: usize = 15;
@@ -34,6 +34,8 @@ pub(super) struct Report<'a> {
     entries: Vec<Entry<'a>>,
     /// The checks that the routes rule out, by the reason.
     ruled_out: BTreeMap<String, Vec<&'a str>>,
+    /// The passed checks that have each limit.
+    limited: BTreeMap<Limit, Vec<&'a str>>,
     /// Output that could not be written.
     errors: Vec<CliError>,
 }
@@ -53,6 +55,8 @@ struct Entry<'a> {
     stalled: bool,
     #[serde(flatten)]
     finding: Finding,
+    /// What a pass has not seen.
+    limits: Vec<String>,
     repeat: Option<String>,
     page: Option<String>,
 }
@@ -74,6 +78,7 @@ impl<'a> Report<'a> {
             began: Instant::now(),
             entries: Vec::new(),
             ruled_out: BTreeMap::new(),
+            limited: BTreeMap::new(),
             errors: Vec::new(),
         };
         let (level, count) = (report.level(), checks.len());
@@ -101,6 +106,11 @@ impl<'a> Report<'a> {
 
     pub(super) fn add(&mut self, graded: Graded<'a>) {
         let is_ruled_out = graded.check.exclusion.is_some();
+        for limit in &graded.limits {
+            let ids = self.limited.entry(*limit).or_default();
+            ids.push(&graded.check.table.id);
+        }
+
         let entry = self.entry(graded);
         self.print(entry, is_ruled_out);
     }
@@ -133,6 +143,8 @@ impl<'a> Report<'a> {
 
     fn entry(&mut self, graded: Graded<'a>) -> Entry<'a> {
         let Graded { check, verdict, .. } = graded;
+        let lang = self.args.lang;
+        let title = graded.title(lang);
         let page = graded.page.map(|html| {
             out::write_new_page(
                 self.args.pages.as_deref(),
@@ -144,12 +156,13 @@ impl<'a> Report<'a> {
             id: &check.table.id,
             verdict,
             level: check.table.level,
-            title: check.title(self.args.lang).to_owned(),
+            title,
             file: &check.file,
             duration_ms: graded.took.as_millis() as u64,
             blocked_by: graded.blocked_by,
             stalled: verdict == Verdict::Unknown && graded.overload == Overload::Likely,
             finding: graded.finding,
+            limits: Vec::from_iter(graded.limits.iter().map(|limit| limit.describe(lang))),
             repeat: matches!(verdict, Verdict::Failed | Verdict::Unknown)
                 .then(|| self.args.repeat_command(check)),
             page: page.and_then(|page| page.map_err(|error| self.errors.push(error)).ok()),
@@ -181,6 +194,7 @@ impl<'a> Report<'a> {
                 hint: Some(unmet.advice(self.args.lang)),
                 ..Finding::of_cause(unmet.describe(self.args.lang))
             },
+            limits: Vec::new(),
             repeat: None,
             page: None,
         })
@@ -195,6 +209,29 @@ impl<'a> Report<'a> {
                 "les redémarrages n'ont pas été essayés ; pour les essayer, ajoutez --level raft"
             )
         })
+    }
+
+    /// Returns a line on copies that were not seen, and one on all other limits. Many checks may share a limit.
+    fn limit_lines(&self) -> Vec<String> {
+        let lang = self.args.lang;
+        let (mut of_copies, mut others) = (Vec::new(), Vec::new());
+
+        for (limit, ids) in &self.limited {
+            let ids = ids.join(", ");
+            let what = limit.describe(lang);
+            let part = say!(lang, "in {ids}, {what}", "dans {ids}, {what}");
+            match limit {
+                Limit::NoOwnCopy => of_copies.push(part),
+                _ => others.push(part),
+            }
+        }
+
+        let groups = [of_copies, others].into_iter();
+        let line = |parts: Vec<String>| {
+            let text = parts.join(&say!(lang, "; ", " ; "));
+            say!(lang, "- limit: {text}", "- limite : {text}")
+        };
+        groups.filter(|parts| !parts.is_empty()).map(line).collect()
     }
 
     fn headline(&self, entry: &Entry) -> String {
@@ -239,6 +276,9 @@ impl<'a> Report<'a> {
             let word = verdict_word(Verdict::Skipped, self.args.lang);
             let line = format!("- {word}, {reason}: {}", ids.join(", "));
             self.errors.extend(out::print_coloured(&line).err());
+        }
+        for line in self.limit_lines().iter().filter(|_| !self.global.json) {
+            self.errors.extend(out::print_coloured(line).err());
         }
         if let Some(entry) = self.unmet_minimum() {
             self.print(entry, false);
@@ -340,6 +380,8 @@ impl Entry<'_> {
     }
 
     fn test_case(&self, lang: Lang) -> TestCase {
+        let limits = [(say!(lang, "limit:", "limite :"), &self.limits[..])];
+
         TestCase {
             name: self.id.to_owned(),
             took: std::time::Duration::from_millis(self.duration_ms),
@@ -350,7 +392,7 @@ impl Entry<'_> {
                 Verdict::Unknown => Outcome::Error,
             },
             message: self.reason(lang),
-            details: self.details(lang, None),
+            details: self.details(lang, None) + &rows(limits, None),
         }
     }
 }

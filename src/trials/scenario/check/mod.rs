@@ -1,29 +1,39 @@
 //! Checks: scenarios that grade a student's node. `manual/student.md` states their contracts.
 //!
 //! A check is a scenario file with a table `[check]`. [`play_check`] plays it, and `verdict` decides what it has shown.
+//! `premises` names what a failure rests on, and `limits` what a pass has not seen.
 
+mod limits;
 mod premises;
 mod verdict;
+
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use limits::Limit;
 pub(crate) use verdict::CheckVerdict;
 
 use crate::base::event::event_text::Lang;
 use crate::base::task;
 use crate::client::control::ControlClient;
+use crate::model::wire::store::StoreInfo;
 use crate::stores::StoreClients;
 use crate::stores::responses::ResponseLog;
+use crate::trials::chaos::own_copies::{self, OwnCopies};
 use crate::trials::chaos::reach::store_after;
-use crate::trials::chaos::replication::find_doubt;
+use crate::trials::chaos::replication::{Unprobed, look_for_doubt};
 use crate::trials::harness::observer::describe_error;
+use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::record::Claim;
 use crate::trials::scenario::check::verdict::Evidence;
 use crate::trials::scenario::findings::{Candidates, PlayedSchedule};
 use crate::trials::scenario::full_script::Script;
 use crate::trials::scenario::narration::Narration;
-use crate::trials::scenario::verdict::{ScenarioJudge, ScenarioOutcome, shows_replication};
+use crate::trials::scenario::verdict::{
+    ScenarioJudge, ScenarioOutcome, allowed_lag, shows_replication,
+};
 use crate::trials::scenario::{LogFn, PlayedScenario, plan, play_with_clients};
 
 /// Each level includes those before it.
@@ -48,6 +58,9 @@ pub(crate) struct CheckTable {
     pub(crate) needs: Vec<String>,
     pub(crate) title: String,
     pub(crate) title_fr: Option<String>,
+    /// What a pass shows if the reads at other nodes may have been forwarded. It marks a check that claims copies.
+    pub(crate) title_if_forwarded: Option<String>,
+    pub(crate) title_if_forwarded_fr: Option<String>,
     /// What a failure usually means, unless its step has a hint.
     pub(crate) hint: Option<String>,
     pub(crate) hint_fr: Option<String>,
@@ -93,6 +106,8 @@ pub(crate) struct PlayedCheck {
     pub(crate) is_doubted: bool,
     /// The responses on which a failure rests, each with what we took it for.
     pub(crate) premises: Vec<String>,
+    /// What a pass has not seen.
+    pub(crate) limits: Vec<Limit>,
     pub(crate) schedules: Vec<PlayedSchedule>,
     /// The nodes report no terms, and showed each election only when it was won.
     pub(crate) lacks_candidates: bool,
@@ -150,12 +165,12 @@ pub(crate) async fn play_check(
     };
     let mut verdict = evidence.verdict(lang);
 
-    // Nodes that only share a folder would pass without any replication.
-    if matches!(verdict, CheckVerdict::Passed)
-        && shows_replication(script, &played)
-        && let Some(doubt) = find_doubt(&control, &store, &played.run).await
-    {
-        verdict = CheckVerdict::Unknown(doubt.describe(lang));
+    let mut limits = Limit::of_steps(script, &findings, &store);
+    if matches!(verdict, CheckVerdict::Passed) && shows_replication(script, &played) {
+        match probe_replication(script, &control, &store, &played.run, lang).await {
+            Ok(unseen) => limits.extend(unseen),
+            Err(doubt) => verdict = CheckVerdict::Unknown(doubt),
+        }
     }
 
     let premises = match &verdict {
@@ -170,9 +185,43 @@ pub(crate) async fn play_check(
         verdict,
         is_doubted,
         premises,
+        limits,
         lacks_candidates: findings.candidates == Candidates::NeverSeen && !script.is_hunt(),
         schedules: findings.schedules,
         played,
         outcome,
     })
+}
+
+/// Nodes that only share a folder, and followers that forward each read, would pass without any replication. Returns
+/// what the probes could not rule out, or else the sign of such nodes that they have seen.
+async fn probe_replication(
+    script: &Script,
+    control: &ControlClient,
+    store: &StoreInfo,
+    run: &RecordedRun,
+    lang: Lang,
+) -> Result<Vec<Limit>, String> {
+    let unprobed = match look_for_doubt(control, store, run).await {
+        Ok(Some(doubt)) => return Err(doubt.describe(lang)),
+        Ok(None) => None,
+        Err(unprobed) => Some(unprobed),
+    };
+    let mut limits = Vec::from_iter(unprobed.map(Limit::Unprobed));
+
+    let Some(lag) = allowed_lag(script).filter(|_| run.nodes.len() > 1) else {
+        return Ok(limits);
+    };
+    let copies = match unprobed {
+        // A node that is cut off could still read from the service.
+        Some(Unprobed::UsesServices) => OwnCopies::Unseen,
+        _ => own_copies::examine(control, store, run, Duration::from_micros(lag)).await,
+    };
+
+    match copies {
+        OwnCopies::Seen => {}
+        OwnCopies::Unseen => limits.push(Limit::NoOwnCopy),
+        OwnCopies::Differ(difference) => return Err(difference.describe(lang)),
+    }
+    Ok(limits)
 }

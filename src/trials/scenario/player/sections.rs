@@ -87,6 +87,7 @@ impl<D: ClusterDriver> Player<'_, D> {
                 "{}; the leader or the term has changed, so the section begins again",
                 error.mismatch.what
             ));
+            self.findings.has_excused_failure |= !error.mismatch.is_missed;
             self.findings.retried.push(StepFailure {
                 line: error.line.unwrap_or(script.steps[position].line),
                 what: error.mismatch.what,

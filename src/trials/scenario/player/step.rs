@@ -94,7 +94,7 @@ impl<D: ClusterDriver> Player<'_, D> {
             self.name_nodes(step, extras, awaited).await?;
         }
         if let Some(given) = &extras.given {
-            self.check_given(given).await?;
+            self.check_given(given, step.line).await?;
         }
         Ok(())
     }
@@ -128,12 +128,16 @@ impl<D: ClusterDriver> Player<'_, D> {
     }
 
     /// Fails if the cluster is not in the state that the step assumes.
-    async fn check_given(&mut self, given: &ConditionTable) -> Result<(), StepError> {
+    async fn check_given(&mut self, given: &ConditionTable, line: usize) -> Result<(), StepError> {
         let observed = self.observe().await?;
         let unmet = match self.evaluate(given, &observed).await {
             Truth::True => return Ok(()),
             // A correct program may give no status while one of its own requests waits.
-            Truth::Unobserved(_) if self.is_check => return Ok(()),
+            Truth::Unobserved(_) if self.is_check && !observed.silent.is_empty() => {
+                let silent = observed.silent[0].clone();
+                self.findings.hidden_waits.insert(line, silent);
+                return Ok(());
+            }
             Truth::False(unmet) | Truth::Unobserved(unmet) => unmet,
         };
 

@@ -1,20 +1,27 @@
 """A store in memory whose leader is node-1. Its argument says what it does with a write.
 
-copies:    the leader sends each write once to each follower, so a node that restarts stays empty.
-miscounts: the same, but the leader then answers 500.
-forwards:  only the leader has data, and the followers pass each request on, once.
+copies:     the leader sends each write once to each follower, so a node that restarts stays empty.
+miscounts:  the same, but the leader then answers 500.
+times-out:  like copies, but the leader answers 503 if no follower has got the write.
+rejects:    like copies, but the leader then drops the write, and says so in a 200.
+hushes:     like copies, but node-3 gives no status once it has the key `hush`.
+forwards:   only the leader has data, and the followers pass each request on, once.
+caches:     like forwards, but a follower that cannot reach the leader repeats its last answer to a read.
+falls-back: like forwards, but such a follower answers a read from its own data, which is empty.
 """
 
 import json
 import os
 import sys
+import threading
 from http.client import HTTPConnection, HTTPException
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 SHAPE = sys.argv[1]
 LEADS = os.environ["NODE_ID"] == "node-1"
 PEERS = [peer.removeprefix("http://") for peer in os.environ["PEERS"].split(",")]
-data = {}
+HAS_ONE_COPY = SHAPE in ("forwards", "caches", "falls-back")
+data, cache = {}, {}
 
 
 def ask(peer, method, path, body):
@@ -29,20 +36,48 @@ def ask(peer, method, path, body):
         connection.close()
 
 
+def forward(method, path, body):
+    answer = ask(PEERS[0], method, path, body)
+    if method != "GET":
+        return answer
+    if answer[0] != 504:
+        cache[path] = answer
+    elif SHAPE == "caches":
+        return cache.get(path, answer)
+    elif SHAPE == "falls-back":
+        return 404, b"no such key"
+    return answer
+
+
+def write(path, body):
+    earlier, data[path] = data.get(path), body
+    if HAS_ONE_COPY:
+        return 200, b"done"
+
+    is_copied = 200 in [ask(peer, "POST", path, body)[0] for peer in PEERS]
+    if SHAPE == "miscounts":
+        return 500, b"too few copies"
+    if SHAPE == "times-out" and not is_copied:
+        return 503, b"timeout"
+    if SHAPE == "rejects" and not is_copied:
+        data[path] = earlier
+        return 200, b'{"status": "rejected", "reason": "no quorum"}'
+    return 200, b"done"
+
+
 def serve(method, path, body):
     if path == "/role":
+        if SHAPE == "hushes" and os.environ["NODE_ID"] == "node-3" and "/kv/hush" in data:
+            threading.Event().wait()
         return 200, json.dumps({"leads": LEADS}).encode()
-    if SHAPE == "forwards" and not LEADS:
-        return ask(PEERS[0], method, path, body)
+    if HAS_ONE_COPY and not LEADS:
+        return forward(method, path, body)
     if method == "GET":
         return (200, data[path]) if path in data else (404, b"no such key")
-    if method == "PUT" and not LEADS:
-        return 409, b"ask the leader"
+    if method == "PUT":
+        return write(path, body) if LEADS else (409, b"ask the leader")
     data[path] = body
-    if method == "PUT" and SHAPE != "forwards":
-        for peer in PEERS:
-            ask(peer, "POST", path, body)
-    return (500, b"too few copies") if LEADS and SHAPE == "miscounts" else (200, b"done")
+    return 200, b"done"
 
 
 class Handler(BaseHTTPRequestHandler):
