@@ -172,7 +172,7 @@ impl<'a> Graded<'a> {
 
     /// Returns the title of the check, unless that would claim a copy which the run has not seen.
     pub(crate) fn title(&self, lang: Lang) -> String {
-        if self.limits.contains(&Limit::NoOwnCopy) {
+        if self.limits.iter().any(|limit| limit.is_about_copies()) {
             self.check.title_if_forwarded(lang)
         } else {
             self.check.title(lang).to_owned()

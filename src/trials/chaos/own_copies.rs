@@ -2,18 +2,19 @@
 //!
 //! A follower that keeps nothing and forwards each read returns the same values as one that has them. So the probe
 //! reads at each follower twice: while the follower can reach no other node, and as usual. A cache of earlier reads
-//! would pass that test, so the follower must also return a new value, which no client has read there.
+//! would pass that test, so the follower must also return a new key, which no client has asked it for. A shared file
+//! would pass too, so a last value, which is written during a cut, must not arrive.
 //!
 //! | while it is cut off, the follower | result |
 //! |---|---|
 //! | returns the same values | [`OwnCopies::Seen`] |
 //! | refuses, or does not respond | [`OwnCopies::Unseen`], as for a correct store with quorum reads |
-//! | still returns other values after its time to catch up | [`OwnCopies::Differ`] |
+//! | still returns other values after its time to catch up | [`OwnCopies::Doubted`] |
 
 use std::slice;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use crate::base::event::event_text::{Lang, say};
 use crate::base::task::join_few;
@@ -24,14 +25,17 @@ use crate::client::control::ControlClient;
 use crate::model::faults::{Direction, Fault};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::StoreInfo;
-use crate::trials::chaos::replication::{KEY, Probe, ProbeFailed, carried, targets};
+use crate::trials::chaos::replication::{Cut, Doubt, KEY, Probe, ProbeFailed, carried, targets};
 use crate::trials::harness::cluster_driver::{ClusterDriver, OperationKind, OperationResult};
 use crate::trials::harness::live::LiveDriver;
 use crate::trials::harness::recorded_run::RecordedRun;
 
 /// The time that the contract gives a node to read its own replica.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+/// A read of a new key may fill a cache, so each further look at a follower needs another one.
+const FURTHER_LOOKS: u32 = 7;
+/// A node that reads a shared file shows a new value at once.
+const CROSSING_TIME: Duration = Duration::from_millis(50);
 /// The probe reads the first keys of the run, all at once.
 const MAX_KEYS: usize = 5;
 const MAX_VALUE_CHARACTERS: usize = 60;
@@ -39,7 +43,30 @@ const MAX_VALUE_CHARACTERS: usize = 60;
 pub(crate) enum OwnCopies {
     Seen,
     Unseen,
-    Differ(Difference),
+    Doubted(Sign),
+}
+
+/// Why a follower seems to have no copy.
+pub(crate) enum Sign {
+    Differs(Difference),
+    CrossedCut(Doubt),
+    Exited(NodeId),
+}
+
+impl Sign {
+    pub(crate) fn describe(&self, lang: Lang) -> String {
+        match self {
+            Sign::Differs(difference) => difference.describe(lang),
+            Sign::CrossedCut(doubt) => doubt.describe(lang),
+            Sign::Exited(node) => say!(
+                lang,
+                "{node} exited while we cut it off to read its own copy. A request to a peer can fail at any time, \
+                and must not end the program",
+                "{node} s'est arrêté pendant que nous l'isolions pour lire sa propre copie. Une requête à un pair \
+                peut échouer à tout moment, et ne doit pas arrêter le programme"
+            ),
+        }
+    }
 }
 
 /// A key for which a node returns something else while it is cut off. `None` is an absent key.
@@ -67,7 +94,7 @@ impl Difference {
         })
     }
 
-    pub(crate) fn describe(&self, lang: Lang) -> String {
+    fn describe(&self, lang: Lang) -> String {
         let describe = |found: &Option<Value>| match found {
             Some(value) => cut(value.as_str(), MAX_VALUE_CHARACTERS),
             None => say!(lang, "no such key", "clé absente"),
@@ -80,10 +107,12 @@ impl Difference {
         say!(
             lang,
             "the run shows no own copy at {node}: GET {key} gives {connected} there, but {isolated} while the node \
-            is cut off, so its reads seem to be forwarded. Let each node store every write",
+            is cut off, so its reads seem to be forwarded. Let each node store every write. If that answer is \
+            only a refusal, give it a status such as 503, or correct `absent` in your routes",
             "l'essai ne montre aucune copie propre sur {node} : GET {key} y donne {connected}, mais {isolated} quand \
             le nœud est isolé, donc ses lectures semblent transmises à un autre. Faites enregistrer chaque écriture \
-            par chaque nœud"
+            par chaque nœud. Si cette réponse n'est qu'un refus, donnez-lui un statut comme 503, ou corrigez `absent` \
+            dans vos routes"
         )
     }
 }
@@ -106,9 +135,10 @@ pub(crate) async fn examine(
             store,
             // The probe for replication has used the start of the run.
             number: run.started_at + 1,
+            crossing_time: CROSSING_TIME,
         },
         keys: Vec::from_iter(run.keys.iter().take(MAX_KEYS).map(|key| Key::new(key))),
-        deadline: Instant::now() + lag,
+        lag,
     };
     probe.run().await.unwrap_or(OwnCopies::Unseen)
 }
@@ -116,78 +146,157 @@ pub(crate) async fn examine(
 struct CopyProbe<'a> {
     probe: Probe<'a>,
     keys: Vec<Key>,
-    deadline: Instant,
+    lag: Duration,
+}
+
+/// What one look at a follower has shown.
+enum Look {
+    OwnCopy,
+    /// Both reads agree, and lack the new key.
+    LacksNewKey,
+    Differs(Difference),
 }
 
 impl CopyProbe<'_> {
     async fn run(&self) -> Result<OwnCopies, ProbeFailed> {
         let observed = self.probe.driver.observe().await.map_err(|_| ProbeFailed)?;
-        let running = Vec::from_iter(observed.up().map(|node| node.id.clone()));
         if !observed.silent.is_empty() {
             return Ok(OwnCopies::Unseen);
         }
 
         let leader = observed.leader().map(|leader| &leader.id);
-        let followers = Vec::from_iter(running.iter().filter(|node| Some(*node) != leader));
-        let first = followers.first().ok_or(ProbeFailed)?;
+        let mut running = Vec::from_iter(observed.up().map(|node| node.id.clone()));
+        running.sort_by_key(|node| Some(node) != leader);
+        let followers = &running[usize::from(leader.is_some())..];
 
         // Followers that serve no reads at all need no write and no cut.
-        self.read(first, &self.keys).await?;
-        self.write_new_value(leader, &running).await?;
+        self.read(followers.first().ok_or(ProbeFailed)?, &self.keys)
+            .await?;
+        let writer = self.write_first_key(&running).await?;
 
-        for node in followers {
-            let copies = self.await_copy(node, &running).await?;
-            if !matches!(copies, OwnCopies::Seen) {
-                return Ok(copies);
+        let copies = self.look_at_all(followers, writer, &running).await?;
+        if let Some(node) = self.find_exited(&running).await {
+            return Ok(OwnCopies::Doubted(Sign::Exited(node)));
+        }
+
+        match copies {
+            OwnCopies::Seen => self.rule_out_shared_file(writer, &running).await,
+            other => Ok(other),
+        }
+    }
+
+    /// Returns the node that has taken the write, once the proxy has carried it to the others or has had time for that.
+    async fn write_first_key<'n>(&self, running: &'n [NodeId]) -> Result<&'n NodeId, ProbeFailed> {
+        let before = carried(self.probe.control).await?;
+
+        for writer in running {
+            if self.write(writer, 0).await.is_ok() {
+                self.probe
+                    .await_marks(&without(writer, running), &before)
+                    .await?;
+                return Ok(writer);
             }
         }
-        Ok(OwnCopies::Seen)
+        Err(ProbeFailed)
     }
 
-    /// Returns once the proxy has carried the value to the other nodes, or has had time for that.
-    async fn write_new_value(
+    async fn write(&self, writer: &NodeId, look: u32) -> Result<(), ProbeFailed> {
+        let write = OperationKind::Put(self.probe.mark(), None);
+
+        match self
+            .probe
+            .driver
+            .execute(writer, &new_key(look), &write)
+            .await
+        {
+            OperationResult::Applied(_) => Ok(()),
+            _ => Err(ProbeFailed),
+        }
+    }
+
+    /// Looks again at the followers that may only be behind, after waits that double and add up to the allowed lag.
+    async fn look_at_all(
         &self,
-        leader: Option<&NodeId>,
+        followers: &[NodeId],
+        writer: &NodeId,
         running: &[NodeId],
-    ) -> Result<(), ProbeFailed> {
-        let before = carried(self.probe.control).await?;
-        let mut others = running.to_vec();
-        others.sort_by_key(|node| Some(node) != leader);
+    ) -> Result<OwnCopies, ProbeFailed> {
+        let mut copies = OwnCopies::Seen;
+        let mut lagging = followers.to_vec();
+        let mut wait = self.lag / (2_u32.pow(FURTHER_LOOKS) - 1);
 
-        let writer = self.probe.write_mark(&others).await.ok_or(ProbeFailed)?;
-        others.remove(writer);
+        for look in 0..=FURTHER_LOOKS {
+            for node in std::mem::take(&mut lagging) {
+                match self.look(&node, running, look).await {
+                    Ok(Look::OwnCopy) => {}
+                    Ok(_) if look < FURTHER_LOOKS => lagging.push(node),
+                    Ok(Look::LacksNewKey) | Err(ProbeFailed) => copies = OwnCopies::Unseen,
+                    Ok(Look::Differs(difference)) => {
+                        return Ok(OwnCopies::Doubted(Sign::Differs(difference)));
+                    }
+                }
+            }
+            if lagging.is_empty() {
+                break;
+            }
 
-        self.probe.await_marks(&others, &before).await?;
-        Ok(())
+            // All further keys are written now, so that the last one has the whole lag to arrive.
+            if look == 0 {
+                for further in 1..=FURTHER_LOOKS {
+                    self.write(writer, further).await?;
+                }
+            }
+            sleep(wait).await;
+            wait *= 2;
+        }
+        Ok(copies)
     }
 
-    async fn await_copy(
+    async fn look(
         &self,
         node: &NodeId,
         running: &[NodeId],
-    ) -> Result<OwnCopies, ProbeFailed> {
+        look: u32,
+    ) -> Result<Look, ProbeFailed> {
         let mut keys = self.keys.clone();
-        keys.push(Key::new(KEY));
-        let new_value = Some(self.probe.mark());
+        keys.push(new_key(look));
 
-        loop {
-            let is_late = Instant::now() >= self.deadline;
-            let isolated = self.read_in_isolation(node, running, &keys).await?;
-            let has_new_value = isolated.last() == Some(&new_value);
+        let isolated = self.read_in_isolation(node, running, &keys).await?;
+        let connected = self.read(node, &keys).await?;
+        let has_new_key = isolated.last() == Some(&Some(self.probe.mark()));
 
-            // A usual read of the new value would put it into a cache, so that read comes last.
-            if has_new_value || is_late {
-                let connected = self.read(node, &keys).await?;
+        Ok(match Difference::find(node, &keys, &connected, &isolated) {
+            Some(difference) => Look::Differs(difference),
+            None if has_new_key => Look::OwnCopy,
+            None => Look::LacksNewKey,
+        })
+    }
 
-                match Difference::find(node, &keys, &connected, &isolated) {
-                    None if has_new_value => return Ok(OwnCopies::Seen),
-                    None => return Ok(OwnCopies::Unseen),
-                    Some(difference) if is_late => return Ok(OwnCopies::Differ(difference)),
-                    Some(_) => {}
-                }
-            }
-            sleep(RETRY_INTERVAL).await;
-        }
+    async fn find_exited(&self, running: &[NodeId]) -> Option<NodeId> {
+        let observed = self.probe.driver.observe().await.ok()?;
+        let runs = |node: &NodeId| {
+            observed.silent.contains(node) || observed.up().any(|up| up.id == *node)
+        };
+
+        running.iter().find(|node| !runs(node)).cloned()
+    }
+
+    async fn rule_out_shared_file(
+        &self,
+        writer: &NodeId,
+        running: &[NodeId],
+    ) -> Result<OwnCopies, ProbeFailed> {
+        let others = without(writer, running);
+        let cut = Cut::around_reader(others.last().ok_or(ProbeFailed)?, writer, &others);
+
+        let Some(reader) = self.probe.write_across(&cut, writer).await? else {
+            return Ok(OwnCopies::Seen);
+        };
+        let writer = writer.clone();
+        Ok(OwnCopies::Doubted(Sign::CrossedCut(Doubt::CrossedCut {
+            writer,
+            reader,
+        })))
     }
 
     async fn read_in_isolation(
@@ -197,8 +306,7 @@ impl CopyProbe<'_> {
         keys: &[Key],
     ) -> Result<Vec<Option<Value>>, ProbeFailed> {
         // The store client follows redirects, and would fetch the value from another node itself.
-        let others = Vec::from_iter(running.iter().filter(|other| *other != node).cloned());
-        let client_fault = self.probe.cut_clients_from(&others).await?;
+        let client_fault = self.probe.cut_clients_from(&without(node, running)).await?;
 
         // The node still hears the others, so it misses no write and starts no election.
         let isolation = Fault::Isolate {
@@ -225,4 +333,12 @@ impl CopyProbe<'_> {
         };
         results.into_iter().map(value_of).collect()
     }
+}
+
+fn new_key(look: u32) -> Key {
+    Key::new(&format!("{KEY}{look}"))
+}
+
+fn without(node: &NodeId, nodes: &[NodeId]) -> Vec<NodeId> {
+    Vec::from_iter(nodes.iter().filter(|other| *other != node).cloned())
 }

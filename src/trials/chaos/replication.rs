@@ -167,6 +167,7 @@ pub(crate) async fn look_for_doubt(
         control,
         store,
         number: run.started_at,
+        crossing_time: CROSSING_TIME,
     };
     probe.run(&carried).await.map_err(|_| Unprobed::Failed)
 }
@@ -202,14 +203,14 @@ pub(super) async fn carried(control: &ControlClient) -> Result<CarriedTraffic, P
 pub(super) struct ProbeFailed;
 
 /// The two sides of the probe's partition. One of them consists of the isolated node.
-struct Cut {
+pub(super) struct Cut {
     isolated: NodeId,
     writing_side: Vec<NodeId>,
     readers: Vec<NodeId>,
 }
 
 impl Cut {
-    fn around_reader(reader: &NodeId, writer: &NodeId, others: &[NodeId]) -> Cut {
+    pub(super) fn around_reader(reader: &NodeId, writer: &NodeId, others: &[NodeId]) -> Cut {
         let mut writing_side = vec![writer.clone()];
         writing_side.extend_from_slice(others);
         writing_side.retain(|node| node != reader);
@@ -236,6 +237,8 @@ pub(super) struct Probe<'a> {
     pub(super) store: &'a StoreInfo,
     /// Makes the values differ from those of an earlier probe.
     pub(super) number: u64,
+    /// How long a value gets to appear across a cut.
+    pub(super) crossing_time: Duration,
 }
 
 impl Probe<'_> {
@@ -299,7 +302,7 @@ impl Probe<'_> {
     }
 
     /// Returns the position of the node that has taken the write.
-    pub(super) async fn write_mark(&self, nodes: &[NodeId]) -> Option<usize> {
+    async fn write_mark(&self, nodes: &[NodeId]) -> Option<usize> {
         let write = OperationKind::Put(self.mark(), None);
         for (position, node) in nodes.iter().enumerate() {
             if let OperationResult::Applied(_) = self.send(node, &write).await {
@@ -329,7 +332,7 @@ impl Probe<'_> {
     }
 
     /// Returns the reader that has got a new value from `writer` despite the cut, or `None` if the cut has held.
-    async fn write_across(
+    pub(super) async fn write_across(
         &self,
         cut: &Cut,
         writer: &NodeId,
@@ -368,11 +371,11 @@ impl Probe<'_> {
 
     /// Returns the first of `readers` that shows `wanted`.
     ///
-    /// The value gets `CROSSING_TIME` to appear. If only a leader answers, the first answer may come later, after an
-    /// election. So the reads then go on for up to a failover, and end at the first answer after `CROSSING_TIME`.
+    /// The value gets `crossing_time` to appear. If only a leader answers, the first answer may come later, after an
+    /// election. So the reads then go on for up to a failover, and end at the first answer after `crossing_time`.
     async fn find_reader(&self, readers: &[NodeId], wanted: &Value) -> Option<NodeId> {
         let (level, limit) = if self.has_local_reads() {
-            (Consistency::Local, CROSSING_TIME)
+            (Consistency::Local, self.crossing_time)
         } else {
             (Consistency::Leader, self.store.failover())
         };
@@ -386,7 +389,9 @@ impl Probe<'_> {
                     OperationResult::Value(Some((value, _))) if value == *wanted => {
                         return Some(node.clone());
                     }
-                    OperationResult::Value(_) if began.elapsed() > CROSSING_TIME => return None,
+                    OperationResult::Value(_) if began.elapsed() > self.crossing_time => {
+                        return None;
+                    }
                     _ => {}
                 }
             }

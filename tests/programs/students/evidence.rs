@@ -114,6 +114,17 @@ fn follower_that_lacks_a_key_while_cut_off_gets_no_verdict() {
 }
 
 #[test]
+fn other_signs_of_a_single_copy_get_no_verdict() {
+    for (shape, sign) in [
+        ("prefetches", "no own copy at node-2"),
+        ("exits", "node-2 exited while we cut it off"),
+        ("shares", "although the network between them was cut"),
+    ] {
+        assert_has_all(&Store::new(shape).play("", READ_AT_ALL, "", 4), &[sign]);
+    }
+}
+
+#[test]
 fn lost_write_quotes_what_was_taken_for_its_acknowledgement() {
     let store = Store::new("rejects");
     let promise = "promise = 'no-lost-acks'";

@@ -28,6 +28,7 @@ use crate::external::grade::minimum::Demand;
 use crate::external::grade::{Check, Graded, schedule, suite};
 use crate::external::points::schedule::Progress;
 use crate::external::processes::EngineSpec;
+use crate::external::servers::Environment;
 use crate::hosts::cluster::StartError;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 use crate::trials::scenario::Setup;
@@ -118,6 +119,12 @@ fn files(args: &Grade) -> Files {
 async fn grade(args: &Grade, global: &GlobalArgs, ending: &Ending<'_>) -> Result<(), CliError> {
     let mut program = args.program(global)?;
     ending.name_network(Some(&program.store()), args.lang);
+
+    // A report quotes responses, and a node may echo a secret that it has inherited.
+    let mut launch = temporary_cluster::launch(program.clone().into(), None, global);
+    launch.environment = Environment::read(&[])?;
+    ending.hide_secrets_of(&launch);
+
     let mut checks = args.load_checks(&program)?;
     let stop = ShutdownSignal::new()?.into_token();
     let progress = ProgressLine::new(global);
@@ -139,7 +146,9 @@ async fn grade(args: &Grade, global: &GlobalArgs, ending: &Ending<'_>) -> Result
         launch.options.recorder = Some(recorder);
         TemporaryCluster::start(launch).boxed_local()
     };
-    let draw = |graded: &Graded, played: &_, recording| page::draw(args, graded, played, recording);
+    let draw = |graded: &Graded, played: &_, recording| {
+        page::draw(args, ending, graded, played, recording)
+    };
     let log = |line: &str| out::detail(global, line);
     let is_whole_level = args.check.is_empty() && args.checks.is_none();
     let demands = match is_whole_level {

@@ -2,6 +2,7 @@
 
 use crate::cli::learn::grade::Grade;
 use crate::cli::learn::grade::report::verdict_word;
+use crate::cli::shared::ending::Ending;
 use crate::external::grade::{Graded, Verdict};
 use crate::front::views::chaos::RunPage;
 use crate::front::views::page::Tone;
@@ -10,6 +11,7 @@ use crate::trials::scenario::check::PlayedCheck;
 
 pub(super) fn draw(
     args: &Grade,
+    ending: &Ending,
     graded: &Graded,
     played: &PlayedCheck,
     recording: String,
@@ -33,7 +35,7 @@ pub(super) fn draw(
         },
         facts: Vec::new(),
         why: paragraphs
-            .map(|(label, texts)| format!("{label} {}", texts.join(" ")))
+            .map(|(label, texts)| ending.mask(&format!("{label} {}", texts.join(" "))))
             .collect(),
         explanation: broken.and_then(|broken| broken.explanation.as_ref()),
         broken,

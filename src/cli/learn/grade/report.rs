@@ -214,15 +214,17 @@ impl<'a> Report<'a> {
     /// Returns a line on copies that were not seen, and one on all other limits. Many checks may share a limit.
     fn limit_lines(&self) -> Vec<String> {
         let lang = self.args.lang;
-        let (mut of_copies, mut others) = (Vec::new(), Vec::new());
+        let mut of_copies = Vec::new();
+        let mut others = Vec::new();
 
         for (limit, ids) in &self.limited {
             let ids = ids.join(", ");
             let what = limit.describe(lang);
             let part = say!(lang, "in {ids}, {what}", "dans {ids}, {what}");
-            match limit {
-                Limit::NoOwnCopy => of_copies.push(part),
-                _ => others.push(part),
+            if limit.is_about_copies() {
+                of_copies.push(part);
+            } else {
+                others.push(part);
             }
         }
 
@@ -277,8 +279,10 @@ impl<'a> Report<'a> {
             let line = format!("- {word}, {reason}: {}", ids.join(", "));
             self.errors.extend(out::print_coloured(&line).err());
         }
-        for line in self.limit_lines().iter().filter(|_| !self.global.json) {
-            self.errors.extend(out::print_coloured(line).err());
+        if !self.global.json {
+            for line in self.limit_lines() {
+                self.errors.extend(out::print_coloured(&line).err());
+            }
         }
         if let Some(entry) = self.unmet_minimum() {
             self.print(entry, false);

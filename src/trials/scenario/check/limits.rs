@@ -11,6 +11,8 @@ use crate::trials::scenario::full_script::Script;
 pub(crate) enum Limit {
     /// The check has read at other nodes, and one of them showed nothing while it was cut off.
     NoOwnCopy,
+    /// The check would read at other nodes, and the routes say that only a leader answers.
+    NoFollowerReads,
     Unprobed(Unprobed),
     /// A condition counted as met although a node that gave no status might have broken it.
     SilentNode,
@@ -45,6 +47,10 @@ impl Limit {
         limits
     }
 
+    pub(crate) fn is_about_copies(self) -> bool {
+        matches!(self, Limit::NoOwnCopy | Limit::NoFollowerReads)
+    }
+
     /// Says what was not seen, and how to lift the limit.
     pub(crate) fn describe(self, lang: Lang) -> String {
         match self {
@@ -54,6 +60,12 @@ impl Limit {
                 (to show one, let a node that is cut off answer reads from its own replica)",
                 "les lectures ont pu être transmises à un autre nœud, donc aucune copie propre n'a été vue \
                 (pour en montrer une, laissez un nœud isolé répondre aux lectures avec sa propre copie)"
+            ),
+            Limit::NoFollowerReads => say!(
+                lang,
+                "only leaders answer reads, so no copy at a follower was seen (point [get] at a local read, if there is one)",
+                "seuls les leaders répondent aux lectures, donc aucune copie n'a été vue sur un follower \
+                (faites pointer [get] vers une lecture locale, s'il en existe une)"
             ),
             Limit::Unprobed(unprobed) => {
                 format!("{} ({})", unprobed.describe(lang), advise(unprobed, lang))

@@ -18,6 +18,7 @@ pub(crate) use verdict::CheckVerdict;
 use crate::base::event::event_text::Lang;
 use crate::base::task;
 use crate::client::control::ControlClient;
+use crate::model::wire::data::Consistency;
 use crate::model::wire::store::StoreInfo;
 use crate::stores::StoreClients;
 use crate::stores::responses::ResponseLog;
@@ -212,6 +213,11 @@ async fn probe_replication(
     let Some(lag) = allowed_lag(script).filter(|_| run.nodes.len() > 1) else {
         return Ok(limits);
     };
+    if !store.offered_reads().contains(&Consistency::Local) {
+        limits.push(Limit::NoFollowerReads);
+        return Ok(limits);
+    }
+
     let copies = match unprobed {
         // A node that is cut off could still read from the service.
         Some(Unprobed::UsesServices) => OwnCopies::Unseen,
@@ -221,7 +227,7 @@ async fn probe_replication(
     match copies {
         OwnCopies::Seen => {}
         OwnCopies::Unseen => limits.push(Limit::NoOwnCopy),
-        OwnCopies::Differ(difference) => return Err(difference.describe(lang)),
+        OwnCopies::Doubted(sign) => return Err(sign.describe(lang)),
     }
     Ok(limits)
 }

@@ -165,12 +165,24 @@ fn describe_premise((request, response): Premise, lang: Lang) -> Option<String> 
     let call = describe_call(request);
     let node = &request.node;
     let quoted = &response.quoted;
-    let rule = describe_rule(&response.rule, lang);
     let mut line = say!(
         lang,
-        "{call} at {node} got {quoted}; we took that for {meaning}, by {rule}",
-        "{call} sur {node} a reçu {quoted} ; nous y avons vu {meaning}, selon {rule}"
+        "{call} at {node} got {quoted}; we took that for {meaning}",
+        "{call} sur {node} a reçu {quoted} ; nous l'avons interprété comme {meaning}"
     );
+
+    // A read fails if no setting gives its response a meaning.
+    let is_failed_read = is_read && response.meaning == Meaning::Unclear;
+    if is_failed_read && response.rule != Rule::Contract {
+        line += &say!(
+            lang,
+            ", because neither `value` in [get] nor `absent` in [answers] fits it",
+            ", car ni `value` dans [get] ni `absent` dans [answers] ne lui correspond"
+        );
+    } else {
+        let rule = describe_rule(&response.rule, lang);
+        line += &say!(lang, ", by {rule}", ", selon {rule}");
+    }
 
     if response.rule != Rule::Contract
         && !is_read

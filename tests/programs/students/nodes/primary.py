@@ -8,6 +8,9 @@ hushes:     like copies, but node-3 gives no status once it has the key `hush`.
 forwards:   only the leader has data, and the followers pass each request on, once.
 caches:     like forwards, but a follower that cannot reach the leader repeats its last answer to a read.
 falls-back: like forwards, but such a follower answers a read from its own data, which is empty.
+prefetches: like falls-back, but the follower keeps asking, and caches the answer.
+exits:      like forwards, but such a follower exits.
+shares:     like copies, but the followers discard what they get, and read the leader's files.
 """
 
 import json
@@ -16,11 +19,12 @@ import sys
 import threading
 from http.client import HTTPConnection, HTTPException
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 
 SHAPE = sys.argv[1]
 LEADS = os.environ["NODE_ID"] == "node-1"
 PEERS = [peer.removeprefix("http://") for peer in os.environ["PEERS"].split(",")]
-HAS_ONE_COPY = SHAPE in ("forwards", "caches", "falls-back")
+HAS_ONE_COPY = SHAPE in ("forwards", "caches", "falls-back", "prefetches", "exits")
 data, cache = {}, {}
 
 
@@ -46,13 +50,24 @@ def forward(method, path, body):
         return cache.get(path, answer)
     elif SHAPE == "falls-back":
         return 404, b"no such key"
+    elif SHAPE == "prefetches":
+        threading.Timer(0.02, forward, (method, path, body)).start()
+        return cache.get(path, (404, b"no such key"))
+    elif SHAPE == "exits":
+        os._exit(1)
     return answer
+
+
+def shared_file(path):
+    return Path("shared" + path.replace("/", "-"))
 
 
 def write(path, body):
     earlier, data[path] = data.get(path), body
     if HAS_ONE_COPY:
         return 200, b"done"
+    if SHAPE == "shares":
+        shared_file(path).write_bytes(body)
 
     is_copied = 200 in [ask(peer, "POST", path, body)[0] for peer in PEERS]
     if SHAPE == "miscounts":
@@ -72,11 +87,14 @@ def serve(method, path, body):
         return 200, json.dumps({"leads": LEADS}).encode()
     if HAS_ONE_COPY and not LEADS:
         return forward(method, path, body)
+    if method == "GET" and SHAPE == "shares" and shared_file(path).exists():
+        return 200, shared_file(path).read_bytes()
     if method == "GET":
         return (200, data[path]) if path in data else (404, b"no such key")
     if method == "PUT":
         return write(path, body) if LEADS else (409, b"ask the leader")
-    data[path] = body
+    if SHAPE != "shares":
+        data[path] = body
     return 200, b"done"
 
 
