@@ -64,7 +64,7 @@ impl<'a, 'b> Trial<'a, 'b> {
     pub(super) async fn try_point(&self, point: Point) -> Result<Outcome, RunError> {
         let idle = self.pool.setup.idle;
         let first = self.try_once(point, idle).await?;
-        let Some(idle) = idle.filter(|_| first.story_of_helped_pass().is_some()) else {
+        let (Some(idle), Some(_)) = (idle, first.story_of_helped_pass()) else {
             return Ok(first);
         };
 

@@ -132,8 +132,10 @@ impl<'a> Runner<'a> {
         watch.begin_log();
 
         // Only a run without faults looks for connections past the proxy.
-        let servers = self.setup.launch.servers().filter(|_| trigger.is_none());
-        let direct = servers.map(DirectConnections::watch);
+        let direct = match (self.setup.launch.servers(), trigger) {
+            (Some(servers), None) => Some(DirectConnections::watch(servers)),
+            _ => None,
+        };
 
         let command = (self.setup.command)(cluster);
         let began = Instant::now();
