@@ -14,7 +14,7 @@
 use std::slice;
 use std::time::Duration;
 
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::base::event::event_text::{Lang, say};
 use crate::base::task::join_few;
@@ -32,6 +32,7 @@ use crate::trials::harness::recorded_run::RecordedRun;
 
 /// The time that the contract gives a node to read its own replica.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A read of a new key may fill a cache, so each further look at a follower needs another one.
 const FURTHER_LOOKS: u32 = 7;
 /// A node that reads a shared file shows a new value at once.
@@ -174,14 +175,13 @@ impl CopyProbe<'_> {
             .await?;
         let writer = self.write_first_key(&running).await?;
 
-        let copies = self.look_at_all(followers, writer, &running).await?;
-        if let Some(node) = self.find_exited(&running).await {
-            return Ok(OwnCopies::Doubted(Sign::Exited(node)));
-        }
-
-        match copies {
+        match self.look_at_all(followers, writer, &running).await? {
             OwnCopies::Seen => self.rule_out_shared_file(writer, &running).await,
-            other => Ok(other),
+            OwnCopies::Unseen => Ok(match self.find_exited(followers).await {
+                Some(node) => OwnCopies::Doubted(Sign::Exited(node)),
+                None => OwnCopies::Unseen,
+            }),
+            doubted => Ok(doubted),
         }
     }
 
@@ -272,13 +272,33 @@ impl CopyProbe<'_> {
         })
     }
 
-    async fn find_exited(&self, running: &[NodeId]) -> Option<NodeId> {
-        let observed = self.probe.driver.observe().await.ok()?;
-        let runs = |node: &NodeId| {
-            observed.silent.contains(node) || observed.up().any(|up| up.id == *node)
-        };
+    /// The host notices an exit a moment later than a client does. So this waits for it if a node no longer answers.
+    async fn find_exited(&self, followers: &[NodeId]) -> Option<NodeId> {
+        for node in followers {
+            if self.read(node, &self.keys).await.is_ok() {
+                continue;
+            }
 
-        running.iter().find(|node| !runs(node)).cloned()
+            if timeout(ANSWER_TIMEOUT, self.until_exited(node))
+                .await
+                .is_ok()
+            {
+                return Some(node.clone());
+            }
+        }
+        None
+    }
+
+    async fn until_exited(&self, node: &NodeId) {
+        loop {
+            if let Ok(observed) = self.probe.driver.observe().await
+                && !observed.silent.contains(node)
+                && observed.up().all(|up| up.id != *node)
+            {
+                return;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
     }
 
     async fn rule_out_shared_file(

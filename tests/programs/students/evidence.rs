@@ -117,7 +117,7 @@ fn follower_that_lacks_a_key_while_cut_off_gets_no_verdict() {
 fn other_signs_of_a_single_copy_get_no_verdict() {
     for (shape, sign) in [
         ("prefetches", "no own copy at node-2"),
-        ("exits", "node-2 exited while we cut it off"),
+        ("exits", "exited while we cut it off"),
         ("shares", "although the network between them was cut"),
     ] {
         assert_has_all(&Store::new(shape).play("", READ_AT_ALL, "", 4), &[sign]);

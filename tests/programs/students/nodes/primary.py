@@ -9,7 +9,7 @@ forwards:   only the leader has data, and the followers pass each request on, on
 caches:     like forwards, but a follower that cannot reach the leader repeats its last answer to a read.
 falls-back: like forwards, but such a follower answers a read from its own data, which is empty.
 prefetches: like falls-back, but the follower keeps asking, and caches the answer.
-exits:      like forwards, but such a follower exits.
+exits:      like forwards, but such a follower exits, once it has served the key `n`.
 shares:     like copies, but the followers discard what they get, and read the leader's files.
 """
 
@@ -53,7 +53,7 @@ def forward(method, path, body):
     elif SHAPE == "prefetches":
         threading.Timer(0.02, forward, (method, path, body)).start()
         return cache.get(path, (404, b"no such key"))
-    elif SHAPE == "exits":
+    elif SHAPE == "exits" and "/kv/n" in cache:
         os._exit(1)
     return answer
 
