@@ -40,7 +40,7 @@ use crate::external::launch::Launch;
 use crate::external::points::schedule::Progress;
 use crate::external::points::urls::UrlForms;
 
-/// Kill a migration or a worker around its commits, and compare the data
+/// Kill a migration or a worker at its commits, and compare the data
 ///
 /// The crash test starts a server and runs COMMAND against it without faults. It then reruns COMMAND for each point,
 /// which is a combination of one request and one fault. `crash` kills the command at that request and runs it again.
