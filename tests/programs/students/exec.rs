@@ -153,11 +153,17 @@ fn scenario_plays_on_a_program() {
         env!("CARGO_MANIFEST_DIR"),
         "/scripts/scenarios/split-brain.toml"
     );
+    // The scenario expects node-3 to lead. With the default timeout, node-4 takes over if a busy machine stalls node-3
+    // for 200 ms.
+    let node = "cluster node --election-timeout 3s";
+
     let home = Home::new();
-    let played = cluster_in(home.path(), &["run", file, "--exec", "cluster node"])
+    let played = cluster_in(home.path(), &["run", file, "--exec", node])
         .assert()
         .success();
-    assert!(String::from_utf8_lossy(&played.get_output().stdout).contains("--exec 'cluster node'"));
+
+    let result = String::from_utf8_lossy(&played.get_output().stdout);
+    assert!(result.contains(&format!("--exec '{node}'")));
 }
 
 /// All nodes share one file, which no fault of links reaches, and node-1 leads. With the argument `rivals`, node-2 leads
