@@ -42,7 +42,7 @@ use crate::trials::harness::temporary_cluster::TemporaryCluster;
 
 const DEFAULT_UP: &str = "--raft";
 
-/// Rerun your client or test, each time with one fault at one request
+/// Rerun your client or test, each time with a fault at one request
 ///
 /// COMMAND is a client or a test suite. It receives the node addresses in the environment variable CLUSTER_URLS. It
 /// must check its own results and fail if they are wrong.
