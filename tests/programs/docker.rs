@@ -100,12 +100,18 @@ fn play_chapter(shell: &Shell, docker: &str) {
             value,
         ])
     };
-    let shows = |n: usize, path: &str, part: &str| await_that(part, || get(n, path).contains(part));
+    let shows = |n: usize, path: &str, part: &str| {
+        let what = format!("{part} in {path} of node-{n}");
+        await_that(what, || get(n, path).contains(part));
+    };
     shows(1, "/status", r#""role":"leader""#);
     shows(2, "/status", r#""leaderId":"node-1""#);
     assert_has(&put(1, "name", r#""Alice""#), r#""success":true"#);
     shows(2, "/key/name", r#""value":"Alice""#);
     assert_has(&put(2, "test", r#""should fail""#), "Not the leader");
+
+    // A node that starts late is recovering for a few heartbeats, and would let node-3 lead.
+    shows(2, "/status", r#""recovering":false"#);
     let stop = shell.streams(0, &format!("{docker} stop node1"));
     assert_eq!(stop, ["node-1 stopped\n", ""]);
     shell.says(&format!("{docker} ps"), "killed");
@@ -147,12 +153,22 @@ fn built_project_comes_back_after_stop_and_start() {
     shell.exits(0, "compose down -v");
 }
 
+/// With lowest-id, a node that starts late counts as dead, and the next one leads in its place. So node-2 waits until
+/// its first peer, node-1, leads, and node-3 never becomes a candidate.
+const NODES_THAT_LEAD_IN_ORDER: &str = r#"
+echo my own line
+timeout=4s
+case $NODE_ID in
+node-2) until curl -s "${PEERS%%,*}/status" | grep -q '"role":"leader"'; do sleep 0.1; done ;;
+node-3) timeout=10m ;;
+esac
+exec cluster node --heartbeat 250ms --election-timeout $timeout
+"#;
+
 #[test]
 fn chapter_runs_on_a_project_and_ctrl_c_stops_it() {
     let (shell, mut command) = (Shell::new(), Command::new(BINARY));
-    // Node-1 leads only if its process starts within an election timeout of the others.
-    let script = "echo my own line; exec cluster node --heartbeat 250ms --election-timeout 4s";
-    shell.project(3, script, "");
+    shell.project(3, NODES_THAT_LEAD_IN_ORDER, "");
     clean(&mut command, shell.0.path());
     command.stderr(shown_on_failure());
     let command = command
