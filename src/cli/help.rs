@@ -219,7 +219,8 @@ mod tests {
             .copied()
             .collect();
         let once: BTreeSet<&str> = grouped.iter().copied().collect();
-        let all: BTreeSet<&str> = command.get_subcommands().map(Command::get_name).collect();
+        let listed = command.get_subcommands().filter(|it| !it.is_hide_set());
+        let all: BTreeSet<&str> = listed.map(Command::get_name).collect();
         assert_eq!((once, grouped.len()), (all.clone(), all.len()));
         for subcommand in command.get_subcommands() {
             let about = subcommand.get_about().map(ToString::to_string);

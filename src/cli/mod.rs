@@ -45,7 +45,7 @@ use clap_complete::CompleteEnv;
 
 use crate::base::secrets::mask_passwords;
 use crate::base::{debug_log, notes};
-use crate::cli::data::{dump, kv, load, reads};
+use crate::cli::data::{dump, kv, load, reads, request};
 use crate::cli::faults::{inject, kill, trigger};
 use crate::cli::judge::{chaos, check, compare, crashtest, lost, sim, sweep};
 use crate::cli::learn::{completions, exercise, grade, init, manual};
@@ -100,6 +100,8 @@ enum Command {
     #[command(aliases = ["rm", "del"])]
     Delete(kv::Delete),
     Keys(reads::Keys),
+    #[command(hide = true)]
+    Request(request::Request),
     Load(load::Load),
     Export(dump::export::Export),
     Import(dump::import::Import),
@@ -287,7 +289,7 @@ impl Command {
             Time(args) => args.changes_the_cluster(),
             Kill(_) | Revive(_) | Pause(_) | Resume(_) | Skew(_) | Disk(_) | Trigger(_) => true,
             Partition(_) | Isolate(_) | Cut(_) | Link(_) | Client(_) | Heal(_) => true,
-            Init(_) | Open(_) | Save(_) => true,
+            Init(_) | Open(_) | Save(_) | Request(_) => true,
             Status(_) | Wait(_) | Get(_) | Keys(_) | Export(_) | Faults(_) | Lost(_) => false,
             Watch(_) | Logs(_) | Ls(_) | Engines(_) | Manual(_) | Completions(_) => false,
             Chaos(_) | Crashtest(_) | Sweep(_) | Run(_) | Compare(_) | Check(_) | Sim(_) => false,
@@ -330,7 +332,7 @@ impl Command {
             Put(_) | Get(_) | Delete(_) | Keys(_) | Load(_) | Export(_) | Import(_) => true,
             Kill(_) | Revive(_) | Pause(_) | Resume(_) | Skew(_) | Disk(_) | Trigger(_) => true,
             Partition(_) | Isolate(_) | Cut(_) | Link(_) | Client(_) | Faults(_) | Heal(_) => true,
-            Add(_) | Remove(_) | Transfer(_) | Time(_) => true,
+            Add(_) | Remove(_) | Transfer(_) | Time(_) | Request(_) => true,
             Docker(word) => !matches!(word, docker::Word::Start(_)),
             Up(_) | Attach(_) | Node(_) | Down(_) | Compose(_) | Ls(_) | Engines(_) => false,
             Chaos(_) | Crashtest(_) | Sweep(_) | Run(_) | Compare(_) | Check(_) | Sim(_) => false,
@@ -463,6 +465,7 @@ fn run(cli: &Cli) -> Result<(), CliError> {
         Command::Get(get) => block_on(Box::pin(reads::get(get, global))),
         Command::Delete(delete) => block_on(Box::pin(kv::delete(delete, global))),
         Command::Keys(keys) => block_on(Box::pin(reads::keys(keys, global))),
+        Command::Request(args) => block_on(Box::pin(request::run(args, global))),
         Command::Load(load) => serve(Box::pin(load::run(load, global))),
         Command::Export(export) => block_on(Box::pin(dump::export::run(export, global))),
         Command::Import(import) => block_on(Box::pin(dump::import::run(import, global))),

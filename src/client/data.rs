@@ -16,6 +16,8 @@ use crate::model::wire::outcome::Outcome;
 use crate::model::wire::siblings::{CONTEXT_HEADER, SiblingsResponse};
 use crate::model::wire::store::REFUSED_HEADER;
 
+pub(crate) use crate::model::wire::key::encode_key;
+
 /// The longest time for reading a value. Without any data, the read timeout ends the request much earlier.
 const MAX_READ_TIME: Duration = Duration::from_secs(3600);
 
@@ -526,19 +528,6 @@ fn key_path(key: &Key) -> String {
 pub(crate) fn split_token(url: &str) -> (&str, Option<&str>) {
     url.split_once("#token=")
         .map_or((url, None), |(url, token)| (url, Some(token)))
-}
-
-/// Percent-encodes `key` for a path.
-pub(crate) fn encode_key(key: &Key) -> String {
-    let mut path = String::new();
-    for byte in key.as_str().bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'~' => path.push(byte.into()),
-            // Dots are encoded too, because clients resolve `..` in paths.
-            _ => path.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    path
 }
 
 #[cfg(test)]

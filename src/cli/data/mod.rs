@@ -7,3 +7,4 @@ mod leader_finder;
 pub(super) mod load;
 mod put_input;
 pub(super) mod reads;
+pub(super) mod request;

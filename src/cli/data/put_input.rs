@@ -45,7 +45,7 @@ pub(super) fn read(argument: &str, is_string: bool) -> Result<Value, CliError> {
 }
 
 /// Stops reading as soon as no cluster could take the value, because the input may be endless.
-fn read_stdin() -> Result<Vec<u8>, CliError> {
+pub(super) fn read_stdin() -> Result<Vec<u8>, CliError> {
     const MAX_INPUT: usize = MAX_VALUE + "\r\n".len();
     let mut text = Vec::new();
     std::io::stdin()

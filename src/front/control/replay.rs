@@ -30,7 +30,6 @@ use crate::base::error_code::ErrorCode;
 use crate::base::shell::CommandLine;
 use crate::base::task;
 use crate::base::text::{cut, format_count};
-use crate::client::data::encode_key;
 use crate::front::control::change::run_change;
 use crate::front::control::response::{
     engine_error, error_response, json, panicked, unknown_route,
@@ -41,7 +40,7 @@ use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::journal::REPLAY;
 use crate::model::engine::{Caller, EngineError};
 use crate::model::journal::script::{Script, UnwritableRequest, unwritable_request};
-use crate::model::journal::{Call, ClientRequest, Effect, Entry, Input};
+use crate::model::journal::{ClientRequest, Effect, Entry, Input};
 use crate::model::wire::data::NO_WAIT_HEADER;
 use crate::model::wire::replay::{ACTION_HEADER, BackRequest, SavedScript, WentBack};
 use crate::model::wire::selection::from_object;
@@ -335,30 +334,18 @@ async fn send(
 }
 
 fn http_request(url: &str, request: &ClientRequest) -> http::Result<Request<Full<Bytes>>> {
-    let key_url = |key| format!("{url}/key/{}", encode_key(key));
-    let (mut head, body) = match &request.call {
-        Call::Put(key, value) => (Request::put(key_url(key)), value.as_str()),
-        Call::Delete(key) => (Request::delete(key_url(key)), ""),
-        Call::Get(key, level) => {
-            let address = format!("{}?consistency={}", key_url(key), level.as_str());
-            (Request::get(address), "")
-        }
-        Call::List => (
-            Request::get(format!("{url}/keys?consistency=linearizable")),
-            "",
-        ),
-    };
+    let call = &request.call;
+    let mut head = Request::builder()
+        .method(call.method())
+        .uri(format!("{url}{}", call.path()))
+        .header(ACTION_HEADER, REPLAY);
 
-    head = head.header(ACTION_HEADER, REPLAY);
     if request.is_detached {
         head = head.header(NO_WAIT_HEADER, "yes");
     }
-    if let Some((name, value)) = request.condition_header() {
+    for (name, value) in request.headers() {
         head = head.header(name, value);
     }
-    if let Some(key) = request.idempotency_header() {
-        head = head.header("idempotency-key", key);
-    }
 
-    head.body(Full::from(body.to_owned()))
+    head.body(Full::from(call.body().to_owned()))
 }

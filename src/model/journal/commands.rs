@@ -91,41 +91,59 @@ fn with_message(command: CommandLine, message: &MessageChoice) -> CommandLine {
 }
 
 fn client_request(request: &ClientRequest) -> String {
-    let read = |key: &str, consistency: Consistency| {
-        CommandLine::for_script("get")
-            .operand(key)
-            .option("from", &request.node)
-            .option_unless_default(
-                "consistency",
-                consistency.as_str(),
-                Consistency::Local.as_str(),
-            )
-    };
-    let write =
-        |command: CommandLine| with_preconditions(command.option("to", &request.node), request);
-
-    let mut pipe = String::new();
-    let command = match &request.call {
-        Call::Put(key, value) if value.as_str().len() > MAX_ARGUMENT => {
-            pipe = printf_command(value.as_str()) + " | ";
-            write(CommandLine::for_script("put").operands([key.as_str(), "-"]))
+    let (command, input) = match &request.call {
+        Call::Put(key, value) if can_name(key) => put(key, value, request),
+        Call::Delete(key) if can_name(key) => {
+            let delete = CommandLine::for_script("delete").operand(key.as_str());
+            (with_write_options(delete, request), "")
         }
-        Call::Put(key, value) => {
-            let text = plain_string(value).unwrap_or_else(|| value.as_str().to_owned());
-            write(CommandLine::for_script("put").operands([key.as_str(), &text]))
-        }
-        Call::Delete(key) => write(CommandLine::for_script("delete").operand(key.as_str())),
-        Call::Get(key, consistency) if can_name(key) => read(key.as_str(), *consistency),
-        // The nodes do the same for any key. In place of a list, `export` would wait for its response.
-        Call::Get(_, consistency) => read("", *consistency),
-        Call::List => read("", Consistency::Linearizable),
+        Call::Get(key, Some(level)) if can_name(key) => (get(key, *level, request), ""),
+        call => (http_request(request), call.body()),
     };
 
-    pipe + &command.flag("no-wait", request.is_detached).to_string()
+    let command = command.flag("no-wait", request.is_detached);
+    if input.is_empty() {
+        return command.to_string();
+    }
+    format!("{} | {command}", printf_command(input))
+}
+
+/// Returns the command and its standard input.
+fn put<'a>(key: &Key, value: &'a Value, request: &ClientRequest) -> (CommandLine, &'a str) {
+    let json = value.as_str();
+    let (operand, input) = if json.len() > MAX_ARGUMENT {
+        ("-".to_owned(), json)
+    } else {
+        (plain_string(value).unwrap_or_else(|| json.to_owned()), "")
+    };
+
+    let put = CommandLine::for_script("put").operands([key.as_str(), &operand]);
+    (with_write_options(put, request), input)
+}
+
+fn get(key: &Key, level: Consistency, request: &ClientRequest) -> CommandLine {
+    CommandLine::for_script("get")
+        .operand(key.as_str())
+        .option("from", &request.node)
+        .option_unless_default("consistency", level.as_str(), Consistency::Local.as_str())
+}
+
+/// For a request that `put`, `get` and `delete` cannot send.
+fn http_request(request: &ClientRequest) -> CommandLine {
+    let call = &request.call;
+    let mut command = CommandLine::for_script("request")
+        .arg(call.method())
+        .operand(call.path())
+        .option("to", &request.node);
+
+    for (name, value) in request.headers() {
+        command = command.option("header", format!("{name}: {value}"));
+    }
+    command.flag("stdin", !call.body().is_empty())
 }
 
 /// An argument cannot contain NUL, and a URL takes dots for a directory.
-pub(super) fn can_name(key: &Key) -> bool {
+fn can_name(key: &Key) -> bool {
     !key.as_str().contains('\0') && !matches!(key.as_str(), "." | "..")
 }
 
@@ -138,7 +156,9 @@ fn plain_string(value: &Value) -> Option<String> {
     (is_no_json && is_plain && Value::string(&text).as_str() == value.as_str()).then_some(text)
 }
 
-fn with_preconditions(write: CommandLine, request: &ClientRequest) -> CommandLine {
+fn with_write_options(write: CommandLine, request: &ClientRequest) -> CommandLine {
+    let write = write.option("to", &request.node);
+
     let write = match (request.condition(), request.condition_header()) {
         (Some(Condition::Absent), _) if matches!(request.call, Call::Put(..)) => {
             write.flag("if-absent", true)

@@ -17,17 +17,15 @@ mod commands;
 mod faults;
 #[cfg(test)]
 mod quoting_tests;
+mod request;
 pub(crate) mod script;
 
-use std::sync::Arc;
-
-use crate::base::types::{EntryId, NodeId};
-use crate::base::value::{Key, Value};
+use crate::base::types::NodeId;
 use crate::model::faults::{DiskDamage, Fault, LinkExtras};
-use crate::model::wire::data::Consistency;
 use crate::model::wire::faults::{FaultRequest, HealRequest};
 use crate::model::wire::time::TimeRequest;
-use crate::replica::kv::{Condition, Preconditions};
+
+pub(crate) use request::{Call, ClientRequest};
 
 #[derive(Debug, Clone)]
 pub(crate) struct Entry {
@@ -75,25 +73,6 @@ pub(crate) struct Injection {
     pub(crate) resolved: Fault,
 }
 
-/// What a client has sent to the port of a node.
-#[derive(Debug, Clone)]
-pub(crate) struct ClientRequest {
-    pub(crate) node: NodeId,
-    pub(crate) call: Call,
-    pub(crate) preconditions: Option<Arc<Preconditions>>,
-    /// A step reports the response, so a repetition must not wait for it.
-    pub(crate) is_detached: bool,
-}
-
-#[derive(Debug, Clone)]
-pub(crate) enum Call {
-    Put(Key, Value),
-    Delete(Key),
-    Get(Key, Consistency),
-    /// A linearizable list of keys, as `export` asks for.
-    List,
-}
-
 impl Input {
     /// Returns the bytes of its key and its value. All else in an input is small.
     pub(crate) fn size(&self) -> usize {
@@ -102,55 +81,6 @@ impl Input {
         };
 
         let key = call.key().map_or(0, |key| key.as_str().len());
-        match call {
-            Call::Put(_, value) => key + value.as_str().len(),
-            Call::Delete(_) | Call::Get(..) | Call::List => key,
-        }
+        key + call.body().len()
     }
-}
-
-impl Call {
-    pub(crate) fn key(&self) -> Option<&Key> {
-        match self {
-            Call::Put(key, _) | Call::Delete(key) | Call::Get(key, _) => Some(key),
-            Call::List => None,
-        }
-    }
-}
-
-impl ClientRequest {
-    fn condition(&self) -> Option<&Condition> {
-        self.preconditions.as_ref()?.condition.as_ref()
-    }
-
-    /// Returns the idempotency key as the value of its header, where only quotes keep spaces at its ends.
-    pub(crate) fn idempotency_header(&self) -> Option<String> {
-        let key = self.preconditions.as_ref()?.idempotency_key.as_ref()?;
-
-        let key = key.as_str();
-        if key == key.trim() {
-            return Some(key.to_owned());
-        }
-        Some(format!("\"{key}\""))
-    }
-
-    /// Returns the name and the value of the header with the condition.
-    pub(crate) fn condition_header(&self) -> Option<(&'static str, String)> {
-        Some(match self.condition()? {
-            Condition::Present => ("If-Match", "*".to_owned()),
-            Condition::Absent => ("If-None-Match", "*".to_owned()),
-            Condition::VersionIn(versions) => ("If-Match", etags(versions)),
-            Condition::VersionNotIn(versions) => ("If-None-Match", etags(versions)),
-        })
-    }
-}
-
-/// A node keeps no tag that is not a version. Any such tag can stand for it, because none matches.
-fn etags(versions: &[EntryId]) -> String {
-    if versions.is_empty() {
-        return "\"none\"".to_owned();
-    }
-
-    let tags = Vec::from_iter(versions.iter().map(|version| version.etag_between("\"")));
-    tags.join(",")
 }

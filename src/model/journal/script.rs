@@ -1,10 +1,8 @@
 //! Writes a run as a POSIX shell script of ordinary commands, one on each line.
 
 use crate::base::shell::{CommandLine, NEWLINE, NEWLINE_DEFINITION};
-use crate::base::value::Key;
-use crate::model::journal::commands::can_name;
 use crate::model::journal::faults::field_beyond_command;
-use crate::model::journal::{Call, Effect, Entry, Input};
+use crate::model::journal::{Effect, Entry, Input};
 use crate::model::wire::time::{MAX_STEP, TimeRequest};
 
 /// Follows a write or a step that has failed. If it succeeds instead, the run differs.
@@ -31,13 +29,6 @@ impl Script {
     /// The caller has made sure that there is no [`unwritable_request`].
     pub(crate) fn add_entries(&mut self, entries: &[Entry]) {
         for entry in with_merged_steps(entries) {
-            if unnameable_key_of_write(&entry).is_some() {
-                self.add_comment(
-                    "Left out: a write that changed nothing. No command can name its key.",
-                );
-                continue;
-            }
-
             self.add_line(&entry.input.command(), ending(&entry));
         }
     }
@@ -86,18 +77,9 @@ impl Script {
 
 /// Returns what lets the script go on after a command that is to fail. A read changes nothing either way.
 fn ending(entry: &Entry) -> &'static str {
-    let call = match &entry.input {
-        Input::Request(request) => Some(&request.call),
-        _ => None,
-    };
-
-    match call {
-        Some(Call::List) => " || true  # in place of a list of keys",
-        Some(Call::Get(key, _)) if !can_name(key) => {
-            " || true  # in place of a key that no command can name"
-        }
+    match &entry.input {
         _ if !entry.has_failed => "",
-        Some(Call::Get(..)) => " || true",
+        Input::Request(request) if request.call.method().is_safe() => " || true",
         _ => MUST_FAIL,
     }
 }
@@ -121,23 +103,11 @@ pub(crate) fn unwritable_request(entries: &[Entry]) -> Option<UnwritableRequest>
 }
 
 fn obstacle_of(entry: &Entry) -> Option<String> {
-    if let Input::Inject(injection) = &entry.input {
-        return field_beyond_command(injection).map(str::to_owned);
-    }
-
-    let key = unnameable_key_of_write(entry)?;
-    Some(format!("the key {:?}", key.as_str()))
-}
-
-fn unnameable_key_of_write(entry: &Entry) -> Option<&Key> {
-    let Input::Request(request) = &entry.input else {
+    let Input::Inject(injection) = &entry.input else {
         return None;
     };
 
-    match &request.call {
-        Call::Put(key, _) | Call::Delete(key) => Some(key).filter(|key| !can_name(key)),
-        Call::Get(..) | Call::List => None,
-    }
+    field_beyond_command(injection).map(str::to_owned)
 }
 
 /// Makes one step of consecutive steps that have durations.

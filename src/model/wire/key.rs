@@ -24,6 +24,19 @@ pub(crate) fn decode_parameter(raw: &str) -> Result<String, InvalidKey> {
     percent_decode(&raw.replace('+', " "))
 }
 
+/// Percent-encodes `key` for a path.
+pub(crate) fn encode_key(key: &Key) -> String {
+    let mut path = String::new();
+    for byte in key.as_str().bytes() {
+        match byte {
+            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'~' => path.push(byte.into()),
+            // Dots are encoded too, because clients resolve `..` in paths.
+            _ => path.push_str(&format!("%{byte:02X}")),
+        }
+    }
+    path
+}
+
 fn percent_decode(raw: &str) -> Result<String, InvalidKey> {
     let mut bytes = Vec::with_capacity(raw.len());
     let mut rest = raw.as_bytes();

@@ -116,18 +116,17 @@ fn keys_and_values_stay_text() {
 }
 
 #[test]
-fn write_whose_key_no_command_can_name_is_refused_with_a_way_out() {
+fn script_repeats_a_write_whose_key_put_cannot_name() {
     let up = stopped(&[]);
-    up.put_at(1, "a%00b", "1");
-    up.play("get name; kill 2 3");
+    up.put_at(1, "a%00b", r#""it's 100%""#);
     up.put_at(1, "%2E", "1");
 
-    let error = refusal(&up, &format!("save {}/lab.sh", up.home.path().display()));
-    assert_has(&error, "no command can name the key");
-    assert_has(&error, "cluster time back 3");
+    let home = Home::new();
+    play(&home, &save(&up));
 
-    up.play("time back 3");
-    assert_has(&save(&up), "cluster put name Alice");
+    let exported = says(&home, &["export"]);
+    assert_has(&exported, r#"{"key":"a\u0000b","value":"it's 100%"}"#);
+    assert_has(&exported, r#"{"key":".","value":1}"#);
 }
 
 fn inject(up: &Up, fault: &str) {

@@ -165,7 +165,7 @@ impl<'a> Operation<'a> {
             Method::PUT => Call::Put(key?, self.value.clone()?),
             Method::DELETE => Call::Delete(key?),
             _ => match (key, self.level?) {
-                (Some(key), level) => Call::Get(key, level),
+                (Some(key), level) => Call::Get(key, Some(level)),
                 (None, _) => Call::List,
             },
         })
