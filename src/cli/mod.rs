@@ -56,7 +56,8 @@ use crate::cli::run::{
 use crate::cli::shared::args::Colour;
 use crate::cli::shared::runtime::{block_on, serve};
 use crate::cli::shared::{
-    CliError, GlobalArgs, ending, error, notices, out, starting, typed_command, up_args, up_option,
+    CliError, GlobalArgs, ending, error, notices, out, replay_wait, starting, typed_command,
+    up_args, up_option,
 };
 use crate::external::namespaces;
 use crate::os::process;
@@ -449,6 +450,10 @@ fn without_empty_variables(command: clap::Command) -> clap::Command {
 
 fn run(cli: &Cli) -> Result<(), CliError> {
     let global = &cli.global;
+    if cli.command.needs_cluster() && cli.command.peers().is_empty() {
+        replay_wait::await_end(global)?;
+    }
+
     match &cli.command {
         Command::Up(up) if up.detach && !detach::is_in_background() => {
             block_on(Box::pin(detach::run(up, global)))

@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::base::error_code::ErrorCode;
 use crate::base::server::{BODY_PIECE, READ_TIMEOUT};
-use crate::base::text::{clean, format_number, safe_json};
+use crate::base::text::{clean, safe_json};
 use crate::base::types::NodeId;
 use crate::base::value::{Key, MAX_KEY, Value};
 use crate::cli::data::leader_finder::{self, LeaderFinder};
@@ -31,6 +31,7 @@ use crate::client::data::{
     DataClient, NO_ANSWER, RequestError, Submitted, WriteOptions, WriteOutcome, outcome_of,
     split_token,
 };
+use crate::front::views::results::{delete_text, no_such_key_text, put_text};
 use crate::model::faults::target::Target;
 use crate::model::wire::control::{ClusterStatus, NodeAddress};
 use crate::model::wire::outcome::Outcome;
@@ -180,9 +181,7 @@ pub(crate) async fn put(args: &Put, global: &GlobalArgs) -> Result<(), CliError>
         receipt.add_version_to_body();
     }
 
-    let key = shown_key(key.as_str());
-    let value = shortened(value.as_str());
-    receipt.print(&format!("{key} = {value}"), global)
+    receipt.print(&put_text(&key, &value), global)
 }
 
 /// The response of the node that has taken a write.
@@ -222,32 +221,11 @@ impl Receipt {
     }
 }
 
-/// Formats a key for a person. Quotes show that it is empty, or has a space at one end.
-pub(super) fn shown_key(key: &str) -> String {
-    let shown = clean(key);
-    if shown.is_empty() || shown.trim() != shown {
-        return format!("\"{shown}\"");
-    }
-    shown
-}
-
-/// Formats a value for the output of `put`. A long value is shortened.
-fn shortened(value: &str) -> String {
-    const SHOWN: usize = 200;
-    match value.char_indices().nth(SHOWN) {
-        None => clean(value),
-        Some((end, _)) => {
-            let size = format_number(value.len() as u64);
-            format!("{}…  ({size} bytes)", clean(&value[..end]))
-        }
-    }
-}
-
 pub(crate) async fn delete(args: &Delete, global: &GlobalArgs) -> Result<(), CliError> {
     let key = key(&args.key)?;
     let receipt = write(&args.write, global, WriteRequest::Delete { key: &key }).await?;
 
-    receipt.print(&format!("{} deleted", shown_key(key.as_str())), global)
+    receipt.print(&delete_text(&key), global)
 }
 
 /// Checks that a key can be part of a URL. `.` and `..` cannot: HTTP clients remove them, even if they are encoded.
@@ -677,10 +655,7 @@ fn precondition_failed(key: &Key, version: Option<&str>) -> CliError {
 }
 
 pub(super) fn no_such_key(key: &Key, node: &NodeId) -> CliError {
-    CliError::new(
-        ErrorCode::NoSuchKey,
-        format!("{node} has no key {:?}", key.as_str()),
-    )
+    CliError::new(ErrorCode::NoSuchKey, no_such_key_text(key, node))
 }
 
 /// Whether the user may have meant a flag, such as `--all` or `-a`. A key may begin with a hyphen, so the parser takes

@@ -16,9 +16,7 @@ use crate::base::text::{clean, clean_lines, join};
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::cli::data::election_wait;
-use crate::cli::data::kv::{
-    WRITE_TIMEOUT, key, looks_like_flag, no_such_key, shown_key, taken_as_key,
-};
+use crate::cli::data::kv::{WRITE_TIMEOUT, key, looks_like_flag, no_such_key, taken_as_key};
 use crate::cli::data::leader_finder::{self, NodeAnswers, RETRY_PAUSE};
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::{NODE_TIMEOUT, Peers};
@@ -27,6 +25,7 @@ use crate::cli::shared::time_watch::{
 };
 use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
 use crate::client::data::{DataClient, FailedRead, RequestError, split_token};
+use crate::front::views::results::{shown_key, value_text};
 use crate::model::wire::control::NodeAddress;
 use crate::model::wire::data::{Consistency, NO_WAIT_HEADER};
 use crate::model::wire::time::TimePace;
@@ -362,10 +361,7 @@ async fn get_from_all(
 }
 
 fn print_value(value: &Value) -> Result<(), CliError> {
-    match serde_json::from_str::<String>(value.as_str()) {
-        Ok(text) => out::print_exactly(&text, clean_lines),
-        Err(_) => out::print_exactly(value.as_str(), clean_lines),
-    }
+    out::print_exactly(&value_text(value), clean_lines)
 }
 
 /// Chooses the node to read from: the node called `from`, or the leader, or the node with the latest data. If the

@@ -21,6 +21,7 @@ use crate::cli::shared::args::duration;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
+use crate::front::views::results::{kill_text, revive_text};
 use crate::model::faults::{DiskDamage, Fault};
 use crate::model::wire::control::{NodeChanged, NodeState};
 
@@ -406,15 +407,10 @@ struct Settled<'a> {
 fn describe(changed: &NodeChanged, change: NodeChange, is_engine: bool) -> String {
     let node = &changed.node;
     let text = match (change, changed.changed) {
-        (NodeChange::Kill(DiskDamage::Wipe), _) => format!("{node} killed, and its disk destroyed"),
-        (NodeChange::Kill(_), true) => format!("{node} killed"),
-        (NodeChange::Kill(DiskDamage::LoseUnsynced), false) => {
-            format!("{node} was dead already, and its disk lost what was not synced")
-        }
+        (NodeChange::Kill(damage), has_changed) => kill_text(node, damage, has_changed),
         (NodeChange::Stop(_), true) => format!("{node} stopped"),
-        (NodeChange::Kill(_) | NodeChange::Stop(_), false) => format!("{node} was dead already"),
-        (NodeChange::Revive { .. }, true) => format!("{node} revived"),
-        (NodeChange::Revive { .. }, false) => format!("{node} was up already"),
+        (NodeChange::Stop(_), false) => kill_text(node, DiskDamage::None, false),
+        (NodeChange::Revive { .. }, has_changed) => revive_text(node, has_changed),
     };
 
     // The note of a kill is about the whole cluster, and `print_notes` prints it once.

@@ -1,6 +1,7 @@
 //! The commands that inject and heal faults.
 
 mod catch_up;
+mod history;
 pub(super) mod inject;
 pub(super) mod kill;
 mod node_choice;

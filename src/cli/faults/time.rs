@@ -1,22 +1,20 @@
-//! `time`: stops the time of the built-in nodes, steps through it, and goes back.
+//! `time`: stops the time of the built-in nodes, and steps through it. `history.rs` goes back and forward.
 
-use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use clap_complete::engine::ArgValueCandidates;
 
 use crate::base::error_code::ErrorCode;
-use crate::base::text::join;
+use crate::cli::faults::history::{self, BackArgs, ForwardArgs};
 use crate::cli::faults::selection::SelectionArgs;
 use crate::cli::shared::args::duration;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::{RunningCluster, resolve_node};
 use crate::cli::shared::time_watch::{require_journal, require_stepping};
 use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
-use crate::front::views::time::{client_text, message_text, pace_text, state_text};
+use crate::front::views::time::{pace_text, report_lines, state_text};
 use crate::model::wire::faults::ActiveFault;
-use crate::model::wire::replay::BackRequest;
 use crate::model::wire::selection::MessageChoice;
 use crate::model::wire::time::{StepDetail, TimePace, TimeRequest, TravellingMessage};
 use crate::trials::harness::condition::Condition;
@@ -38,6 +36,8 @@ use crate::trials::harness::condition::Condition;
   cluster time drop --from node-1 --to node-2 --kind append
   cluster time expire node-3
   cluster time back                    undoes the last action
+  cluster time forward                 does it again
+  cluster time history                 lists the actions
   cluster time run")]
 pub(crate) struct TimeArgs {
     #[command(subcommand)]
@@ -65,15 +65,9 @@ enum TimeCommand {
         #[arg(add = ArgValueCandidates::new(candidates::conditions))]
         until: Vec<Condition>,
     },
-    /// Undo the last actions, and print them
-    ///
-    /// An action is a command, a request or a click that changed something. The cluster starts again on the same ports
-    /// and replays the earlier actions, so its run must have begun with `up --time stopped`.
-    Back {
-        /// Number of actions
-        #[arg(value_name = "N", default_value = "1", value_parser = action_count)]
-        actions: NonZeroUsize,
-    },
+    History(history::HistoryArgs),
+    Back(BackArgs),
+    Forward(ForwardArgs),
     /// Drop messages that are in flight or held
     ///
     /// With `--from client`, the client of a waiting request gives up instead. Its write can still take effect.
@@ -115,15 +109,18 @@ enum TimeCommand {
 
 impl TimeArgs {
     pub(crate) fn changes_the_cluster(&self) -> bool {
-        self.command.is_some()
+        !matches!(self.command, None | Some(TimeCommand::History(_)))
     }
 }
 
 pub(crate) async fn time(args: &TimeArgs, global: &GlobalArgs) -> Result<(), CliError> {
     let running = target::find_running(global)?;
 
-    if let Some(TimeCommand::Back { actions }) = args.command {
-        return go_back(actions, &running, global).await;
+    match &args.command {
+        Some(TimeCommand::History(_)) => return history::list(&running, global).await,
+        Some(TimeCommand::Back(args)) => return history::back(args, &running, global).await,
+        Some(TimeCommand::Forward(args)) => return history::forward(args, &running, global).await,
+        _ => {}
     }
 
     // This also refuses an engine, before a role is looked up.
@@ -153,7 +150,9 @@ pub(crate) async fn time(args: &TimeArgs, global: &GlobalArgs) -> Result<(), Cli
             detail,
             for_us: span.map(|span| span.as_micros().try_into().unwrap_or(u64::MAX)),
         },
-        Some(TimeCommand::Back { .. }) => unreachable!("it needs no state"),
+        Some(TimeCommand::History(_) | TimeCommand::Back(_) | TimeCommand::Forward(_)) => {
+            unreachable!("they need no state")
+        }
         Some(TimeCommand::Drop {
             messages,
             selection,
@@ -183,49 +182,14 @@ pub(crate) async fn time(args: &TimeArgs, global: &GlobalArgs) -> Result<(), Cli
     };
     let report = running.ask(running.control.change_time(&request)).await?;
 
-    let mut lines = report.lines.clone();
-    for message in report.dropped.iter().chain(&report.also_dropped) {
-        lines.push(format!("dropped {}", message_text(message, global.verbose)));
-    }
-    if let Some(request) = &report.abandoned {
-        lines.push(format!("abandoned {}", client_text(request)));
-    }
+    let mut lines = report_lines(&report, global.verbose);
     if lines.is_empty() || report.time.pace != state.pace {
         lines.push(pace_text(report.time.pace).to_owned());
     }
     out::print_result(global, &report, &lines.join("\n"))?;
 
-    let has_conditions = matches!(&request, TimeRequest::Step { until, .. } if !until.is_empty());
-    match report.why_unmet().filter(|_| has_conditions) {
+    match report.why_unmet().filter(|_| request.has_conditions()) {
         Some(why) => Err(CliError::new(ErrorCode::Timeout, why).see_status()),
-        None => Ok(()),
-    }
-}
-
-fn action_count(text: &str) -> Result<NonZeroUsize, &'static str> {
-    text.parse()
-        .map_err(|_| "expected a number of actions, such as 2")
-}
-
-async fn go_back(
-    actions: NonZeroUsize,
-    running: &RunningCluster,
-    global: &GlobalArgs,
-) -> Result<(), CliError> {
-    let wait = out::note_wait(global, "the replay of the earlier actions");
-    let went_back = running
-        .ask(running.control.go_back(&BackRequest { actions }))
-        .await?;
-    drop(wait);
-
-    let lines = went_back
-        .undone
-        .iter()
-        .map(|command| format!("undone: {command}"));
-    out::print_result(global, &went_back, &join(lines, "\n"))?;
-
-    match went_back.divergence {
-        Some(divergence) => Err(CliError::new(ErrorCode::Refused, divergence).see_status()),
         None => Ok(()),
     }
 }

@@ -6,11 +6,12 @@ use clap::Args;
 use serde::Serialize;
 
 use crate::base::types::NodeId;
+use crate::cli::shared::replay_wait::present_replay;
 use crate::cli::shared::{CliError, GlobalArgs, kept_data, out};
 use crate::client::control::ControlClient;
 use crate::client::registry::{self, StateFile, stopped};
 use crate::front::views::table;
-use crate::model::wire::control::{NodeAddress, NodeState};
+use crate::model::wire::control::{ClusterStatus, NodeAddress, NodeState};
 
 /// List the running clusters and their nodes
 #[derive(Args)]
@@ -40,7 +41,7 @@ struct Row {
 pub(crate) async fn run(_: &Ls, global: &GlobalArgs) -> Result<(), CliError> {
     let mut rows = Vec::new();
     for state in registry::list()? {
-        rows.push(row(state).await);
+        rows.push(row(state, global).await);
     }
 
     for record in stopped::list() {
@@ -107,12 +108,22 @@ fn node_table(rows: &[Row]) -> String {
     nodes.trim_fmt()
 }
 
-async fn row(state: StateFile) -> Row {
-    // A running cluster is listed even if it does not answer.
-    let status = match ControlClient::new(&state.control, &state.token) {
-        Ok(control) => control.status().await.ok(),
-        Err(_) => None,
-    };
+/// A running cluster is listed even if it does not answer.
+async fn status_of(state: &StateFile, global: &GlobalArgs) -> Option<ClusterStatus> {
+    let control = ControlClient::new(&state.control, &state.token).ok()?;
+
+    if registry::may_replay(state)
+        && let Some(direction) = present_replay(&control).await
+    {
+        let note = format!("note: {}: {}", state.name, direction.describe());
+        out::note(global, &note);
+        return None;
+    }
+    control.status().await.ok()
+}
+
+async fn row(state: StateFile, global: &GlobalArgs) -> Row {
+    let status = status_of(&state, global).await;
     let rows = status.iter().flat_map(|it| &it.nodes);
     Row {
         name: state.name,

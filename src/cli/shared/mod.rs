@@ -15,6 +15,7 @@ pub(super) mod notices;
 pub(super) mod out;
 pub(super) mod output_file;
 pub(super) mod progress;
+pub(super) mod replay_wait;
 pub(super) mod report;
 pub(super) mod runtime;
 pub(super) mod serving;

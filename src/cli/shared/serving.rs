@@ -123,5 +123,8 @@ pub(crate) fn publish(
 ) -> Result<(), RegistryError> {
     let mut state = state.clone();
     state.nodes = cluster.info().nodes;
-    name_lock.publish_with(&state, cluster.store().map(|store| store.engine))
+
+    let engine = cluster.store().map(|store| store.engine);
+    let may_replay = cluster.core().net.journal().may_replay();
+    name_lock.publish_with(&state, engine, may_replay)
 }

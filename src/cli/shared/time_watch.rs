@@ -223,7 +223,7 @@ pub(crate) fn pending_text(node: &NodeId, global: &GlobalArgs) -> String {
     format!("{node} has the request; for its answer: {step}")
 }
 
-fn older_cluster() -> CliError {
+pub(crate) fn older_cluster() -> CliError {
     let message = "an older version runs this cluster, and cannot do that";
     CliError::new(ErrorCode::Unsupported, message)
         .suggest("first type", CommandLine::new("stop"))

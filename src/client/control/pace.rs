@@ -4,15 +4,23 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::ControlClient;
-use crate::model::wire::time::TimeState;
+use super::{ControlClient, ControlError};
+use crate::base::error_code::ErrorCode;
+use crate::model::wire::time::{TimePace, TimeState};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 impl ControlClient {
     /// An engine and an older server have only running time. Other requests report a server that does not answer.
     pub(crate) async fn time_or_running(&self) -> TimeState {
-        self.time().await.unwrap_or_default()
+        match self.time().await {
+            // Only a replay refuses this request, and its time is stopped.
+            Err(ControlError::Rejected(detail)) if detail.has(ErrorCode::Refused) => TimeState {
+                pace: TimePace::Stopped,
+                ..TimeState::default()
+            },
+            answer => answer.unwrap_or_default(),
+        }
     }
 
     /// Runs `work`. Returns `None` as soon as the time has had more than `stops` stops.

@@ -4,7 +4,9 @@ use reqwest::Method;
 
 use super::{ControlClient, ControlError, LONG_REQUEST_TIMEOUT};
 use crate::model::wire::entries::LogTails;
-use crate::model::wire::replay::{BackRequest, SavedScript, WentBack};
+use crate::model::wire::replay::{
+    ActionHistory, BackRequest, ForwardRequest, SavedScript, WentBack, WentForward,
+};
 use crate::model::wire::time::{TimeReport, TimeRequest, TimeState};
 
 impl ControlClient {
@@ -25,6 +27,17 @@ impl ControlClient {
 
     pub(crate) async fn go_back(&self, request: &BackRequest) -> Result<WentBack, ControlError> {
         self.post_json("/api/time/back", request).await
+    }
+
+    pub(crate) async fn go_forward(
+        &self,
+        request: &ForwardRequest,
+    ) -> Result<WentForward, ControlError> {
+        self.post_json("/api/time/forward", request).await
+    }
+
+    pub(crate) async fn history(&self) -> Result<ActionHistory, ControlError> {
+        self.call(Method::GET, "/api/history").await
     }
 
     pub(crate) async fn script(&self) -> Result<String, ControlError> {

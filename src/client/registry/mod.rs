@@ -88,6 +88,13 @@ struct Contents {
     engine: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     options: Option<StartOptions>,
+    /// The cluster began a repeatable run.
+    #[serde(
+        default,
+        rename = "mayReplay",
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    may_replay: bool,
 }
 
 /// Why a cluster's name or the directory of state files cannot be used.
@@ -199,7 +206,8 @@ impl StateFileLock {
 
     /// Writes the state file, so that other commands find the cluster.
     pub fn publish(&self, state: &StateFile) -> Result<(), RegistryError> {
-        self.publish_with(state, None)
+        let may_replay = false;
+        self.publish_with(state, None, may_replay)
     }
 
     /// Like [`publish`](StateFileLock::publish), with the name of the engine, unless the store is the built-in one.
@@ -207,12 +215,14 @@ impl StateFileLock {
         &self,
         state: &StateFile,
         engine: Option<String>,
+        may_replay: bool,
     ) -> Result<(), RegistryError> {
         let mut claim = self.claim.lock();
         claim.published = Some(Contents {
             state: state.clone(),
             engine,
             options: self.options.clone(),
+            may_replay,
         });
 
         claim.write_state(&self.name)
@@ -458,6 +468,11 @@ pub(crate) fn engine(state: &StateFile) -> Option<String> {
 /// Returns how to start the cluster that wrote `state` again, if that is possible.
 pub(crate) fn start_options(state: &StateFile) -> Option<StartOptions> {
     contents(state)?.options
+}
+
+/// Whether the cluster that wrote `state` can go back or forward in time.
+pub(crate) fn may_replay(state: &StateFile) -> bool {
+    contents(state).is_some_and(|contents| contents.may_replay)
 }
 
 fn contents(state: &StateFile) -> Option<Contents> {

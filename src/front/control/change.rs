@@ -85,7 +85,7 @@ where
 }
 
 /// Call it in the task of the request.
-fn await_turn(
+pub(super) fn await_turn(
     host: Arc<dyn NodeHost>,
     caller: Caller,
 ) -> BoxFuture<'static, Result<Option<Turn>, EngineError>> {

@@ -13,6 +13,7 @@ mod checks;
 mod dump;
 mod faults;
 mod gateway;
+mod history;
 mod if_match;
 mod lesson;
 mod lifetime;
@@ -37,6 +38,7 @@ mod status;
 mod stream;
 mod time;
 mod triggers;
+mod undo;
 mod wait;
 
 use std::io;
@@ -58,7 +60,7 @@ use crate::base::task;
 use crate::client::data::DataClient;
 use crate::front::control::auth::{AllowedHosts, Tickets};
 use crate::front::control::recording::Feed;
-use crate::front::control::replay::Replay;
+use crate::front::control::undo::Replay;
 use crate::front::lessons::desk::Desk;
 use crate::front::lessons::tours;
 use crate::hosts::cluster::descriptors::CONTROL_CLIENTS;
@@ -260,7 +262,7 @@ async fn serve_with(
         if let Some((replay, present)) = replay {
             let host = replay.host.clone();
             let announce = || drop(present.send_replace(PresentHost::after_replay(host)));
-            replay::replay(&shared, replay, announce).await;
+            undo::finish(&shared, replay, announce).await;
         }
         next_replay.recv().await
     };

@@ -6,6 +6,7 @@ use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Map, Value as Json, json};
 
 use crate::base::value::Value;
+use crate::front::control::history::NoHistory;
 use crate::front::control::lifetime::Stopping;
 use crate::front::control::messages::{ListRestarted, Messages};
 use crate::front::lessons::desk::{DeskState, LessonRequest};
@@ -26,7 +27,9 @@ use crate::model::wire::faults::{
 use crate::model::wire::load::{LoadRequest, LoadState};
 use crate::model::wire::log::LogPage;
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
-use crate::model::wire::replay::{BackRequest, SavedScript, WentBack};
+use crate::model::wire::replay::{
+    ActionHistory, BackRequest, ForwardRequest, SavedScript, WentBack, WentForward,
+};
 use crate::model::wire::services::{
     Entrance, ExitList, Replaced, Replacement, ServiceList, SignalRequest,
 };
@@ -543,10 +546,26 @@ fn control_document() -> String {
         .rules(
             "The cluster boots again on its ports, and replays the other actions. Open connections \
              end. Consecutive requests with the same number in the header `X-Cluster-Action` are \
-             one action. A run that is not repeatable gets 409.",
+             one action. A run that is not repeatable gets 409. After time has run, `to` still \
+             works, unless the members have changed. It discards all that has happened since.",
         )
         .body::<BackRequest>()
         .ok::<WentBack>();
+    api.control(
+        "goForward",
+        "POST /api/time/forward",
+        "Do undone actions again",
+    )
+    .rules(
+        "Undone actions stay until a new action replaces them. With too few of them, or after \
+             time has run, the answer is 409. The log and the recording go on.",
+    )
+    .body::<ForwardRequest>()
+    .ok::<WentForward>();
+    api.control("history", "GET /api/history", "The actions of the run")
+        .rules("With `--record 0`, the request needs the token. A 409 during a replay has only the field `error`.")
+        .answer::<NoHistory>("409", "The cluster cannot go back")
+        .ok::<ActionHistory>();
     api.control("script", "GET /api/script", "The run as a shell script")
         .rules("With `--record 0`, the request needs the token. A run that is not repeatable gets 409.")
         .ok::<SavedScript>();

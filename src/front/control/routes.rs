@@ -9,9 +9,9 @@ use http::StatusCode;
 
 use crate::front::control::response::{respond, unknown_route, wrong_method};
 use crate::front::control::{
-    ControlState, auth, checks, dump, faults, gateway, lesson, lifetime, load, log, members,
-    messages, metrics, nodes, output, recording, replay, services, status, stream, time, triggers,
-    wait,
+    ControlState, auth, checks, dump, faults, gateway, history, lesson, lifetime, load, log,
+    members, messages, metrics, nodes, output, recording, services, status, stream, time, triggers,
+    undo, wait,
 };
 
 pub(super) fn router(shared: Arc<ControlState>) -> Router {
@@ -64,8 +64,10 @@ pub(super) fn router(shared: Arc<ControlState>) -> Router {
         .route("/api/services/{id}/signal", post(services::signal))
         .route("/api/load", get(load::state).post(load::switch))
         .route("/api/time", get(time::state).post(time::change))
-        .route("/api/time/back", post(replay::back))
-        .route("/api/script", get(replay::script))
+        .route("/api/time/back", post(undo::back))
+        .route("/api/time/forward", post(undo::forward))
+        .route("/api/history", get(history::history))
+        .route("/api/script", get(history::script))
         .route("/api/entries", get(time::entries))
         .route("/api/tips/wipe", post(lifetime::take_wipe_tip))
         .route("/api/keep", post(lifetime::keep))

@@ -18,6 +18,7 @@ pub(super) async fn info(State(shared): Shared) -> Response {
         info: shared.host.info(),
         options: shared.host.node_options(),
         replays: shared.replay_count,
+        replaying: shared.host.core().net.journal().replay(),
     };
 
     json(StatusCode::OK, &info)

@@ -13,7 +13,7 @@ use crate::front::control::status::query_status;
 use crate::front::control::{ControlState, Shared, auth, wait};
 use crate::front::views::log_lines::LogStyle;
 use crate::front::views::step::{step_lines, step_sentences};
-use crate::hosts::cluster::host::{NodeHost, StepCondition};
+use crate::hosts::cluster::host::StepCondition;
 use crate::model::engine::{Caller, EngineError};
 use crate::model::wire::control::NodeState;
 use crate::model::wire::time::{TimeReport, TimeRequest};
@@ -52,7 +52,6 @@ pub(super) async fn change(State(shared): Shared, body: Bytes) -> Response {
     if !shared.host.uses_core() {
         return unknown_route().await;
     }
-    let host = shared.host.clone();
 
     let request: TimeRequest = match serde_json::from_slice(&body) {
         Ok(request) => request,
@@ -69,31 +68,28 @@ pub(super) async fn change(State(shared): Shared, body: Bytes) -> Response {
         &shared,
         "time".to_owned(),
         takes_turn,
-        |shared, caller| async move {
-            let detail = request.detail();
-            let mut report = perform(&shared, &*host, &caller, request).await?;
-
-            if let Some(detail) = detail {
-                report.sentences =
-                    step_sentences(&report, LogStyle::of(&host.info(), true), detail);
-                report.lines = step_lines(&report.sentences);
-            }
-            Ok(report)
-        },
+        |shared, caller| async move { perform(&shared, &caller, request).await },
     )
     .await
 }
 
 pub(super) async fn perform(
     shared: &ControlState,
-    host: &dyn NodeHost,
     caller: &Caller,
     request: TimeRequest,
 ) -> Result<TimeReport, EngineError> {
     let until = Until::of(&request, shared).await?;
     let condition = until.as_ref().map(|until| until as &dyn StepCondition);
+    let detail = request.detail();
 
-    host.change_time(caller, request, condition).await
+    let mut report = shared.host.change_time(caller, request, condition).await?;
+
+    if let Some(detail) = detail {
+        let style = LogStyle::of(&shared.host.info(), true);
+        report.sentences = step_sentences(&report, style, detail);
+        report.lines = step_lines(&report.sentences);
+    }
+    Ok(report)
 }
 
 struct Until<'a> {

@@ -2,7 +2,7 @@
 
 use crate::base::event::event_text::Lang;
 use crate::model::recording::outcome_text::request_text;
-use crate::model::wire::time::{NodeTimer, TimePace, TimeState, TravellingMessage};
+use crate::model::wire::time::{NodeTimer, TimePace, TimeReport, TimeState, TravellingMessage};
 use crate::model::wire::waiting::RequestSummary;
 
 pub(crate) fn pace_text(pace: TimePace) -> &'static str {
@@ -60,6 +60,19 @@ pub(crate) fn state_text(state: &TimeState, is_verbose: bool) -> String {
     lines.join("\n")
 }
 
+/// Returns what a step, a delivery or a drop has done.
+pub(crate) fn report_lines(report: &TimeReport, is_verbose: bool) -> Vec<String> {
+    let mut lines = report.lines.clone();
+
+    for message in report.dropped.iter().chain(&report.also_dropped) {
+        lines.push(format!("dropped {}", message_text(message, is_verbose)));
+    }
+    if let Some(request) = &report.abandoned {
+        lines.push(format!("abandoned {}", client_text(request)));
+    }
+    lines
+}
+
 fn message_row(message: &TravellingMessage, is_verbose: bool) -> String {
     let number = message.number;
     let text = message_text(message, is_verbose);
@@ -70,7 +83,7 @@ fn message_row(message: &TravellingMessage, is_verbose: bool) -> String {
     }
 }
 
-pub(crate) fn message_text(message: &TravellingMessage, is_verbose: bool) -> String {
+fn message_text(message: &TravellingMessage, is_verbose: bool) -> String {
     let content = message.content(is_verbose);
     format!("{} → {}: {content}", message.from, message.to)
 }

@@ -4,7 +4,8 @@
 
 use crate::base::types::NodeId;
 use crate::hosts::cluster::host::NodeHost;
-use crate::hosts::cluster::journal::{Outcome, Unrepeatable};
+use crate::hosts::cluster::journal::Outcome;
+use crate::hosts::cluster::unrepeatable::Unrepeatable;
 use crate::model::engine::{Caller, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault};
 use crate::model::journal::Input;

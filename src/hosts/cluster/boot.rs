@@ -86,6 +86,8 @@ pub(crate) struct BootExtras {
     pub(crate) up: Option<CommandLine>,
     /// The cluster repeats the inputs of an earlier one before it takes any other.
     pub(crate) is_replay: bool,
+    /// How often the time has stopped in the clusters that this one replaces after their time has run.
+    pub(crate) earlier_stops: u64,
 }
 
 impl BootExtras {

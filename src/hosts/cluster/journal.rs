@@ -4,7 +4,8 @@
 //! the end of that step. A request has its turn until its node is idle again, and waits for its response without one.
 //!
 //! A cluster keeps the journal from its boot until something happens that no replay can repeat. After that, and in all
-//! other clusters, inputs take no turns.
+//! other clusters, inputs take no turns. If that was running time, the entries up to then stay, because a new cluster
+//! on the same ports can still repeat them. A change of members rules that out, because it changes the ports.
 //!
 //! A local read waits at most one second for its turn. After that, the node answers it, and the journal omits it. The
 //! journal also omits malformed requests, and requests that wait at a paused node.
@@ -19,9 +20,11 @@ use crate::base::shell::CommandLine;
 use crate::base::sync::Mutex;
 use crate::hosts::cluster::boot::BootExtras;
 use crate::hosts::cluster::host::NodeHost;
+use crate::hosts::cluster::unrepeatable::{NotRepeatable, Unrepeatable};
 use crate::model::engine::EngineError;
-use crate::model::faults::{DiskDamage, Fault, of_links};
+use crate::model::journal::timeline::Timeline;
 use crate::model::journal::{Effect, Entry, Input};
+use crate::model::wire::replay::ReplayDirection;
 use crate::model::wire::time::TimeState;
 
 const MAX_ENTRIES: usize = 10_000;
@@ -29,60 +32,6 @@ const MAX_BYTES: usize = 16 << 20;
 
 /// The action id with which a replay sends its requests. All others wait for its end.
 pub(crate) const REPLAY: u64 = 0;
-
-/// Why a cluster has no journal.
-#[derive(Debug, Clone, Copy, Default, PartialEq)]
-pub(crate) enum Unrepeatable {
-    #[default]
-    NotOfUp,
-    BeganRunning,
-    DataDirectory,
-    TimeRan,
-    ClientFault,
-    DiskFault,
-    Trigger,
-    RealTimeout,
-    TooLong,
-}
-
-impl Unrepeatable {
-    pub(crate) fn of_fault(fault: &Fault) -> Option<Unrepeatable> {
-        match fault {
-            Fault::Client { .. } => Some(Unrepeatable::ClientFault),
-            Fault::SlowDisk { .. }
-            | Fault::FullDisk { .. }
-            | Fault::FailSync { .. }
-            | Fault::CorruptTail { .. }
-            | Fault::Kill {
-                disk: DiskDamage::TearTail,
-                ..
-            } => Some(Unrepeatable::DiskFault),
-            Fault::Kill { .. }
-            | Fault::Pause { .. }
-            | Fault::ClockSkew { .. }
-            | Fault::ClockJump { .. }
-            | of_links!() => None,
-        }
-    }
-
-    fn describe(self) -> &'static str {
-        match self {
-            Unrepeatable::NotOfUp => "`cluster up` has not started it",
-            Unrepeatable::BeganRunning => "it began with running time",
-            Unrepeatable::DataDirectory => "it keeps its data in a directory (--data-dir)",
-            Unrepeatable::TimeRan => {
-                "its time has run (`time run`, `time slow`, or a restart of all nodes)"
-            }
-            Unrepeatable::ClientFault => "it has had a client fault",
-            Unrepeatable::DiskFault => "it has had a disk fault",
-            Unrepeatable::Trigger => "it has had a trigger",
-            Unrepeatable::RealTimeout => "a real timeout has interfered with a step",
-            Unrepeatable::TooLong => {
-                "it has exceeded the limit of the journal (10,000 inputs, or 16 MiB of keys and values)"
-            }
-        }
-    }
-}
 
 /// Clones are the same journal.
 #[derive(Debug, Clone, Default)]
@@ -103,12 +52,34 @@ struct State {
     /// The command that starts the same run.
     up: Option<CommandLine>,
     why_not_kept: Unrepeatable,
-    entries: Vec<Entry>,
-    bytes: usize,
+    timeline: Timeline,
     last_action_id: Option<u64>,
     turn: Option<TurnState>,
-    is_replaying: bool,
+    /// The changes of members that are under way, or may have been made.
+    member_changes: usize,
+    /// A cluster that was replaced keeps it for good.
+    replay: Option<ReplayDirection>,
     is_replaced: bool,
+}
+
+impl State {
+    fn has_time_run(&self) -> bool {
+        self.why_not_kept == Unrepeatable::TimeRan
+    }
+
+    fn refusal(&self, reason: Unrepeatable) -> NotRepeatable {
+        match self.up.clone() {
+            Some(up) => NotRepeatable { reason, up },
+            None => NotRepeatable::plain(reason),
+        }
+    }
+
+    fn refuse_during_replay(&self) -> Result<(), EngineError> {
+        match self.replay {
+            Some(direction) => Err(EngineError::Refused(direction.refusal())),
+            None => Ok(()),
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -116,6 +87,17 @@ struct TurnState {
     action_id: Option<u64>,
     /// The turn's first entry takes it.
     fingerprint: Option<u64>,
+    /// The timestamp of the recording at the start of the turn.
+    at: Option<u64>,
+}
+
+/// What a journal has of its run.
+pub(crate) struct Run {
+    /// The command that starts the same run.
+    pub(crate) up: CommandLine,
+    pub(crate) timeline: Timeline,
+    /// The cluster has gone on from the present of `timeline` with running time.
+    pub(crate) has_time_run: bool,
 }
 
 /// While it lives, no other input reaches the cluster.
@@ -156,7 +138,7 @@ impl Journal {
         let mut state = self.0.state.lock();
         state.host = Some(host);
         state.up = extras.up_command();
-        state.is_replaying = extras.is_replay;
+        state.replay = extras.is_replay.then_some(ReplayDirection::Back);
 
         if has_directory {
             state.why_not_kept = Unrepeatable::DataDirectory;
@@ -174,11 +156,29 @@ impl Journal {
     /// Only the first reason counts.
     pub(crate) fn end(&self, why: Unrepeatable) {
         self.change(|state| {
-            if self.0.is_kept.swap(false, Ordering::SeqCst) {
-                state.why_not_kept = why;
-                state.entries = Vec::new();
+            if !self.0.is_kept.swap(false, Ordering::SeqCst) {
+                return;
+            }
+
+            state.why_not_kept = why;
+            if !state.has_time_run() {
+                state.timeline = Timeline::default();
             }
         });
+    }
+
+    /// From now on, the cluster cannot go back. Fails if it is already doing so.
+    pub(in crate::hosts) fn begin_change_of_members(&self) -> Result<(), EngineError> {
+        let mut state = self.0.state.lock();
+        state.refuse_during_replay()?;
+
+        state.member_changes += 1;
+        Ok(())
+    }
+
+    /// For a change that was refused.
+    pub(in crate::hosts) fn cancel_change_of_members(&self) {
+        self.0.state.lock().member_changes -= 1;
     }
 
     /// Ends the journal of a cluster that `time back` has replaced.
@@ -222,11 +222,12 @@ impl Journal {
     pub(crate) async fn take_turn(&self, action_id: Option<u64>) -> Option<Turn> {
         let take = |state: &mut State| {
             let may_take =
-                state.turn.is_none() && (!state.is_replaying || action_id == Some(REPLAY));
+                state.turn.is_none() && (state.replay.is_none() || action_id == Some(REPLAY));
             if may_take {
                 state.turn = Some(TurnState {
                     action_id,
                     fingerprint: None,
+                    at: None,
                 });
             }
             may_take
@@ -234,24 +235,37 @@ impl Journal {
         let turn = self.wait_until(take).await.then(|| Turn(self.clone()))?;
 
         if action_id != Some(REPLAY) {
+            let at = self.timestamp();
             let fingerprint = Some(self.fingerprint().await);
             self.0.state.lock().turn = Some(TurnState {
                 action_id,
                 fingerprint,
+                at,
             });
         }
         Some(turn)
     }
 
+    fn host(&self) -> Option<Arc<dyn NodeHost>> {
+        self.0.state.lock().host.as_ref().and_then(Weak::upgrade)
+    }
+
+    /// Returns the present in the recording, if there is one.
+    pub(crate) fn timestamp(&self) -> Option<u64> {
+        Some(self.host()?.core().timestamp()?.at)
+    }
+
     /// Hashes what `time` and `status --entries` show.
     pub(crate) async fn fingerprint(&self) -> u64 {
-        let host = self.0.state.lock().host.as_ref().and_then(Weak::upgrade);
-        let Some(host) = host else {
+        let Some(host) = self.host() else {
             return 0;
         };
 
+        // These fields depend on the way by which the cluster has come to its state.
         let time = TimeState {
             can_go_back: false,
+            can_go_forward: false,
+            stops: 0,
             ..host.time_state().await.unwrap_or_default()
         };
         let logs = host.log_tails().await.ok();
@@ -280,14 +294,14 @@ impl Journal {
     /// Adds an input of the present turn.
     pub(crate) fn add(&self, input: Input, outcome: Outcome) {
         let mut state = self.0.state.lock();
-        if !self.is_kept() || state.is_replaying {
+        if !self.is_kept() || state.replay.is_some() {
             return;
         }
 
         let Some(turn) = &mut state.turn else {
             return;
         };
-        let action_id = turn.action_id;
+        let TurnState { action_id, at, .. } = *turn;
         let fingerprint = turn.fingerprint.take();
 
         let is_same_turn = fingerprint.is_none();
@@ -301,58 +315,105 @@ impl Journal {
             Effect::BeginsAction
         };
 
-        state.bytes += input.size();
-        state.entries.push(Entry {
+        let timeline = &mut state.timeline;
+        timeline.add(Entry {
             input,
             effect,
             has_failed: outcome.has_failed,
             fingerprint,
+            at,
         });
 
-        if state.entries.len() > MAX_ENTRIES || state.bytes > MAX_BYTES {
+        if timeline.entries().len() > MAX_ENTRIES || timeline.bytes() > MAX_BYTES {
             drop(state);
             self.end(Unrepeatable::TooLong);
         }
     }
 
-    pub(crate) fn has_action(&self) -> bool {
-        let state = self.0.state.lock();
-        state
-            .entries
-            .iter()
-            .any(|entry| entry.effect == Effect::BeginsAction)
+    pub(crate) fn can_go_back(&self) -> bool {
+        self.is_kept() && self.0.state.lock().timeline.present() > 0
     }
 
-    /// Returns the `up` and the inputs of the run, or says why it is not repeatable.
-    pub(crate) fn read(&self) -> Result<(CommandLine, Vec<Entry>), EngineError> {
-        self.refuse_if_replaced()?;
+    pub(crate) fn can_go_forward(&self) -> bool {
+        self.is_kept() && self.0.state.lock().timeline.undone_actions() > 0
+    }
+
+    /// Returns the run up to its present state, or says why it is not repeatable.
+    pub(crate) fn read(&self) -> Result<Run, NotRepeatable> {
         let state = self.0.state.lock();
 
-        let plain_up = || CommandLine::new("up").args("--detach --time stopped");
-        let up = state.up.clone().unwrap_or_else(plain_up);
-        if self.is_kept() {
-            return Ok((up, state.entries.clone()));
+        match &state.up {
+            Some(up) if self.is_kept() => Ok(Run {
+                up: up.clone(),
+                timeline: state.timeline.clone(),
+                has_time_run: false,
+            }),
+            _ => Err(state.refusal(state.why_not_kept)),
+        }
+    }
+
+    /// Like [`read`](Self::read). If time has run, returns the run up to that moment.
+    pub(crate) fn read_repeatable_part(&self) -> Result<Run, NotRepeatable> {
+        let refusal = match self.read() {
+            Err(refusal) if refusal.reason == Unrepeatable::TimeRan => refusal,
+            other => return other,
+        };
+
+        let state = self.0.state.lock();
+        if state.member_changes > 0 {
+            return Err(state.refusal(Unrepeatable::MembersChanged));
         }
 
-        let why = state.why_not_kept.describe();
-        Err(EngineError::Refused(format!(
-            "the run of this cluster is not repeatable, because {why}; for a repeatable run, end the cluster with `down` and type: {up}"
-        )))
+        Ok(Run {
+            up: refusal.up,
+            timeline: state.timeline.clone(),
+            has_time_run: true,
+        })
     }
 
-    /// Takes over the entries that a replay has repeated, and lets other inputs in.
-    pub(crate) fn end_replay(&self, entries: Vec<Entry>) {
-        self.change(|state| {
-            state.is_replaying = false;
+    /// Whether the cluster may ever replay actions.
+    pub(crate) fn may_replay(&self) -> bool {
+        self.is_kept() || self.0.state.lock().has_time_run()
+    }
 
-            if self.is_kept() {
-                state.bytes = entries.iter().map(|entry| entry.input.size()).sum();
-                state.entries = entries;
+    pub(crate) fn replay(&self) -> Option<ReplayDirection> {
+        self.0.state.lock().replay
+    }
+
+    /// Keeps all other inputs out. After time has run, no turn does that, so this can fail.
+    pub(crate) fn begin_replay(&self, direction: ReplayDirection) -> Result<(), EngineError> {
+        let mut state = self.0.state.lock();
+        state.refuse_during_replay()?;
+        if state.member_changes > 0 {
+            return Err(state.refusal(Unrepeatable::MembersChanged).into());
+        }
+
+        state.replay = Some(direction);
+        Ok(())
+    }
+
+    /// Takes over the timeline whose present a replay has reached, and lets other inputs in.
+    pub(crate) fn end_replay(&self, timeline: Timeline) {
+        self.change(|state| {
+            state.replay = None;
+            state.last_action_id = None;
+
+            if self.is_kept() || state.has_time_run() {
+                state.timeline = timeline;
             }
         });
     }
 
+    /// Also returns when the cluster is replaced, because the replay then goes on in another one.
     pub(crate) async fn await_end_of_replay(&self) {
-        self.wait_until(|state| !state.is_replaying).await;
+        let has_ended = |state: &State| state.replay.is_none() || state.is_replaced;
+
+        loop {
+            let changed = self.0.changed.notified();
+            if has_ended(&self.0.state.lock()) {
+                return;
+            }
+            changed.await;
+        }
     }
 }

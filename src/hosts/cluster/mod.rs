@@ -5,7 +5,7 @@
 //! It carries out faults of links itself, and passes those of nodes to its
 //! [`NodeHost`](host::NodeHost). [`acknowledged`] and [`loss_causes`] find and explain lost writes.
 //! [`descriptors`] decides how many connections clients and nodes get. The [`journal`] has the inputs of a repeatable
-//! run, and [`actions`] adds those that change nodes.
+//! run, and [`actions`] adds those that change nodes. [`unrepeatable`] says why a run has none.
 
 pub mod acknowledged;
 pub(crate) mod actions;
@@ -32,6 +32,7 @@ pub mod sockets;
 mod start_error;
 mod terms;
 pub(crate) mod time;
+pub(crate) mod unrepeatable;
 pub(crate) mod warnings;
 
 pub use boot::{BootError, ClusterOptions};

@@ -138,10 +138,7 @@ impl NodeHost for Cluster {
     }
 
     fn add<'a>(&'a self, caller: &'a Caller) -> BoxFuture<'a, Result<NodeAddress, EngineError>> {
-        boxed(async move {
-            self.check_time_runs()?;
-            self.add_node(caller).await
-        })
+        boxed(self.as_change_of_members(self.add_node(caller)))
     }
 
     fn remove<'a>(
@@ -149,10 +146,7 @@ impl NodeHost for Cluster {
         caller: &'a Caller,
         id: &'a NodeId,
     ) -> BoxFuture<'a, Result<(), EngineError>> {
-        boxed(async move {
-            self.check_time_runs()?;
-            self.remove_node(caller, id).await
-        })
+        boxed(self.as_change_of_members(self.remove_node(caller, id)))
     }
 
     fn transfer<'a>(
@@ -311,6 +305,22 @@ impl NodeHost for Cluster {
 }
 
 impl Cluster {
+    /// Performs `change`, which rules out going back in time unless it is refused.
+    async fn as_change_of_members<T>(
+        &self,
+        change: impl Future<Output = Result<T, EngineError>>,
+    ) -> Result<T, EngineError> {
+        self.check_time_runs()?;
+        let journal = self.core.net.journal();
+        journal.begin_change_of_members()?;
+
+        let result = change.await;
+        if !matches!(result, Ok(_) | Err(EngineError::OutcomeUnknown(_))) {
+            journal.cancel_change_of_members();
+        }
+        result
+    }
+
     /// Removes faults that end when the node starts: a pause, and a failed sync that has already happened.
     pub(super) fn remove_ended_faults(&self, id: &NodeId) {
         self.core.end_pause_of_killed(id);

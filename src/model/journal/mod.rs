@@ -11,7 +11,7 @@
 //! a click on a message       Time(Deliver, a selection)  BeginsAction
 //! ```
 //!
-//! `hosts/cluster/journal.rs` collects the entries, and `front/control/replay.rs` replays them.
+//! `hosts/cluster/journal.rs` collects the entries in a [`timeline`], and `front/control/replay.rs` replays them.
 
 mod commands;
 mod faults;
@@ -19,6 +19,7 @@ mod faults;
 mod quoting_tests;
 mod request;
 pub(crate) mod script;
+pub(crate) mod timeline;
 
 use crate::base::types::NodeId;
 use crate::model::faults::{DiskDamage, Fault, LinkExtras};
@@ -36,6 +37,8 @@ pub(crate) struct Entry {
     /// A hash of the cluster's state before the input, which a replay compares with its own. Only the first input of a
     /// request has one.
     pub(crate) fingerprint: Option<u64>,
+    /// The timestamp of the recording just before the input was last performed.
+    pub(crate) at: Option<u64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]

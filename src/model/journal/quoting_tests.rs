@@ -79,6 +79,7 @@ fn put(key: &str, json: &str) -> Entry {
         effect: Effect::BeginsAction,
         has_failed: false,
         fingerprint: None,
+        at: None,
     }
 }
 

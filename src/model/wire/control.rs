@@ -9,6 +9,7 @@ use crate::base::types::{Election, Index, Mode, NodeId, Replication, Term};
 use crate::model::faults::DiskDamage;
 use crate::model::wire::data::{MAX_LISTED_MEMBERS, MemberState, NodeDetail, NodeStatus};
 use crate::model::wire::faults::ActiveFault;
+use crate::model::wire::replay::ReplayDirection;
 
 pub const STATUS_VERSION: u32 = 1;
 
@@ -62,6 +63,9 @@ pub(crate) struct InfoWithOptions {
     /// How often the cluster has gone back in time. Its log begins again each time.
     #[serde(default)]
     pub(crate) replays: u64,
+    /// Why the cluster replays actions at the moment; missing if it does not. Other requests wait meanwhile.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) replaying: Option<ReplayDirection>,
 }
 
 /// The options of `up` that decide how the nodes behave, besides their mode and their timers.

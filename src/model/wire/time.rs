@@ -71,6 +71,9 @@ pub(crate) struct TimeState {
     /// Whether the run is repeatable, and has an action that `POST /api/time/back` can undo.
     #[serde(default)]
     pub(crate) can_go_back: bool,
+    /// Whether the run is repeatable, and has an undone action that `POST /api/time/forward` can redo.
+    #[serde(default)]
+    pub(crate) can_go_forward: bool,
 }
 
 /// How long a fault or the state of a node has lasted, in virtual time.
@@ -253,6 +256,10 @@ impl TimeRequest {
             TimeRequest::Step { for_us, .. } => *for_us,
             _ => None,
         }
+    }
+
+    pub(crate) fn has_conditions(&self) -> bool {
+        matches!(self, TimeRequest::Step { until, .. } if !until.is_empty())
     }
 
     pub(crate) fn expire(node: NodeId) -> TimeRequest {

@@ -3,7 +3,7 @@
 use clap::Args;
 use clap_complete::engine::ArgValueCandidates;
 
-use crate::base::text::{clean, format_count};
+use crate::base::text::clean;
 use crate::cli::faults::inject::args::WaitArgs;
 use crate::cli::faults::inject::request_error;
 use crate::cli::faults::inject::wait::wait_after_heal;
@@ -12,6 +12,7 @@ use crate::cli::shared::command_line::add_cluster_name;
 use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
 use crate::front::views;
+use crate::front::views::results::{heal_lines, hold_text};
 use crate::model::faults::target::Target;
 use crate::model::wire::faults::{
     ActiveFault, FaultList, HealRequest, Healed, HoldList, HoldState,
@@ -55,14 +56,7 @@ pub(crate) async fn list(_: &Faults, global: &GlobalArgs) -> Result<(), CliError
 }
 
 fn print_hold(hold: &HoldState) -> Result<(), CliError> {
-    let name = &hold.name;
-    let count = format_count(hold.waiting, "message", "messages");
-    let later = if hold.lets_pass {
-        ", and lets later ones pass"
-    } else {
-        ""
-    };
-    out::print(&format!("{name} keeps {count}{later}"))
+    out::print(&hold_text(hold))
 }
 
 /// Heal all faults, the specified ones, or those between two nodes
@@ -167,11 +161,8 @@ async fn stop_holding(
 }
 
 fn print_healed(healed: &Healed, args: &Heal) -> Result<(), CliError> {
-    for fault in &healed.healed {
-        out::print(&format!("{} is undone: {}", fault.name, fault.description))?;
-    }
-    for fault in &healed.reduced {
-        out::print(&format!("{} is eased: {}", fault.name, fault.description))?;
+    for line in heal_lines(healed) {
+        out::print(&line)?;
     }
 
     let changed = healed.healed.len() + healed.reduced.len();

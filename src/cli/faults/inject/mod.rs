@@ -18,6 +18,7 @@ use crate::cli::shared::command_line::{CommandLine, add_cluster_name};
 use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::client::control::ControlError;
+use crate::front::views::results::fault_lines;
 use crate::model::faults::target::Target;
 use crate::model::faults::{Fault, LinkExtras};
 use crate::model::wire::faults::{ActiveFault, FaultRequest, InjectedFaults};
@@ -101,16 +102,10 @@ pub(crate) fn request_error(running: &RunningCluster, error: ControlError) -> Cl
 }
 
 fn print_injected(fault: &ActiveFault, time: Option<Duration>) -> Result<(), CliError> {
-    out::print(&format!("{}: {}", fault.name, fault.description))?;
-    for resolved in &fault.roles {
-        let nodes: Vec<&str> = resolved.nodes.iter().map(|id| id.as_str()).collect();
-        if resolved.role != Target::All {
-            out::print(&format!("  {} means {}", resolved.role, nodes.join(", ")))?;
-        }
+    for line in fault_lines(fault) {
+        out::print(&line)?;
     }
-    if !fault.expect.is_empty() {
-        out::print(&format!("  expect: {}", fault.expect))?;
-    }
+
     match (fault.undo.as_str(), time.filter(|_| fault.lasts)) {
         ("", _) => out::print("  it cannot be undone"),
         (undo, None) => out::print(&format!("  undo:   {undo}")),

@@ -11,6 +11,7 @@ use crate::cli::faults::inject::wait::wait_after_heal;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
+use crate::front::views::results::resume_text;
 use crate::model::faults::Fault;
 use crate::model::faults::target::Target;
 use crate::model::wire::control::NodeState;
@@ -119,12 +120,7 @@ pub(crate) async fn resume(args: &Resume, global: &GlobalArgs) -> Result<(), Cli
     for node in &nodes {
         let resumed = running.ask(running.control.resume(node)).await?;
         if !global.json {
-            let outcome = if resumed.changed {
-                "resumed"
-            } else {
-                "was not paused"
-            };
-            out::print(&format!("{node} {outcome}"))?;
+            out::print(&resume_text(node, resumed.changed))?;
         }
         all_resumed.push(resumed);
     }

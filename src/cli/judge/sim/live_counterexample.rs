@@ -103,7 +103,8 @@ async fn write_script(
         played
             .map_err(|Misfit(why)| format!("a live cluster cannot express step {number}: {why}"))?;
 
-        let (_, entries) = read_journal()?;
+        let timeline = read_journal()?.timeline;
+        let entries = timeline.done();
         script.add_comment(&format!("{number}. {}", step.sentence));
         script.add_entries(&entries[written..]);
         written = entries.len();
@@ -116,7 +117,7 @@ async fn write_script(
         _ => CommandLine::new("status").flag("entries", true),
     });
 
-    let (up, _) = read_journal()?;
+    let up = read_journal()?.up;
     let about = [
         format!("A violation of {}: {}.", violation.invariant, violation.why),
         format!("Found by: {search}"),

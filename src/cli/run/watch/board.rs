@@ -23,13 +23,14 @@ use crate::cli::shared::{CliError, GlobalArgs, target};
 use crate::client::control::Start;
 use crate::client::registry;
 use crate::front::views::board::Board;
+use crate::front::views::history::forward_lines;
 use crate::front::views::time::pace_text;
 use crate::model::faults::{Direction, DiskDamage, Fault};
 use crate::model::recording::{Header, NodeEntry, Record};
 use crate::model::wire::control::NodeState;
 use crate::model::wire::faults::{FaultRequest, HealRequest};
 use crate::model::wire::log::{LogItem, LogPosition};
-use crate::model::wire::replay::BackRequest;
+use crate::model::wire::replay::{BackRequest, ForwardRequest};
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::time::{StepDetail, TimePace, TimeRequest};
 
@@ -259,6 +260,7 @@ enum Action {
     /// With its word after `cluster time`.
     Time(&'static str, TimeRequest),
     Back,
+    Forward,
 }
 
 impl Action {
@@ -281,6 +283,7 @@ impl Action {
                 },
             ),
             'b' => Action::Back,
+            'f' => Action::Forward,
             'c' => Action::Time("run", TimeRequest::Run),
             _ => return None,
         })
@@ -297,6 +300,7 @@ impl Action {
             Action::Heal => CommandLine::new("heal"),
             Action::Time(word, _) => CommandLine::new("time").arg(*word),
             Action::Back => CommandLine::new("time").arg("back"),
+            Action::Forward => CommandLine::new("time").arg("forward"),
         }
     }
 
@@ -328,6 +332,12 @@ impl Action {
                     let went_back = control.go_back(&BackRequest::default()).await?;
                     let undone = format!("undone: {}", went_back.undone.join("; "));
                     return Ok(went_back.divergence.unwrap_or(undone));
+                }
+                Action::Forward => {
+                    let went_forward = control.go_forward(&ForwardRequest::default()).await?;
+                    let lines = forward_lines(&went_forward);
+                    let redone = join(lines.iter().map(|line| line.trim()), "; ");
+                    return Ok(went_forward.divergence.unwrap_or(redone));
                 }
                 Action::Heal => {
                     let request = HealRequest {

@@ -40,9 +40,9 @@ const KEYS: &str =
 const ATTACHED_KEYS: &str = " attached, so no faults  ↑↓ choose  l load  q quit";
 
 const STEPPING_KEYS: &str =
-    " s step  b back  c run  ↑↓ choose  x kill  r revive  h heal  ? help  q quit";
+    " s step  b back  f forward  c run  ↑↓  x kill  r revive  h heal  ? help  q quit";
 
-const HELP: [&str; 19] = [
+const HELP: [&str; 20] = [
     "",
     "  ↑ ↓ j k   choose a node          PgUp PgDn Home End too",
     "  x         kill it                cluster kill NODE",
@@ -51,7 +51,8 @@ const HELP: [&str; 19] = [
     "  i         isolate it             cluster isolate NODE",
     "  h         heal all faults        cluster heal",
     "  l         start or stop a load   like cluster load",
-    "  t s b c   stop, step, back, run  cluster time",
+    "  t s c     stop, step, run time   cluster time",
+    "  b f       undo, redo an action   cluster time back, forward",
     "  q         quit",
     "",
     "  ♛ leader    ? candidate    ✗ killed or down    ‖ paused",

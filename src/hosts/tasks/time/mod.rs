@@ -23,8 +23,9 @@ use crate::base::event::event_text::Lang;
 use crate::base::task;
 use crate::base::types::{Election, NodeId};
 use crate::hosts::cluster::host::StepCondition;
-use crate::hosts::cluster::journal::{Outcome, Unrepeatable};
+use crate::hosts::cluster::journal::Outcome;
 use crate::hosts::cluster::time::{ClusterTime, QueuedMessage, as_micros};
+use crate::hosts::cluster::unrepeatable::Unrepeatable;
 use crate::hosts::tasks::Cluster;
 use crate::model::engine::{Caller, EngineError};
 use crate::model::journal::Input;
@@ -117,7 +118,7 @@ impl Cluster {
         TimeState {
             pace: time.pace(),
             now_us: as_micros(now.elapsed()),
-            stops: time.stops(),
+            stops: self.extras.earlier_stops + time.stops(),
             messages,
             omitted,
             timers,
@@ -127,7 +128,8 @@ impl Cluster {
             periods,
             omitted_requests: Some(waiting.len() - requests.len()),
             requests,
-            can_go_back: self.core.net.journal().has_action(),
+            can_go_back: self.core.net.journal().can_go_back(),
+            can_go_forward: self.core.net.journal().can_go_forward(),
         }
     }
 

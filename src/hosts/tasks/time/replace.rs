@@ -25,8 +25,13 @@ pub(in crate::hosts::tasks) struct Predecessor {
 impl Cluster {
     /// After an error, no node runs any more.
     pub(in crate::hosts::tasks) async fn replace(&self) -> Result<Arc<Cluster>, EngineError> {
+        // Going back stops a time that runs. A judge such as `chaos` learns that from the count, and gives no verdict.
+        let has_time_run = !self.core.net.journal().is_kept();
+        let own_stops = if has_time_run { self.time().stops() } else { 0 };
+
         let mut ports = BTreeMap::new();
         for (id, slot) in self.slots() {
+            let _fast_disk = self.suspend_slow_disk(&id);
             let port = vacate(&id, &slot).await?;
             ports.insert(id, (port, slot.address));
         }
@@ -43,6 +48,7 @@ impl Cluster {
         };
         let extras = BootExtras {
             is_replay: true,
+            earlier_stops: self.extras.earlier_stops + own_stops,
             ..self.extras.clone()
         };
 
