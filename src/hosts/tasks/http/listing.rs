@@ -11,7 +11,7 @@ use crate::base::query;
 use crate::base::server::ClientConnection;
 use crate::base::value::{Key, Value};
 use crate::hosts::tasks::http::operation::Operation;
-use crate::hosts::tasks::http::reads::{INVALID_CONSISTENCY, consistency, read_linearizably};
+use crate::hosts::tasks::http::reads::{self, INVALID_CONSISTENCY, Read, consistency};
 use crate::hosts::tasks::http::writes::reject_unless_leader;
 use crate::hosts::tasks::http::{Service, key, response};
 use crate::hosts::tasks::view::ReadView;
@@ -105,14 +105,9 @@ pub(super) async fn keys(
         Ok(Consistency::Local) => None,
         Ok(Consistency::Leader) => reject_unless_complete_leader(service, &listing.prefix),
         Ok(Consistency::Linearizable) => {
-            // It has no key, so the recording leaves it out. But it sends heartbeats, so the journal needs it.
+            let read = Read::linearizable_page(listing);
             let mut operation = Operation::begin(service, &request);
-            operation.level = Some(Consistency::Linearizable);
-            operation.take_turn().await;
-
-            let prefix = listing.prefix.clone();
-            let read = move |service: &Service, _: &mut Operation| page(service, &listing);
-            return read_linearizably(service, &prefix, read, &mut operation, client).await;
+            return reads::execute(service, read, client, &mut operation).await;
         }
         Err(()) => Some(response::error(
             StatusCode::BAD_REQUEST,
@@ -122,7 +117,7 @@ pub(super) async fn keys(
     refusal.unwrap_or_else(|| page(service, &listing))
 }
 
-fn page(service: &Service, listing: &Listing) -> Response {
+pub(super) fn page(service: &Service, listing: &Listing) -> Response {
     // The copy shares its memory with the store, and the node goes on writing meanwhile.
     let store = service.view.read(|view| view.store.read_view());
     let matching = store.with_prefix(&listing.prefix, listing.after.as_ref());

@@ -9,8 +9,8 @@ pub mod preconditions;
 pub(crate) mod query;
 mod reads;
 pub(crate) mod response;
+mod stopped_time;
 pub(crate) mod triggers;
-mod waiting;
 mod writes;
 
 use std::sync::Arc;

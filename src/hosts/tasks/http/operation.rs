@@ -1,29 +1,24 @@
-//! Records the operations of clients as this port sees them, and adds them to the journal of a repeatable run.
+//! Records the operations of clients as this port sees them.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use axum::extract::Request;
 use axum::response::Response;
 use http::{Method, StatusCode};
-use tokio::time::timeout;
 
 use crate::base::value::{Key, Value};
-use crate::hosts::cluster::journal::{Outcome, REPLAY, Turn};
 use crate::hosts::tasks::http::Service;
-use crate::model::journal::{Call, ClientRequest, Input};
 use crate::model::recording::fields::PortFacts;
 use crate::model::recording::{EndedOperation, OpenOperation, Recorder, ResponseInFlight};
 use crate::model::wire::data::{Consistency, LOAD_HEADER, NO_WAIT_HEADER};
 use crate::model::wire::replay::action_id;
 use crate::replica::kv::Preconditions;
 
-const MAX_WAIT_OF_READ: Duration = Duration::from_secs(1);
-
 /// A request for a key. It is recorded when it is answered, or dropped because the client has left.
 pub(super) struct Operation<'a> {
     service: &'a Service,
-    method: Method,
+    pub(super) method: Method,
     began: Instant,
     /// The virtual time at `began`, unless time ran.
     began_us: Option<u64>,
@@ -33,16 +28,13 @@ pub(super) struct Operation<'a> {
     pub(super) value: Option<Value>,
     pub(super) preconditions: Option<Arc<Preconditions>>,
     pub(super) level: Option<Consistency>,
-    /// The client does not wait for the result.
+    /// The client does not wait for the result. This and `action_id` are set only while the time stands still.
     pub(super) is_detached: bool,
+    pub(super) action_id: Option<u64>,
     is_load: bool,
     open: Option<Arc<OpenOperation>>,
-    action_id: Option<u64>,
-    turn: Option<Turn>,
-    /// The journal has it.
-    is_noted: bool,
-    /// Another task has taken it over.
-    is_suspended: bool,
+    /// It has been answered, or another task has taken it over.
+    is_finished: bool,
 }
 
 impl<'a> Operation<'a> {
@@ -63,112 +55,32 @@ impl<'a> Operation<'a> {
             preconditions: None,
             level: None,
             is_detached: stands_still && request.headers().contains_key(NO_WAIT_HEADER),
+            action_id: stands_still.then(|| action_id(request.headers())).flatten(),
             is_load: request.headers().contains_key(LOAD_HEADER),
             open: None,
-            action_id: stands_still.then(|| action_id(request.headers())).flatten(),
-            turn: None,
-            is_noted: false,
-            is_suspended: false,
+            is_finished: false,
         }
-    }
-
-    pub(super) fn key(&self) -> Option<&Key> {
-        self.key.as_ref()
     }
 
     pub(super) fn is_write(&self) -> bool {
         matches!(self.method, Method::PUT | Method::DELETE)
     }
 
-    /// In a repeatable run, call it when the whole request has arrived, and before any look at the node.
-    pub(super) async fn take_turn(&mut self) {
-        let context = &self.service.context;
-        if !context.net.journal().is_kept() {
-            return;
-        }
-
-        // If the client leaves before its turn, neither the journal nor the recording gets the request.
+    /// Begins again when `delay` has ended. If the client leaves before that, the recording omits the request.
+    pub(super) async fn begin_after<T>(&mut self, delay: impl Future<Output = T>) -> T {
         let key = self.key.take();
-        // Boxed, so that the future of an ordinary request stays small.
-        self.turn = Box::pin(context.net.journal().take_turn(self.action_id)).await;
+        let result = delay.await;
         self.key = key;
 
-        self.begin_again();
-    }
-
-    /// For a read that changes nothing. During a long step, it goes on without a turn, and the journal omits it.
-    pub(super) async fn take_turn_if_soon(&mut self) {
-        let journal = self.service.context.net.journal();
-        if !journal.is_kept() {
-            return;
-        }
-
-        let action_id = self.action_id;
-        let taking = async {
-            if action_id != Some(REPLAY) {
-                journal.await_end_of_replay().await;
-            }
-            timeout(MAX_WAIT_OF_READ, journal.take_turn(action_id)).await
-        };
-        self.turn = Box::pin(taking).await.ok().flatten();
-
-        self.begin_again();
-    }
-
-    fn begin_again(&mut self) {
         let recorder = self.service.context.recorder.as_ref();
-
         self.began = Instant::now();
         self.began_us = recorder.and_then(Recorder::virtual_time);
+        result
     }
 
-    pub(super) fn has_turn(&self) -> bool {
-        self.turn.is_some()
-    }
-
-    pub(super) fn end_turn(&mut self) {
-        self.turn = None;
-    }
-
-    /// Keeps a request that was never executed out of a repeatable run.
+    /// Keeps the request out of the recording.
     pub(super) fn forget(&mut self) {
-        if self.turn.take().is_some() {
-            self.key = None;
-        }
-    }
-
-    /// Adds the request to the journal. `is_detached`: a step reports its response.
-    pub(super) fn note(&mut self, outcome: Outcome, is_detached: bool) {
-        self.is_noted = true;
-        let Some(call) = self.call().filter(|_| self.has_turn()) else {
-            return;
-        };
-
-        let request = ClientRequest {
-            node: self.service.id.clone(),
-            call,
-            preconditions: self.preconditions.clone(),
-            is_detached,
-        };
-        self.service
-            .context
-            .net
-            .journal()
-            .add(Input::Request(request), outcome);
-    }
-
-    /// Returns `None` for an invalid request, which changes nothing and which no command can send.
-    fn call(&self) -> Option<Call> {
-        let key = self.key.clone();
-
-        Some(match self.method {
-            Method::PUT => Call::Put(key?, self.value.clone()?),
-            Method::DELETE => Call::Delete(key?),
-            _ => match (key, self.level?) {
-                (Some(key), level) => Call::Get(key, Some(level)),
-                (None, _) => Call::List,
-            },
-        })
+        self.key = None;
     }
 
     pub(super) fn set_key(&mut self, key: &Key) {
@@ -185,9 +97,9 @@ impl<'a> Operation<'a> {
 
     /// Returns what the port shares with the node's task. Requests without preconditions under heavy traffic save that
     /// cost.
-    pub(super) fn open(&mut self, has_preconditions: bool) -> Option<Arc<OpenOperation>> {
+    pub(super) fn open(&mut self) -> Option<Arc<OpenOperation>> {
         let recorder = self.service.context.recorder.as_ref()?;
-        if !has_preconditions && recorder.is_busy(self.is_load) {
+        if self.preconditions.is_none() && recorder.is_busy(self.is_load) {
             return None;
         }
 
@@ -197,25 +109,23 @@ impl<'a> Operation<'a> {
         self.open.clone()
     }
 
-    /// Takes the operation out of its request. Another task resumes it with the returned function, and answers it.
+    /// Takes the operation out of its request, before it is opened. Another task resumes it with the returned function.
     pub(super) fn suspend(&mut self) -> impl FnOnce(&Service) -> Operation<'_> + use<> {
-        self.is_suspended = true;
+        self.is_finished = true;
 
         let Operation {
             began,
             began_us,
             level,
             is_detached,
-            is_load,
             action_id,
+            is_load,
             ..
         } = *self;
         let method = self.method.clone();
         let key = self.key.take();
         let value = self.value.take();
         let preconditions = self.preconditions.take();
-        let open = self.open.take();
-        let turn = self.turn.take();
 
         move |service| Operation {
             service,
@@ -227,12 +137,10 @@ impl<'a> Operation<'a> {
             preconditions,
             level,
             is_detached,
-            is_load,
-            open,
             action_id,
-            turn,
-            is_noted: false,
-            is_suspended: false,
+            is_load,
+            open: None,
+            is_finished: false,
         }
     }
 
@@ -247,19 +155,13 @@ impl<'a> Operation<'a> {
         }
     }
 
-    pub(super) fn answer(mut self, response: &Response) {
-        if self.has_turn() && !self.is_noted {
-            let outcome = Outcome {
-                has_changed: false,
-                has_failed: !response.status().is_success(),
-            };
-            self.note(outcome, false);
-        }
-
-        if !self.is_suspended {
+    /// Only the first answer counts.
+    pub(super) fn answer(&mut self, response: &Response) {
+        if !self.is_finished {
+            self.is_finished = true;
             self.count(response.status());
+            self.end(Some(response));
         }
-        self.end(Some(response));
     }
 
     fn count(&self, status: StatusCode) {

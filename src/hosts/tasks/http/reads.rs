@@ -15,18 +15,17 @@ use crate::base::server::ClientConnection;
 use crate::base::sync::Mutex;
 use crate::base::task;
 use crate::base::types::{Members, NodeId, Role, index_of};
-use crate::base::value::Key;
-use crate::hosts::cluster::time::WaitingRequest;
+use crate::base::value::{Key, Value};
+use crate::hosts::tasks::http::key::{self, InvalidKey};
+use crate::hosts::tasks::http::listing::{self, Listing};
 use crate::hosts::tasks::http::operation::Operation;
-use crate::hosts::tasks::http::waiting::{self, Respond, Submission};
 use crate::hosts::tasks::http::writes::{invalid_key_response, reject_unless_leader};
-use crate::hosts::tasks::http::{Service, key, response};
+use crate::hosts::tasks::http::{Service, response, stopped_time};
 use crate::hosts::tasks::task_input::TaskInput;
-use crate::model::recording::OpenOperation;
 use crate::model::wire::data::{
-    Consistency, MAX_LISTED_MEMBERS, MemberState, NodeDetail, NodeStatus, ReadResponse,
+    Consistency, MAX_LISTED_MEMBERS, MemberState, NodeDetail, NodeStatus, OBSERVER_HEADER,
+    ReadResponse,
 };
-use crate::model::wire::waiting::{CallSummary, RequestSummary};
 use crate::replica::protocol::{Reply, Status};
 
 pub(super) const INVALID_CONSISTENCY: &str =
@@ -105,104 +104,166 @@ pub(super) async fn get(
     client: &ClientConnection,
     operation: &mut Operation<'_>,
 ) -> Response {
-    let key = match key::decode(request.uri().path()) {
-        Ok(key) => key,
+    let read = match Read::parse(service, &request) {
+        Ok(read) => read,
         Err(invalid) => return invalid_key_response(invalid),
     };
-    let name = consistency(&request);
-    let strongest = service.strongest_read();
-    let level = Consistency::of_query(&name, strongest);
 
-    if level == Ok(Consistency::Linearizable) {
-        operation.take_turn().await;
-    } else {
-        operation.take_turn_if_soon().await;
+    // An observer, such as `cluster lost`, is no client. The log, the recording and the journal omit its read, unless
+    // that sends messages.
+    if request.headers().contains_key(OBSERVER_HEADER) && !read.is_linearizable() {
+        let refusal = read.refusal(service);
+        return refusal.unwrap_or_else(|| look_up(service, &read.key).0);
     }
-    operation.set_key(&key);
-    operation.level = level.ok();
 
-    let refusal = match level {
-        Ok(Consistency::Linearizable) if name == "strong" && strongest == Consistency::Leader => {
-            let why = format!(
-                "strong means linearizable, which {} cannot promise; for such reads: cluster up --raft",
-                service.mode
-            );
-            Some(response::consistency_unsupported(&key, &why))
-        }
-        Ok(Consistency::Local) => None,
-        Ok(Consistency::Leader) => reject_unless_leader(service),
-        Ok(Consistency::Linearizable) => {
-            let own_key = key.clone();
-            let read = move |service: &Service, operation: &mut Operation| {
-                read_response(service, &own_key, operation)
-            };
-            return read_linearizably(service, &key, read, operation, client).await;
-        }
-        Err(()) => Some(response::error(
-            StatusCode::BAD_REQUEST,
-            INVALID_CONSISTENCY,
-        )),
-    };
-    refusal.unwrap_or_else(|| read_response(service, &key, operation))
+    execute(service, read, client, operation).await
 }
 
-/// Calls `read` once the node may answer a linearizable read from its store. A refusal names `key`.
-pub(super) async fn read_linearizably(
+pub(super) async fn execute(
     service: &Service,
-    key: &Key,
-    read: impl FnOnce(&Service, &mut Operation) -> Response + Send + 'static,
-    operation: &mut Operation<'_>,
+    read: Read,
     client: &ClientConnection,
+    operation: &mut Operation<'_>,
 ) -> Response {
-    // The answer depends only on the mode, so the node's task is not asked.
-    if !service.mode.is_linearizable() {
-        let promise = format!("{} cannot promise linearizable reads", service.mode);
-        return response::consistency_unsupported(key, &promise);
+    if service.context.clock.stands_still() {
+        return Box::pin(stopped_time::read(service, read, client, operation)).await;
     }
 
-    let key = key.clone();
-    let respond = move |service: &Service, operation: &mut Operation, reply| match reply {
-        Reply::ReadReady => read(service, operation),
-        Reply::Unavailable { reason } => response::unavailable(&key, &reason),
-        _ => response::unavailable(
-            &key,
-            "this node does not take part in the cluster at the moment",
-        ),
-    };
-
-    let open = operation.open(false);
-    if !service.context.clock.stands_still() {
-        let reply = service.confirm_read().await;
-        return respond(service, operation, reply);
+    read.describe_in(operation);
+    if let Some(refusal) = read.refusal(service) {
+        return refusal;
     }
 
-    // In a batch, real time would decide when the read reaches the node, and when it ends.
-    let submission = service.read_submission(operation.key().cloned(), open, Box::new(respond));
-    Box::pin(waiting::submit(service, submission, operation, client)).await
+    let reply = read.submit(service, operation).await;
+    read.respond(service, operation, reply)
 }
 
-fn read_response(service: &Service, key: &Key, operation: &mut Operation<'_>) -> Response {
+/// A GET or a HEAD of a key, or of a page of keys.
+pub(super) struct Read {
+    /// For a page, the prefix of its keys.
+    pub(super) key: Key,
+    pub(super) page: Option<Listing>,
+    /// `None` if the request names a level that does not exist.
+    pub(super) level: Option<Consistency>,
+    /// The request calls its level `strong`, as the course chapter does.
+    is_called_strong: bool,
+}
+
+impl Read {
+    fn parse(service: &Service, request: &Request) -> Result<Read, InvalidKey> {
+        let level = consistency(request);
+
+        Ok(Read {
+            key: key::decode(request.uri().path())?,
+            page: None,
+            level: Consistency::of_query(&level, service.strongest_read()).ok(),
+            is_called_strong: level == "strong",
+        })
+    }
+
+    pub(super) fn linearizable_page(listing: Listing) -> Read {
+        Read {
+            key: listing.prefix.clone(),
+            page: Some(listing),
+            level: Some(Consistency::Linearizable),
+            is_called_strong: false,
+        }
+    }
+
+    pub(super) fn is_linearizable(&self) -> bool {
+        self.level == Some(Consistency::Linearizable)
+    }
+
+    /// A page has no key, so the recording omits it.
+    pub(super) fn describe_in(&self, operation: &mut Operation) {
+        if self.page.is_none() {
+            operation.set_key(&self.key);
+            operation.level = self.level;
+        }
+    }
+
+    /// Returns the response to a read whose level this node cannot offer.
+    pub(super) fn refusal(&self, service: &Service) -> Option<Response> {
+        let mode = service.mode;
+
+        let why = match self.level {
+            None => {
+                return Some(response::error(
+                    StatusCode::BAD_REQUEST,
+                    INVALID_CONSISTENCY,
+                ));
+            }
+            Some(Consistency::Local) => return None,
+            Some(Consistency::Leader) => return reject_unless_leader(service),
+            Some(Consistency::Linearizable) if mode.is_linearizable() => return None,
+            Some(Consistency::Linearizable) if self.is_called_strong => format!(
+                "strong means linearizable, which {mode} cannot promise; for such reads: cluster up --raft"
+            ),
+            Some(Consistency::Linearizable) => format!("{mode} cannot promise linearizable reads"),
+        };
+        Some(response::consistency_unsupported(&self.key, &why))
+    }
+
+    /// Waits until the node may answer from its store. Only a linearizable read has to ask the node's task.
+    pub(super) async fn submit(&self, service: &Service, operation: &mut Operation<'_>) -> Reply {
+        if !self.is_linearizable() {
+            return Reply::ReadReady;
+        }
+
+        operation.open();
+        service.confirm_read().await
+    }
+
+    /// Turns the task's reply into HTTP.
+    pub(super) fn respond(
+        &self,
+        service: &Service,
+        operation: &mut Operation,
+        reply: Reply,
+    ) -> Response {
+        match (reply, &self.page) {
+            (Reply::ReadReady, None) => respond_with_value(service, &self.key, operation),
+            (Reply::ReadReady, Some(listing)) => listing::page(service, listing),
+            (Reply::Unavailable { reason }, _) => response::unavailable(&self.key, &reason),
+            _ => response::unavailable(
+                &self.key,
+                "this node does not take part in the cluster at the moment",
+            ),
+        }
+    }
+}
+
+fn respond_with_value(service: &Service, key: &Key, operation: &mut Operation) -> Response {
+    let (response, value) = look_up(service, key);
+
+    if service.context.log_requests {
+        service.report(Event::Get {
+            key: key.clone(),
+            value: value.as_ref().map(|value| value.as_str().to_owned()),
+        });
+    }
+    operation.value = value;
+    response
+}
+
+/// Returns the response from the node's store, and the value in it.
+fn look_up(service: &Service, key: &Key) -> (Response, Option<Value>) {
     let (found, node_role) = service.view.read(|view| {
         let slot = view.store.find(key);
         let found = slot.map(|slot| (slot.value.clone(), slot.version.clone()));
         (found, view.status.role)
     });
-    if service.context.log_requests {
-        let value = found.as_ref().map(|(value, _)| value.as_str().to_owned());
-        let key = key.clone();
-        service.report(Event::Get { key, value });
-    }
     let Some((value, version)) = found else {
-        return response::no_such_key(key);
+        return (response::no_such_key(key), None);
     };
+
     let body = ReadResponse {
         key: key.clone(),
         value,
         node_role: node_role.to_string(),
     };
     let response = response::json(StatusCode::OK, &body);
-    operation.value = Some(body.value);
-    response::with_version(response, &version)
+    (response::with_version(response, &version), Some(body.value))
 }
 
 /// Batches linearizable reads, so that many clients cost the node's task one request each round. Reads that arrive
@@ -244,32 +305,6 @@ impl Service {
         } else {
             Consistency::Leader
         }
-    }
-
-    fn read_submission(
-        &self,
-        key: Option<Key>,
-        operation: Option<Arc<OpenOperation>>,
-        respond: Respond,
-    ) -> Box<Submission> {
-        let summary = RequestSummary {
-            node: self.id.clone(),
-            call: CallSummary::Read { key },
-        };
-        let shown = WaitingRequest::new(summary, operation.clone(), false);
-
-        let (reply_to, reply) = oneshot::channel();
-        let input = TaskInput::Read {
-            operation,
-            shown: Some(shown.clone()),
-            reply_to,
-        };
-        Box::new(Submission {
-            shown,
-            input,
-            reply,
-            respond,
-        })
     }
 
     /// Waits until this node has confirmed, after this call, that its state is recent enough for a linearizable read.
