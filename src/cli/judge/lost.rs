@@ -231,7 +231,7 @@ async fn values_at_leaders(
 
 /// Says which value the node has now.
 async fn value_at(url: &str, node: &str, key: &Key) -> Result<String, CliError> {
-    let client = target::data_client(Duration::from_secs(2))?;
+    let client = target::observer(Duration::from_secs(2))?;
     Ok(match client.get(url, key, Consistency::Local).await {
         Ok(Some((value, _))) => format!("{node} leads and has {}", clean(value.as_str())),
         Ok(None) => format!("{node} leads and has no such key"),

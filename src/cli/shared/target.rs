@@ -567,3 +567,8 @@ pub(crate) async fn status(global: &GlobalArgs, peers: &Peers) -> Result<Cluster
 pub(crate) fn data_client(timeout: Duration) -> Result<DataClient, CliError> {
     DataClient::new(timeout).map_err(|error| CliError::system("cannot start a client", &error))
 }
+
+/// Returns the client for reads that the user has not asked for. They are no part of the run.
+pub(crate) fn observer(timeout: Duration) -> Result<DataClient, CliError> {
+    DataClient::observer(timeout).map_err(|error| CliError::system("cannot start a client", &error))
+}

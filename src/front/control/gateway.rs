@@ -102,7 +102,7 @@ pub(super) async fn serve(State(shared): Shared, request: Request) -> Response {
     };
     let observes = request.headers().contains_key(OBSERVER_HEADER);
     let client = if observes {
-        clients.observer
+        clients.observer.clone()
     } else {
         clients.client
     };
@@ -112,6 +112,7 @@ pub(super) async fn serve(State(shared): Shared, request: Request) -> Response {
     let has_sites = shared.subject().has_sites();
     let call = Call {
         client,
+        observer: clients.observer,
         node,
         key,
         has_sites,
@@ -131,6 +132,8 @@ pub(super) async fn serve(State(shared): Shared, request: Request) -> Response {
 
 struct Call {
     client: Arc<dyn StoreClient>,
+    /// For reads that the request needs, but has not asked for.
+    observer: Arc<dyn StoreClient>,
     node: NodeId,
     key: Key,
     has_sites: bool,
@@ -278,7 +281,7 @@ impl Call {
         let offered = self.client.capabilities().reads;
         let strongest = offered.last().copied().unwrap_or_default();
 
-        match self.client.get(&self.node, &self.key, strongest).await {
+        match self.observer.get(&self.node, &self.key, strongest).await {
             Ok(found) => Ok(found.and_then(|(_, version)| version)),
             // The write has not been sent, so its outcome is known.
             Err(RequestError::OutcomeUnknown(why) | RequestError::UnexpectedResponse(why)) => {

@@ -30,7 +30,7 @@ use crate::hosts::tasks::http::{
 use crate::model::recording::EndedOperation;
 use crate::model::recording::fields::PortFacts;
 use crate::model::wire::data::{
-    Consistency, LOAD_HEADER, NotLeaderResponse, Redirection, WriteResponse,
+    Consistency, LOAD_HEADER, NotLeaderResponse, OBSERVER_HEADER, Redirection, WriteResponse,
 };
 use crate::model::wire::siblings::{
     self, CONTEXT_HEADER, NO_COMPARE_AND_SET, NO_LINEARIZABLE_READS, SiblingsResponse,
@@ -202,6 +202,8 @@ struct Operation<'a> {
     began: Instant,
     status: Option<StatusCode>,
     is_load: bool,
+    /// An observer, such as `cluster lost`, is no client. The log and the recording omit its read.
+    is_read_of_observer: bool,
     level: Option<Consistency>,
     entry: Option<EntryId>,
     siblings: Vec<Value>,
@@ -212,6 +214,10 @@ impl Drop for Operation<'_> {
         let Some(recorder) = &self.node.core.recorder else {
             return;
         };
+        if self.is_read_of_observer {
+            return;
+        }
+
         if matches!(self.method, Method::PUT | Method::DELETE) {
             let status = self.status.unwrap_or(StatusCode::GATEWAY_TIMEOUT);
             self.node.writes.add(status, self.began.elapsed());
@@ -239,7 +245,9 @@ impl Drop for Operation<'_> {
 impl<'a> Operation<'a> {
     fn begin(node: &'a Node, request: &Request, key: Key) -> Operation<'a> {
         let is_load = request.headers().contains_key(LOAD_HEADER);
-        if !is_load {
+        let is_read_of_observer =
+            request.method().is_safe() && request.headers().contains_key(OBSERVER_HEADER);
+        if !is_load && !is_read_of_observer {
             node.use_key(&key);
         }
 
@@ -251,6 +259,7 @@ impl<'a> Operation<'a> {
             began: Instant::now(),
             status: None,
             is_load,
+            is_read_of_observer,
             level: None,
             entry: None,
             siblings: Vec::new(),
@@ -264,7 +273,7 @@ impl<'a> Operation<'a> {
         };
         let response = result.unwrap_or_else(|refused| *refused);
         self.status = Some(response.status());
-        if self.node.cluster.options.log_requests {
+        if self.node.cluster.options.log_requests && !self.is_read_of_observer {
             self.log(response.status());
         }
         response

@@ -7,6 +7,7 @@ use crate::base::types::{ClusterId, EntryId, Index, LeaderTerm, NodeId, Role, Te
 use crate::base::value::{Key, Value};
 
 /// Marks requests of tools that only observe the cluster. Faults between clients and nodes do not affect them.
+/// The log, the recording and a saved script omit their reads, except linearizable ones, which send messages.
 pub const OBSERVER_HEADER: &str = "x-cluster-observer";
 
 /// While the time is stopped, a node answers a write or a waiting read with this header at once, with 202. A step

@@ -5,6 +5,7 @@ mod determinism;
 mod messages;
 mod mixed;
 mod reads;
+mod requests;
 mod saved_scripts;
 mod selections;
 mod staged;

@@ -11,7 +11,7 @@ use std::{env, fs};
 use super::{refusal, state, stopped};
 use crate::support::{BINARY, Home, Up, ask_with, assert_has, clean, cluster_in, free_ports};
 
-fn save(up: &Up) -> String {
+pub(super) fn save(up: &Up) -> String {
     let file = up.home.path().join("lab.sh");
     up.run(&["save"]).arg(&file).assert().success();
 
@@ -37,14 +37,14 @@ fn run(home: &Home, script: &str, name: Option<&str>) -> Output {
 
 /// Returns the output of a script that must succeed.
 #[track_caller]
-fn play(home: &Home, script: &str) -> String {
+pub(super) fn play(home: &Home, script: &str) -> String {
     let output = run(home, script, None);
     assert!(output.status.success(), "{script}\n{output:?}");
 
     String::from_utf8(output.stdout).expect("text")
 }
 
-fn says(home: &Home, words: &[&str]) -> String {
+pub(super) fn says(home: &Home, words: &[&str]) -> String {
     let assertion = cluster_in(home.path(), words).assert().success();
 
     String::from_utf8_lossy(&assertion.get_output().stdout).into_owned()

@@ -143,8 +143,7 @@ async fn max_value_of_sites(cluster: &Cluster<'_>) -> Result<Option<usize>, CliE
         return Ok(None);
     };
 
-    let observer = DataClient::observer(target::NODE_TIMEOUT)
-        .map_err(|error| CliError::system("cannot start a client", &error))?;
+    let observer = target::observer(target::NODE_TIMEOUT)?;
     Ok(observer.max_value(&node.url).await)
 }
 
