@@ -37,7 +37,7 @@ const HOSTILE: [&str; 9] = [
 ];
 
 /// Catches what the buttons of the diagram hand over.
-const CATCH: &str = "
+pub const CATCH: &str = "
 navigator.clipboard.writeText = async (text) => { window.copied = text; };
 URL.createObjectURL = (blob) => { blob.text().then((text) => { window.downloaded = text; }); return '#'; };
 HTMLAnchorElement.prototype.click = () => {};

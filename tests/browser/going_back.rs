@@ -1,5 +1,6 @@
 //! A teacher stages Figure 8 of the Raft paper with clicks, and goes back to show its other ending.
 
+use crate::going_forward::await_present;
 use crate::support::{Up, await_that};
 use crate::webdriver::{ENTER, ESCAPE, Page};
 
@@ -46,9 +47,9 @@ impl Lab {
         self.press(&format!("Fire the timer of node-{node}"));
     }
 
-    fn drop_copy(&self, to: u8, content: &str) {
+    fn drop_copy(&self, to: u8, entries: &str) {
         self.press(&format!(
-            "Drop the message from node-1 to node-{to}: {content}"
+            "Drop the message from node-1 to node-{to}: a copy of {entries}"
         ));
     }
 
@@ -81,15 +82,15 @@ impl Lab {
 #[test]
 fn figure_8_has_both_endings_without_a_terminal() {
     let lab = Lab::open(&["--raft", "--nodes=5", "--no-pre-vote", "--no-check-quorum"]);
-    let is_hidden = "return document.getElementById('time-back').hidden";
-    assert_eq!(lab.page.script(is_hidden), true);
+    let is_disabled = "return document.getElementById('time-back').ariaDisabled === 'true'";
+    lab.page.until("no way back", is_disabled, &[]);
 
     // (a)
     lab.expire(1);
     lab.step(100);
     lab.press("Put");
     for node in [3, 4, 5] {
-        lab.drop_copy(node, "x = apple");
+        lab.drop_copy(node, "entry 2");
     }
     lab.step(10);
 
@@ -104,8 +105,8 @@ fn figure_8_has_both_endings_without_a_terminal() {
     lab.step(20);
     lab.expire(1);
     lab.step(40);
-    lab.drop_copy(4, "x = apple");
-    lab.drop_copy(2, "no-op");
+    lab.drop_copy(4, "entries 2 to 3");
+    lab.drop_copy(2, "entry 3");
     lab.step(10);
     assert_eq!(lab.second_entries().matches("apple").count(), 3);
 
@@ -115,9 +116,13 @@ fn figure_8_has_both_endings_without_a_terminal() {
     lab.page.await_text("node-5 leads term 4");
     assert_eq!(lab.second_entries().matches("t2 no-op").count(), 4);
 
-    for _ in 0..12 {
-        lab.press("Go back");
-    }
+    let history = lab.up.json(&["time", "history", "--json"]);
+    let last = history["present"].as_u64().expect("a number") as usize;
+    lab.page.click("button", &format!("{} cluster", last - 11));
+    await_present(&lab.page, last - 11, 11);
+
+    lab.page.click("button", "Go back");
+    await_present(&lab.page, last - 12, 12);
     lab.page
         .await_text("undone: cluster time drop --from node-1 --to node-2");
 
@@ -127,8 +132,6 @@ fn figure_8_has_both_endings_without_a_terminal() {
     lab.page.await_text("because the log of node-5 is behind");
     assert!(lab.second_entries().contains("\"apple\" ✓"));
 
-    lab.page.click("button", "Run");
-    lab.page.until("no way back", is_hidden, &[]);
     lab.page.close_despite("net::ERR_");
 }
 
@@ -140,12 +143,12 @@ fn click_delivers_a_held_message() {
         .play("link from 1 --only replicate --hold; put x 7; time step 20ms");
 
     lab.page.press("combobox", "A click fires a timer", "de");
-    lab.press("Deliver the message from node-1 to node-3: x = 7, held");
+    lab.press("Deliver the message from node-1 to node-3: a copy of entry 1 (x = 7), held");
 
     assert_eq!(lab.up.play("get x --from 3"), "7");
     lab.page.await_one(
         "button",
-        "Deliver the message from node-1 to node-2: x = 7, held",
+        "Deliver the message from node-1 to node-2: a copy of entry 1 (x = 7), held",
     );
     lab.page.close();
 }

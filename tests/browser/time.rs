@@ -4,7 +4,8 @@ use serde_json::json;
 
 use crate::layout::measure;
 use crate::own_request::{await_answer, send};
-use crate::webdriver::{ENTER, SHIFT_ENTER};
+use crate::support::Up;
+use crate::webdriver::{ENTER, Page, SHIFT_ENTER};
 use crate::{accessibility, still};
 
 #[test]
@@ -24,13 +25,13 @@ fn write_waits_for_steps_and_its_copy_can_be_dropped() {
     await_answer(&page, "waiting for a step …");
     page.await_one(
         "button",
-        &format!("Drop the message from {leader} to {reached}: x = apple"),
+        &format!("Drop the message from {leader} to {reached}: a copy of entry 2"),
     );
     accessibility::check(&page);
 
     page.click(
         "button",
-        &format!("Drop the message from {leader} to {missed}: x = apple"),
+        &format!("Drop the message from {leader} to {missed}: a copy of entry 2"),
     );
     let is_dropped =
         "return recording.latest.time.messages.filter((one) => one.count).length === 1";
@@ -39,7 +40,7 @@ fn write_waits_for_steps_and_its_copy_can_be_dropped() {
     page.click("button", "+10 ms");
     page.await_one(
         "button",
-        &format!("Drop the message from {reached} to {leader}: stored #"),
+        &format!("Drop the message from {reached} to {leader}: the confirmation of entry 2"),
     );
     page.click("button", "+10 ms");
     await_answer(&page, "OK");
@@ -64,7 +65,7 @@ fn click_delivers_one_copy_while_the_other_waits() {
     page.press("combobox", "A click fires a timer", "de");
     page.click(
         "button",
-        "Deliver the message from node-1 to node-3: x = apple",
+        "Deliver the message from node-1 to node-3: a copy of entry 1",
     );
 
     page.await_text("you delivered the message from node-1 to node-3");
@@ -105,7 +106,8 @@ fn one_list_tells_each_event_once_and_explains_a_refused_pre_vote() {
 
 #[test]
 fn timers_messages_and_notes_cover_nothing() {
-    let covered = "const parts = pairs(all('#ring :is(.pill rect, .term)'));
+    let covered = "const labelled = all('#ring .pill text').filter(name).map((text) => text.previousSibling);
+        const parts = pairs([...labelled, ...all('#ring .term')]);
         const notes = all('#ring .detail').filter(name).flatMap((note) => all('#ring .plate').map((plate) => [note, plate]));
         return [...parts, ...notes].filter(([one, other]) => overlap(box(one), box(other))).map((pair) => pair.map(name));";
 
@@ -138,6 +140,39 @@ fn held_copy_arrives_when_it_is_released() {
 
     send(&page, "Get", "node-3");
     await_answer(&page, "7");
+    page.close();
+}
+
+#[test]
+fn links_of_selected_nodes_are_held_and_released() {
+    let up = Up::stopped(&["--nodes", "4"]);
+    let page = Page::open(&up.says(&["open", "--print"]));
+    page.reduce_motion();
+    let await_held = |routes: &str| {
+        let script = format!(
+            "return String(all('#queued .on-hold:not(.idle) .route').map(name)) === '{routes}'"
+        );
+        measure(&page, routes, &script);
+    };
+
+    let selections = [
+        ("node-2", ENTER, "its links", "1→2"),
+        ("node-1", SHIFT_ENTER, "the link", "1→2"),
+        ("node-3", SHIFT_ENTER, "their links", "1→2,1→3,1→4"),
+    ];
+    for (value, (node, keys, links, routes)) in selections.into_iter().enumerate() {
+        page.press("button", &format!("{node}, term 1"), keys);
+        page.click("button", &format!("Hold {links}"));
+        page.await_one("button", &format!("Release {links}"));
+
+        up.play(&format!("put x {value}"));
+        await_held(routes);
+
+        page.click("button", &format!("Release {links}"));
+        await_held("");
+        up.play("time step 30ms");
+        assert_eq!(up.play("get x --from 2"), value.to_string());
+    }
     page.close();
 }
 

@@ -26,7 +26,7 @@ pub const SHIFT_ENTER: &str = "\u{e008}\u{e007}";
 const ELEMENT: &str = "element-6066-11e4-a52e-4f735466cecf";
 
 /// Returns the only element that has a role, and a name that begins with the given one. Live regions have a text in
-/// place of a name.
+/// place of a name. Of several such elements, only the visible ones count.
 ///
 /// Chromium builds its accessibility tree anew for each computed role and name. To ask for those of all elements in each
 /// frame would leave a busy page no time for its events, so `mayHaveName` first looks at where a name can come from.
@@ -37,7 +37,8 @@ const sources = (one) => [one, ...(one.labels ?? [])].flatMap(({ ariaLabel, titl
 const mayHaveName = (one) => one.hasAttribute("aria-labelledby") || sources(one).some((text) => bare(text).includes(bare(name)));
 const isFound = (one) => one.computedRole === role && (one.computedName || one.textContent).startsWith(name);
 const found = [...document.querySelectorAll("button, select, h1, h2, [role]")].filter(mayHaveName).filter(isFound);
-return found.length === 1 ? found[0] : null;
+const shown = found.length > 1 ? found.filter((one) => one.checkVisibility()) : found;
+return shown.length === 1 ? shown[0] : null;
 "#;
 
 /// Runs until the tests close its standard input, however they end. Without a sandbox only for root, who can have none.
@@ -392,7 +393,10 @@ impl Page {
             let source = message.split(' ').next().unwrap_or_default();
             source.starts_with(&self.origin) || !source.contains("://")
         };
-        let is_unexpected = |message: &&str| !message.contains(expected);
+        // Only a refusal tells the page that a run is not repeatable, and the browser logs each refusal.
+        let is_no_history =
+            |message: &str| message.contains("/api/history ") && message.contains(" 409 ");
+        let is_unexpected = |message: &&str| !message.contains(expected) && !is_no_history(message);
         let errors: Vec<&str> = messages.filter(is_own).filter(is_unexpected).collect();
         assert!(errors.is_empty(), "the page logged {errors:#?}");
     }

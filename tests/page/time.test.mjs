@@ -6,7 +6,6 @@ import { describe, it } from "node:test";
 import { missingWrites } from "../../src/front/page/recording/discards.js";
 import { presentOf } from "../../src/front/page/story/present.js";
 import { cardSteps, electionStory, operationStory } from "../../src/front/page/story/stories.js";
-import { describeTravelling } from "../../src/front/page/story/travelling.js";
 import { Cluster, recordingOf, until } from "./cluster.mjs";
 import { checkFrames } from "./frames.mjs";
 import { inOrder, shownValues, wholeText } from "./steps.mjs";
@@ -87,7 +86,7 @@ describe("with stopped time", { concurrency: 3 }, () => {
 
     const { scene } = presentOf(cluster.recording, cluster.pauses[1]);
     const copies = scene.time.messages.filter(({ count }) => count);
-    assert.equal(describeTravelling(copies[0]).label, "x = Bob");
+    assert.equal(copies[0].text, 'a copy of entry 1 (x = "Bob")');
     assert.deepEqual(scene.flights, []);
 
     for (const recording of quickAndSlow(cluster)) {
@@ -131,7 +130,7 @@ describe("with stopped time", { concurrency: 3 }, () => {
     inOrder(
       steps,
       "holds back replication messages",
-      "(stored) does not arrive",
+      "(confirmation) does not arrive",
       "x = 1 is overwritten",
       "A majority had it",
     );

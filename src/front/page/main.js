@@ -18,6 +18,7 @@ import { PageHeader } from "./panels/header.js";
 import { LoadButton } from "./panels/load.js";
 import { Logs } from "./panels/logs.js";
 import { Losses } from "./panels/losses.js";
+import { MessageList } from "./panels/message_list.js";
 import { NodeData } from "./panels/node_data.js";
 import { signs } from "./panels/signs.js";
 import { Summary } from "./panels/summary.js";
@@ -48,6 +49,7 @@ const ring = new Ring(byId("drawing"), selectNodes);
 const pageHeader = new PageHeader(viewpoint, connection);
 const timeBar = new TimeBar(viewpoint);
 const eventList = new EventList(recording, show);
+const messageList = new MessageList();
 const logs = new Logs(byId("logs"));
 const nodeData = new NodeData(byId("node-data"), recording);
 const diagram = new Diagram(byId("messages"), recording, show);
@@ -108,11 +110,17 @@ function stillPicture(t) {
   const isUnrecorded = latest.stage !== "answered" && !latest.operation && !playback.focus && store.hasValues;
   const waiting = own
     .slice(0, -1)
-    .map(({ exchange }) => exchange)
-    .filter(({ answer }) => answer === null);
+    .filter((request) => request.exchange.answer === null && request.recordedBeginning() === undefined)
+    .map(({ exchange }) => exchange);
   const withWaiting = { ...scene, exchanges: [...scene.exchanges, ...waiting] };
 
   return { scene: latest.addTo(withWaiting), focus: isUnrecorded ? { ...focus, keys: [latest.request.key] } : focus };
+}
+
+/** A lesson has the controls of the time only while a node is selected. */
+function timeActions() {
+  const hasControls = !lesson.isShown || viewpoint.selected.length > 0;
+  return hasControls && viewpoint.moment === null && !playback.isHeld ? timeControls : null;
 }
 
 /** @param {State} _state @param {number} t */
@@ -125,9 +133,8 @@ function drawRing(_state, t) {
   // One screen shows each log only once.
   const showsLogs = shown.focus.showsLogs && !showsTables();
 
-  // A lesson shows the controls of the time only while a node is selected.
-  const hasControls = !lesson.isShown || viewpoint.selected.length > 0;
-  ring.timeLayer.actions = hasControls && viewpoint.moment === null && !playback.isHeld ? timeControls : null;
+  ring.timeLayer.actions = timeActions();
+  ring.timeLayer.pointed = messageList.pointed;
   ring.draw(shown.scene, { ...shown.focus, showsLogs }, viewpoint.selected, timeout);
 }
 
@@ -176,6 +183,7 @@ function drawTexts(state, t) {
   pageHeader.draw(state, t, request?.isSlowMotion ?? false);
   summary?.draw(state);
   eventList.draw(t, Boolean(saved) || moment !== null || showsAllControls());
+  messageList.draw(state, timeActions());
   losses.draw(state, t);
   timeBar.draw();
 
@@ -330,6 +338,7 @@ async function openLive(connection, controls) {
     timeline.canvas.focus();
   });
   expandOnClick("show-more", "all-controls");
+  expandOnClick("show-timeline", "with-timeline");
   new LoadButton(byId("load"), controls).follow(connection);
 
   takeToken().then(() => {

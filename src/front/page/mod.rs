@@ -33,6 +33,7 @@ const BODY: &str = include_str!("body.html");
 const STYLE: &str = concat!(
     include_str!("page.css"),
     include_str!("picture/picture.css"),
+    include_str!("panels/time.css"),
     include_str!("lessons/lesson.css"),
 );
 

@@ -73,6 +73,14 @@ export function onClick(id, action) {
   byId(id).addEventListener("click", action);
 }
 
+/** @param {string} name @param {string} type @param {string} content */
+export function download(name, type, content) {
+  const href = URL.createObjectURL(new Blob([content], { type }));
+
+  html("a", { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}
+
 /** Knows the inner size of an element. To read it in each frame would make the browser lay out the page each time. */
 export class Size {
   width = 0;

@@ -8,17 +8,21 @@ export const TOKEN = "cluster-token";
 
 const ANSWER_SECONDS = 5;
 
-/** An error that names what to do. */
+/** The status with which a node takes a request that does not wait for its response. */
+export const ACCEPTED = 202;
+
+/** An error that names what to do. `fields` are the further ones of the server's answer. */
 export class Refusal extends Error {
-  constructor(message, hint) {
+  constructor(message, hint, fields = {}) {
     super(message);
     this.hint = hint;
+    this.fields = fields;
   }
 }
 
 /** Returns the error for an answer of the control server. @param {{error: {message: string, hint?: string}}} answer */
-function serverRefusal({ error }) {
-  return new Refusal(sayReason(error.message), sayReason(error.hint ?? ""));
+function serverRefusal({ error, ...fields }) {
+  return new Refusal(sayReason(error.message), sayReason(error.hint ?? ""), fields);
 }
 
 /**
@@ -92,6 +96,16 @@ export function newAction() {
   return String(crypto.getRandomValues(new Uint32Array(1))[0] + 1);
 }
 
+/** Reads from the control server. @param {string} path */
+export async function get(path) {
+  const response = await fetch(path, { headers: mayChange() ? authorization() : {} }).catch(() => null);
+  const answer = await response?.json().catch(() => null);
+  if (!response || !answer) throw new Error(say("the control server did not respond"));
+  if (!response.ok) throw serverRefusal(answer);
+
+  return answer;
+}
+
 /** Posts to the control server. @param {string} path @param {object} [body] @param {string} [action] */
 export async function post(path, body, action) {
   if (!mayChange()) {
@@ -129,7 +143,7 @@ export async function ask(node, method, key, query, content, timeRuns) {
     throw isWrite ? outcomeUnknown(why) : new Error(why);
   });
   if (answer.status === 401) throw earlierRun();
-  if (isWrite && outcomeOf(answer.status) === "unknown") {
+  if (isWrite && answer.status !== ACCEPTED && outcomeOf(answer.status) === "unknown") {
     const reason = sayReason(fieldsOf(answer.text).reason ?? answer.text);
     throw outcomeUnknown(say("{id} responded: {reason}", { id: node.id, reason }));
   }
@@ -140,13 +154,14 @@ export async function ask(node, method, key, query, content, timeRuns) {
  * Sends a request, and reads the whole response.
  * @param {string} url
  * @param {string} method
- * @param {{body?: string, idempotencyKey?: string}} [content]
+ * @param {{body?: string, idempotencyKey?: string, noWait?: boolean}} [content]
  * @param {() => boolean} [timeRuns] The client waits without a limit while the time of the cluster is stopped or slow.
  */
-async function exchange(url, method, { body, idempotencyKey } = {}, timeRuns = () => true) {
+async function exchange(url, method, { body, idempotencyKey, noWait } = {}, timeRuns = () => true) {
   const began = performance.now();
   const headers = new Headers(url.startsWith("/api/") ? authorization() : {});
   if (idempotencyKey) headers.set("Idempotency-Key", idempotencyKey);
+  if (noWait) headers.set("x-cluster-no-wait", "yes");
 
   const timeout = new AbortController();
   let secondsLeft = ANSWER_SECONDS;

@@ -1,12 +1,17 @@
 // @ts-check
 // The form of the client in the picture. It reads and writes on a chosen node, and shows the command that does the same.
+//
+// While time is stopped, it sends a request as `--no-wait` does, and takes the response from the recording. A request
+// that waited on its connection would end with a reload of the page.
 
 import { byId, onClick, set, setText } from "../base/dom.js";
 import { conditionText, labelled, say, sayReason } from "../base/words.js";
 import { roleWord } from "../picture/node_box.js";
 import { store } from "../recording/store.js";
+import { requestOf } from "../recording/traffic.js";
+import { answerOf } from "../story/answers.js";
 import { bareValue } from "../story/texts.js";
-import { ask, fieldsOf, outcomeOf, Refusal } from "./access.js";
+import { ACCEPTED, ask, fieldsOf, outcomeOf, Refusal } from "./access.js";
 import { commandLine, copy, report, reportFailure } from "./controls.js";
 import { OwnRequest } from "./own_request.js";
 
@@ -121,6 +126,8 @@ function newIdempotencyKey() {
 export class ClientForm {
   /** The user's last requests, in order. @type {OwnRequest[]} */
   requests = [];
+  /** The requests whose responses only the recording will have. @type {Map<OwnRequest, FormRequest>} */
+  accepted = new Map();
   /** The call whose command the form shows. */
   call = "put";
   key = "";
@@ -150,6 +157,7 @@ export class ClientForm {
 
   forget() {
     this.requests = [];
+    this.accepted.clear();
     this.offerRetry(null);
   }
 
@@ -170,6 +178,7 @@ export class ClientForm {
   draw() {
     const { latest, header } = this.recording;
     if (this.requests.some(({ run }) => run !== header.startedAt)) this.forget();
+    for (const [own, request] of this.accepted) this.takeRecordedResponse(own, request);
 
     const ids = latest.cluster.nodes.map((node) => node.id);
     const key = `${ids} ${store.reads} ${store.hasRoles}`;
@@ -233,6 +242,21 @@ export class ClientForm {
     this.offerRetry(null);
   }
 
+  /** Does nothing while the request still waits. @param {OwnRequest} own @param {FormRequest} request */
+  takeRecordedResponse(own, request) {
+    const operation = own.recordedOperation();
+    if (!operation) return;
+    this.accepted.delete(own);
+
+    const ended = { ...requestOf(operation), node: own.exchange.node };
+    const { answer, tone, text } = answerOf(this.recording, ended);
+    own.end(answer, tone, ended.hasAnswer);
+    report(text, tone === "no");
+
+    if (request.call !== "get" && ended.outcome === "done") this.acknowledge(request);
+    if (request.idempotencyKey && ended.outcome === "unknown") this.offerRetry(request);
+  }
+
   /** @param {NodeEntry} target @param {FormRequest} request @param {OwnRequest} own */
   async send(target, request, own) {
     const { call, key, value, level, idempotencyKey } = request;
@@ -245,9 +269,14 @@ export class ClientForm {
         call.toUpperCase(),
         key,
         level ? `?consistency=${level}` : "",
-        { body: value, idempotencyKey },
+        { body: value, idempotencyKey, noWait: this.recording.latest.time?.pace === "stopped" },
         timeRuns,
       );
+      if (response.status === ACCEPTED) {
+        this.accepted.set(own, request);
+        return;
+      }
+
       const { short, sentence } = describeResponse(request, target.id, response, this.recording.latest);
       const hasFailed = response.status >= 400;
 

@@ -94,6 +94,34 @@ function oneWayCut(from, to, state) {
   return [label, ["cut", from, to, "--one-way"], () => injectFault({ kind: "links", from: [from], to: [to], cut: true, oneWay: true })];
 }
 
+/** Returns the holds that affect such a link. @param {State} state @param {(link: {from: string, to: string}) => boolean} isChosen */
+function holdsOn(state, isChosen) {
+  return state.cluster.faults.filter(({ held, links }) => held && links?.some(isChosen));
+}
+
+/** @param {string} label @param {{name: string}[]} holds @returns {Choice} */
+function release(label, holds) {
+  const names = holds.map(({ name }) => name);
+  return [label, ["heal", ...names], () => post("/api/heal", { names })];
+}
+
+/** Returns the choice to hold all links of these nodes, and to release those that are held. @param {State} state @param {string[]} nodes */
+function holdChoices(state, nodes) {
+  const isOne = nodes.length === 1;
+  const holds = holdsOn(state, ({ from, to }) => nodes.includes(from) || nodes.includes(to));
+  const coversAll = (hold) => !hold.only?.length && !hold.oneWay && hold.to?.length === state.entries.size;
+  const isHeld = holds.some((hold) => coversAll(hold) && nodes.every((id) => hold.from?.includes(id)));
+
+  /** @type {Choice[]} */
+  const all = [];
+  if (!isHeld) {
+    const hold = () => injectFault({ kind: "links", from: nodes, to: ["all"], hold: "all" });
+    all.push([isOne ? say("Hold its links") : say("Hold their links"), ["link", nodes.join(), "all", "--hold"], hold]);
+  }
+  if (holds.length > 0) all.push(release(isOne ? say("Release its links") : say("Release their links"), holds));
+  return all;
+}
+
 /**
  * Returns what can be done.
  * @param {Recording} recording
@@ -120,6 +148,7 @@ function choices(recording, selected, election, delayMs, showsAll) {
         ? [say("Resume"), ["resume", id], () => node(id, "resume")]
         : [say("Pause"), ["pause", id], () => node(id, "pause")],
       [say("Isolate"), ["isolate", id], () => injectFault({ kind: "isolate", nodes: [id] })],
+      ...holdChoices(state, selected),
       [say("Kill and wipe disk"), ["kill", id, "--wipe"], () => node(id, "kill?disk=wipe")],
     ];
     if (store.hasServers) {
@@ -140,19 +169,24 @@ function choices(recording, selected, election, delayMs, showsAll) {
   const others = state.cluster.nodes.map((one) => one.id).filter((id) => !selected.includes(id));
   /** @type {Choice} */
   const partition = [say("Partition from the rest"), ["partition", selected.join(",")], () => injectFault({ kind: "partition", groups: [selected] })];
-  if (selected.length > 2) return others.length > 0 ? [partition] : [];
+  if (selected.length > 2) return [...(others.length > 0 ? [partition] : []), ...holdChoices(state, selected)];
   const [a, b] = selected;
   const link = { kind: "links", from: [a], to: [b] };
   const isOnLink = ({ from, to }) => selected.includes(from) && selected.includes(to);
-  const holdNames = state.cluster.faults.filter(({ held, links }) => held && links?.some(isOnLink)).map(({ name }) => name);
+  const holds = holdsOn(state, isOnLink);
+  const replicationHolds = holds.filter(({ only }) => only?.join() === "replicate");
+  const otherHolds = holds.filter((hold) => !replicationHolds.includes(hold));
   /** @type {Choice[]} */
   const all = [
     [say("Cut the link"), ["cut", a, b], () => injectFault({ ...link, cut: true })],
     oneWayCut(a, b, state),
     oneWayCut(b, a, state),
     [say("Delay"), ["link", a, b, "--delay", `${delayMs}ms`], () => injectFault({ ...link, delayMs }), true],
-    holdNames.length > 0
-      ? [say("Release replication"), ["heal", ...holdNames], () => post("/api/heal", { names: holdNames })]
+    otherHolds.length > 0
+      ? release(say("Release the link"), otherHolds)
+      : [say("Hold the link"), ["link", a, b, "--hold"], () => injectFault({ ...link, hold: "all" })],
+    replicationHolds.length > 0
+      ? release(say("Release replication"), replicationHolds)
       : [say("Hold replication"), ["link", a, b, "--only", "replicate", "--hold"], () => injectFault({ ...link, only: ["replicate"], hold: "all" })],
     [say("50% packet loss"), ["link", a, b, "--loss", "50%"], () => injectFault({ ...link, loss: 50 })],
     [say("Heal the link"), ["heal", a, b], () => post("/api/heal", { between: [a, b] })],
@@ -212,6 +246,12 @@ function copyableCommand(cluster, words) {
   return html("span", { class: "copyable" }, commandText(command, { class: "command" }), button);
 }
 
+/** The windows in which many controls have no room for their commands. The second one lacks it only above the messages. */
+const NARROW_PANEL = matchMedia("(861px <= width < 1200px) and (height < 950px)");
+const LOW_PANEL = matchMedia("(width >= 861px) and (height < 950px)");
+
+const MAX_UNPACKED = 4;
+
 export class Controls {
   parent = byId("choices");
   title = byId("selection");
@@ -258,6 +298,9 @@ export class Controls {
 
     const current = () => choices(this.recording, selected, info.mode.election, Number(this.delay.value || USUAL_DELAY_MS), showsAll).filter(([, words]) => store.allows(words));
     const all = current();
+    const lacksRoom = NARROW_PANEL.matches || (LOW_PANEL.matches && this.recording.latest.time !== null);
+    this.parent.classList.toggle("packed", lacksRoom && all.length > MAX_UNPACKED);
+
     const title = selected.length === 0 ? say("The cluster") : selected.join(selected.length === 2 ? " ↔ " : ", ");
 
     // The rows stay while the user types a delay.

@@ -2,19 +2,11 @@
 // The button that opens the space-time diagram, and the buttons that take it out of the page: as an SVG file, or as the
 // Mermaid text of `cluster save`. The cluster writes that text. A saved page and the card of a lesson have it already.
 
-import { byId, html, onClick, set, setText } from "../base/dom.js";
+import { byId, download, html, onClick, set, setText } from "../base/dom.js";
 import { say } from "../base/words.js";
 import { svgFile } from "./diagram_export.js";
 
 /** @import { Diagram } from "./diagram.js" */
-
-/** @param {string} name @param {string} type @param {string} content */
-function download(name, type, content) {
-  const href = URL.createObjectURL(new Blob([content], { type }));
-
-  html("a", { href, download: name }).click();
-  setTimeout(() => URL.revokeObjectURL(href), 60_000);
-}
 
 /** @param {number | null} moment */
 export async function fetchMermaid(moment) {

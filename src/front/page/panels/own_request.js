@@ -35,6 +35,8 @@ export class OwnRequest {
   stage = "leaving";
   /** @type {Operation | undefined} */
   operation;
+  /** @type {number | undefined} */
+  invoked;
   /** The last result of `beside`. @type {{own?: Flight[], resting?: Flight[], all: Flight[]}} */
   joined = { all: [] };
 
@@ -99,6 +101,26 @@ export class OwnRequest {
     return operations.slice(first).filter((/** @type {Operation} */ one) => !one.isLoad);
   }
 
+  /** Returns when this request began according to the recording, which has it as soon as it waits at its node. */
+  recordedBeginning() {
+    const { node } = this.exchange;
+    const { call, key } = this.request;
+    const isOwn = (/** @type {Operation} */ one) =>
+      one.invoked >= this.since && one.node === node && one.call === call && one.key === key;
+
+    this.invoked ??= [...this.recording.requests.values()].find(isOwn)?.invoked;
+    return this.recordedOperation()?.invoked ?? this.invoked;
+  }
+
+  /** Returns the operation of this request once it has ended. */
+  recordedOperation() {
+    const isOwn = (/** @type {Operation} */ { node, call, invoked }) =>
+      node === this.exchange.node && call === this.request.call && invoked === (this.invoked ?? invoked);
+
+    this.operation ??= this.laterOperations().find(isOwn);
+    return this.operation;
+  }
+
   isOvertaken() {
     const outline = (/** @type {State} */ state) =>
       JSON.stringify([state.cluster.nodes, state.cluster.faults, state.leaders(), state.time === null]);
@@ -129,12 +151,9 @@ export class OwnRequest {
 
   /** Returns the scene of the present with this request in it. @param {Scene} scene @returns {Scene} */
   addTo(scene) {
-    this.operation ??= this.laterOperations().find(
-      ({ node, call }) => node === this.exchange.node && call === this.request.call,
-    );
-
     // Only the recording knows whether an answer is stale.
-    const recorded = scene.exchanges.find(({ invoked }) => invoked === this.operation?.invoked);
+    const began = this.recordedBeginning();
+    const recorded = scene.exchanges.find(({ invoked }) => invoked === began);
     const isAnswerLost = this.exchange.tone === "no" && recorded?.answer === "OK";
     const exchange =
       store.hasValues && !isAnswerLost && recorded?.answer

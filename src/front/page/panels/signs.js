@@ -26,6 +26,7 @@ export function signs() {
     [message("stale", "", "⚠"), say("stale read: older than an acknowledged write")],
     [message("ask", "lost", "✗"), say("lost message")],
     [message("ask", "waiting", "◷"), say("delayed message")],
+    ...(store.isBuiltIn ? [[message("ask", "", "7"), say("message 7 while time is stopped; it is hollow if a hold keeps it")]] : []),
   ];
   const stages = [
     [sample("committed", "t1"), say("committed entry of term 1")],

@@ -1,12 +1,13 @@
 // @ts-check
-// The buttons that stop the time of the cluster, step through it, and go back.
+// The buttons and keys that stop the time of the cluster, step through it, and go back and forward.
 // The recording brings the lines of each step.
 
-import { byId, set, setText } from "../base/dom.js";
+import { byId, onClick, set, setText } from "../base/dom.js";
 import { say, sayReason } from "../base/words.js";
+import { queueOf } from "../recording/cluster_time.js";
 import { store } from "../recording/store.js";
-import { describeTravelling } from "../story/travelling.js";
 import { post } from "./access.js";
+import { ActionHistory, noWayBackText } from "./action_history.js";
 import { commandLine, report, reportFailure } from "./controls.js";
 
 /** @import { Recording } from "../recording/recording.js" */
@@ -14,6 +15,9 @@ import { commandLine, report, reportFailure } from "./controls.js";
 const SHORT_STEP_MS = 10;
 
 const PACE_BUTTONS = { stopped: "time-stop", slow: "time-slow", running: "time-run" };
+
+/** The keys of `cluster watch`. @type {Record<string, string | undefined>} */
+const KEY_BUTTONS = { s: "time-step", b: "time-back", f: "time-forward" };
 
 /**
  * A step that has given up leaves no line in the recording, so only its report says what it has waited for.
@@ -26,24 +30,61 @@ function stepRemark({ sentences = [], changes, events = [], passedUs, isUnfinish
   return last.map(({ text }) => text).join(" — ");
 }
 
+/** The list of actions has all commands of a long way. @param {string[]} commands */
+function listedCommands(commands) {
+  return commands.length <= 2 ? commands.join("; ") : say("{count} commands", { count: commands.length });
+}
+
+/** Asks whether to return from running time to an action. @param {number} number @returns {Promise<boolean>} */
+function confirmDiscard(number) {
+  const dialog = byId("discard");
+  const question =
+    number === 0 ? say("Go back to the start?") : say("Go back to the moment after action {number}?", { number });
+
+  setText(byId("discard-title"), question);
+  dialog.returnValue = "";
+  dialog.showModal();
+
+  return new Promise((resolve) => {
+    dialog.addEventListener("close", () => resolve(dialog.returnValue === "discard"), { once: true });
+  });
+}
+
+/** @param {KeyboardEvent} event */
+function pressButtonOfKey(event) {
+  const id = KEY_BUTTONS[event.key];
+  const hasModifier = event.ctrlKey || event.metaKey || event.altKey || event.shiftKey;
+  const isElsewhere = /** @type {Element} */ (event.target).closest("input, select, textarea, dialog");
+  if (!id || hasModifier || event.repeat || isElsewhere || !byId("pace").checkVisibility()) return;
+
+  event.preventDefault();
+  byId(id).click();
+}
+
 export class TimeControls {
   /** The words of the command whose button has the pointer or the focus. @type {string[] | null} */
   previewed = null;
 
-  /** A click waits for the replay before it, because the cluster that is being replaced would refuse it. */
-  goingBack = Promise.resolve();
+  /** A click waits for the one before it, because a cluster that is being replaced would refuse it. */
+  lastClick = Promise.resolve();
 
   /** @param {Recording} recording @param {() => void} showPresent */
   constructor(recording, showPresent) {
     this.recording = recording;
     this.showPresent = showPresent;
+    this.history = new ActionHistory(recording, (number) => this.inTurn(() => this.goTo(number)));
 
     for (const verb of ["stop", "step", "slow", "run"])
       this.connect(`time-${verb}`, [verb], () => this.send({ do: verb }));
     this.connect("time-short", ["step", `${SHORT_STEP_MS}ms`], () =>
       this.send({ do: "step", forUs: SHORT_STEP_MS * 1000 }),
     );
-    this.connect("time-back", ["back"], () => (this.goingBack = this.goingBack.then(() => this.goBack())));
+    this.connect("time-back", ["back"], () => this.inTurn(() => this.goBack()));
+    this.connect("time-forward", ["forward"], () => this.inTurn(() => this.goForward()));
+
+    onClick("discard-yes", () => byId("discard").close("discard"));
+    onClick("discard-no", () => byId("discard").close());
+    addEventListener("keydown", pressButtonOfKey);
   }
 
   /** @param {string} id @param {string[]} words @param {() => unknown} click */
@@ -52,17 +93,60 @@ export class TimeControls {
     set(byId(id), { click, focus: preview, pointerenter: preview });
   }
 
-  async goBack() {
+  /** @param {() => Promise<void>} change */
+  inTurn(change) {
     this.showPresent();
-    report(`${say("Go back")} …`);
+    this.lastClick = this.lastClick.then(change).catch(reportFailure);
+  }
 
-    try {
-      const { undone, divergence } = await post("/api/time/back", {});
-      if (divergence) report(sayReason(divergence), true);
-      else report(say("undone: {commands}", { commands: undone.join("; ") }));
-    } catch (error) {
-      reportFailure(error);
-    }
+  async goBack() {
+    const { history } = this;
+    await history.refresh();
+
+    const { known, refusal } = history;
+    if (refusal) return report(`${noWayBackText(refusal)} ${refusal.up}`, true);
+    if (known?.hasTimeRun) return this.goTo(known.present);
+    if (known?.present === 0) return report(say("this is the start of the run"));
+
+    return this.undo({});
+  }
+
+  async goForward() {
+    await this.history.refresh();
+    return this.history.canGoForward ? this.redo({}) : report(say("there is no undone action"));
+  }
+
+  /** Goes to the moment after an action. @param {number} number */
+  async goTo(number) {
+    await this.history.refresh();
+    const { known } = this.history;
+    if (!known) return;
+
+    if (known.hasTimeRun && !(await confirmDiscard(number))) return;
+    if (known.hasTimeRun || number < known.present) await this.undo({ to: number });
+    else if (number > known.present) await this.redo({ actions: number - known.present });
+  }
+
+  /** @param {{to?: number}} request */
+  async undo(request) {
+    report(`${say("Go back")} …`);
+    const { undone, divergence } = await post("/api/time/back", request);
+    await this.history.refresh();
+
+    if (divergence) report(sayReason(divergence), true);
+    else if (undone.length === 0) report(say("{label}: done", { label: say("Go back") }));
+    else report(say("undone: {commands}", { commands: listedCommands(undone) }));
+  }
+
+  /** @param {{actions?: number}} request */
+  async redo(request) {
+    report(`${say("Forward")} …`);
+    const { redone, divergence } = await post("/api/time/forward", request);
+    await this.history.refresh();
+
+    if (divergence) report(sayReason(divergence), true);
+    else report(say("redone: {commands}", { commands: listedCommands(redone) }));
+    byId("events").scrollTop = 0;
   }
 
   /** @param {...string} words */
@@ -77,11 +161,11 @@ export class TimeControls {
 
   /** Drops or delivers a message. @param {number} message */
   actOn(message) {
-    const { messages = [], held = [] } = this.recording.latest.time ?? {};
-    const chosen = [...messages, ...held].find(({ number }) => number === message);
+    const { time } = this.recording.latest;
+    const chosen = time && queueOf(time).find(({ number }) => number === message);
     if (!chosen) return;
 
-    const values = { from: chosen.from, to: chosen.to, content: describeTravelling(chosen).label };
+    const values = { from: chosen.from, to: chosen.to, content: chosen.text };
     const done = {
       drop: say("you dropped the message from {from} to {to}: {content}", values),
       deliver: say("you delivered the message from {from} to {to}: {content}", values),
@@ -95,43 +179,48 @@ export class TimeControls {
   }
 
   /** @param {{do: string, message?: number, node?: string, forUs?: number}} request @param {string} [done] Confirms the click. */
-  async send(request, done) {
-    this.showPresent();
-    report("");
-
-    try {
+  send(request, done) {
+    this.inTurn(async () => {
+      report("");
       const answer = await post("/api/time", request);
+
       report(done ?? stepRemark(answer));
       byId("events").scrollTop = 0;
-    } catch (error) {
-      reportFailure(error);
-    }
-  }
-
-  endStepping() {
-    // The other buttons disappear.
-    if (byId("pace").contains(document.activeElement)) byId("time-stop").focus();
+    });
   }
 
   /**
-   * "Go back" takes the place of "Stop time", so that "Step" stays under the pointer after its first click.
-   * @param {boolean} canGoBack
+   * While a repeatable run is stopped, no button comes or goes. Otherwise "Step" could slide under a pointer that
+   * clicks "Forward" again and again, and replace the undone actions.
    */
-  offerGoingBack(canGoBack) {
-    const [shown, hidden] = canGoBack ? ["time-back", "time-stop"] : ["time-stop", "time-back"];
-    if (document.activeElement === byId(hidden)) byId("time-step").focus();
+  offerButtons() {
+    const { known, canGoBack, canGoForward } = this.history;
+    const isWalking = known !== null && !known.hasTimeRun;
 
-    byId(shown).hidden = false;
-    byId(hidden).hidden = true;
+    byId("time-stop").hidden = isWalking;
+    byId("time-back").hidden = known === null;
+    byId("time-forward").hidden = !isWalking;
+    set(byId("time-back"), { "aria-disabled": !canGoBack && "true" });
+    set(byId("time-forward"), { "aria-disabled": !canGoForward && "true" });
+  }
+
+  /** Moves the focus from a button that has just disappeared to the first one. @param {Element | null} focused */
+  keepFocus(focused) {
+    if (!focused || !byId("pace").contains(focused) || focused.checkVisibility()) return;
+
+    byId(byId("time-stop").hidden ? "time-step" : "time-stop").focus();
   }
 
   draw() {
     const { time } = this.recording.latest;
+    const focused = document.activeElement;
     byId("pace").hidden = !store.isBuiltIn;
-    byId("time-hint").hidden = !time;
-    this.offerGoingBack(time?.canGoBack ?? false);
-    if (!time && document.body.classList.contains("stepping")) this.endStepping();
     document.body.classList.toggle("stepping", time !== null);
+
+    this.history.follow();
+    this.history.draw();
+    this.offerButtons();
+    this.keepFocus(focused);
 
     for (const [pace, id] of Object.entries(PACE_BUTTONS)) {
       set(byId(id), { "aria-pressed": String(pace === (time?.pace ?? "running")) });

@@ -35,7 +35,7 @@ export function boxAround([x, y], { width, height }) {
 }
 
 /** Returns the area that two boxes share. @param {Box} one @param {Box} other */
-function sharedArea(one, other) {
+export function sharedArea(one, other) {
   const width = Math.min(one.x + one.width, other.x + other.width) - Math.max(one.x, other.x);
   const height = Math.min(one.y + one.height, other.y + other.height) - Math.max(one.y, other.y);
   return Math.max(0, width) * Math.max(0, height);
@@ -132,6 +132,14 @@ export class Labels {
 
     this.taken.push(boxAround(best.point, extent));
     return best.point;
+  }
+
+  /** Takes the place of a box, unless it would cover something. @param {Box} box @param {Box[]} avoided What only this box must leave free. */
+  takeIfFree(box, avoided) {
+    const isFree = this.covered(box, [...this.taken, ...avoided]) < 1;
+    if (isFree) this.taken.push(box);
+
+    return isFree;
   }
 
   /** Returns how much of a box covers something, or lies outside the drawing. @param {Box} box @param {Box[]} obstacles */

@@ -19,6 +19,8 @@ const PLATE_MARGIN = 12;
 /** The space above the first row, which holds its timers. */
 const TOP_MARGIN = 20;
 
+const TIMER = { width: 96, height: 22 };
+
 /** The height of the label of a site. */
 const SITE_LABEL = 26;
 
@@ -29,7 +31,7 @@ const LEAST_SPREAD = 0.8;
  * @typedef {[number, number]} Point
  * @typedef {{x: number, y: number, width: number, height: number, noteOf?: string}} Box
  * @typedef {[Point, Point]} Border
- * @typedef {{plate: Plate, centres: Map<string, Point>, borders: Border[], sites: Box[], client: Box}} Places
+ * @typedef {{plate: Plate, centres: Map<string, Point>, timers: Map<string, Box>, borders: Border[], sites: Box[], client: Box}} Places
  */
 
 /** @param {number} angle @returns {Point} */
@@ -195,6 +197,36 @@ function bordersOf(groups, parts, areas, frame) {
   return changes.map((at) => borderBetween(areas[at - 1], areas[at], frame));
 }
 
+/** Returns where the timer of each node stands while the time does not run. @param {Map<string, Point>} centres @param {Frame} frame */
+function timerBoxes(centres, { plate, width }) {
+  /** @type {Map<string, Box>} */
+  const boxes = new Map();
+  if (plate.kind === "dot") return boxes;
+
+  for (const [node, [x, y]] of centres) {
+    const top = y - plate.height / 2;
+    const isBelowNote = [...centres.values()].some(
+      ([otherX, otherY]) =>
+        otherY < y - plate.height &&
+        y - otherY < plate.height + plate.below + TIMER.height &&
+        Math.abs(otherX - x) < plate.width / 2,
+    );
+
+    // In a high ring, or below the note of another node, a box has no room above it.
+    if (plate.kind === "full" && centres.size <= 5 && !isBelowNote) {
+      boxes.set(node, boxAround([x + (plate.width - TIMER.width) / 2 - 6, Math.max(TIMER.height / 2, top - 8)], TIMER));
+      continue;
+    }
+
+    // Two boxes of a row share the gap between them, so the timer of the right one stands lower.
+    const isRight = x > width / 2;
+    const row = isRight && plate.kind === "full" ? 1.6 : 0.5;
+    const centreX = x + ((isRight ? -1 : 1) * (plate.width + TIMER.width)) / 2;
+    boxes.set(node, boxAround([centreX, top + row * TIMER.height], TIMER));
+  }
+  return boxes;
+}
+
 /**
  * Returns where everything stands in a drawing.
  * @param {string[][]} groups As `groupsOf` returns them.
@@ -212,9 +244,12 @@ export function places(groups, parts, frame) {
     height: height - 5,
   });
 
+  const centres = new Map(groups.flatMap((group, at) => groupCentres(group, areas[at], frame.plate)));
+
   return {
     plate: frame.plate,
-    centres: new Map(groups.flatMap((group, at) => groupCentres(group, areas[at], frame.plate))),
+    centres,
+    timers: timerBoxes(centres, frame),
     borders,
     sites: store.hasSites ? areas.map(inset) : [],
     client: clientBox(frame, borders),

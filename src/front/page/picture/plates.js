@@ -221,17 +221,13 @@ function snapshotSlot(columns) {
 /** The legend stands on both sides of the client's figure. @param {Frame} frame @param {Box} client */
 export function logLegend({ width, height }, client) {
   const sample = (/** @type {EntryStage} */ stage) =>
-    html("span", {}, html("span", { class: `slot ${stage}` }), stageText(stage));
+    html("span", { class: "stage" }, html("span", { class: `slot ${stage}` }), stageText(stage));
   const example = html("span", {}, say("# = entry number, t = term"));
-  const samples = html("div", {}, ...(store.hasCommits ? [sample("committed"), sample("uncommitted")] : []));
+  const shortTexts = html("div", {}, example, ...(store.hasCommits ? [sample("committed")] : []));
 
-  // The samples need the wider side.
-  const line = html(
-    "div",
-    { class: "log-legend" },
-    ...(client.x > width / 2 ? [samples, example] : [example, samples]),
-  );
-  line.style.gridTemplateColumns = `${client.x}px 1fr`;
+  // The long text has a side of its own, where it can take two lines.
+  const line = html("div", { class: "log-legend" }, shortTexts, store.hasCommits ? sample("uncommitted") : "");
+  line.style.gridTemplateColumns = `${client.x}px minmax(0, 1fr)`;
   line.style.gap = `${client.width}px`;
 
   return svg("foreignObject", { y: height - CLIENT_STRIP, width, height: CLIENT_STRIP }, line);

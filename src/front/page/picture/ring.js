@@ -2,13 +2,14 @@
 
 import { set, Size, svg } from "../base/dom.js";
 import { shortened } from "../base/format.js";
+import { groupBy } from "../base/lists.js";
 import { labelled, say } from "../base/words.js";
 import { linkFault, partsOf } from "../recording/links.js";
 import { store } from "../recording/store.js";
 import { clientFigure, ExchangeList } from "./client.js";
 import { Flights } from "./flights.js";
 import { CLIENT_STRIP, frameOf, NARROW_DRAWING } from "./frame.js";
-import { boxAround, distinctEnd, Labels, textWidth, Way } from "./labels.js";
+import { boxAround, distinctEnd, Labels, sharedArea, textWidth, Way } from "./labels.js";
 import { NodeBox } from "./node_box.js";
 import { degrees, groupsOf, MAX_CAPTIONED, nodeBoxes, places, wayBetween } from "./places.js";
 import { logLegend } from "./plates.js";
@@ -16,18 +17,53 @@ import { TimeLayer } from "./time_layer.js";
 
 /** @import { Fault, State } from "../recording/recording.js" */
 /** @import { Focus, Scene } from "../story/story.js" */
+/** @import { Box, Places } from "./places.js" */
 
 const MAX_LINKS = 200;
 
 /** With more cut links, their crosses would cover each other. */
 const MAX_CROSSES = 12;
 
+/** If more links have the same fault, one label stands for all of them. */
+const MAX_EQUAL_LABELS = 2;
+
+/** In a narrower drawing, the label of a fault has no room for a long line. */
+const ROOMY_FRAME = 800;
+
 /** The font size of the label of a fault. */
 const FAULT_SIZE = 17;
+
+/** The room of the word on the line of a partition. */
+const PARTITION_WORD = { length: 90, height: 20 };
 
 /** Breaks a text after each colon. @param {string} text */
 function shortLines(text) {
   return text.split(/(?<=: )/);
+}
+
+/** @param {string[]} lines */
+function faultExtent(lines) {
+  return { width: Math.max(...lines.map((line) => textWidth(line, FAULT_SIZE))) + 10, height: lines.length * FAULT_SIZE + 6 };
+}
+
+/** @param {string[]} lines @param {[number, number]} centre @param {string} pointer The path to its link. */
+function faultLabel(lines, centre, pointer) {
+  const box = boxAround(centre, faultExtent(lines));
+  const texts = lines.map((line, at) => svg("text", { class: "fault", x: centre[0], y: box.y + (at + 1) * FAULT_SIZE }, line));
+
+  return svg("g", { class: "fault-label" }, svg("path", { class: "pointer", d: pointer }), svg("rect", { ...box, rx: 6 }), ...texts);
+}
+
+/** The word runs along its line, where no box can stand, but a timer can. @param {Way} line @param {Places} places */
+function partitionWord(line, { timers }) {
+  const { length, height } = PARTITION_WORD;
+  const isLevel = line.angle === 0;
+  const boxAt = (along) => boxAround(line.point(along), isLevel ? { width: length, height } : { width: height, height: length });
+  const isFree = (along) => [...timers.values()].every((timer) => sharedArea(timer, boxAt(along)) === 0);
+
+  const along = isLevel ? 56 : ([line.length - 90, 50].find(isFree) ?? line.length / 2);
+  const transform = `translate(${line.point(along)}) rotate(${-degrees(line.angle)})`;
+  return { text: svg("text", { class: "fault along", y: 6, transform }, say("partition")), box: boxAt(along) };
 }
 
 export class Ring {
@@ -39,6 +75,8 @@ export class Ring {
   room = new Labels(this.frame, []);
   /** The groups of a partition, or all nodes as one group. @type {string[][]} */
   parts = [];
+  /** What the words on the lines of a partition cover. @type {Box[]} */
+  wordBoxes = [];
   /** The node on which a drag began. A drag to another node selects their link. */
   dragged = "";
 
@@ -60,11 +98,13 @@ export class Ring {
       this.links,
       this.flights.arrows,
       this.timeLayer.ways,
+      this.timeLayer.messages,
       this.nodes,
       this.strip,
       this.faultLabels,
       this.flights.tokens,
-      this.timeLayer.group,
+      this.timeLayer.timers,
+      this.timeLayer.spotlight,
     );
     parent.append(this.drawing);
     addEventListener("pointerup", () => (this.dragged = ""));
@@ -90,10 +130,10 @@ export class Ring {
       set(box.group, { "aria-pressed": selected.includes(id) });
     }
 
-    this.drawLinks(state, ids, selected);
+    this.drawLinks(state, ids, selected, Boolean(scene.time));
     this.exchanges.draw(scene.exchanges, ids.length > 4 || this.size.width < NARROW_DRAWING ? 2 : 3, scene.time?.pace === "stopped");
     this.flights.blankNotes = ids.filter((id) => !this.drawn.get(id)?.detail.textContent);
-    this.timeLayer.draw(scene.time, this.places, this.room, selected);
+    this.timeLayer.draw(scene.time, this.places, this.room);
 
     // A label gives way only to messages that stand still. Moving ones would make it jump.
     const stoppedRoom = scene.time?.pace === "stopped" ? this.timeLayer.room : null;
@@ -129,13 +169,10 @@ export class Ring {
     const { sites, borders } = this.places;
     const boxes = sites.map((box, at) => svg("g", { class: "site" }, svg("rect", { ...box, rx: 12 }), svg("text", { x: box.x + 12, y: box.y + 22 }, say("site {site}", { site: at + 1 }))));
     const lines = borders.map(([[x1, y1], [x2, y2]]) => svg("line", { class: "border", x1, y1, x2, y2 }));
+    const words = borders.map(([from, to]) => partitionWord(new Way(from, to), this.places));
 
-    // The word runs along its line, where no box can stand.
-    const labels = borders.map(([from, to]) => {
-      const way = new Way(from, to);
-      return svg("text", { class: "fault along", y: 6, transform: `translate(${way.point(way.angle === 0 ? 56 : way.length - 90)}) rotate(${-degrees(way.angle)})` }, say("partition"));
-    });
-    this.groups.replaceChildren(...boxes, ...lines, ...labels);
+    this.wordBoxes = words.map(({ box }) => box);
+    this.groups.replaceChildren(...boxes, ...lines, ...words.map(({ text }) => text));
   }
 
   /** Draws the client's figure, and beside it what the boxes have no room to explain. @param {Focus} focus */
@@ -185,10 +222,10 @@ export class Ring {
     this.drawn.get(id)?.group.focus();
   }
 
-  /** @param {State} state */
-  drawLinks(state, ids, selected) {
+  /** @param {State} state @param {boolean} hasTimers */
+  drawLinks(state, ids, selected, hasTimers) {
     const { faults } = state.cluster;
-    const causes = `${ids.map((id) => `${state.condition(id)} ${state.views.get(id)?.leader}`)} ${selected}`;
+    const causes = `${ids.map((id) => `${state.condition(id)} ${state.views.get(id)?.leader}`)} ${selected} ${hasTimers}`;
     if (causes === this.linkCauses && faults === this.linkFaults) return;
     [this.linkCauses, this.linkFaults] = [causes, faults];
     const follows = (one, other) => state.condition(one) === "follower" && state.views.get(one)?.leader === other && state.condition(other) === "leader";
@@ -206,7 +243,7 @@ export class Ring {
         links.push({ a, b, faults: effects, leads, isSelected });
       }
     }
-    const key = JSON.stringify(links);
+    const key = JSON.stringify([links, hasTimers]);
     if (key === this.linkKey) return;
     this.linkKey = key;
     // A fault among a hundred nodes can affect thousands of links. A sample shows the same picture.
@@ -216,10 +253,11 @@ export class Ring {
 
     const { width } = this.frame;
     const strip = { x: 0, y: this.places.client.y, width, height: CLIENT_STRIP };
-    this.room = new Labels(this.frame, [...nodeBoxes(this.places), strip]);
+    const timers = hasTimers ? this.places.timers.values() : [];
+    this.room = new Labels(this.frame, [...nodeBoxes(this.places), ...timers, ...this.wordBoxes, strip]);
     const healthy = ids.length > MAX_CAPTIONED ? [] : shown.filter((link) => link.leads && !link.faults.some(Boolean));
     const avoided = healthy.flatMap(({ a, b }) => wayBetween(this.places, ids[a], ids[b])?.boxes() ?? []);
-    const labels = isCrowded ? [] : shown.flatMap((link) => this.createFaultLabel(link, ids, avoided));
+    const labels = isCrowded ? [] : this.createFaultLabels(shown, ids, avoided);
     this.links.replaceChildren(...shown.flatMap((link) => this.createLink(link, ids, isCrowded)));
     this.faultLabels.replaceChildren(...labels);
   }
@@ -250,22 +288,38 @@ export class Ring {
     return [svg("g", { transform, class: `link ${isSelected ? "chosen" : ""} ${ids.length > MAX_CAPTIONED ? "fine" : ""}` }, ...parts, area)];
   }
 
-  /** Says what a fault does to a link. The label stands near the sender and outside the ring, and leaves the link to the messages. */
+  /** Says what the faults do to the links that they do not cut. */
+  createFaultLabels(links, ids, avoided) {
+    const slowed = links.filter(({ faults }) => faults.some(Boolean) && !faults.includes("cut"));
+    const byText = groupBy(slowed, ({ faults: [there, back] }) => there || back);
+
+    return [...byText].flatMap(([text, equal]) => {
+      if (equal.length > MAX_EQUAL_LABELS) return this.createSharedLabel(text, equal.length);
+      return equal.flatMap((link) => this.createFaultLabel(link, ids, avoided));
+    });
+  }
+
+  /** The label of many links stands as near to the upper left corner as it can. @param {string} text @param {number} count */
+  createSharedLabel(text, count) {
+    const lines = [...shortLines(text), say("on {count} links", { count })];
+    const extent = faultExtent(lines);
+    const leftEdge = new Way([extent.width / 2 + 4, 0], [extent.width / 2 + 4, this.frame.height]);
+
+    return [faultLabel(lines, this.room.place(leftEdge, extent.height / 2, extent), "")];
+  }
+
+  /** The label stands near the sender and outside the ring, and leaves the link to the messages. */
   createFaultLabel({ a, b, faults: [there, back] }, ids, avoided) {
     const way = there ? wayBetween(this.places, ids[a], ids[b]) : wayBetween(this.places, ids[b], ids[a]);
-    if (!way || !(there || back) || there === "cut" || back === "cut") return [];
+    if (!way) return [];
 
     const text = there === back ? there : `${way.arrow} ${there || back}`;
-    const size = FAULT_SIZE;
-    const lines = this.size.width < NARROW_DRAWING ? shortLines(text) : [text];
-    const extent = { width: Math.max(...lines.map((line) => textWidth(line, size))) + 10, height: lines.length * size + 6 };
-    const messages = boxAround(way.point(way.length / 2), { width: 12 * size, height: (there && back ? 6.4 : 3.2) * size });
+    const lines = this.frame.width < ROOMY_FRAME || ids.length > 3 ? shortLines(text) : [text];
+    const extent = faultExtent(lines);
+    const messages = boxAround(way.point(way.length / 2), { width: 12 * FAULT_SIZE, height: (there && back ? 6.4 : 3.2) * FAULT_SIZE });
     const outside = way.beside(extent, [this.frame.width / 2, (this.frame.height - CLIENT_STRIP) / 2]);
     const centre = this.room.place(outside, way.length * 0.25, extent, [messages, ...avoided]);
 
-    const box = boxAround(centre, extent);
-    const texts = lines.map((line, at) => svg("text", { class: "fault", x: centre[0], y: box.y + (at + 1) * size }, line));
-    const pointer = svg("path", { class: "pointer", d: way.pointerFrom(centre, extent) });
-    return [svg("g", { class: "fault-label" }, pointer, svg("rect", { ...box, rx: 6 }), ...texts)];
+    return [faultLabel(lines, centre, way.pointerFrom(centre, extent))];
   }
 }

@@ -1,51 +1,109 @@
 // @ts-check
-// Draws each message on its link and each timer at its node, while the time is stopped or slow. In the live picture, they
-// are buttons. Each keeps its element while it moves, so a click or the focus does not lose it.
+// Draws each message on its link and each timer at its node, while the time is stopped or slow.
+//
+// A message shows a short label or its number only where that covers nothing, and is a dot otherwise. The list beside the
+// picture has all names, and the message at which the user points there shows its name, too.
+// Each message and timer keeps its element while it moves, so a click or the focus does not lose it.
 
 import { byId, set, setText, svg } from "../base/dom.js";
 import { duration, shortened } from "../base/format.js";
+import { firstOfEach } from "../base/lists.js";
 import { say } from "../base/words.js";
-import { describeTravelling } from "../story/travelling.js";
+import { queueOf } from "../recording/cluster_time.js";
+import { copyLabel } from "../story/copies.js";
+import { messageLabel, messageTone } from "../story/message_labels.js";
 import { CLOCK, LANE, MAX_TOKEN_LETTERS } from "./flights.js";
-import { boxAround, distinctEnd, Labels, textWidth, Way } from "./labels.js";
+import { boxAround, Labels, textWidth } from "./labels.js";
 import { degrees, wayBetween } from "./places.js";
 
 /** @import { NodeTimer, TimeState, Travelling } from "../recording/cluster_time.js" */
 /** @import { Extent } from "./frame.js" */
+/** @import { Way } from "./labels.js" */
 /** @import { Places, Point } from "./places.js" */
 
 /**
  * @typedef {{messageAction: "drop" | "deliver", actOn: (message: number) => void, expire: (node: string) => void,
  *   command: (...words: string[]) => string}} TimeActions
+ * @typedef {{message: Travelling, centre: Point}} Dot
  */
 
-/** More labels would cover each other. */
-const MAX_LABELLED = 12;
+/** Among more messages or nodes, labels would hide the links. */
+const MAX_LABELLED = { messages: 4, nodes: 3 };
 
-/** Among more messages, only the selected nodes show their heartbeats. */
-const MAX_WITH_HEARTBEATS = 8;
+/** If more links hold messages, only the list has them. They would hide those that move. */
+const MAX_HELD_LINKS = 8;
+
+const MAX_NAME_LETTERS = 44;
 
 const PILL_SIZE = 16;
-const TIMER_PILL = { width: 96, height: 22 };
-const SMALL_PILL = { width: 18, height: 18 };
+const DOT = { width: 14, height: 14 };
 
-/** @param {Travelling[]} messages @param {string[]} selected */
-function shownHeartbeats(messages, selected) {
-  const idle = messages.filter(({ isIdle }) => isIdle);
-  if (messages.length <= MAX_WITH_HEARTBEATS || idle.length === messages.length) return idle;
-
-  return idle.filter(({ from, to }) => selected.includes(from) || selected.includes(to));
+/** @param {string} label @returns {Extent} */
+function pillExtent(label) {
+  return label ? { width: textWidth(label, PILL_SIZE) + 14, height: 24 } : DOT;
 }
 
-/** In a large ring, only one of equal messages says its content. @param {Travelling} message @param {Travelling[]} all @param {Places} places */
-function pillLabel(message, all, { centres }) {
-  const { label, brief } = describeTravelling(message);
-  const ends = [message.from, message.to].map((id) => distinctEnd(id, [...centres.keys()])).join("→");
+/** Near its sender, the links of a node are too close to each other to tell their messages apart. @param {Way} way @param {Travelling} message */
+function distanceOn(way, { hold, leftUs, takesUs }) {
+  const progress = 1 - leftUs / Math.max(1, takesUs);
+  return way.length * (hold ? 0.2 : 0.35 + 0.5 * progress);
+}
 
-  const areEqual = all.every((other) => describeTravelling(other).label === label);
-  if (centres.size > 5 && areEqual && message !== all.at(all.length / 2)) return ends;
+/** @param {Travelling} message */
+function messageClasses(message) {
+  return `flight ${message.isIdle ? "idle" : messageTone(message)}${message.hold ? " on-hold" : ""}`;
+}
 
-  return `${ends} ${shortened(brief ?? label, MAX_TOKEN_LETTERS)}`;
+/** @param {Travelling} message */
+function linkOf({ from, to }) {
+  return `${from} ${to}`;
+}
+
+/** Held messages of one link would lie on top of each other, so the oldest one stands for all. @param {Travelling[]} queue */
+function shownMessages(queue) {
+  const inFlight = queue.filter(({ hold }) => !hold);
+  const held = queue.filter(({ hold }) => hold);
+  const oldest = firstOfEach(held, linkOf);
+  const shown = oldest.length > MAX_HELD_LINKS ? inFlight : [...inFlight, ...oldest];
+
+  return queue.filter((message) => shown.includes(message));
+}
+
+/** @param {Travelling} message @param {Places} places @returns {Dot[]} */
+function dotOf(message, places) {
+  const way = wayBetween(places, message.from, message.to, LANE);
+  return way ? [{ message, centre: way.point(distanceOn(way, message)) }] : [];
+}
+
+/** Returns the longest label of a message that covers nothing, and takes its room. @param {Dot} dot @param {Dot[]} dots @param {Places} places @param {Labels} labels */
+function fittingLabel({ message, centre }, dots, places, labels) {
+  const { number, isIdle, entries = [], count } = message;
+  if (isIdle) return "";
+
+  const others = dots.filter((other) => other.message !== message && !other.message.isIdle);
+  const avoided = others.map((other) => boxAround(other.centre, DOT));
+
+  const content = entries.length > 0 ? copyLabel({ entries }, count) : messageLabel(message);
+  const isSparse = others.length < MAX_LABELLED.messages && places.centres.size <= MAX_LABELLED.nodes;
+  const wishes = isSparse ? [`${number} · ${shortened(content, MAX_TOKEN_LETTERS)}`] : [];
+  wishes.push(String(number));
+
+  return wishes.find((label) => labels.takeIfFree(boxAround(centre, pillExtent(label)), avoided)) ?? "";
+}
+
+/** The arrow is solid as far as the message has come. @param {Travelling} message @param {Places} places @returns {SVGElement[]} */
+function messageArrow(message, places) {
+  const way = wayBetween(places, message.from, message.to, LANE);
+  if (!way) return [];
+
+  const reached = distanceOn(way, message);
+  const parts = [
+    svg("path", { class: "way", d: `M0 0H${reached}` }),
+    svg("path", { class: "way ahead", d: `M${reached} 0H${way.length}` }),
+    svg("path", { class: "head", d: `M${way.length} 0l-12 -6v12Z` }),
+  ];
+  const transform = `translate(${way.from}) rotate(${degrees(way.angle)})`;
+  return [svg("g", { class: messageClasses(message), transform }, ...parts)];
 }
 
 class Pill {
@@ -77,12 +135,7 @@ class Pill {
   draw({ kind, centre, extent, label, title, action }) {
     this.action = action;
 
-    set(this.group, {
-      class: `pill ${kind}`,
-      transform: `translate(${centre})`,
-      role: action ? "button" : "img",
-      tabindex: action && 0,
-    });
+    set(this.group, { class: `pill ${kind}${action ? " clickable" : ""}`, transform: `translate(${centre})` });
     set(this.shape, boxAround([0, 0], extent));
     setText(this.label, label);
     setText(this.title, title);
@@ -91,43 +144,44 @@ class Pill {
 
 export class TimeLayer {
   ways = svg("g", { "aria-hidden": "true" });
-  group = svg("g");
+  heartbeats = svg("g");
+  /** Screen readers and the keyboard use the list of the messages. */
+  messages = svg("g", { "aria-hidden": "true" }, this.heartbeats);
+  timers = svg("g");
+  spotlight = svg("g", { class: "spotlight", "aria-hidden": "true" });
   /** @type {Map<string, Pill>} */
   pills = new Map();
   /** What the last drawing was made from. @type {unknown[]} */
   causes = [];
   /** Null where nobody can change the time, as in the past. @type {TimeActions | null} */
   actions = null;
-  /** What is covered, with the messages and the timers. @type {Labels | null} */
+  /** The number of the message at which the user points in the list. @type {number | null} */
+  pointed = null;
+  /** What is covered, with the labels of messages. @type {Labels | null} */
   room = null;
 
-  /** @param {TimeState | null | undefined} time @param {Places} places @param {Labels} room @param {string[]} selected */
-  draw(time, places, room, selected) {
-    const causes = [time, places, room, this.actions, this.actions?.messageAction, selected.join()];
+  /** @param {TimeState | null | undefined} time @param {Places} places @param {Labels} room */
+  draw(time, places, room) {
+    const causes = [time, places, room, this.actions, this.actions?.messageAction, this.pointed];
     if (causes.every((cause, at) => cause === this.causes[at])) return;
     this.causes = causes;
 
     const labels = new Labels(room.bounds, room.taken);
     const timers = time?.timers.filter(({ leftUs, isPaused }) => leftUs !== null && !isPaused) ?? [];
-    // A held message does not move, so it is drawn only where a click can deliver it.
-    const held = (this.actions && time?.held) || [];
-    const news = [...(time?.messages ?? []), ...held].filter(({ isIdle }) => !isIdle);
-    const idle = shownHeartbeats(time?.messages ?? [], selected);
-
+    const queue = time ? queueOf(time) : [];
     this.room = labels;
-    this.ways.replaceChildren();
+
+    const shown = shownMessages(queue);
+    const dots = shown.flatMap((message) => dotOf(message, places));
     this.keepOnly([
-      ...timers.map((timer) => this.drawTimer(timer, places, labels)),
-      ...news.map((message, at) =>
-        this.drawMessage(
-          message,
-          at < MAX_LABELLED ? pillLabel(message, news.slice(0, MAX_LABELLED), places) : "",
-          places,
-          labels,
-        ),
-      ),
-      ...idle.map((message) => this.drawMessage(message, "", places, labels)),
+      ...timers.map((timer) => this.drawTimer(timer, places)),
+      ...dots.map((dot) => this.drawMessage(dot, fittingLabel(dot, dots, places, labels))),
     ]);
+
+    this.ways.replaceChildren(...firstOfEach(shown, linkOf).flatMap((message) => messageArrow(message, places)));
+
+    const pointed = queue.find(({ number }) => number === this.pointed);
+    this.spotlight.replaceChildren(...(pointed ? spotlightOn(pointed, places, room) : []));
   }
 
   /** @param {(Pill | null)[]} drawn */
@@ -141,95 +195,80 @@ export class TimeLayer {
     }
   }
 
-  /** @param {string} key */
-  pill(key) {
+  /** @param {string} key @param {SVGElement} parent */
+  pill(key, parent) {
     const pill = this.pills.get(key) ?? new Pill();
     this.pills.set(key, pill);
 
-    if (!pill.group.isConnected) this.group.append(pill.group);
+    if (!pill.group.isConnected) parent.append(pill.group);
     return pill;
   }
 
-  /** @param {NodeTimer} timer @param {Places} places @param {Labels} labels */
-  drawTimer({ node, leftUs }, { centres, plate }, labels) {
-    const place = centres.get(node);
-    if (!place || plate.kind === "dot") return null;
-
-    // In a high ring, or below the note of another node, a box has no room above it.
-    const [x, y] = place;
-    const inwards = x > labels.bounds.width / 2 ? -1 : 1;
-    const isBelowNote = [...centres.values()].some(
-      ([otherX, otherY]) =>
-        otherY < y - plate.height &&
-        y - otherY < plate.height + plate.below + TIMER_PILL.height &&
-        Math.abs(otherX - x) < plate.width / 2,
-    );
-    /** @type {Point} */
-    const centre =
-      plate.kind === "full" && centres.size <= 5 && !isBelowNote
-        ? [x + (plate.width - TIMER_PILL.width) / 2 - 6, Math.max(TIMER_PILL.height / 2, y - plate.height / 2 - 8)]
-        : [x + (inwards * (plate.width + TIMER_PILL.width)) / 2, y - (plate.height - TIMER_PILL.height) / 2];
-    labels.taken.push(boxAround(centre, TIMER_PILL));
+  /** @param {NodeTimer} timer @param {Places} places */
+  drawTimer({ node, leftUs }, places) {
+    const box = places.timers.get(node);
+    if (!box) return null;
 
     const { actions } = this;
     const time = duration(leftUs);
     const text = say("the timer of {node}, {time} left", { node, time });
     const title = actions ? `${say("Fire {timer}", { timer: text })}\n${actions.command("expire", node)}` : text;
 
-    const pill = this.pill(`timer ${node}`);
+    const pill = this.pill(`timer ${node}`, this.timers);
     pill.draw({
       kind: "timer",
-      centre,
-      extent: TIMER_PILL,
+      centre: [box.x + box.width / 2, box.y + box.height / 2],
+      extent: box,
       label: time,
       title,
       action: actions && (() => actions.expire(node)),
     });
-    set(pill.sign, { d: CLOCK, transform: `translate(${12 - TIMER_PILL.width / 2} 0) scale(.8)` });
+    set(pill.group, { role: actions ? "button" : "img", tabindex: actions ? 0 : false });
+    set(pill.sign, { d: CLOCK, transform: `translate(${12 - box.width / 2} 0) scale(.8)` });
     return pill;
   }
 
-  /** @param {Travelling} message @param {string} label @param {Places} places @param {Labels} labels */
-  drawMessage(message, label, places, labels) {
-    const { number, from, to, leftUs, takesUs, isIdle, hold } = message;
-    const way = wayBetween(places, from, to, LANE);
-    if (!way) return null;
-
+  /** @param {Dot} dot @param {string} label */
+  drawMessage({ message, centre }, label) {
+    const { number, isIdle } = message;
     const { actions } = this;
-    const { label: content, tone } = describeTravelling(message);
-    const kind = `flight ${isIdle ? "idle" : tone}${hold ? " on-hold" : ""}`;
-    const extent = label ? { width: textWidth(label, PILL_SIZE) + 16, height: 26 } : SMALL_PILL;
 
-    // Near its sender, the links of a node are too close to each other to tell their messages apart.
-    const progress = hold ? 0 : 1 - leftUs / Math.max(1, takesUs);
-    const centre = labels.place(way, way.length * (0.35 + 0.5 * progress), extent);
-    this.drawWay(way, centre, kind);
-
-    const text = hold
-      ? say("the message from {from} to {to}: {content}, held", { from, to, content })
-      : say("the message from {from} to {to}: {content}, {time} left", { from, to, content, time: duration(leftUs) });
-    const offers = {
-      drop: say("Drop {message}", { message: text }),
-      deliver: say("Deliver {message}", { message: text }),
-    };
-    const title = actions
-      ? `${offers[actions.messageAction]}\n${actions.command(actions.messageAction, String(number))}`
-      : text;
-
-    const pill = this.pill(`message ${number}`);
-    pill.draw({ kind, centre, extent, label, title, action: actions && (() => actions.actOn(number)) });
+    const pill = this.pill(`message ${number}`, isIdle ? this.heartbeats : this.messages);
+    pill.draw({
+      kind: messageClasses(message),
+      centre,
+      extent: pillExtent(label),
+      label,
+      title: messageTitle(message, actions),
+      action: actions && (() => actions.actOn(number)),
+    });
     return pill;
   }
+}
 
-  /** The arrow runs through its message, also if that has found room only beside the link. @param {Way} way @param {Point} centre @param {string} kind */
-  drawWay(way, centre, kind) {
-    const end = way.point(way.length);
-    const transform = `translate(${end}) rotate(${degrees(new Way(centre, end).angle)})`;
+/** Returns the arrow and the name of a message, which lie above everything else. @param {Travelling} message @param {Places} places @param {Labels} room */
+function spotlightOn(message, places, room) {
+  const way = wayBetween(places, message.from, message.to, LANE);
+  if (!way) return [];
 
-    const behind = svg("path", { class: "way", d: `M${way.from}L${centre}` });
-    const ahead = svg("path", { class: "way ahead", d: `M${centre}L${end}` });
-    this.ways.append(
-      svg("g", { class: kind }, behind, ahead, svg("path", { class: "head", d: "M0 0l-12 -6v12Z", transform })),
-    );
-  }
+  const label = `${message.number} · ${shortened(message.text, MAX_NAME_LETTERS)}`;
+  const extent = pillExtent(label);
+  const centre = new Labels(room.bounds, room.taken).place(way, way.length / 2, extent, way.boxes());
+
+  const pill = new Pill();
+  pill.draw({ kind: messageClasses(message), centre, extent, label, title: "", action: null });
+
+  const pointer = svg("path", { class: `pointer ${messageClasses(message)}`, d: way.pointerFrom(centre, extent) });
+  return [...messageArrow(message, places), pointer, pill.group];
+}
+
+/** Describes a message, and what a click does to it. @param {Travelling} message @param {TimeActions | null} actions */
+export function messageTitle({ number, from, to, text: content, hold, leftUs }, actions) {
+  const message = hold
+    ? say("the message from {from} to {to}: {content}, held", { from, to, content })
+    : say("the message from {from} to {to}: {content}, {time} left", { from, to, content, time: duration(leftUs) });
+  if (!actions) return message;
+
+  const offers = { drop: say("Drop {message}", { message }), deliver: say("Deliver {message}", { message }) };
+  return `${offers[actions.messageAction]}\n${actions.command(actions.messageAction, String(number))}`;
 }

@@ -13,13 +13,18 @@ import { firstWhere } from "../base/lists.js";
  * @typedef {{number: number, isIdle: boolean, takesUs: number, leftUs: number, hold?: string, entries?: Entry[]}} Flight
  * @typedef {Message & Flight} Travelling
  * @typedef {{node: string, leftUs: number | null, isPaused: boolean}} NodeTimer
- * @typedef {{messages: Travelling[], held?: Travelling[], omitted: number}} Queue
- * @typedef {Queue & {pace: string, nowUs: number, timers: NodeTimer[], canGoBack?: boolean}} TimeState
+ * @typedef {{messages: Travelling[], held?: Travelling[], omitted: number, omittedHeld?: number}} Queue
+ * @typedef {Queue & {pace: string, nowUs: number, timers: NodeTimer[]}} TimeState
  */
 
 /** @param {TimeState | null} time @param {string} node */
 export function timeLeft(time, node) {
   return time?.timers.find((timer) => timer.node === node)?.leftUs ?? null;
+}
+
+/** Returns the messages in flight, then the held ones. Heartbeats and other idle ones come last. @param {TimeState} time */
+export function queueOf({ messages, held = [] }) {
+  return [...messages, ...held].sort((one, other) => Number(one.isIdle) - Number(other.isIdle));
 }
 
 export class ClusterTime {

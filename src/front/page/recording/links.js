@@ -34,6 +34,7 @@ function describeLinks(faults) {
     for (const { from, to } of links) {
       const key = `${from} ${to}`;
       const others = all.get(key);
+      if (others === text) continue;
       all.set(key, text === "cut" || others === "cut" ? "cut" : others ? `${others}, ${text}` : text);
     }
   }

@@ -41,7 +41,8 @@ const AROUND = 200;
  *   vote?: string | null, rank?: number, keys?: number, isPreVote?: boolean, note?: string, data?: StoredData,
  *   preVote?: boolean, used?: Held[], noEffect?: {index: number, reason: NoEffect}[]}} View
  * @typedef {{name: string, what: string, kind: string, struck: string[], links?: {from: string, to: string}[], cut?: boolean,
- *   delayMs?: number, jitterMs?: number, loss?: number, bytesPerSecond?: number, only?: string[], held?: boolean}} Fault
+ *   delayMs?: number, jitterMs?: number, loss?: number, bytesPerSecond?: number, only?: string[], held?: boolean,
+ *   from?: string[], to?: string[], oneWay?: boolean}} Fault
  * @typedef {{id: string, url: string, state: string, why?: string}} NodeEntry
  * @typedef {{cause?: object, because: string, count: number, first: string, last: string}} Cause
  * @typedef {{nodes: NodeEntry[], faults: Fault[], lost: number, missing: number, causes?: Cause[]}} Cluster

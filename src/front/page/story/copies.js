@@ -12,6 +12,7 @@ import { AFTERMATH, SLACK } from "../recording/times.js";
 import { announcedCommit, appendOf, isRejection } from "../recording/traffic.js";
 import { tellFollowers } from "./elections.js";
 import { holds } from "./history.js";
+import { messageLabel } from "./message_labels.js";
 import { discardNote } from "./outcomes.js";
 import { effectText, isAnsweredAfterApplying, noteCopies, tellAnswer } from "./requests.js";
 import { failures, flightOf, lateFailures } from "./story.js";
@@ -257,7 +258,7 @@ export class Copies {
     if (this.attempts.has(attempt)) return;
     this.attempts.add(attempt);
 
-    const flight = story.send(message, say("stored"), "yes");
+    const flight = story.send(message, messageLabel(message), "yes");
     if (flight.fate === "arrived") return this.countConfirmation(message, writes, [flight]);
 
     story.add(sent, sentences(say("{node} confirms entry {index}.", { node, index: confirmedIndex(index, entry) }), failures([flight])), [flight]);
@@ -312,7 +313,7 @@ export class Copies {
     const { story } = this;
     const responses = story.messages.filter((one) => one.to === leader && one.fate === "arrived" && one.sent <= t);
     const latest = firstOfEach(responses.reverse(), (one) => one.from);
-    const flights = latest.map((one) => flightOf(one, say("yes"), "yes"));
+    const flights = latest.map((one) => flightOf(one, messageLabel(one), "yes"));
 
     story.add(t, say("In a second round, every follower confirms that it still follows {leader}.", { leader }), flights);
   }
@@ -333,7 +334,7 @@ export class Copies {
     const firsts = firstOfEach(notices.filter((one) => learns(one.to)), (one) => one.to);
 
     for (const { to } of firsts) picture.commit(to, index);
-    const flights = firsts.map((one) => flightOf(one, say("commit #{index}", { index }), "ask"));
+    const flights = firsts.map((one) => flightOf(one, messageLabel(one), "ask"));
     const values = { leader, index, content: copiedEntryText(/** @type {Entry} */ (entry)), nodes: names(firsts.map((one) => one.to)) };
     story.add(first.arrives, say("{leader} tells {nodes} that entry {index} ({content}) is committed.", values), flights, aboutEntries([/** @type {Entry} */ (entry)], "commit"));
   }
@@ -355,7 +356,7 @@ export class Copies {
 
     // A running leader misses the answer if it has restarted since its request, or dies later.
     const isMissed = message.fate === "unheard" && this.picture.state.entries.get(leader)?.state === "up";
-    const flights = isMissed ? [] : [flightOf(message, say("no"), "no")];
+    const flights = isMissed ? [] : [flightOf(message, messageLabel(message), "no")];
     this.story.add(sent, sentences(text, failures(flights)), flights);
   }
 
@@ -370,11 +371,8 @@ export class Copies {
     if (!installed || installed.t > arrives + AFTERMATH) return;
     picture.takeData(node, installed.view);
 
-    const [key] = story.focus.keys;
-    const value = key === undefined ? undefined : picture.held(node, key)?.values[0];
-    const label = value === undefined ? say("snapshot") : writeText({ key, value });
     const text = say("{leader} sends a snapshot to {node}, where it replaces the old data.", { leader, node });
-    story.add(arrives, sentences(text, this.noteDiscard(node, installed.t)), [flightOf(message, label, "ask")]);
+    story.add(arrives, sentences(text, this.noteDiscard(node, installed.t)), [flightOf(message, messageLabel(message), "ask")]);
   }
 
   /** Returns a sentence if a snapshot costs a node a write that others still have. @param {string} node @param {number} t */

@@ -7,6 +7,7 @@ import { entryAt } from "../recording/recording.js";
 import { AFTERMATH, SLACK, VIEW_DELAY } from "../recording/times.js";
 import { appendOf, isHeartbeat } from "../recording/traffic.js";
 import { eventsOf } from "./faults.js";
+import { labelWithTerm, messageLabel } from "./message_labels.js";
 import { planRounds, tellTimeout } from "./rounds.js";
 import { flightOf } from "./story.js";
 import { names, sentences } from "./texts.js";
@@ -83,7 +84,7 @@ function planLostHeartbeats(story) {
   const lost = story.messages.filter((one) => one.fate === "lost" && isHeartbeat(one) && leaves(one) && !isDroppedByHand(story, one));
 
   for (const [leader, all] of groupBy(lost, (one) => one.from)) {
-    const flights = [...groupBy(all, (one) => one.to).values()].map(([one]) => flightOf(one, say("heartbeat"), "ask"));
+    const flights = [...groupBy(all, (one) => one.to).values()].map(([one]) => flightOf(one, messageLabel(one), "ask"));
     const text = say("The heartbeats of {leader} no longer reach {nodes}.", { leader, nodes: names(flights.map((one) => one.to)) });
 
     // The fault's own step comes first, although the cluster may record its event after the first message that it drops.
@@ -149,10 +150,9 @@ export function tellFollowers(story, leader, term, t) {
   if (followers.length === 0) return;
 
   const replaced = followers.filter(({ node }) => picture.view(node).role === "leader").map(({ node }) => say("{node} steps down.", { node }));
-  const label = story.store.hasTerms ? say("I lead, term {term}", { term }) : say("I lead");
   const flights = followers.flatMap(({ node, t: since }) => {
     const news = story.messages.findLast((one) => one.from === leader && one.to === node && one.fate === "arrived" && one.sent <= since);
-    return news ? [flightOf(news, label, "ask")] : [];
+    return news ? [flightOf(news, labelWithTerm(news), "ask")] : [];
   });
 
   for (const { node, view } of followers) {
@@ -174,7 +174,7 @@ function tellStepDown(story, node, view, t) {
 
   const hasNewTerm = view.term > picture.view(node).term;
   const news = story.messages.findLast((one) => one.to === node && one.fate === "arrived" && one.arrives <= t && one.type !== "pre-vote" && one.term === view.term);
-  const flights = hasNewTerm && news ? [flightOf(news, say("term {term}", { term: view.term }), "no")] : [];
+  const flights = hasNewTerm && news ? [flightOf(news, labelWithTerm(news), "no")] : [];
   const hasNoQuorum = eventsOf(story).some((one) => one.event === "no-quorum" && isNear(one));
 
   picture.takeRole(node, view);

@@ -4,6 +4,7 @@
 
 import { firstWhere } from "../base/lists.js";
 import { say } from "../base/words.js";
+import { queueOf } from "../recording/cluster_time.js";
 import { discardsOf, missingWrites } from "../recording/discards.js";
 import { lostWrites } from "../recording/lost.js";
 import { AFTERMATH } from "../recording/times.js";
@@ -40,7 +41,7 @@ export function presentOf(recording, t) {
   // In the past, the user may step from one record to the next.
   const isLive = t > recording.last - AFTERMATH;
   const isNear = known && (t === known.t || (isLive && t > known.t && t < known.t + SAME_MOMENT));
-  const surroundings = isNear && known.size === recording.run.size ? known : surroundingsAt(recording, t, known);
+  const surroundings = isNear && known.size === sizeOf(recording) ? known : surroundingsAt(recording, t, known);
   surroundingsByRun.set(recording.header, surroundings);
 
   const { focus, flights, struck, exchanges } = surroundings;
@@ -83,7 +84,7 @@ function withAwaitedNodes(recording, t) {
 /** @param {Recording} recording @param {number} t @param {Surroundings} [before] @returns {Surroundings} */
 function surroundingsAt(recording, t, before) {
   const focus = focusAt(recording, t);
-  const exchanges = lastOperations(recording, t, MAX_EXCHANGES).flatMap((one) => exchangeOf(recording, one, t));
+  const exchanges = lastRequests(recording, t).flatMap((one) => exchangeOf(recording, one, t));
 
   const story = new Story(recording, t, t, focus);
   strikeEarlierLosses(story);
@@ -94,7 +95,8 @@ function surroundingsAt(recording, t, before) {
   }
 
   // The picture has these messages already.
-  const travelling = recording.at(t).time?.messages.filter(({ count }) => count) ?? [];
+  const { time } = recording.at(t);
+  const travelling = time ? queueOf(time).filter(({ count }) => count) : [];
 
   // The picture places the messages anew for each new list.
   const resting = story
@@ -102,7 +104,20 @@ function surroundingsAt(recording, t, before) {
     .filter(({ from, to }) => !travelling.some((one) => one.from === from && one.to === to));
   const flights = before && JSON.stringify(before.flights) === JSON.stringify(resting) ? before.flights : resting;
 
-  return { t, size: recording.run.size, focus, flights, struck: story.picture.stillStruck(), exchanges };
+  return { t, size: sizeOf(recording), focus, flights, struck: story.picture.stillStruck(), exchanges };
+}
+
+/** Grows with each message, request and response. @param {Recording} recording */
+function sizeOf({ run, requests }) {
+  return 2 * run.size + requests.size;
+}
+
+/** Returns the last operations, with those that still wait for their responses. @param {Recording} recording @param {number} t */
+function lastRequests(recording, t) {
+  const open = [...recording.requests.values()].filter((one) => one.invoked <= t && (isWrite(one) || isRead(one)));
+  const all = [...lastOperations(recording, t, MAX_EXCHANGES), ...open];
+
+  return all.sort((one, other) => one.invoked - other.invoked).slice(-MAX_EXCHANGES);
 }
 
 /** Returns the last operations up to `t` that are not part of the load. @param {Recording} recording @param {number} t @param {number} most */

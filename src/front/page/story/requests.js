@@ -7,6 +7,7 @@ import { noEffectAt } from "../recording/values.js";
 import { answerOf, refusedEffect } from "./answers.js";
 import { BROADCAST } from "./copies.js";
 import { holds } from "./history.js";
+import { messageLabel } from "./message_labels.js";
 import { findEntry, numberedEntries, showsResult } from "./periods.js";
 import { keepsValue, viewWithWrite } from "./sites.js";
 import { CLIENT, failures, flightOf } from "./story.js";
@@ -177,17 +178,17 @@ function planReadChecks(story, { node, level, invoked, ended }) {
   const { asked, confirmed } = leaderCheck(leader, during.filter((one) => isAsked && one.sent >= (question?.sent ?? 0)));
 
   const checks = [
-    { messages: question ? [question] : [], label: say("committed?"), tone: "ask", text: say("{node} asks its leader {leader} which entries are committed.", { node, leader }) },
-    { messages: asked, label: say("still leader?"), tone: "ask", text: say("Before it responds, {leader} asks the others whether it is still the leader.", { leader }) },
-    { messages: confirmed, label: say("yes"), tone: "yes", text: say("{leader} learns from {nodes} that it is still the leader.", { leader, nodes: names(confirmed.map((one) => one.from)) }) },
-    { messages: answer ? [answer] : [], label: say("committed"), tone: "yes", text: say("{leader} tells {node} which entries it needs for the read.", { node, leader }) },
+    { messages: question ? [question] : [], tone: "ask", text: say("{node} asks its leader {leader} which entries are committed.", { node, leader }) },
+    { messages: asked, tone: "ask", text: say("Before it responds, {leader} asks the others whether it is still the leader.", { leader }) },
+    { messages: confirmed, tone: "yes", text: say("{leader} learns from {nodes} that it is still the leader.", { leader, nodes: names(confirmed.map((one) => one.from)) }) },
+    { messages: answer ? [answer] : [], tone: "yes", text: say("{leader} tells {node} which entries it needs for the read.", { node, leader }) },
   ];
 
   let t = invoked;
-  for (const { messages, label, tone, text } of checks.filter((check) => check.messages.length > 0)) {
+  for (const { messages, tone, text } of checks.filter((check) => check.messages.length > 0)) {
     // Each check causes the next one, whatever their recorded times say.
     t = Math.max(t, messages[0].sent);
-    planCheck(story, t, messages, label, tone, text);
+    planCheck(story, t, messages, tone, text);
   }
 }
 
@@ -206,13 +207,12 @@ function leaderCheck(leader, messages) {
  * @param {Story} story
  * @param {number} t
  * @param {Message[]} messages
- * @param {string} label
  * @param {string} tone
  * @param {string} text
  */
-function planCheck(story, t, messages, label, tone, text) {
+function planCheck(story, t, messages, tone, text) {
   story.plan(t, () => {
-    const flights = messages.map((one) => (one.fate === "lost" ? story.send(one, label, tone) : flightOf(one, label, tone)));
+    const flights = messages.map((one) => (one.fate === "lost" ? story.send(one, messageLabel(one), tone) : flightOf(one, messageLabel(one), tone)));
     story.add(t, sentences(text, failures(flights)), flights, { topic: "read-check" });
   });
 }

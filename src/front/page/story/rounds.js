@@ -7,6 +7,7 @@ import { timeLeft } from "../recording/cluster_time.js";
 import { SLACK } from "../recording/times.js";
 import { ballotOf } from "../recording/traffic.js";
 import { victoriesOf } from "./elections.js";
+import { messageLabel } from "./message_labels.js";
 import { refusalReason } from "./refusals.js";
 import { failures, flightOf, lateFailures } from "./story.js";
 import { names, sentences } from "./texts.js";
@@ -134,19 +135,13 @@ function tellFurtherRounds(story, rounds, end) {
 
   for (const round of latest) standAsCandidate(story, round);
   const count = Math.max(...latest.map(({ candidate }) => rounds.filter((round) => round.candidate === candidate).length));
-  const flights = latest.flatMap((round) => round.requests.map((one) => flightOf(one, ballotLabel(round), "ask")));
+  const flights = latest.flatMap((round) => round.requests.map((one) => flightOf(one, messageLabel(one), "ask")));
 
   const values = { nodes: names(latest.map((round) => round.candidate)), rounds: plural(count, say("further round"), say("further rounds")) };
 
   // The picture shows each candidate in its last round, so all of these rounds must have begun.
   const began = Math.max(...latest.map((round) => round.requests[0].sent));
   story.add(began, say("{rounds} by {nodes}: still no majority.", values), flights, { topic: "vote" });
-}
-
-/** @param {{kind: string, term: number}} round */
-export function ballotLabel({ kind, term }) {
-  const labels = { ping: say("alive?"), "pre-vote": say("pre-vote? term {term}", { term }), vote: say("vote? term {term}", { term }) };
-  return labels[kind];
 }
 
 /** @param {Story} story @param {Round} round */
@@ -206,7 +201,7 @@ function tellBallot(story, round) {
   };
   const late = requests.filter((one) => one.fate === "arrived" && story.isSlow(one));
   const unheard = requests.filter((one) => one.fate === "unheard" && story.picture.state.entries.get(one.to)?.state === "up");
-  const flights = requests.map((one) => (late.includes(one) || unheard.includes(one) ? story.send(one, ballotLabel(round), "ask") : flightOf(one, ballotLabel(round), "ask")));
+  const flights = requests.map((one) => (late.includes(one) || unheard.includes(one) ? story.send(one, messageLabel(one), "ask") : flightOf(one, messageLabel(one), "ask")));
   const candidacy = kind === "vote" ? say("{node} votes for itself in term {term}.", { node, term }) : undefined;
   story.add(sent, sentences(texts[kind], failures(flights)), flights, { ...aboutRound(round), candidacy });
 
@@ -246,8 +241,7 @@ function tellVote(story, round, answer) {
   // A voter also takes the term of a candidate that it refuses.
   if (!isYes && answer.term === term && picture.view(node).role === "follower" && picture.view(node).term < term) picture.change(node, { term, leader: answer.leader ?? null });
 
-  const labels = { ping: say("alive"), "pre-vote": say("yes"), vote: say("vote, term {term}", { term }) };
-  const flight = flightOf(answer, isYes ? labels[kind] : say("no"), isYes ? "yes" : "no");
+  const flight = flightOf(answer, messageLabel(answer), isYes ? "yes" : "no");
   const text = isYes ? grantText(story, round, node) : say("{node} refuses: {reason}.", { node, reason: refusalReason(story, round, answer) });
 
   flight.wasUnderWay = fate === "arrived" && !story.isOpen(answer) && story.nextBarrier(answer.sent) < arrives;
