@@ -58,6 +58,24 @@ fn copy_mermaid(page: &Page) -> Value {
     page.until("the text", "return window.copied", &[])
 }
 
+/// Returns the height of the downloaded SVG, and its texts with one on each line.
+fn download_svg(page: &Page) -> (u64, String) {
+    page.script(CATCH);
+    page.script("window.downloaded = null");
+    page.click("button", "Download SVG");
+
+    let read_file = "const file = window.downloaded && new DOMParser().parseFromString(downloaded, 'image/svg+xml');
+        return file && [+file.documentElement.getAttribute('height'), [...file.querySelectorAll('text')].map((one) => one.textContent).join('\\n')]";
+    serde_json::from_value(page.until("the file", read_file, &[])).expect("a height and texts")
+}
+
+fn open_diagram(up: &Up) -> Page {
+    let page = Page::open(&up.says(&["open", "--print"]));
+    page.resize(1280, 720);
+    page.click("button", "Diagram");
+    page
+}
+
 #[test]
 fn mermaid_draws_hostile_keys_and_values_as_text() {
     let up = Up::led_by_node_1(&["--raft", "--lang", "fr"]);
@@ -136,6 +154,53 @@ fn steps_of_a_terminal_stay_in_the_list_and_the_diagram_of_a_saved_page() {
           hasLanes: inFile.some((one) => one.startsWith('node-3,')), classes: file.querySelectorAll('[class]').length };";
     let expected = json!({"missing": [], "hasLanes": true, "classes": 0});
     assert_eq!(page.until("the file", read_file, &[]), expected);
+    page.close();
+}
+
+#[test]
+fn svg_of_a_split_brain_folds_its_pings_and_marks_the_stale_read() {
+    let up = Up::seeded(&[], 7);
+    up.play("time step 100ms; partition node-1; time step 3s");
+
+    let page = open_diagram(&up);
+    page.await_text("ping ×");
+    let (_, without_clients) = download_svg(&page);
+    assert!(!without_clients.contains("client"), "{without_clients}");
+
+    up.play("put owner Ann --to node-1; time step 3s; put owner Bob --to node-2; time step 3s");
+    up.play("get owner --from node-1; heal; time step 1s");
+    page.await_text("installs a snapshot");
+
+    let (height, texts) = download_svg(&page);
+    assert!(height < 2000, "{height}");
+    for part in ["loop for", "stale read", "leads term 2", "] heartbeat"] {
+        assert!(texts.contains(part), "{part} in {texts}");
+    }
+
+    page.script("document.querySelector('#messages .heartbeats input').click()");
+    let (lower, texts) = download_svg(&page);
+    assert!(lower < height && !texts.contains("heartbeat"), "{texts}");
+    page.close();
+}
+
+#[test]
+fn svg_has_the_beginning_of_a_run_that_is_too_long_for_the_page() {
+    let up = Up::led_by_node_1(&["--raft"]);
+    up.play("put name Alice --no-wait; time step 100ms; kill node-1 node-2");
+    up.play("time step 60s; time step 60s; time step 60s; revive node-1");
+
+    let page = open_diagram(&up);
+    page.await_text("node-1 was revived");
+    let notes = "return document.querySelector('.area ol').textContent";
+    let shown = page.script(notes);
+    assert!(!shown.to_string().contains("killed"), "{shown}");
+
+    let (height, texts) = download_svg(&page);
+    assert!(height < 2000, "{height}");
+    for part in ["PUT name = \"Alice\"", "node-2 ✗ was killed", "loop for"] {
+        assert!(texts.contains(part), "{part} in {texts}");
+    }
+    assert_eq!(page.script(notes), shown);
     page.close();
 }
 

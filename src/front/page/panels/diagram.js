@@ -1,6 +1,5 @@
-// A space-time diagram (Lamport 1978): time runs down, each client and node has a lane, and messages are arrows. Heights
-// keep the order of events, but not the scale of time: a busy millisecond is tall, and quiet time is folded. While time is
-// stopped, only virtual time counts.
+// A space-time diagram (Lamport 1978): time runs down, each client and node has a lane, and messages are arrows. For our
+// own nodes, `diagram_outline.js` decides what it shows. `diagram_scale.js` gives each moment its height.
 
 import { byId, html, set, setText, svg } from "../base/dom.js";
 import { duration, NUMBERS, shortened } from "../base/format.js";
@@ -8,7 +7,10 @@ import { firstWhere } from "../base/lists.js";
 import { conditionText, say } from "../base/words.js";
 import { distinctEnd } from "../picture/labels.js";
 import { store } from "../recording/store.js";
-import { withArrows } from "./diagram_arrows.js";
+import { countText } from "./diagram_loops.js";
+import { fitToFile } from "./diagram_omissions.js";
+import { outlinePeriod } from "./diagram_outline.js";
+import { BAR_HEIGHT, CALL_HEIGHT, drawnOperations, LIVE_DELAY, LOOP_LABEL_HEIGHT, MANY_MESSAGES, TimeScale, usualDelay } from "./diagram_scale.js";
 import { shapeOf } from "./timeline.js";
 
 /** @import { Recording } from "../recording/recording.js" */
@@ -31,121 +33,25 @@ const NODE_WIDTH = { least: 84, most: 150 };
 const STORY_WIDTH = 360;
 
 /** With captions: the distance from the client to the first node, the width of a lane, and the room after the last one. */
-const CAPTIONED = { client: 180, lane: { least: 130, most: 290 }, margin: 40 };
+const CAPTIONED = { client: { least: 180, most: 250 }, lane: { least: 130, most: 290 }, margin: 40 };
 
-/** The longest caption in characters, and the least distance between the ends of two arrows with captions. */
+/** The longest caption in characters. */
 const CAPTION_LETTERS = 56;
-const CAPTION_STEP = 17;
+
+/** An arrow with a caption that does not arrive ends at most this far from its receiver, so that it points to no other lane. */
+const LOST_GAP = 44;
 
 /** On a phone, the texts of operations are left out, and the story is only in the list of what happened. */
 const NARROW = 600;
 
-/** The height of a message's usual delay, and the smallest and largest distance between two moments. */
-const HOP = 30;
-const LEAST_STEP = 2;
-const MOST_STEP = 44;
-
-/** Quiet time is folded after this many usual delays. */
-const MAX_QUIET_DELAYS = 12;
-const FOLD = 44;
-
-const MANY_MESSAGES = 20_000;
-
 /** The milliseconds between two drawings of the present. */
 const FOLLOW_PAUSE = 500;
-
-/** A live cluster delivers a message almost at once, but writes take longer. */
-const LIVE_DELAY = 2000;
-
-/** A line of the story: its length in characters, and its height. The gap follows a sentence. */
-const LETTERS = 43;
-const LINE_HEIGHT = 19;
-const SENTENCE_GAP = 11;
-const CALL_HEIGHT = 15;
 
 /** The average width of a letter in the diagram. */
 const LETTER = 6.4;
 
 /** How much is drawn above and below the visible part. */
 const MARGIN = 500;
-
-/** Converts moments to heights. */
-class TimeScale {
-  /** @param {any} run @param {Recording} recording */
-  constructor(run, { verdict, header, time }) {
-    const end = run.to;
-    const texts = new Map();
-    const at = (t, nowUs) => {
-      if (!texts.has(t)) texts.set(t, { lines: [], calls: 0, now: time.of(t, nowUs), least: LEAST_STEP });
-      return texts.get(t);
-    };
-    // The broken promise is in bold letters.
-    for (const { t, nowUs, event, text } of run.story) at(t, nowUs).lines.push(Math.ceil((text.length + 10) / (event === "broken" ? LETTERS - 5 : LETTERS)));
-    for (const { invoked, ended } of drawnOperations(run)) {
-      at(invoked).calls += 1;
-      if (ended !== null) at(Math.min(ended, end));
-    }
-    for (const mark of run.marks) at(mark.at);
-    for (const { sent, sentUs, arrives, arrivesUs, label } of run.messages) {
-      const departure = at(sent, sentUs);
-      const last = arrives <= end ? at(arrives, arrivesUs) : departure;
-      if (run.hasCaptions && label) last.least = CAPTION_STEP;
-    }
-    if (verdict?.at) at(verdict.at);
-    at(end);
-    this.delay = Math.max(header.startedAt > 0 ? LIVE_DELAY : 1, usualDelay(run.messages));
-    this.run = run;
-    /** @type {{t: number, now: number, y: number}[]} */
-    this.stops = [];
-    this.folds = [];
-    this.sentences = [];
-    this.place([...texts].sort(([a], [b]) => a - b));
-  }
-
-  place(texts) {
-    let [y, textEnd, callEnd] = [20, 0, 0];
-    for (const [t, { lines, calls, now, least }] of texts) {
-      const before = this.stops.at(-1);
-      if (before) y += Math.max(least, this.step(before.t, t, now - before.now, y));
-      if (lines.length > 0) textEnd = y = Math.max(y, textEnd);
-      for (const count of lines) {
-        this.sentences.push(textEnd);
-        textEnd += count * LINE_HEIGHT + SENTENCE_GAP;
-      }
-      if (calls > 0) {
-        y = Math.max(y, callEnd);
-        callEnd = y + calls * CALL_HEIGHT;
-      }
-      this.stops.push({ t, now, y });
-    }
-    this.height = Math.max(y + 60, textEnd + 20);
-  }
-
-  /** Returns the distance between two neighbouring moments, and folds it if it is long. */
-  step(from, to, passed, y) {
-    const delays = passed / this.delay;
-    if (delays <= MAX_QUIET_DELAYS) return Math.min(MOST_STEP, Math.max(LEAST_STEP, delays * HOP));
-    const count = (times) => firstWhere(times, (t) => t >= to) - firstWhere(times, (t) => t > from);
-    const [sent, lost] = [count(this.run.heartbeats.sent), count(this.run.heartbeats.lost)];
-    this.folds.push({ top: y + 14, text: foldText(passed, sent, lost) });
-    return FOLD + 28;
-  }
-
-  y(t) {
-    const next = firstWhere(this.stops, (stop) => stop.t >= t);
-    const [before, after] = [this.stops[next - 1], this.stops[next]];
-    if (!after) return before.y;
-    if (!before || after.t === t) return after.y;
-    return before.y + ((t - before.t) / (after.t - before.t)) * (after.y - before.y);
-  }
-}
-
-/** Returns the operations that are drawn. Of a long run, the recording has only the last messages. */
-function drawnOperations({ operations, messages }) {
-  if (messages.length < MANY_MESSAGES) return operations;
-  const first = messages.reduce((first, one) => Math.min(first, one.sent), Infinity);
-  return operations.filter((one) => one.invoked >= first);
-}
 
 /**
  * Returns the first message of each form on each link, so that the author of a node can read its heartbeats.
@@ -160,7 +66,7 @@ function examples(messages) {
   return [...forms.values()];
 }
 
-/** Leaves out heartbeats while nothing else happened. The diagram only counts them. */
+/** Prepares a run without captions. Leaves out heartbeats while nothing else happened. The diagram only counts them. */
 function withoutIdle(run, isLive) {
   const near = 3 * Math.max(isLive ? LIVE_DELAY : 1, usualDelay(run.messages));
   const others = run.messages.filter((one) => one.kind !== "heartbeats");
@@ -168,8 +74,7 @@ function withoutIdle(run, isLive) {
   busy.push(...run.marks.map((one) => one.at), ...run.story.map((one) => one.t));
   if (!store.isBuiltIn) busy.push(...examples(run.messages).map((one) => one.sent));
   busy.sort((a, b) => a - b);
-  const isBusy = ({ kind, sent, arrivesUs, isIdle }) => {
-    if (run.hasCaptions && (!isIdle || arrivesUs !== undefined)) return !isIdle;
+  const isBusy = ({ kind, sent }) => {
     const next = firstWhere(busy, (t) => t >= sent);
     return kind !== "heartbeats" || busy[next] - sent <= near || sent - busy[next - 1] <= near;
   };
@@ -179,20 +84,7 @@ function withoutIdle(run, isLive) {
   const heartbeats = { sent: times(sent, idle), lost: times(lost, idle.filter((one) => one.fate !== "arrived")) };
   const messages = run.messages.filter(isBusy).slice(-MANY_MESSAGES);
   const marks = messages.length < MANY_MESSAGES ? run.marks : run.marks.filter((one) => one.at >= messages[0].sent);
-  return { ...run, messages, marks, heartbeats };
-}
-
-function usualDelay(messages) {
-  const delays = messages.filter((one) => one.fate === "arrived" && one.arrives > one.sent).map((one) => one.arrivesUs - one.sentUs || one.arrives - one.sent);
-  delays.sort((a, b) => a - b);
-  return Math.max(1, delays[delays.length >> 1] ?? 1000);
-}
-
-function foldText(passed, sent, lost) {
-  const values = { time: duration(passed), sent: NUMBERS.format(sent), lost: NUMBERS.format(lost) };
-  if (sent === 0) return say("{time} in which nothing happens", values);
-  if (lost === 0) return say("{time}: only heartbeats and their responses ({sent})", values);
-  return say("{time}: only heartbeats and their responses ({sent}, of which {lost} did not arrive)", values);
+  return { ...run, messages, marks, heartbeats, kinds: new Set(messages.map((one) => one.kind)) };
 }
 
 /** Shortens each word of a name to its first letter, and keeps numbers: `c5` for `client 5`. */
@@ -222,9 +114,11 @@ export class Diagram {
   scale = null;
   /** What it shows, as `Recording.around` returns it, but without idle heartbeats. @type {any} */
   run = { key: null };
+  /** The card of a lesson that it shows. @type {any} */
+  card = null;
   /** The middle of each lane. @type {Map<string, any>} */
   lanes = new Map();
-  /** The node that each lane of clients has asked. @type {Map<string, string | undefined>} */
+  /** The node that each lane of clients has asked. @type {Map<string | undefined, string | undefined>} */
   ports = new Map();
   firstNode = 0;
   width = 0;
@@ -287,12 +181,9 @@ export class Diagram {
       this.nowAt = null;
       return;
     }
+    this.card = card;
     const part = card ? recording.period(card.began, card.recorded.ended) : recording.around(t);
-    if (this.run.key !== part.key) {
-      const hasCaptions = store.hasValues && !recording.verdict && (recording.run.messages.at(-1)?.caption ?? recording.run.operations.at(-1)?.request);
-      const run = hasCaptions ? withArrows(part, recording, card?.recorded.requests) : part;
-      this.build(withoutIdle(run, recording.header.startedAt > 0));
-    }
+    if (this.run.key !== part.key) this.build(this.prepare(part));
     if (this.selected.join() !== selected.join()) {
       this.selected = selected;
       this.fill(false, true);
@@ -306,7 +197,26 @@ export class Diagram {
     this.fill();
   }
 
-  build(run) {
+  /** Returns what the diagram shows of a result of `Recording.period`. */
+  prepare(part) {
+    const { recording, hidden, card } = this;
+    const { messages, operations } = recording.run;
+    const hasCaptions = store.hasValues && !recording.verdict && (messages.at(-1)?.caption ?? operations.at(-1)?.request);
+
+    if (!hasCaptions) return withoutIdle(part, recording.header.startedAt > 0);
+    return outlinePeriod(part, recording, { hidden, readSpans: card?.recorded.requests });
+  }
+
+  /** Builds the diagram for a file: of the whole run, and with all the width that its captions need. */
+  buildWhole() {
+    const { recording, run, card } = this;
+    if (!run.hasCaptions) return;
+
+    const whole = card ? run : this.prepare(recording.period(0, Math.max(recording.header.now, recording.last)));
+    this.build(fitToFile(whole, (outline) => new TimeScale(outline, recording).height), Infinity);
+  }
+
+  build(run, fullWidth = this.area.clientWidth) {
     this.run = run;
     setText(byId("messages-title"), run.messages.length > 0 ? say("Messages") : say("Operations"));
     this.said.hidden = run.messages.length === 0;
@@ -321,23 +231,26 @@ export class Diagram {
     const ends = [...run.messages.flatMap((one) => [one.from, one.to]), ...operations.map((one) => one.client)];
     const clients = [...new Set(ends)].filter((name) => !nodes.includes(name));
     clients.sort((a, b) => a.localeCompare(b, "en", { numeric: true }));
-    this.isNarrow = this.area.clientWidth < NARROW;
+    this.isNarrow = fullWidth < NARROW;
     const isWide = run.hasCaptions && !this.isNarrow;
     const first = AXIS_WIDTH + (clients.length > 0 && !this.isNarrow && !run.hasCaptions ? CALL_WIDTH : 0);
     this.lanes = new Map(clients.map((name, at) => [name, first + at * CLIENT_WIDTH + 12]));
-    const next = first + clients.length * CLIENT_WIDTH + (isWide && clients.length > 0 ? CAPTIONED.client : this.isNarrow ? 30 : 50);
+    const clientGap = Math.max(CAPTIONED.client.least, Math.min(CAPTIONED.client.most, (fullWidth - first - STORY_WIDTH) / (nodes.length + 1)));
+    const next = first + clients.length * CLIENT_WIDTH + (isWide && clients.length > 0 ? clientGap : this.isNarrow ? 30 : 50);
     this.firstNode = next;
     const gaps = isWide ? Math.max(1, nodes.length - 1) : nodes.length;
     const margin = isWide ? CAPTIONED.margin : 0;
-    const room = (this.area.clientWidth - next - margin - (this.isNarrow ? 0 : STORY_WIDTH + 16)) / gaps;
+    const room = (fullWidth - next - margin - (this.isNarrow ? 0 : STORY_WIDTH + 16)) / gaps;
     const { least, most } = isWide ? CAPTIONED.lane : NODE_WIDTH;
     const width = Math.max(this.isNarrow ? 50 : least, Math.min(most, room));
     for (const [at, id] of nodes.entries()) this.lanes.set(id, next + at * width);
     this.width = next + gaps * width + margin;
     this.shapes = [];
     this.room = new Room();
+    this.addStory(run.story);
     this.addLanes(clients, nodes);
-    for (const fold of this.scale.folds) this.addFold(fold);
+    for (const bar of this.scale.bars) this.addBar(bar);
+    for (const loop of run.loops ?? []) this.addLoop(loop);
     this.addEnd();
     for (const mark of run.marks) this.addMark(mark);
     const captions = run.messages.map((message) => this.addMessage(message));
@@ -347,8 +260,7 @@ export class Diagram {
     const heads = [...this.lanes].map(([name, x]) => this.head(name, x));
     this.heads.style.width = `${this.width}px`;
     this.heads.replaceChildren(...heads);
-    this.addStory(run.story);
-    this.addFilter(run.messages);
+    this.addFilter(run.kinds);
     this.range = "";
   }
 
@@ -371,13 +283,17 @@ export class Diagram {
   }
 
   addLanes(clients, nodes) {
-    for (const name of clients) {
+    for (const name of this.run.hasCaptions ? [...clients, ...nodes] : clients) {
       const x = this.lanes.get(name);
       this.add(0, this.scale.height, () => svg("path", { class: "lane", d: `M${x} 0V${this.scale.y(this.end)}` }));
     }
     for (const id of nodes) {
       const lane = this.recording.lanes.get(id) ?? [];
-      for (const [at, one] of lane.entries()) this.addBand(id, one, lane[at + 1]?.t ?? this.end);
+      for (const [at, one] of lane.entries()) {
+        // A node that has just started has no view yet.
+        const isStarting = at === 0 && lane.length > 1 && one.condition === "down" && store.isBuiltIn;
+        if (!isStarting) this.addBand(id, withoutOldRole(one, lane[at - 1]), lane[at + 1]?.t ?? this.end);
+      }
     }
     const faults = this.recording.faults.filter((fault) => fault.from <= this.end && (fault.to ?? this.end) >= this.run.from);
     const isolated = faults.flatMap((fault) => nodes.map((id) => ({ id, fault, sides: cutSides(fault, id, nodes.length) })));
@@ -397,11 +313,20 @@ export class Diagram {
     );
   }
 
-  addFold({ top, text }) {
-    const middle = (this.firstNode + this.width) / 2 - 30;
-    this.add(top, top + FOLD, () =>
-      svg("g", { class: "fold" }, svg("rect", { x: AXIS_WIDTH, y: top, width: this.width - AXIS_WIDTH, height: FOLD }), svg("text", { x: middle, y: top + FOLD / 2 + 4 }, text)),
-    );
+  addBar({ top, text }) {
+    const box = { x: AXIS_WIDTH, y: top, width: this.width - AXIS_WIDTH, height: BAR_HEIGHT };
+    const place = { x: (AXIS_WIDTH + this.width) / 2, y: top + BAR_HEIGHT / 2 + 4 };
+    this.add(top, top + BAR_HEIGHT, () => svg("g", { class: "fold" }, svg("rect", box), svg("text", place, text)));
+  }
+
+  addLoop(loop) {
+    const { top, bottom, passed } = this.scale.frameOf(loop);
+    const label = say("loop for {time}", { time: duration(passed) });
+    const left = AXIS_WIDTH - 4;
+
+    const frame = { x: left, y: top, width: this.width - left - 1, height: bottom - top };
+    const tab = { class: "tab", x: left, y: top, width: label.length * LETTER + 16, height: LOOP_LABEL_HEIGHT };
+    this.add(top, bottom, () => svg("g", { class: "loop" }, svg("rect", frame), svg("rect", tab), svg("text", { x: left + 6, y: top + 12 }, label)));
   }
 
   addEnd() {
@@ -435,14 +360,15 @@ export class Diagram {
     const side = Math.sign(end - left);
     const wanted = isInFlight ? left + side * (half + 4) : x - side * (half + 16);
     const middle = Math.max(AXIS_WIDTH + half, Math.min(this.width - half, wanted));
-    return { x: middle, y: this.room.place(middle - half, (isInFlight ? y1 : y2) - 5, label) };
+    const y = (isInFlight ? y1 : y2) - 5;
+    return { x: middle, y: this.room.place(middle - half, y, label) ?? y };
   }
 
   /** Captions come after all arrows, so that no line strikes through them. */
-  addCaption({ x, y, label, kind, says }) {
+  addCaption({ x, y, label, kind, tone, says }) {
     const width = label.length * LETTER + 6;
     const ground = { x: x - width / 2, y: y - 10, width, height: 13 };
-    this.add(y - 12, y + 4, () => svg("g", { class: `message ${kind}`, "data-says": says }, svg("rect", ground), svg("text", { x, y }, label)), kind);
+    this.add(y - 12, y + 4, () => svg("g", { class: `message ${kind} ${tone}`, "data-says": says }, svg("rect", ground), svg("text", { x, y }, label)), kind);
   }
 
   /** Returns the caption that is still to be added, if there is one. */
@@ -452,16 +378,18 @@ export class Diagram {
     if (x1 === undefined || x2 === undefined) return null;
     const isInFlight = this.run.hasCaptions && arrives > this.end;
     const fate = isInFlight ? "waiting" : message.fate;
-    const label = message.label && shortened(message.label, CAPTION_LETTERS);
+    const tone = message.missed ? "stale" : "";
+    const ending = countText(message) + (message.missed ? ` ⚠ ${say("stale read")}` : "");
+    const label = message.label && shortened(message.label, CAPTION_LETTERS) + ending;
     const y2 = this.scale.y(Math.min(arrives, this.end));
     const side = Math.sign(x2 - x1);
     const [left, end] = [x1 + side * 8, x2 - side * 9];
     const isLost = fate === "lost" || (this.run.hasCaptions && fate === "unheard");
-    const part = isLost || isInFlight ? (this.run.hasCaptions ? 0.85 : 0.55) : 1;
+    const part = isLost || isInFlight ? (this.run.hasCaptions ? Math.max(0.85, 1 - LOST_GAP / Math.abs(end - left)) : 0.55) : 1;
     const [x, y] = [left + (end - left) * part, this.run.hasCaptions ? y2 : y1 + (y2 - y1) * part];
     const place = label ? this.placeLabel(label, { left, end, y1, y2, x, isInFlight }) : null;
     const why = { lost: say("dropped"), unheard: say("the receiver was dead"), unanswered: say("timed out"), waiting: say("in flight") }[fate] ?? "";
-    const says = `${this.recording.timeText(sent, sentUs)} ${text}${why && ` — ${why}`}`;
+    const says = `${this.recording.timeText(sent, sentUs)} ${text}${ending}${why && ` — ${why}`}`;
     message.says = says;
     const angle = (Math.atan2(y - y1, x - left) * 180) / Math.PI;
     this.add(
@@ -474,11 +402,11 @@ export class Diagram {
         if (place?.y && !this.run.hasCaptions) parts.push(svg("text", place, label));
         const isPale = this.selected.length > 0 && !this.selected.includes(from) && !this.selected.includes(to);
         const emphasis = this.chosen === message ? "chosen" : isPale ? "pale" : "";
-        return svg("g", { class: `message ${kind} ${isLost ? "lost" : fate} ${emphasis}`, "data-says": says }, ...parts);
+        return svg("g", { class: `message ${kind} ${isLost ? "lost" : fate} ${tone} ${emphasis}`, "data-says": says }, ...parts);
       },
       kind,
     );
-    return place?.y && this.run.hasCaptions ? { ...place, label, kind, says } : null;
+    return place?.y && this.run.hasCaptions ? { ...place, label, kind, tone, says } : null;
   }
 
   addOperations(operations) {
@@ -503,7 +431,7 @@ export class Diagram {
 
   addStory(sentences) {
     const rows = sentences.map(({ t, nowUs, event, text }, number) => {
-      const row = html("li", { class: event }, html("button", { type: "button", title: say("Show this moment"), click: () => this.choose(t) }, html("time", {}, this.recording.timeText(t, nowUs)), " ", text));
+      const row = html("li", { class: event }, html("button", { type: "button", title: say("Show this moment"), click: () => this.choose(t) }, html("time", { class: this.run.hasCaptions && "hidden" }, this.recording.timeText(t, nowUs)), " ", text));
       row.style.top = `${this.scale.sentences[number] - 11}px`;
       return row;
     });
@@ -519,8 +447,13 @@ export class Diagram {
     }
   }
 
-  addFilter(messages) {
-    const kinds = Object.keys(MESSAGE_KINDS).filter((kind) => messages.some((one) => one.kind === kind));
+  addFilter(present) {
+    const kinds = Object.keys(MESSAGE_KINDS).filter((kind) => present.has(kind));
+
+    // New boxes would lose the focus.
+    if (kinds.join() === this.filter.dataset.kinds) return;
+    this.filter.dataset.kinds = kinds.join();
+
     const boxes = kinds.map((kind) => {
       const box = html("input", { type: "checkbox", checked: !this.hidden.has(kind) && "", change: () => this.toggle(kind) });
       return html("label", { class: kind }, box, MESSAGE_KINDS[kind]);
@@ -530,6 +463,8 @@ export class Diagram {
 
   toggle(kind) {
     if (!this.hidden.delete(kind)) this.hidden.add(kind);
+    this.chosen = null;
+    if (this.run.hasCaptions) this.build(this.prepare(this.recording.period(this.run.from, this.run.to)));
     this.fill(false, true);
   }
 
@@ -565,6 +500,12 @@ export class Diagram {
     if (y < this.area.scrollTop + 40 || y > this.area.scrollTop + this.area.clientHeight - 60) this.area.scrollTop = y - this.area.clientHeight * 0.4;
     this.fill(false, true);
   }
+}
+
+/** A revived node of ours never leads its old term, but its last view stays until it records a new one. */
+function withoutOldRole(spell, before) {
+  const isOld = store.isBuiltIn && before?.condition === "killed" && spell.condition === "leader" && spell.term === before.term;
+  return isOld ? { ...spell, condition: "follower" } : spell;
 }
 
 /** Explains the signs. */

@@ -57,7 +57,7 @@ function brokenLines(node) {
 function textsOf(parent, origin) {
   const texts = [];
 
-  for (const element of parent.querySelectorAll("*")) {
+  for (const element of parent.querySelectorAll(":not(.hidden)")) {
     const style = { ...stylesOf(element, FONT_STYLES), fill: getComputedStyle(element).color };
     const lines = [...element.childNodes].flatMap((child) => (child instanceof Text ? brokenLines(child) : []));
 
@@ -78,11 +78,10 @@ function borderOf(sentence, origin) {
 }
 
 /** @param {Diagram} diagram @returns {string} */
-export function svgFile(diagram) {
+function svgOfShown(diagram) {
   const { area, heads, back, story, drawing, parent } = diagram;
 
   // The page draws only the visible part, and the names of the lanes stay at its top.
-  const { scrollTop } = area;
   area.scrollTop = 0;
   diagram.fill(true, true);
 
@@ -101,9 +100,21 @@ export function svgFile(diagram) {
     ...textsOf(story, origin),
   );
 
-  area.scrollTop = scrollTop;
-  diagram.fill(false, true);
-
   // XML allows no control character, and a key may have one.
   return new XMLSerializer().serializeToString(file).replace(/[\p{Cc}\ufffe\uffff]/gu, "\ufffd");
+}
+
+/** The file has the whole run, also if the page shows only a part. @param {Diagram} diagram @returns {string} */
+export function svgFile(diagram) {
+  const { area, run } = diagram;
+  const { scrollTop } = area;
+
+  try {
+    diagram.buildWhole();
+    return svgOfShown(diagram);
+  } finally {
+    diagram.build(run);
+    area.scrollTop = scrollTop;
+    diagram.fill();
+  }
 }

@@ -14,7 +14,8 @@ import { say } from "../base/words.js";
 /**
  * `t` is a moment at which the picture shows it. `nowUs` is the virtual time, unless time ran.
  * @typedef {{t: number, at?: number, nowUs?: number, event: string, node?: string, text: string, hasFacts?: boolean,
- *   refusal?: string | null, number?: number, why?: string | null, operation?: Operation}} Happening
+ *   refusal?: string | null, number?: number, why?: string | null, operation?: Operation, term?: number,
+ *   outcome?: string, fact?: {fact: string, term?: number, pre?: boolean, candidate?: string, refusal?: unknown}}} Happening
  */
 
 /** How many events and lines a list looks at. Nodes that are cut off repeat theirs several times a second. */

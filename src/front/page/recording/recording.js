@@ -182,8 +182,11 @@ export class Recording {
   steps = [];
   /** The operations that have not ended, by their beginning. @type {Map<number, Operation>} */
   requests = new Map();
-  /** When the operations began whose responses a fault has dropped. @type {Set<number>} */
-  lostResponses = new Set();
+  /** When a delayed response has reached its client, by the beginning of its operation; null if it is lost. @type {Map<number, number | null>} */
+  lateResponses = new Map();
+  /** Idle messages from before `idleFrom` are gone, and other messages or operations from before `completeFrom`. */
+  idleFrom = 0;
+  completeFrom = 0;
   /** Those of the events that tell of lost writes, or of writes that were found again. @type {any[]} */
   losses = [];
   /** @type {Discard[]} */
@@ -307,7 +310,11 @@ export class Recording {
       sortFrom(items, this.sorted.get(items) ?? 0, time);
       // Dropping moves all items, so it waits until it is worth it.
       const dropped = items.length > 1.1 * most ? items.splice(0, items.length - most) : [];
-      items.unshift(...dropped.filter((one) => one.caption && !one.isIdle).slice(-MAX_OLD_MESSAGES));
+      const active = dropped.filter((one) => !one.isIdle);
+      const kept = active.filter((one) => one.caption).slice(-MAX_OLD_MESSAGES);
+      if (active.length < dropped.length) this.idleFrom = items[0][time];
+      if (kept.length < active.length) this.completeFrom = Math.max(this.completeFrom, (kept[0] ?? items[0])[time]);
+      items.unshift(...kept);
       this.sorted.set(items, items.length);
     }
     if (run.clients.length !== this.clients.size) run.clients = [...this.clients].sort((one, other) => one.localeCompare(other, "en", { numeric: true }));
@@ -384,6 +391,10 @@ export class Recording {
   begin(header) {
     const isOther = this.header?.startedAt !== header.startedAt;
     if (this.header && isOther) Object.assign(this, new Recording());
+    if (isOther) {
+      const { messagesFrom = 0, activeMessagesFrom = messagesFrom, operationsFrom = 0 } = header;
+      [this.idleFrom, this.completeFrom] = [messagesFrom, Math.max(activeMessagesFrom, operationsFrom)];
+    }
     this.header = header;
     Object.assign(this.store, new Store(header.store, header.cluster.mode));
     Object.assign(store, this.store);
@@ -424,7 +435,7 @@ export class Recording {
     if (record.waiting || record.state) this.waiting = record.waiting ?? [];
     if (record.view?.facts) this.indexFacts(t, record.view);
     if (record.step) this.steps.push({ ...record.step, t, event: "step outcome", node: undefined });
-    if (record.lateResponse?.arrives === null) this.lostResponses.add(record.lateResponse.invoked);
+    if (record.lateResponse) this.lateResponses.set(record.lateResponse.invoked, record.lateResponse.arrives);
     for (const request of record.requests ?? []) this.requests.set(request.invoked, request);
     if (record.writes) this.writes.push({ t, ...record.writes });
     if (record.leftOut?.messages || record.leftOut?.operations) this.leftOut.push({ t, ...record.leftOut });
@@ -440,8 +451,9 @@ export class Recording {
 
   /** @param {number} t @param {{node: string, facts: any[]}} record */
   indexFacts(t, { node, facts }) {
-    for (const { at, nowUs, text, refusal } of facts) {
-      if (text) this.steps.push({ t, at, nowUs, event: "step", node, text, refusal });
+    for (const fact of facts) {
+      const { at, nowUs, text, refusal } = fact;
+      if (text) this.steps.push({ t, at, nowUs, event: "step", node, text, refusal, fact });
     }
 
     const used = this.latest.views.get(node)?.used ?? [];

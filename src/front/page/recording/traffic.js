@@ -5,17 +5,17 @@
 /** @import { Stamp } from "./values.js" */
 
 /**
- * @typedef {{index: number, term: number, leader: string}} EntryId
+ * @typedef {{index: number, term: number, leader: string, boot?: number}} EntryId
  * @typedef {{key: string, value?: string, stamp?: Stamp}} Write
  * @typedef {{from: string, to: string, kind: string, sent: number, arrives: number, fate: string, text: string,
  *   type?: string, term?: number, leader?: string, prev?: number, count?: number, commit?: number,
  *   stored?: number | null, rejection?: string, lastIndex?: number, lastTerm?: number, forTerm?: number, pre?: boolean,
  *   granted?: boolean, writes?: Write[], label?: string, caption?: string, number?: number, isIdle?: boolean,
- *   isResponse?: boolean, sentUs?: number, arrivesUs?: number}} Message
+ *   isResponse?: boolean, entries?: {key?: string}[], sentUs?: number, arrivesUs?: number}} Message
  * `value` is the JSON text that the client wrote or read. `entry` is the one that a write made, and `version` is the one
  * that the answer names.
  * @typedef {{text: string, outcome: string, invoked: number, ended: number | null, node?: string, askedNode?: string,
- *   call: string, key: string, value?: string, values?: string[], paddedValue?: string, condition?: string,
+ *   client?: string, call: string, key: string, value?: string, values?: string[], paddedValue?: string, condition?: string,
  *   level?: string, status?: number, version?: EntryId, entry?: EntryId, isLoad?: boolean, request?: string,
  *   response?: string, invokedUs?: number, endedUs?: number}} Operation
  * @typedef {Omit<Operation, "ended" | "text"> & {ended: number, hasAnswer: boolean}} ClientRequest

@@ -2,13 +2,11 @@
 // What a client learns from an answer, and the sentence that explains it.
 
 import { say } from "../base/words.js";
-import { VIEW_DELAY } from "../recording/times.js";
-import { isSameId, isWrite, requestOf } from "../recording/traffic.js";
-import { hasWrite, heldAt, MAX_LOGGED } from "../recording/values.js";
-import { abridged, noEffectText, plainValue, sentences, writeText } from "./texts.js";
+import { StaleReads } from "../recording/stale.js";
+import { abridged, noEffectText, plainValue, requestText, sentences, writeText } from "./texts.js";
 
 /** @import { Recording } from "../recording/recording.js" */
-/** @import { ClientRequest, EntryId } from "../recording/traffic.js" */
+/** @import { ClientRequest } from "../recording/traffic.js" */
 /** @import { Held, NoEffect } from "../recording/values.js" */
 
 /** Why a node refuses a write that it may have in its log, by the status of the answer. @type {Record<number, NoEffect | undefined>} */
@@ -60,49 +58,12 @@ function readAnswer(recording, read) {
   const found = say("{node} returns {value}.", { node, value: answer });
   const text = values.length > 0 ? found : say("{node} responds that it has no such key.", { node });
 
-  const missed = missedWrite(recording, read);
+  const missed = new StaleReads(recording).missedWrite(read);
   if (!missed) return { answer, tone: "yes", text };
 
-  const reason = say("This is a stale read: {write} was already acknowledged.", { write: writeText(missed) });
+  const write = missed.call === "delete" || missed.value !== undefined ? writeText(missed) : requestText(missed);
+  const reason = say("This is a stale read: {write} was already acknowledged.", { write });
   return { answer, tone: "stale", text: sentences(text, reason) };
-}
-
-/**
- * Returns the write that makes a read stale: it was acknowledged before the read began, and another node has it.
- * @param {Recording} recording
- * @param {ClientRequest} read
- */
-function missedWrite(recording, read) {
-  const ofKey = recording.operations.filter((one) => one.key === read.key && one.invoked <= read.ended && isWrite(one));
-  const writes = ofKey.map(requestOf).filter(mayHaveEffect);
-  const last = writes.findLast((one) => one.outcome === "done" && one.ended < read.invoked);
-  if (!last || isLaterVersion(read.version, last.entry)) return undefined;
-
-  // Two long keys may look the same, once they are cut.
-  if ([...read.key].length > MAX_LOGGED) return undefined;
-
-  const current = writes.filter((one) => one.outcome === "unknown" || one.ended >= last.invoked);
-  if (current.some((write) => showsWrite(resultOf(read), write))) return undefined;
-
-  const views = [read.ended, read.ended + VIEW_DELAY].flatMap((t) => [...recording.at(t).views.values()]);
-  return views.some((view) => showsWrite(heldAt(view, read.key), last)) ? last : undefined;
-}
-
-/** The answer to a repeated write names the entry of the first one. @param {ClientRequest} write */
-function mayHaveEffect({ outcome, entry, version }) {
-  const isRepeated = entry && version && !isSameId(entry, version);
-  return outcome !== "refused" && !isRepeated;
-}
-
-/** A busy cluster leaves out operations, so a read may show a write that is not recorded. @param {EntryId} [one] @param {EntryId} [other] */
-function isLaterVersion(one, other) {
-  return one && other && one.leader === other.leader && one.term >= other.term && one.index > other.index;
-}
-
-/** Long values may differ only after their cut, so their versions decide. @param {Held | null} held @param {ClientRequest} write */
-function showsWrite(held, write) {
-  const isCut = write.value?.endsWith("…");
-  return isCut && held?.version && write.entry ? isSameId(held.version, write.entry) : hasWrite(held, write);
 }
 
 /** @param {Recording} recording @param {ClientRequest & {node: string}} request */

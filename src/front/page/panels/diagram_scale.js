@@ -1,0 +1,228 @@
+// @ts-check
+// Gives each moment of the space-time diagram its height. Heights keep the order of events, but not the scale of time: a
+// busy millisecond is tall, and a quiet time becomes a bar that says what it contains. While time is stopped, only
+// virtual time counts.
+
+import { duration, NUMBERS } from "../base/format.js";
+import { firstWhere } from "../base/lists.js";
+import { say } from "../base/words.js";
+
+/** @import { Recording } from "../recording/recording.js" */
+/** @import { Message, Operation } from "../recording/traffic.js" */
+/** @import { Loop } from "./diagram_loops.js" */
+
+/**
+ * What needs room at a moment: the `lines` of each sentence, the texts of `calls`, and the `least` distance to the moment
+ * before. `now` is the time of the cluster. An arrival in running time has the time when its message was `sent`.
+ * @typedef {{lines: number[], calls: number, now: number, least: number, isStepped: boolean, sent?: number,
+ *   endsLoop?: boolean}} Moment
+ * @typedef {{t: number, now: number, y: number}} Stop
+ */
+
+/** The height of a message's usual delay, and the smallest and largest distance between two moments. */
+const HOP = 30;
+const LEAST_STEP = 2;
+const MOST_STEP = 44;
+
+/** The least distance between the ends of two arrows with captions. */
+const CAPTION_STEP = 17;
+
+/** In running time, a shorter span than this only tells how busy the machine was. It gets no room between captions. */
+const JITTER = 10_000;
+
+/** Quiet time becomes a bar after this many usual delays. Between captions, and in a loop, it must also be this long. */
+const MAX_QUIET_DELAYS = 12;
+const MIN_QUIET = { captions: 120_000, loop: 1_000_000 };
+
+/** The height of a bar, and the room above and below it. */
+export const BAR_HEIGHT = 20;
+const BAR_MARGIN = 10;
+
+/** The height of the label of a loop, and the room below its frame. */
+export const LOOP_LABEL_HEIGHT = 16;
+const LOOP_GAP = 6;
+
+/** A frame begins and ends this far from its repeats. Timestamps are whole numbers, so it takes in nothing else. */
+const LOOP_MARGIN = 0.25;
+
+export const MANY_MESSAGES = 20_000;
+
+/** A live cluster delivers a message almost at once, but writes take longer. */
+export const LIVE_DELAY = 2000;
+
+/** A line of the story: its length in characters, and its height. The gap follows a sentence. */
+const LETTERS = 43;
+const LINE_HEIGHT = 19;
+const SENTENCE_GAP = 11;
+export const CALL_HEIGHT = 15;
+
+/** Returns the operations that are drawn. Of a long run, the recording has only the last messages. @param {{operations: Operation[], messages: Message[]}} run */
+export function drawnOperations({ operations, messages }) {
+  if (messages.length < MANY_MESSAGES) return operations;
+
+  const first = messages.reduce((first, one) => Math.min(first, one.sent), Infinity);
+  return operations.filter((one) => one.invoked >= first);
+}
+
+/** @param {Message[]} messages */
+export function usualDelay(messages) {
+  const arrived = messages.filter((one) => one.fate === "arrived" && one.arrives > one.sent);
+  const delays = arrived.map(
+    ({ sent, arrives, sentUs = NaN, arrivesUs = NaN }) => arrivesUs - sentUs || arrives - sent,
+  );
+
+  delays.sort((one, other) => one - other);
+  return Math.max(1, delays[delays.length >> 1] ?? 1000);
+}
+
+/** Returns what needs room at each moment, in order. @param {any} run @param {Recording} recording */
+function momentsOf(run, { verdict, time }) {
+  /** @type {Map<number, Moment>} */
+  const moments = new Map();
+
+  /** @param {number} t @param {number} [nowUs] */
+  const at = (t, nowUs) => {
+    const isStepped = nowUs !== undefined;
+    const moment = moments.get(t) ?? { lines: [], calls: 0, now: time.of(t, nowUs), least: LEAST_STEP, isStepped };
+
+    moments.set(t, moment);
+    return moment;
+  };
+
+  for (const { t, nowUs, event, text } of run.story) {
+    // The broken promise is in bold letters. With captions, only the axis shows the time.
+    const letters = text.length + (run.hasCaptions ? 2 : 10);
+    at(t, nowUs).lines.push(Math.ceil(letters / (event === "broken" ? LETTERS - 5 : LETTERS)));
+  }
+  for (const { invoked, ended } of drawnOperations(run)) {
+    at(invoked).calls += 1;
+    if (ended !== null) at(Math.min(ended, run.to));
+  }
+  for (const { sent, sentUs, arrives, arrivesUs } of run.messages) {
+    const departure = at(sent, sentUs);
+    const last = arrives <= run.to ? at(arrives, arrivesUs) : departure;
+    if (run.hasCaptions) last.least = CAPTION_STEP;
+    if (run.hasCaptions && !last.isStepped && arrives > sent && arrives - sent < JITTER) last.sent = sent;
+  }
+  for (const { from, to, fromUs, toUs } of run.loops ?? []) {
+    at(from - LOOP_MARGIN, fromUs).least = BAR_MARGIN;
+    at(from, fromUs).least += LOOP_LABEL_HEIGHT;
+    at(to + LOOP_MARGIN, toUs).endsLoop = true;
+  }
+  for (const mark of run.marks) at(mark.at);
+  if (verdict?.at) at(verdict.at);
+  if (!moments.has(run.to + LOOP_MARGIN)) at(run.to);
+
+  return [...moments].sort(([one], [other]) => one - other);
+}
+
+/** Makes an arrow level if nothing happens while it is in flight, so that its caption does not cover it. @param {[number, Moment][]} moments */
+function levelArrows(moments) {
+  for (const [at, [t, departure]] of moments.entries()) {
+    const arrival = moments[at + 1]?.[1];
+    if (arrival?.sent !== t) continue;
+
+    departure.least += arrival.least;
+    arrival.least = 0;
+  }
+}
+
+export class TimeScale {
+  /** @type {Stop[]} */
+  stops = [];
+  /** @type {{top: number, text: string}[]} */
+  bars = [];
+  /** The top of each sentence of the story. @type {number[]} */
+  sentences = [];
+  height = 0;
+
+  /** @param {any} run @param {Recording} recording */
+  constructor(run, recording) {
+    this.run = run;
+    this.completeFrom = Math.max(recording.completeFrom, recording.idleFrom);
+    this.delay = Math.max(recording.header.startedAt > 0 ? LIVE_DELAY : 1, usualDelay(run.messages));
+
+    const moments = momentsOf(run, recording);
+    levelArrows(moments);
+    this.place(moments);
+  }
+
+  /** @param {[number, Moment][]} moments */
+  place(moments) {
+    let [y, textEnd, callEnd] = [20, 0, 0];
+
+    for (const [t, moment] of moments) {
+      const { lines, calls, now } = moment;
+      const before = this.stops.at(-1);
+      if (before) y += this.distance(before, t, moment);
+
+      if (lines.length > 0) textEnd = y = Math.max(y, textEnd);
+      for (const count of lines) {
+        this.sentences.push(textEnd);
+        textEnd += count * LINE_HEIGHT + SENTENCE_GAP;
+      }
+
+      if (calls > 0) {
+        y = Math.max(y, callEnd);
+        callEnd = y + calls * CALL_HEIGHT;
+      }
+      this.stops.push({ t, now, y });
+      if (moment.endsLoop) y += LOOP_GAP;
+    }
+    this.height = Math.max(y + 40, textEnd + 20);
+  }
+
+  /** Returns the distance between two neighbouring moments, and adds a bar if much time has passed. @param {Stop} before @param {number} t @param {Moment} moment */
+  distance(before, t, { now, least, isStepped, endsLoop }) {
+    // The label of the loop says how long it goes on.
+    if (endsLoop) return BAR_MARGIN;
+
+    const passed = now - before.now;
+    const { hasCaptions, loops = [] } = this.run;
+    const isInLoop = loops.some((/** @type {Loop} */ { from, to }) => from <= before.t && t <= to);
+    const minQuiet = isInLoop ? MIN_QUIET.loop : hasCaptions ? MIN_QUIET.captions : 0;
+
+    if (passed > Math.max(minQuiet, MAX_QUIET_DELAYS * this.delay)) {
+      this.bars.push({ top: before.y + BAR_MARGIN, text: this.barText(before.t, t, passed, isInLoop) });
+      return BAR_MARGIN + BAR_HEIGHT + Math.max(BAR_MARGIN, least + LEAST_STEP);
+    }
+    if (!hasCaptions || isStepped) return Math.max(least, Math.min(MOST_STEP, (passed / this.delay) * HOP));
+
+    return passed < JITTER ? least : Math.max(least, CAPTION_STEP);
+  }
+
+  /** Claims only what the recording shows. @param {number} from @param {number} to @param {number} passed @param {boolean} isInLoop */
+  barText(from, to, passed, isInLoop) {
+    const { heartbeats, undrawn = [] } = this.run;
+    const count = (/** @type {number[]} */ times) =>
+      firstWhere(times, (t) => t >= to) - firstWhere(times, (t) => t > from);
+
+    const time = duration(passed);
+    if (isInLoop || count(undrawn) > 0 || from < this.completeFrom) return say("{time} later", { time });
+
+    const [sent, lost] = [count(heartbeats.sent), count(heartbeats.lost)];
+    const values = { time, sent: NUMBERS.format(sent), lost: NUMBERS.format(lost) };
+
+    if (sent === 0) return say("{time} in which nothing happens", values);
+    if (lost === 0) return say("{time}: only heartbeats and their answers ({sent})", values);
+    return say("{time}: only heartbeats and their answers ({sent}, of which {lost} did not arrive)", values);
+  }
+
+  /** Returns the top and the bottom of a loop's frame, and the time that it lasts. @param {Loop} loop */
+  frameOf({ from, to }) {
+    const [first, last] = [from - LOOP_MARGIN, to + LOOP_MARGIN].map(
+      (t) => this.stops[firstWhere(this.stops, (stop) => stop.t >= t)],
+    );
+    return { top: first.y, bottom: last.y, passed: last.now - first.now };
+  }
+
+  /** @param {number} t */
+  y(t) {
+    const next = firstWhere(this.stops, (stop) => stop.t >= t);
+    const [before, after] = [this.stops[next - 1], this.stops[next]];
+    if (!after) return before.y;
+    if (!before || after.t === t) return after.y;
+
+    return before.y + ((t - before.t) / (after.t - before.t)) * (after.y - before.y);
+  }
+}
