@@ -8,7 +8,7 @@
 //! on the same ports can still repeat them. A change of members rules that out, because it changes the ports.
 //!
 //! A local read waits at most one second for its turn. After that, the node answers it, and the journal omits it. The
-//! journal also omits malformed requests, and requests that wait at a paused node.
+//! journal also omits requests with an invalid key or header, and requests that wait at a paused node.
 
 use std::hash::{DefaultHasher, Hasher};
 use std::sync::atomic::{AtomicBool, Ordering};
