@@ -82,7 +82,13 @@ test("repeats fold within a stretch, and what happens once keeps its place", () 
   times(3, campaign);
 
   const outline = run.outline();
-  const folded = ["vote for term 1 ×5 (up to term 5)", "PUT a ×1", "refused a ×1", "PUT b ×30", "refused b ×30"];
+  const folded = [
+    "vote for term 1 ×5 (up to term 5)",
+    "PUT a (once)",
+    "refused a (once)",
+    "PUT b ×30",
+    "refused b ×30",
+  ];
   assert.deepEqual(labels(outline), [...folded, "vote for term 1", "vote for term 2", "vote for term 3"]);
   assert.equal(outline.loops.length, 1);
 

@@ -81,7 +81,7 @@ export function withoutRepeats(rows, repeatsOf) {
 }
 
 /**
- * Marks the arrows inside a frame. One that happens only once then gets a count too, or it would seem to repeat.
+ * Marks the arrows inside a frame. One that happens only once then says so, or it would seem to repeat.
  * @template {Row} Item
  * @param {Item[]} arrows
  * @param {Loop[]} loops
@@ -96,7 +96,7 @@ export function markedInLoops(arrows, loops) {
 
 /** Returns what follows the text of a row: its count, and a sign if that text does not fit all repeats. @param {Row} row */
 export function countText({ repeats, isInLoop, wording, term }) {
-  if (!repeats) return isInLoop ? " ×1" : "";
+  if (!repeats) return isInLoop ? ` (${say("once")})` : "";
 
   const count = `×${NUMBERS.format(repeats.length)}`;
   if (repeats.every((row) => row.wording === wording)) return ` ${count}`;
