@@ -27,7 +27,7 @@ pub(super) struct SelectionArgs {
     to: Option<String>,
     /// Its kind; append carries entries, probe is a ping, and -ack marks a response
     ///
-    /// The names of `link --only`, of a diagram and of the Raft paper work too, such as replicate, 'vote granted' or
+    /// The names of `link --only`, of a diagram and of the Raft paper work too, such as copy, 'vote granted' or
     /// AppendEntries.
     #[arg(long, value_name = "KIND", value_parser = KindParser)]
     kind: Option<MessageName>,

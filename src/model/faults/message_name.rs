@@ -1,6 +1,6 @@
 //! The names by which users select messages.
 //!
-//! One message has several names: `append` in JSON, `replicate` in a diagram, and `AppendEntries` in the Raft paper.
+//! One message has several names: `append` in JSON, `copy` in a step or a diagram, and `AppendEntries` in the Raft paper.
 //! Every option that takes a kind of message reads this one table, and ignores case, spaces, hyphens and underscores.
 //!
 //! `time drop --kind` selects exactly the messages with the name. `--only` selects their whole [`MessageClass`],
@@ -34,7 +34,7 @@ const fn some_of(
     Row { names, kinds, fits }
 }
 
-/// The names that we print, apart from those of JSON and those of the classes.
+/// The names that we print or have printed, apart from those of JSON and those of the classes.
 const PRINTED: [Row; 27] = {
     use MessageKind::*;
 
@@ -51,39 +51,50 @@ const PRINTED: [Row; 27] = {
         ),
         some_of(
             &[AppendAck],
-            "reject, reject the entries, rejection, append rejected",
+            "reject, reject the entries, rejection, rejection of a copy, append rejected",
             |body| !is_stored(body),
         ),
         some_of(&[Append, ReadIndexResponse], "commit index", has_no_entries),
-        all_of(&[HeartbeatAck], "heartbeat response"),
+        all_of(&[HeartbeatAck], "heartbeat response, answer to a heartbeat"),
         all_of(&[InstallSnapshot], "snapshot"),
-        all_of(&[SnapshotAck], "snapshot response, InstallSnapshotResponse"),
+        all_of(
+            &[SnapshotAck],
+            "snapshot response, answer to a snapshot, InstallSnapshotResponse",
+        ),
         some_of(&[SnapshotAck], "snapshot rejected", is_stale_snapshot),
         all_of(&[Ping], "ping"),
-        all_of(&[Pong], "pong, ping response"),
-        all_of(&[PreVote], "pre-vote request"),
+        all_of(&[Pong], "pong, ping response, answer to a ping"),
+        all_of(&[PreVote], "pre-vote request, request for a pre-vote"),
         some_of(&[VoteResponse], "PreVoteResponse", is_pre_vote),
         some_of(&[VoteResponse], "pre-vote granted", |body| {
             is_pre_vote(body) && is_granted(body)
         }),
-        some_of(&[VoteResponse], "pre-vote refused", |body| {
-            is_pre_vote(body) && !is_granted(body)
-        }),
-        all_of(&[RequestVote], "vote request, RequestVote"),
+        some_of(
+            &[VoteResponse],
+            "pre-vote refused, refusal of a pre-vote",
+            |body| is_pre_vote(body) && !is_granted(body),
+        ),
+        all_of(
+            &[RequestVote],
+            "vote request, request for a vote, RequestVote",
+        ),
         some_of(&[VoteResponse], "RequestVoteResponse", |body| {
             !is_pre_vote(body)
         }),
         some_of(&[VoteResponse], "vote granted", |body| {
             !is_pre_vote(body) && is_granted(body)
         }),
-        some_of(&[VoteResponse], "vote refused", |body| {
+        some_of(&[VoteResponse], "vote refused, refusal of a vote", |body| {
             !is_pre_vote(body) && !is_granted(body)
         }),
         all_of(&[TimeoutNow], "leadership transfer"),
         all_of(&[VotingRestored], "voting restored"),
-        all_of(&[ReadIndex], "read index request"),
+        all_of(
+            &[ReadIndex],
+            "read index request, request for the commit index",
+        ),
         all_of(&[ReadIndexResponse], "read index response"),
-        all_of(&[LegacyMap], "replicate all keys"),
+        all_of(&[LegacyMap], "replicate all keys, copy of all keys"),
     ]
 };
 

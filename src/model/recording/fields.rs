@@ -9,6 +9,7 @@ use crate::base::event::fact::{ConditionKind, Fact};
 use crate::base::memory::{block, list_block};
 use crate::base::types::{EntryId, Index, NodeId, Term, Time, index_of};
 use crate::base::value::Value;
+use crate::model::recording::caption::Caption;
 use crate::model::recording::node_view::{RecordedEntry, micros};
 use crate::model::recording::traffic::MAX_ENTRIES;
 use crate::model::wire::data::Consistency;
@@ -56,6 +57,9 @@ impl TimedFact {
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct MessageArrow {
     pub(crate) caption: String,
+    /// The same as a type. A recording of 0.6.0 lacks it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) name: Option<Caption>,
     /// The same in the words of the Raft paper.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) rpc: Option<String>,

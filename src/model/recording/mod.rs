@@ -40,6 +40,7 @@
 //! be 20 ms old. For engines and a user's own nodes, the page cannot replay a write, and the replay of an election
 //! shows only its cause and its winner. A sequence diagram of such a store shows only requests, faults and leaders.
 
+pub(crate) mod caption;
 mod cluster_view;
 mod collection;
 mod events;

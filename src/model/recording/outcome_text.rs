@@ -1,12 +1,15 @@
 //! One sentence for what has become of a message, or of a timer. A step prints it, and the recording keeps it.
 //! A request has a few words.
 
+use http::StatusCode;
+
 use crate::base::event::event_text::{Lang, say};
 use crate::base::event::message_outcome::{MessageOutcome, Reason};
 use crate::base::text::clean;
 use crate::base::types::NodeId;
 use crate::base::value::Key;
 use crate::model::recording::shorten;
+use crate::model::wire::outcome::Outcome;
 use crate::model::wire::time::TravellingMessage;
 use crate::model::wire::waiting::CallSummary;
 
@@ -50,7 +53,7 @@ pub(crate) fn outcome_text(
         ),
     };
 
-    match reason_text(reason, message, lang) {
+    match reason_text(reason, Route::of(message), lang) {
         Some(why) => say!(
             lang,
             "{outcome} (message {number}): {why}",
@@ -71,12 +74,26 @@ pub(crate) fn arrival_text(message: &TravellingMessage, is_verbose: bool, lang: 
     )
 }
 
-pub(super) fn reason_text(
-    reason: &Reason,
-    message: &TravellingMessage,
-    lang: Lang,
-) -> Option<String> {
-    let TravellingMessage { from, to, .. } = message;
+/// What the reason for an outcome may name of its message.
+#[derive(Clone, Copy)]
+pub(crate) struct Route<'a> {
+    pub(crate) from: &'a str,
+    pub(crate) to: &'a str,
+    pub(crate) hold: Option<&'a str>,
+}
+
+impl Route<'_> {
+    pub(super) fn of(message: &TravellingMessage) -> Route<'_> {
+        Route {
+            from: message.from.as_str(),
+            to: message.to.as_str(),
+            hold: message.hold.as_deref(),
+        }
+    }
+}
+
+pub(crate) fn reason_text(reason: &Reason, route: Route, lang: Lang) -> Option<String> {
+    let Route { from, to, hold } = route;
 
     Some(match reason {
         Reason::Arrived => return None,
@@ -205,7 +222,7 @@ pub(super) fn reason_text(
         ),
 
         Reason::Hold { is_duplicate } => {
-            let hold = message.hold.as_ref()?;
+            let hold = hold?;
             if *is_duplicate {
                 say!(
                     lang,
@@ -247,5 +264,30 @@ pub(crate) fn read_text(key: Option<&Key>, lang: Lang) -> String {
     match key {
         Some(key) => format!("get {}", shorten(key.as_str())),
         None => say!(lang, "a linearizable read", "une lecture linéarisable"),
+    }
+}
+
+/// Returns the label of the response to a client. `content` is the key, with its value.
+pub(crate) fn response_text(status: Option<StatusCode>, content: &str, lang: Lang) -> String {
+    let Some(status) = status else {
+        return say!(lang, "no response: {content}", "pas de réponse : {content}");
+    };
+    let code = status.as_u16();
+
+    match Outcome::of_status(status) {
+        Outcome::Done => say!(lang, "OK: {content}", "OK : {content}"),
+        Outcome::Unknown => say!(
+            lang,
+            "unknown outcome: {content}",
+            "résultat inconnu : {content}"
+        ),
+        Outcome::NotDone if status == StatusCode::NOT_FOUND => {
+            say!(lang, "not found: {content}", "clé absente : {content}")
+        }
+        Outcome::NotDone => say!(
+            lang,
+            "refused ({code}): {content}",
+            "refusé ({code}) : {content}"
+        ),
     }
 }

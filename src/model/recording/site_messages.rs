@@ -8,10 +8,11 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use crate::base::event::event_text::{Lang, say};
+use crate::base::event::event_text::Lang;
 use crate::base::memory::{arc_block, block, list_block};
 use crate::base::text::{clean, cut, join};
 use crate::base::types::{NodeId, Time};
+use crate::model::recording::caption::Caption;
 use crate::model::recording::fields::{MessageArrow, MessageFields};
 use crate::model::recording::node_data::StampView;
 use crate::model::recording::node_view::micros;
@@ -188,19 +189,20 @@ impl SiteMessage {
     }
 
     fn arrow(&self, lang: Lang) -> MessageArrow {
-        let caption = match &self.content {
-            Content::Heartbeat => "heartbeat".to_owned(),
-            Content::Stored => say!(lang, "acknowledge", "confirmer"),
+        let name = match &self.content {
+            Content::Heartbeat => Caption::BareHeartbeat,
+            Content::Stored => Caption::BareConfirmation,
             Content::Writes { first, omitted } => {
                 let ellipsis = (*omitted > 0).then(|| "…".to_owned());
                 let writes = first.iter().map(CopiedWrite::caption).chain(ellipsis);
-                let writes = clean(&join(writes, ", "));
-                say!(lang, "replicate {writes}", "répliquer {writes}")
+                let content = clean(&join(writes, ", "));
+                Caption::Writes { content }
             }
         };
 
         MessageArrow {
-            caption,
+            caption: name.text(lang),
+            name: Some(name),
             is_idle: matches!(self.content, Content::Heartbeat),
             is_response: matches!(self.content, Content::Stored),
             ..MessageArrow::default()

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::event::message_outcome::{MessageOutcome, Reason};
 use crate::base::types::NodeId;
 use crate::model::recording::lines::Extra;
-use crate::model::recording::outcome_text::{outcome_text, reason_text, timer_text};
+use crate::model::recording::outcome_text::{Route, outcome_text, reason_text, timer_text};
 use crate::model::recording::{Recorder, Timestamp};
 use crate::model::wire::time::TravellingMessage;
 
@@ -30,6 +30,11 @@ pub(crate) struct MessageLine {
     pub(crate) outcome: MessageOutcome,
     /// The end of the sentence; `None` for an ordinary arrival.
     pub(crate) why: Option<String>,
+    /// The same as a type. A recording of 0.6.0 lacks it.
+    pub(crate) reason: Option<Reason>,
+    /// The name of the hold that keeps the message.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) hold: Option<String>,
 }
 
 impl Recorder {
@@ -54,7 +59,9 @@ impl Recorder {
             message: Some(MessageLine {
                 number: message.number,
                 outcome,
-                why: reason_text(reason, message, lang),
+                why: reason_text(reason, Route::of(message), lang),
+                reason: Some(reason.clone()),
+                hold: message.hold.clone(),
             }),
         });
     }

@@ -22,14 +22,16 @@ use crate::base::sync::Mutex;
 use crate::base::text::{clean, name_of};
 use crate::base::types::{EntryId, NodeId, Time};
 use crate::base::value::{Key, Value};
+use crate::model::recording::caption::Caption;
 use crate::model::recording::fields::{
     CallKind, MessageArrow, MessageFields, OperationArrows, OperationFields, PortFacts,
     SentEntries, Typed,
 };
 use crate::model::recording::http_messages::{HttpRecord, HttpView};
-use crate::model::recording::message_text::{as_raft_rpc, caption};
+use crate::model::recording::message_text::as_raft_rpc;
 use crate::model::recording::node_data::MAX_SIBLINGS;
 use crate::model::recording::node_view::micros;
+use crate::model::recording::outcome_text::response_text;
 use crate::model::recording::site_messages::{SiteRecord, SiteView};
 use crate::model::recording::{MessageView, OperationView, Timestamp, Topic, shorten};
 use crate::model::wire::data::{Consistency, ENTRY_HEADER};
@@ -393,8 +395,11 @@ impl SentMessage {
     }
 
     pub(super) fn arrow(&self, lang: Lang) -> MessageArrow {
+        let name = Caption::of(&self.message, self.omitted, lang);
+
         MessageArrow {
-            caption: caption(&self.message, self.omitted, lang),
+            caption: name.text(lang),
+            name: Some(name),
             rpc: as_raft_rpc(&self.from, &self.message, self.omitted),
             number: self.number.get().copied(),
             is_idle: is_idle([&self.from, &self.to], &self.message),
@@ -648,27 +653,8 @@ impl PortOperation {
             Method::DELETE => self.request_caption(),
             _ => self.content(),
         };
-        let Some(status) = self.status else {
-            return say!(lang, "no response: {content}", "pas de réponse : {content}");
-        };
-        let code = status.as_u16();
 
-        match Outcome::of_status(status) {
-            Outcome::Done => say!(lang, "OK: {content}", "OK : {content}"),
-            Outcome::Unknown => say!(
-                lang,
-                "unknown outcome: {content}",
-                "résultat inconnu : {content}"
-            ),
-            Outcome::NotDone if status == StatusCode::NOT_FOUND => {
-                say!(lang, "not found: {content}", "clé absente : {content}")
-            }
-            Outcome::NotDone => say!(
-                lang,
-                "refused ({code}): {content}",
-                "refusé ({code}) : {content}"
-            ),
-        }
+        response_text(self.status, &content, lang)
     }
 
     /// Returns the outcome, and the answer in words.
