@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::base::event::{Event, Loss, LostWrite};
-use crate::base::text::{format_count, format_number, join};
+use crate::base::text::{clean, format_count, format_number, join};
 use crate::base::types::{Election, Mode, NodeId, RaftOptions};
 use crate::base::value::Key;
 
@@ -136,6 +136,22 @@ impl Lang {
             "n'entend aucun leader au terme {term}, et demande des pré-votes"
         )
     }
+}
+
+/// Puts the sign of an event before its sentence. It gives a leader no crown, because a browser may lack the emoji.
+pub(crate) fn with_sign(event: &Event, sentence: &str) -> String {
+    let sign = match event {
+        Event::Found { .. } | Event::FaultHealed { .. } => "✓ ",
+        Event::FaultInjected { .. } => "⚡ ",
+        Event::Lost(_)
+        | Event::OldDisk { .. }
+        | Event::DiskFailed { .. }
+        | Event::Wiped
+        | Event::Killed
+        | Event::Crashed { .. } => "✗ ",
+        _ => "",
+    };
+    clean(&format!("{sign}{sentence}"))
 }
 
 fn sentence(lang: Lang, event: &Event) -> String {

@@ -234,7 +234,7 @@ fn vote(lang: Lang, candidate: &NodeId, term: Term, pre: bool, refusal: Option<R
     }
 }
 
-fn refusal_reason(lang: Lang, refusal: Refusal, candidate: &NodeId) -> String {
+pub(crate) fn refusal_reason(lang: Lang, refusal: Refusal, candidate: &NodeId) -> String {
     match refusal {
         Refusal::Leads => say!(lang, "it is the leader itself", "il est lui-même leader"),
         Refusal::HearsLeader => say!(

@@ -2,7 +2,7 @@
 
 pub mod event_text;
 pub(crate) mod fact;
-mod fact_text;
+pub(crate) mod fact_text;
 pub(crate) mod message_outcome;
 
 use serde::{Deserialize, Serialize};

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 
 use crate::base::event::Event;
+use crate::base::event::event_text::with_sign;
 use crate::base::text::name_of;
 use crate::base::types::{Config, Election, Mode, NodeId};
 use crate::cli::shared::args::{Timing, bytes, recording_size, seed_or_random};
@@ -20,7 +21,6 @@ use crate::external::compose;
 use crate::external::launch::{Launch, Nodes};
 use crate::external::processes::EngineSpec;
 use crate::external::servers::{Environment, Servers};
-use crate::front::views::lines::with_sign;
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::boot::BootExtras;
 use crate::hosts::cluster::descriptors::{self, ClientLimit};

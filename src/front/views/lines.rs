@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anstyle::{AnsiColor, Style};
 
 use crate::base::event::Event;
-use crate::base::event::event_text::{Lang, say};
+use crate::base::event::event_text::{Lang, say, with_sign};
 use crate::base::text::clean;
 use crate::base::types::NodeId;
 use crate::model::wire::control::EventRecord;
@@ -19,22 +19,6 @@ pub fn event_line(lang: Lang, event: &Event) -> String {
         Event::Leader { .. } => format!("👑 {line}"),
         _ => line,
     }
-}
-
-/// Puts the sign of an event before its sentence. It gives a leader no crown, because a browser may lack the emoji.
-pub(crate) fn with_sign(event: &Event, sentence: &str) -> String {
-    let sign = match event {
-        Event::Found { .. } | Event::FaultHealed { .. } => "✓ ",
-        Event::FaultInjected { .. } => "⚡ ",
-        Event::Lost(_)
-        | Event::OldDisk { .. }
-        | Event::DiskFailed { .. }
-        | Event::Wiped
-        | Event::Killed
-        | Event::Crashed { .. } => "✗ ",
-        _ => "",
-    };
-    clean(&format!("{sign}{sentence}"))
 }
 
 /// Formats events in the words of this program, or in those of the chapter's programs.
