@@ -7,10 +7,10 @@
 use std::fmt::Write as _;
 
 use crate::base::event::event_text::say;
-use crate::base::text::{clean, cut};
-use crate::front::sequence::rows::{ArrowKind, Participant, Place, Row};
+use crate::base::text::{clean, cut, join};
+use crate::front::sequence::Diagram;
+use crate::front::sequence::row::{ArrowKind, Participant, Place, Row};
 use crate::front::sequence::run::Run;
-use crate::front::sequence::{Diagram, MAX_CHARACTERS};
 
 /// In characters. Mermaid makes the picture as wide as its longest line needs.
 const LINE_WIDTH: usize = 60;
@@ -21,63 +21,104 @@ const FEW_NODES: usize = 9;
 
 const PLAIN_PUNCTUATION: &str = " =,.()[]/-_?!+'\"";
 
-/// `omitted` arrows came before `rows`. With `must_fit`, further rows are omitted until Mermaid accepts the text.
-pub(super) fn write(run: &Run, mut rows: &[Row], mut omitted: usize, must_fit: bool) -> Diagram {
-    loop {
-        let diagram = Diagram {
-            text: text(run, rows, omitted),
-            arrows: rows.iter().filter(|row| row.is_arrow()).count(),
-        };
-        if !must_fit || diagram.characters() < MAX_CHARACTERS {
-            return diagram;
-        }
-
-        let (oldest, rest) = rows.split_at(rows.len().div_ceil(10));
-        omitted += oldest.iter().filter(|row| row.is_arrow()).count();
-        rows = rest;
+/// `omitted` arrows came before `rows`.
+pub(super) fn write(run: &Run, rows: &[Row], omitted: usize) -> Diagram {
+    Diagram {
+        text: text(run, rows, omitted),
+        arrows: rows.iter().filter(|row| row.is_arrow()).count(),
     }
 }
 
 fn text(run: &Run, rows: &[Row], omitted: usize) -> String {
-    let nodes = nodes(run, rows);
-    let id = |participant: Participant| match participant {
-        Participant::Client => "C".to_owned(),
-        Participant::Node(name) => format!(
-            "N{}",
-            nodes.iter().take_while(|node| **node != name).count() + 1
-        ),
-    };
-    let last = nodes
-        .last()
-        .map_or(Participant::Client, |node| Participant::Node(node));
-    let everywhere = format!("Note over C,{}", id(last));
+    let columns = Columns::of(run, rows);
+    let mut lines = columns.declarations();
 
-    let mut lines = vec!["participant C as Client".to_owned()];
-    for node in &nodes {
-        lines.push(format!(
-            "participant {} as {}",
-            id(Participant::Node(node)),
-            escape(node)
-        ));
-    }
     if omitted > 0 {
         let note = say!(
             run.lang,
             "earlier arrows omitted: {omitted}",
             "flèches précédentes omises : {omitted}"
         );
-        lines.push(format!("{everywhere}: {note}"));
+        lines.push(format!("{}: {note}", columns.place(Place::Everywhere)));
     }
 
-    for row in rows {
-        let place = match row.place {
-            Place::Arrow(from, kind, to) => format!("{}{}{}", id(from), arrow(kind), id(to)),
-            Place::Note(node) => format!("Note over {}", id(Participant::Node(node))),
-            Place::Everywhere => everywhere.clone(),
-        };
-        lines.push(format!("{place}: {}", label(row)));
+    for part in rows.chunk_by(|row, next| row.loop_id() == next.loop_id()) {
+        let statement = |row: &Row| format!("{}: {}", columns.place(row.place), label(row));
+        if part[0].repeat.is_none() {
+            lines.extend(part.iter().map(statement));
+            continue;
+        }
+
+        lines.push(say!(run.lang, "loop repeated", "loop répétitions"));
+        lines.extend(part.iter().map(|row| format!("    {}", statement(row))));
+        lines.push("end".to_owned());
     }
     format!("sequenceDiagram\n    {}\n", lines.join("\n    "))
+}
+
+struct Columns<'a> {
+    has_client: bool,
+    nodes: Vec<&'a str>,
+}
+
+impl<'a> Columns<'a> {
+    fn of(run: &'a Run, rows: &[Row<'a>]) -> Columns<'a> {
+        let nodes = nodes(run, rows);
+        let has_client = rows.iter().any(|row| match row.place {
+            Place::Arrow(from, _, to) => [from, to].contains(&Participant::Client),
+            Place::Note(_) | Place::Everywhere => false,
+        });
+
+        // A note needs a column.
+        Columns {
+            has_client: has_client || nodes.is_empty(),
+            nodes,
+        }
+    }
+
+    fn participants(&self) -> Vec<Participant<'a>> {
+        let client = self.has_client.then_some(Participant::Client);
+        let nodes = self.nodes.iter().map(|node| Participant::Node(node));
+
+        Vec::from_iter(client.into_iter().chain(nodes))
+    }
+
+    fn declarations(&self) -> Vec<String> {
+        let declare = |participant| match participant {
+            Participant::Client => "participant C as Client".to_owned(),
+            Participant::Node(node) => {
+                format!("participant {} as {}", self.id(participant), escape(node))
+            }
+        };
+
+        Vec::from_iter(self.participants().into_iter().map(declare))
+    }
+
+    fn id(&self, participant: Participant) -> String {
+        let Participant::Node(name) = participant else {
+            return "C".to_owned();
+        };
+
+        let earlier = self.nodes.iter().take_while(|node| **node != name);
+        format!("N{}", earlier.count() + 1)
+    }
+
+    fn place(&self, place: Place) -> String {
+        match place {
+            Place::Arrow(from, kind, to) => {
+                format!("{}{}{}", self.id(from), arrow(kind), self.id(to))
+            }
+            Place::Note(node) => format!("Note over {}", self.id(Participant::Node(node))),
+            Place::Everywhere => {
+                let participants = self.participants();
+                let mut ends = vec![participants[0], participants[participants.len() - 1]];
+                ends.dedup();
+
+                let ids = ends.into_iter().map(|end| self.id(end));
+                format!("Note over {}", join(ids, ","))
+            }
+        }
+    }
 }
 
 /// Returns the nodes in the order of the cluster, and then those that were removed from it.
@@ -115,8 +156,14 @@ fn arrow(kind: ArrowKind) -> &'static str {
 }
 
 fn label(row: &Row) -> String {
-    let mut lines = wrap(&row.text);
-    lines.extend(row.remark.iter().flat_map(|remark| wrap(remark)));
+    let numbers = join(row.numbers.iter().map(|number| format!("[{number}] ")), "");
+    let mut lines = wrap(&format!("{numbers}{}", row.label.text));
+
+    // A long text is cut, and must not lose its count.
+    if let Some((repeat, last)) = row.repeat.zip(lines.last_mut()) {
+        write!(last, " ×{}", repeat.count).expect("a string takes any text");
+    }
+    lines.extend(row.label.remarks.iter().flat_map(|remark| wrap(remark)));
 
     Vec::from_iter(lines.iter().map(|line| escape(line))).join("<br/>")
 }

@@ -3,27 +3,42 @@
 //! The diagram has a participant for the client and one for each node, and a row for each step:
 //!
 //! 1. `run.rs` reads the lines of the recording, and sorts their steps by timestamp. That is the causal order.
-//! 2. `selection.rs` chooses the steps, and finds the messages that were in flight while something happened.
-//! 3. `rows.rs` turns each step into an arrow or a note. `stale.rs` finds the stale reads for it.
-//! 4. `mermaid.rs` writes the text.
+//!    `translation.rs` puts them into another language.
+//! 2. `selection.rs` chooses the steps, and `order.rs` moves the OK of an asynchronous write before its replication.
+//! 3. `rows.rs` turns each step into a row, with `arrows.rs`, `notes.rs` and `departures.rs`. `stale.rs` finds the stale
+//!    reads for it, and `rounds.rs` the rows that belong together.
+//! 4. `folds.rs` folds repeats into loops, and `limit.rs` omits what is still too much. `--last` skips both.
+//! 5. `mermaid.rs` writes the text.
 //!
-//! The labels come from the recording, so the diagram of the page has the same ones. The text has no time of day, no
-//! address and no name of the cluster. So a repeatable run gives the same bytes each time.
+//! The names of messages come from the recording, so the diagram of the page has the same ones. The text has no time of
+//! day, no address and no name of the cluster. So a repeatable run gives the same bytes each time.
 
+mod arrows;
+mod departures;
+mod folds;
+mod limit;
 mod mermaid;
+mod notes;
+mod order;
+mod rounds;
+mod row;
 mod rows;
 mod run;
 mod selection;
 mod stale;
+mod translation;
 
 use std::ops::Range;
 
+use crate::base::event::event_text::Lang;
 use crate::base::task;
 use crate::model::recording::Recorder;
 use crate::model::wire::control::ClusterInfo;
+use arrows::Names;
+use row::Row;
 use run::Run;
 
-pub(crate) const DEFAULT_ARROWS: usize = 100;
+const MAX_ARROWS: usize = 60;
 
 /// Mermaid's default `maxTextSize`. It draws an error in place of a longer diagram.
 pub(crate) const MAX_CHARACTERS: usize = 50_000;
@@ -31,8 +46,10 @@ pub(crate) const MAX_CHARACTERS: usize = 50_000;
 #[derive(Debug, Default)]
 pub(crate) struct DiagramOptions {
     pub(crate) key: Option<String>,
-    /// The most arrows. Without it, the diagram also stays within [`MAX_CHARACTERS`].
+    /// Draws just the last arrows, each by itself. Without it, the diagram also stays within [`MAX_CHARACTERS`].
     pub(crate) last: Option<usize>,
+    /// By default that of the cluster.
+    pub(crate) lang: Option<Lang>,
     /// Whether messages have the names and fields of the Raft paper.
     pub(crate) is_verbose: bool,
     /// In microseconds since the start of the recording.
@@ -48,15 +65,39 @@ pub(crate) struct Diagram {
 
 impl Diagram {
     pub(crate) fn of(recording: &str, options: &DiagramOptions) -> Diagram {
-        let run = Run::read(recording);
-        let steps = selection::select(&run, options);
+        let mut run = Run::read(recording);
+        if let Some(lang) = options.lang {
+            translation::translate(&mut run, lang);
+        }
 
-        let most = options.last.unwrap_or(DEFAULT_ARROWS);
-        let (omitted, shown) = steps.split_at(selection::start_of_last(&steps, most));
-        let omitted = omitted.iter().filter(|step| step.is_arrow()).count();
+        let mut steps = selection::select(&run, options);
+        order::raise_acknowledgements(&run, &mut steps);
+        let names = Names::new(&run, options);
 
-        let rows = rows::of_steps(&run, shown, options);
-        mermaid::write(&run, &rows, omitted, options.last.is_none())
+        let Some(last) = options.last else {
+            let rows = folds::fold(&rows::of_steps(&run, &names, &steps));
+            return Diagram::fitted(&run, &rows);
+        };
+
+        let (earlier, shown) = steps.split_at(selection::start_of_last(&steps, last));
+        let omitted = earlier.iter().filter(|step| step.is_arrow()).count();
+        mermaid::write(&run, &rows::of_steps(&run, &names, shown), omitted)
+    }
+
+    /// Leaves out the oldest rows if Mermaid would refuse the text, as after hundreds of faults.
+    fn fitted(run: &Run, rows: &[Row]) -> Diagram {
+        let mut start = 0;
+
+        loop {
+            let (earlier, later) = rows.split_at(start);
+            let omitted = earlier.iter().map(Row::recorded_arrows).sum();
+
+            let diagram = mermaid::write(run, &limit::apply(later, MAX_ARROWS, run.lang), omitted);
+            if diagram.characters() < MAX_CHARACTERS {
+                return diagram;
+            }
+            start += later.len().div_ceil(10);
+        }
     }
 
     /// Counts as JavaScript does.

@@ -1,319 +1,240 @@
-//! Turns the steps of a diagram into its arrows and notes.
-//!
-//! An arrow stands where its message arrives, with the reason if the message is rejected, ignored or lost. A note marks
-//! the departure only if something happens in between.
+//! Turns the steps of a diagram into rows. A step gets no note if an arrow says the same: a vote, a ping, or the response
+//! to a write.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::event::event_text::{Lang, say};
-use crate::base::event::fact::SomeNodes;
-use crate::base::event::message_outcome::MessageOutcome;
-use crate::base::text::join;
-use crate::base::types::NodeId;
-use crate::front::sequence::run::{Fate, Gap, Message, Operation, Run, Step};
-use crate::front::sequence::selection::is_overtaken;
-use crate::front::sequence::{DiagramOptions, stale};
-use crate::model::recording::{MessageLine, shorten};
+use crate::base::event::fact::{Fact, WriteFact, WriteStage};
+use crate::base::event::fact_text::refusal_reason;
+use crate::front::sequence::arrows::{self, Names};
+use crate::front::sequence::departures::Departures;
+use crate::front::sequence::notes;
+use crate::front::sequence::rounds::{self, Round};
+use crate::front::sequence::row::{Row, Subject};
+use crate::front::sequence::run::{
+    EntryKey, Fate, Message, NodeFact, Operation, Run, Step, entry_key,
+};
+use crate::front::sequence::stale::Writes;
+use crate::model::recording::caption::Caption;
+use crate::model::recording::{MessageLine, StepLine};
 
-#[derive(Clone, Copy, PartialEq)]
-pub(super) enum Participant<'a> {
-    Client,
-    Node(&'a str),
-}
+/// A message leaves directly after its fact. While time runs, the steps of other nodes can come between.
+const MAX_DISTANCE: usize = 100;
 
-#[derive(Clone, Copy)]
-pub(super) enum ArrowKind {
-    Request,
-    Response,
-    Lost,
-}
+pub(super) fn of_steps<'a>(run: &'a Run, names: &'a Names, steps: &[Step<'a>]) -> Vec<Row<'a>> {
+    let rounds = rounds::of_steps(run, steps);
+    let mut builder = RowBuilder::new(run, names, steps);
 
-pub(super) enum Place<'a> {
-    Arrow(Participant<'a>, ArrowKind, Participant<'a>),
-    Note(&'a str),
-    /// A note over all participants.
-    Everywhere,
-}
-
-pub(super) struct Row<'a> {
-    pub(super) place: Place<'a>,
-    pub(super) text: String,
-    /// Begins on a new line: why a message was rejected or lost, or the content of a departure.
-    pub(super) remark: Option<String>,
-}
-
-impl<'a> Row<'a> {
-    fn new(place: Place<'a>, text: String) -> Row<'a> {
-        Row {
-            place,
-            text,
-            remark: None,
-        }
+    let mut position = 0;
+    while position < steps.len() {
+        builder.round = rounds[position];
+        position += builder.add(&steps[position..]);
     }
-
-    fn note(node: Option<&'a NodeId>, text: String) -> Row<'a> {
-        let place = node.map_or(Place::Everywhere, |node| Place::Note(node.as_str()));
-        Row::new(place, text)
-    }
-
-    pub(super) fn is_arrow(&self) -> bool {
-        matches!(self.place, Place::Arrow(..))
-    }
-}
-
-pub(super) fn of_steps<'a>(
-    run: &'a Run,
-    steps: &[Step<'a>],
-    options: &DiagramOptions,
-) -> Vec<Row<'a>> {
-    let mut builder = RowBuilder {
-        run,
-        lang: run.lang,
-        is_verbose: options.is_verbose,
-        key: options.key.as_deref().map(shorten),
-        last_lines: BTreeMap::new(),
-        departures: Vec::new(),
-        rows: Vec::new(),
-    };
-    for step in steps {
-        if let Step::Line(line) = step
-            && let Some(message) = &line.message
-        {
-            builder.last_lines.insert(message.number, message);
-        }
-    }
-
-    for (position, step) in steps.iter().enumerate() {
-        builder.add(*step, &steps[position + 1..]);
-    }
-    builder.mark_departures();
     builder.rows
 }
 
 struct RowBuilder<'a> {
     run: &'a Run,
-    lang: Lang,
-    is_verbose: bool,
-    key: Option<String>,
-    /// What a step has last said about each message.
-    last_lines: BTreeMap<u64, &'a MessageLine>,
-    /// Equal messages that have just left one node. They share a note.
-    departures: Vec<&'a Message>,
+    names: &'a Names<'a>,
+    departures: Departures<'a>,
+    writes: Writes<'a>,
+
+    /// What a step has said about the arrival of each message, by its number.
+    arrival_lines: BTreeMap<u64, &'a MessageLine>,
+    /// The position in the run of each message, by its number.
+    numbered: BTreeMap<u64, usize>,
+    /// Why a vote is refused, by the position of that response in the run.
+    refusals: BTreeMap<usize, String>,
+    /// The write that the last arrow to each node has named.
+    named_write: BTreeMap<&'a str, NamedWrite<'a>>,
+    /// The entries of the writes whose response has an arrow.
+    answered: BTreeSet<EntryKey<'a>>,
+
+    round: Round,
     rows: Vec<Row<'a>>,
 }
 
+#[derive(Clone, Copy)]
+enum NamedWrite<'a> {
+    OfClient(&'a Operation),
+    OfLeader(&'a Message),
+}
+
 impl<'a> RowBuilder<'a> {
-    fn add(&mut self, step: Step<'a>, later: &[Step]) {
-        let row = match step {
-            Step::Departure(position) => return self.add_departure(position, later),
-            Step::Response(operation) => return self.add_response(operation),
-            Step::Arrival(position) => self.arrival(&self.run.messages[position]),
-            Step::Request(operation) => request(operation),
+    fn new(run: &'a Run, names: &'a Names, steps: &[Step<'a>]) -> RowBuilder<'a> {
+        let lines = run.lines.iter().filter_map(|line| line.message.as_ref());
+        let arrivals = lines.filter(|line| !line.outcome.is_at_sender());
 
-            Step::Fact(fact) => {
-                let text = format!("{} {}", fact.node, fact.fact.sentence(self.lang));
-                Row::note(Some(&fact.node), text)
-            }
-            Step::Event(event) => match &event.node {
-                Some(node) => Row::note(Some(node), format!("{node} {}", event.text)),
-                None => Row::note(None, event.text.clone()),
-            },
-            Step::Gap(gap) => Row::note(None, gap_text(gap, self.lang)),
+        let answered = steps.iter().filter_map(|step| match step {
+            Step::Response(operation) => operation.entry.as_ref().map(entry_key),
+            _ => None,
+        });
 
-            Step::Line(line) => match &line.message {
-                Some(message) if !message.outcome.is_at_sender() => return,
-                _ => Row::note(Some(&line.node), line.text.clone()),
-            },
-        };
-        self.push(row);
+        RowBuilder {
+            run,
+            names,
+            departures: Departures::new(run, names, steps),
+            writes: Writes::of(run),
+            arrival_lines: arrivals.map(|line| (line.number, line)).collect(),
+            numbered: run.numbered_messages(),
+            refusals: BTreeMap::new(),
+            named_write: BTreeMap::new(),
+            answered: answered.collect(),
+            round: 0,
+            rows: Vec::new(),
+        }
+    }
+
+    /// Adds the rows of the first step. Returns how many steps they cover.
+    fn add(&mut self, steps: &[Step<'a>]) -> usize {
+        match steps[0] {
+            Step::Departure(_) => return self.add_broadcast(steps),
+            Step::Arrival(position) => self.add_arrival(position),
+            Step::Request(operation) => self.add_request(operation),
+            Step::Response(operation) => self.add_response(operation),
+
+            Step::Fact(fact) => self.add_fact(fact, &steps[1..]),
+            Step::Line(line) => self.add_line(line),
+            Step::Event(event) => self.push(notes::event(event, self.run)),
+            Step::Gap(gap) => self.push(notes::gap(gap, self.run.lang)),
+        }
+        1
     }
 
     fn push(&mut self, row: Row<'a>) {
-        self.mark_departures();
-        self.rows.push(row);
+        let round = self.round;
+
+        self.rows.push(Row { round, ..row });
     }
 
-    fn add_departure(&mut self, position: usize, later: &[Step]) {
+    fn add_broadcast(&mut self, steps: &[Step]) -> usize {
+        let broadcast = self.departures.broadcast(steps);
+        let later = &steps[broadcast.len()..];
+
+        if let Some(note) = self.departures.broadcast_note(&broadcast, later) {
+            self.push(note);
+        }
+        broadcast.len()
+    }
+
+    fn add_arrival(&mut self, position: usize) {
         let message = &self.run.messages[position];
-
-        // The line of a message that is held or resent marks its departure.
-        let has_line = matches!(later.first(), Some(Step::Line(line)) if line.message.as_ref().is_some_and(|line| {
-            line.outcome.is_at_sender() && Some(line.number) == message.arrow.number
-        }));
-        if has_line || !is_overtaken(self.run, position, later) {
-            return;
+        if message.fate == Fate::Arrived {
+            let named = NamedWrite::OfLeader(message);
+            self.named_write.insert(&message.to, named);
         }
 
-        let differs = |other: &&Message| {
-            (&other.from, &other.arrow.caption) != (&message.from, &message.arrow.caption)
-        };
-        if self.departures.last().is_some_and(differs) {
-            self.mark_departures();
-        }
-        self.departures.push(message);
+        let number = message.arrow.number;
+        let line = number.and_then(|number| self.arrival_lines.get(&number));
+        let refusal = self.refusals.get(&position);
+        self.push(arrows::message(message, line.copied(), refusal, self.names));
     }
 
-    fn mark_departures(&mut self) {
-        let messages = std::mem::take(&mut self.departures);
-        let Some(first) = messages.first() else {
-            return;
-        };
+    fn add_request(&mut self, operation: &'a Operation) {
+        let named = NamedWrite::OfClient(operation);
+        self.named_write.insert(operation.port(), named);
 
-        let mut receivers = Vec::from_iter(
-            messages
-                .iter()
-                .filter_map(|message| NodeId::new(&message.to).ok()),
-        );
-        receivers.sort();
-        receivers.dedup();
-        let receivers = SomeNodes::of(&receivers).names(self.lang);
-
-        let from = &first.from;
-        let text = say!(
-            self.lang,
-            "{from} sends to {receivers}",
-            "{from} envoie à {receivers}"
-        );
-        self.rows.push(Row {
-            remark: Some(self.label(&messages)),
-            ..Row::new(Place::Note(from), text)
-        });
-    }
-
-    /// Returns the numbers of equal messages, and their content.
-    fn label(&self, messages: &[&Message]) -> String {
-        let numbers = messages.iter().filter_map(|message| message.arrow.number);
-        let numbers = join(numbers.map(|number| format!("[{number}] ")), "");
-
-        let arrow = &messages[0].arrow;
-        let rpc = arrow.rpc.as_ref().filter(|_| self.is_verbose);
-        let label = numbers + rpc.unwrap_or(&arrow.caption);
-
-        // A caption names only the first entries.
-        let entries = &messages[0].entries;
-        match &self.key {
-            Some(key)
-                if !entries.is_empty() && entries.iter().all(|entry| entry.key != self.key) =>
-            {
-                say!(self.lang, "{label}, including {key}", "{label}, dont {key}")
-            }
-            _ => label,
-        }
-    }
-
-    fn arrival(&self, message: &'a Message) -> Row<'a> {
-        let line = message
-            .arrow
-            .number
-            .and_then(|number| self.last_lines.get(&number));
-        let line = line.filter(|line| !line.outcome.is_at_sender());
-
-        let is_lost = matches!(message.fate, Fate::Lost | Fate::Unheard)
-            || line.is_some_and(|line| line.outcome == MessageOutcome::Lost);
-        let kind = if is_lost {
-            ArrowKind::Lost
-        } else if message.arrow.is_response {
-            ArrowKind::Response
-        } else {
-            ArrowKind::Request
-        };
-
-        let place = Place::Arrow(
-            Participant::Node(&message.from),
-            kind,
-            Participant::Node(&message.to),
-        );
-        Row {
-            remark: match line {
-                Some(line) => outcome_remark(line, self.lang),
-                None => fate_remark(message, self.lang),
-            },
-            ..Row::new(place, self.label(&[message]))
-        }
+        let subject = self.subject_of(operation);
+        self.push(arrows::request(self.run, operation, subject));
     }
 
     fn add_response(&mut self, operation: &'a Operation) {
-        let kind = if self.run.answered_at(operation).is_none() {
-            ArrowKind::Lost
-        } else {
-            ArrowKind::Response
-        };
-        let text = operation.response.as_ref().unwrap_or(&operation.text);
-        self.push(Row::new(
-            Place::Arrow(port(operation), kind, Participant::Client),
-            text.clone(),
-        ));
+        let subject = self.subject_of(operation);
+        self.push(arrows::response(self.run, operation, subject));
 
-        if let Some(write) = stale::missed_write(self.run, operation) {
-            let write = request(write).text;
-            let text = say!(
-                self.lang,
-                "stale read: {write} was already acknowledged",
-                "lecture périmée : {write} était déjà confirmé"
-            );
-            self.push(Row::note(operation.node.as_ref(), text));
+        if let Some(missed) = self.writes.missed_by(operation) {
+            self.push(notes::stale_read(operation, missed, self.run.lang));
+        }
+    }
+
+    fn subject_of(&self, operation: &Operation) -> Subject {
+        if !operation.is_read() {
+            Subject::Write
+        } else if self.writes.missed_by(operation).is_some() {
+            Subject::StaleRead
+        } else {
+            Subject::Read
+        }
+    }
+
+    fn add_line(&mut self, line: &'a StepLine) {
+        let Some(outcome) = &line.message else {
+            return self.push(notes::timer(line.node.as_str(), self.run.lang));
+        };
+
+        if outcome.outcome.is_at_sender()
+            && let Some(position) = self.numbered.get(&outcome.number)
+        {
+            self.push(self.departures.line_note(*position, outcome));
+        }
+    }
+
+    fn add_fact(&mut self, fact: &'a NodeFact, later: &[Step]) {
+        let (node, lang) = (fact.node.as_str(), self.run.lang);
+
+        match &fact.fact {
+            Fact::Ping { .. } if self.next_sent(node, later, is_ping).is_some() => return,
+            Fact::Write(write) if self.is_told_by_response(write) => return,
+            Fact::Vote {
+                candidate, refusal, ..
+            } => {
+                let is_vote = |message: &Message| is_vote_for(candidate.as_str(), message);
+                if let Some(position) = self.next_sent(node, later, is_vote) {
+                    let reason = refusal.map(|refusal| refusal_reason(lang, refusal, candidate));
+                    self.refusals
+                        .extend(reason.map(|reason| (position, reason)));
+                    return;
+                }
+            }
+            _ => {}
+        }
+
+        let is_named = matches!(&fact.fact, Fact::Write(write) if self.is_named(node, write));
+        self.push(notes::fact(fact, is_named, lang));
+    }
+
+    /// Returns the position of the next such message from `node`.
+    fn next_sent(
+        &self,
+        node: &str,
+        later: &[Step],
+        is_wanted: impl Fn(&Message) -> bool,
+    ) -> Option<usize> {
+        let messages = &self.run.messages;
+        let mut nearby = later.iter().take(MAX_DISTANCE);
+
+        nearby.find_map(|step| match *step {
+            Step::Departure(at) if messages[at].from == node && is_wanted(&messages[at]) => {
+                Some(at)
+            }
+            _ => None,
+        })
+    }
+
+    fn is_told_by_response(&self, write: &WriteFact) -> bool {
+        matches!(write.stage, WriteStage::Acknowledged | WriteStage::Unknown)
+            && self.answered.contains(&entry_key(&write.entry))
+    }
+
+    /// Whether the last arrow to `node` has brought just this write.
+    fn is_named(&self, node: &str, write: &WriteFact) -> bool {
+        match (self.named_write.get(node), write.stage) {
+            (Some(NamedWrite::OfClient(operation)), WriteStage::Proposed | WriteStage::Stored) => {
+                operation.entry.as_ref() == Some(&write.entry)
+            }
+            (Some(NamedWrite::OfLeader(message)), WriteStage::Copied) => {
+                message.count == Some(1) && message.prev == Some(write.entry.index - 1)
+            }
+            _ => false,
         }
     }
 }
 
-fn port(operation: &Operation) -> Participant<'_> {
-    Participant::Node(operation.node.as_ref().map_or("", NodeId::as_str))
+fn is_ping(message: &Message) -> bool {
+    message.arrow.name == Some(Caption::Ping)
 }
 
-fn request(operation: &Operation) -> Row<'_> {
-    let text = operation.request.clone().unwrap_or_else(|| {
-        let call = operation
-            .call
-            .map(|call| format!("{call:?}").to_uppercase());
-        join(call.iter().chain(&operation.key), " ")
-    });
+fn is_vote_for(candidate: &str, message: &Message) -> bool {
+    let name = &message.arrow.name;
 
-    Row::new(
-        Place::Arrow(Participant::Client, ArrowKind::Request, port(operation)),
-        text,
-    )
-}
-
-fn outcome_remark(line: &MessageLine, lang: Lang) -> Option<String> {
-    let why = line.why.as_ref()?;
-
-    Some(match line.outcome {
-        MessageOutcome::Rejected => say!(lang, "rejected: {why}", "rejeté : {why}"),
-        MessageOutcome::Ignored => say!(lang, "ignored: {why}", "ignoré : {why}"),
-        MessageOutcome::Lost => say!(lang, "lost: {why}", "perdu : {why}"),
-        MessageOutcome::Delivered | MessageOutcome::Resent | MessageOutcome::Held => why.clone(),
-    })
-}
-
-/// While time runs, the recording has only the fate.
-fn fate_remark(Message { fate, to, .. }: &Message, lang: Lang) -> Option<String> {
-    match fate {
-        Fate::Arrived | Fate::Waiting => None,
-        Fate::Lost => Some(say!(lang, "lost", "perdu")),
-        Fate::Unheard => Some(say!(lang, "lost: {to} is down", "perdu : {to} est tombé")),
-        Fate::Unanswered => Some(say!(lang, "no response", "pas de réponse")),
-    }
-}
-
-fn gap_text(gap: Gap, lang: Lang) -> String {
-    match gap {
-        Gap::EarlierMessages => say!(
-            lang,
-            "the recording no longer has the messages before this point",
-            "l'enregistrement n'a plus les messages antérieurs"
-        ),
-        Gap::EarlierOperations => say!(
-            lang,
-            "the recording no longer has the requests before this point",
-            "l'enregistrement n'a plus les requêtes antérieures"
-        ),
-        Gap::Busy {
-            messages,
-            operations,
-        } => say!(
-            lang,
-            "too busy to record everything (messages left out: {messages}, requests: {operations})",
-            "trop de trafic pour tout enregistrer (messages omis : {messages}, requêtes : {operations})"
-        ),
-    }
+    message.to == candidate && matches!(name, Some(Caption::Vote(_) | Caption::VoteRefusal(_)))
 }

@@ -10,23 +10,47 @@ use serde::de::IgnoredAny;
 use crate::base::event::Event;
 use crate::base::event::event_text::Lang;
 use crate::base::event::fact::Fact;
-use crate::base::types::{EntryId, Index, NodeId};
+use crate::base::types::{Election, EntryId, Index, NodeId, Replication, Term};
+use crate::model::faults::Fault;
 use crate::model::recording::fields::{CallKind, MessageArrow};
 use crate::model::recording::{Header, LateResponse, LaterHeaderFields, StepLine};
+use crate::model::wire::data::Consistency;
+use crate::replica::protocol::MessageKind;
 
 #[derive(Default)]
 pub(super) struct Run {
     pub(super) lang: Lang,
     is_other_store: bool,
+    /// `None` for another store.
+    pub(super) election: Option<Election>,
+    pub(super) is_asynchronous: bool,
     pub(super) nodes: Vec<NodeId>,
     pub(super) messages: Vec<Message>,
     pub(super) operations: Vec<Operation>,
     facts: Vec<NodeFact>,
-    events: Vec<RecordedEvent>,
+    pub(super) events: Vec<RecordedEvent>,
+    /// By name, the oldest form first.
+    pub(super) faults: BTreeMap<String, Vec<FaultForm>>,
     pub(super) lines: Vec<StepLine>,
     pub(super) gaps: Vec<(u64, Gap)>,
     /// When a delayed response has reached its client, by the beginning of its operation. `None` if it is lost.
     late_responses: BTreeMap<u64, Option<u64>>,
+}
+
+/// A fault as the recording has it at one time.
+pub(super) struct FaultForm {
+    pub(super) at: u64,
+    pub(super) fault: Fault,
+    pub(super) is_hold: bool,
+    /// The size of the cluster.
+    pub(super) nodes: usize,
+}
+
+/// Tells an entry from all others of a run, and can be sorted.
+pub(super) type EntryKey<'a> = (&'a str, Term, Index);
+
+pub(super) fn entry_key(entry: &EntryId) -> EntryKey<'_> {
+    (entry.leader.as_str(), entry.term, entry.index)
 }
 
 /// What the recording lacks.
@@ -71,7 +95,8 @@ pub(super) struct Message {
     kind: String,
     /// Only the messages of built-in nodes have it.
     #[serde(rename = "type")]
-    exact_kind: Option<String>,
+    pub(super) exact_kind: Option<MessageKind>,
+    pub(super) term: Option<Term>,
     label: Option<String>,
     #[serde(default, alias = "writes")]
     pub(super) entries: Vec<Keyed>,
@@ -79,6 +104,54 @@ pub(super) struct Message {
     pub(super) count: Option<Index>,
     #[serde(flatten)]
     pub(super) arrow: MessageArrow,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Exchange<'a> {
+    caller: &'a str,
+    responder: &'a str,
+    response: Option<MessageKind>,
+}
+
+impl Message {
+    /// Whether both could belong to one broadcast.
+    pub(super) fn is_like(&self, other: &Message) -> bool {
+        self.from == other.from && self.arrow.caption == other.arrow.caption
+    }
+
+    /// Returns what a request and its response have in common.
+    pub(super) fn exchange(&self) -> Exchange<'_> {
+        let (from, to) = (self.from.as_str(), self.to.as_str());
+        let (caller, responder) = if self.arrow.is_response {
+            (to, from)
+        } else {
+            (from, to)
+        };
+
+        let response = self.exact_kind.map(|kind| match kind {
+            MessageKind::Heartbeat => MessageKind::HeartbeatAck,
+            MessageKind::Ping => MessageKind::Pong,
+            MessageKind::Append => MessageKind::AppendAck,
+            MessageKind::InstallSnapshot => MessageKind::SnapshotAck,
+            MessageKind::PreVote | MessageKind::RequestVote => MessageKind::VoteResponse,
+            MessageKind::LegacyHeartbeat | MessageKind::LegacyMap => MessageKind::LegacyAck,
+            other => other,
+        });
+        Exchange {
+            caller,
+            responder,
+            response,
+        }
+    }
+
+    /// Whether a linearizable read may wait for such a message.
+    pub(super) fn can_serve_read(&self) -> bool {
+        self.arrow.is_idle
+            || matches!(
+                self.exact_kind,
+                Some(MessageKind::ReadIndex | MessageKind::ReadIndexResponse)
+            )
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Deserialize)]
@@ -117,6 +190,21 @@ pub(super) struct Operation {
     pub(super) text: String,
     pub(super) request: Option<String>,
     pub(super) response: Option<String>,
+    level: Option<Consistency>,
+}
+
+impl Operation {
+    pub(super) fn port(&self) -> &str {
+        self.node.as_ref().map_or("", NodeId::as_str)
+    }
+
+    pub(super) fn is_read(&self) -> bool {
+        self.call == Some(CallKind::Get)
+    }
+
+    pub(super) fn is_linearizable_read(&self) -> bool {
+        self.is_read() && self.level == Some(Consistency::Linearizable)
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Deserialize)]
@@ -140,10 +228,38 @@ pub(super) struct RecordedEvent {
     #[serde(flatten)]
     pub(super) event: Event,
     pub(super) text: String,
-    at: Option<u64>,
+    pub(super) at: Option<u64>,
+    pub(super) for_us: Option<u64>,
     #[serde(default)]
     pub(super) has_facts: bool,
     pub(super) fault_kind: Option<String>,
+}
+
+impl RecordedEvent {
+    /// Whether a fault begins or ends.
+    pub(super) fn is_fault(&self) -> bool {
+        matches!(
+            self.event,
+            Event::FaultInjected { .. }
+                | Event::FaultHealed { .. }
+                | Event::Killed
+                | Event::Crashed { .. }
+                | Event::Revived
+                | Event::Wiped
+        )
+    }
+
+    /// Whether every diagram must show it. The others only follow from messages, or lead to them.
+    pub(super) fn is_milestone(&self) -> bool {
+        !matches!(
+            self.event,
+            Event::ElectionStarted { .. }
+                | Event::WaitingForLeader { .. }
+                | Event::Following { .. }
+                | Event::Snapshot { .. }
+                | Event::Merged { .. }
+        )
+    }
 }
 
 #[derive(Deserialize)]
@@ -163,11 +279,27 @@ struct Line {
     operation: Option<Operation>,
     event: Option<RecordedEvent>,
     view: Option<View>,
+    cluster: Option<Cluster>,
     step: Option<StepLine>,
     requests: Vec<Operation>,
     waiting: Option<Vec<Message>>,
     left_out: Option<LeftOut>,
     late_response: Option<LateResponse>,
+}
+
+#[derive(Deserialize)]
+struct Cluster {
+    nodes: Vec<IgnoredAny>,
+    faults: Vec<NamedFault>,
+}
+
+#[derive(Deserialize)]
+struct NamedFault {
+    name: String,
+    #[serde(default)]
+    held: bool,
+    #[serde(flatten)]
+    fault: Fault,
 }
 
 #[derive(Deserialize)]
@@ -230,7 +362,10 @@ impl Run {
             (header.operations_from, Gap::EarlierOperations),
         ];
 
+        let mode = &header.cluster.mode;
         Run {
+            election: store.is_none().then_some(mode.election),
+            is_asynchronous: mode.replication == Replication::Async,
             lang: Lang::named(&header.cluster.lang),
             is_other_store: store.is_some(),
             nodes: Vec::from_iter(header.cluster.nodes.into_iter().map(|node| node.id)),
@@ -249,6 +384,9 @@ impl Run {
 
         if let Some(waiting) = line.waiting {
             unfinished.messages = waiting;
+        }
+        if let Some(cluster) = line.cluster {
+            self.add_faults(line.t, cluster);
         }
         if let Some(mut event) = line.event {
             event.at.get_or_insert(line.t);
@@ -275,6 +413,20 @@ impl Run {
                     operations,
                 },
             ));
+        }
+    }
+
+    fn add_faults(&mut self, at: u64, cluster: Cluster) {
+        let nodes = cluster.nodes.len();
+
+        for NamedFault { name, held, fault } in cluster.faults {
+            let forms = self.faults.entry(name).or_default();
+            forms.push(FaultForm {
+                at,
+                fault,
+                is_hold: held,
+                nodes,
+            });
         }
     }
 
@@ -323,8 +475,9 @@ impl Run {
             .iter_mut()
             .filter(|message| message.arrow.caption.is_empty())
         {
-            let label = message.label.take().or(message.exact_kind.take());
-            message.arrow.caption = label.unwrap_or_default();
+            let kind = serde_json::json!(message.exact_kind);
+            let kind = || kind.as_str().unwrap_or_default().to_owned();
+            message.arrow.caption = message.label.take().unwrap_or_else(kind);
             message.arrow.is_idle = message.kind == "heartbeats";
         }
     }
@@ -338,6 +491,19 @@ impl Run {
         late.copied()
             .unwrap_or(operation.ended)
             .filter(|_| has_response)
+    }
+
+    pub(super) fn is_acknowledged_write(&self, operation: &Operation) -> bool {
+        let is_done = operation.outcome == OperationOutcome::Done;
+
+        is_done && !operation.is_read() && self.answered_at(operation).is_some()
+    }
+
+    /// Returns the position of each message by its number in `cluster time`.
+    pub(super) fn numbered_messages(&self) -> BTreeMap<u64, usize> {
+        let messages = self.messages.iter().enumerate();
+
+        BTreeMap::from_iter(messages.filter_map(|(at, message)| Some((message.arrow.number?, at))))
     }
 
     /// Returns all steps in causal order, each with its time.

@@ -1,21 +1,23 @@
 //! Chooses the steps of a diagram.
 //!
 //! Idle heartbeats are left out, and with a key so are elections and other keys. But a message stays if the diagram
-//! shows its effect: a heartbeat that makes a node apply a write, or the request that a response belongs to.
+//! shows its effect: a heartbeat that makes a node apply a write or confirms a read, or the request that a response
+//! belongs to.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use crate::base::event::Event;
 use crate::base::event::fact::{Fact, WriteStage};
-use crate::base::types::Index;
+use crate::base::types::{EntryId, Index};
 use crate::front::sequence::DiagramOptions;
-use crate::front::sequence::run::{Fate, Message, Operation, RecordedEvent, Run, Step};
+use crate::front::sequence::run::{Fate, Keyed, Message, Operation, RecordedEvent, Run, Step};
 use crate::model::recording::fields::CallKind;
 use crate::model::recording::{MessageLine, StepLine, shorten};
 
 pub(super) fn select<'a>(run: &'a Run, options: &DiagramOptions) -> Vec<Step<'a>> {
     let mut steps = run.steps();
-    let filter = Filter::new(options, &steps);
+    let filter = Filter::new(run, options);
     steps.retain(|(_, step)| filter.keeps(step));
 
     let is_shown = shown_messages(run, &steps, &filter);
@@ -53,31 +55,88 @@ pub(super) fn start_of_last(steps: &[Step], arrows: usize) -> usize {
     positions.nth_back(arrows).map_or(0, |omitted| omitted + 1)
 }
 
-struct Filter<'a> {
-    options: &'a DiagramOptions,
+/// The entries that write one key.
+pub(super) struct KeyEntries<'a> {
     /// Cut as in the recording.
-    key: Option<String>,
-    /// The entries that write the key. A message names only its first three.
+    pub(super) key: String,
+    entries: Vec<&'a EntryId>,
     indexes: BTreeSet<Index>,
 }
 
-impl<'a> Filter<'a> {
-    fn new(options: &'a DiagramOptions, steps: &[(u64, Step)]) -> Filter<'a> {
-        let key = options.key.as_deref().map(shorten);
+impl<'a> KeyEntries<'a> {
+    pub(super) fn of(run: &'a Run, key: &str) -> KeyEntries<'a> {
+        let key = shorten(key);
 
-        let mut indexes = BTreeSet::new();
-        for (_, step) in steps {
-            if let Step::Request(operation) = step
-                && operation.key == key
-            {
-                indexes.extend(operation.entry.as_ref().map(|entry| entry.index));
-            }
-        }
-        Filter {
-            options,
+        let operations = run.operations.iter();
+        let writes = operations.filter(|operation| operation.key.as_ref() == Some(&key));
+        let entries = Vec::from_iter(writes.filter_map(|write| write.entry.as_ref()));
+        let indexes = entries.iter().map(|entry| entry.index).collect();
+
+        KeyEntries {
             key,
+            entries,
             indexes,
         }
+    }
+
+    fn is_key_of(&self, entry: &Keyed) -> bool {
+        entry.key.as_ref() == Some(&self.key)
+    }
+
+    fn may_concern(&self, message: &Message) -> bool {
+        if message.entries.iter().any(|entry| self.is_key_of(entry)) {
+            return true;
+        }
+
+        // Without entries, it commits the one before, or finds that a follower lacks it.
+        if message.count == Some(0) {
+            return message
+                .prev
+                .is_some_and(|prev| self.indexes.contains(&prev));
+        }
+        unrecorded_indexes(message).any(|index| self.indexes.contains(&index))
+    }
+
+    /// Whether a message certainly carries one of them, although its name shows another entry.
+    pub(super) fn are_unnamed_in(&self, message: &Message) -> bool {
+        let unrecorded = unrecorded_indexes(message);
+        let named = if unrecorded.is_empty() {
+            message.entries.last()
+        } else {
+            message.entries.first()
+        };
+        if message.count.is_none() || named.is_none_or(|entry| self.is_key_of(entry)) {
+            return false;
+        }
+
+        // Another leader may have another entry at the same index.
+        let is_carried = |entry: &&EntryId| {
+            let is_of_sender =
+                entry.leader.as_str() == message.from && Some(entry.term) == message.term;
+            is_of_sender && unrecorded.contains(&entry.index)
+        };
+        message.entries.iter().any(|entry| self.is_key_of(entry))
+            || (!unrecorded.is_empty() && self.entries.iter().any(is_carried))
+    }
+}
+
+/// The recording has only the first entries of a message.
+fn unrecorded_indexes(message: &Message) -> Range<Index> {
+    let first = message.prev.unwrap_or(0) + 1;
+
+    first + message.entries.len() as Index..first + message.count.unwrap_or(0)
+}
+
+struct Filter<'a> {
+    options: &'a DiagramOptions,
+    key: Option<KeyEntries<'a>>,
+}
+
+impl<'a> Filter<'a> {
+    fn new(run: &'a Run, options: &'a DiagramOptions) -> Filter<'a> {
+        let key = options.key.as_deref().map(|key| KeyEntries::of(run, key));
+
+        Filter { options, key }
     }
 
     /// Messages pass here, because [`shown_messages`] decides on them by the steps that remain.
@@ -95,7 +154,7 @@ impl<'a> Filter<'a> {
     }
 
     fn keeps_key(&self, key: Option<&String>) -> bool {
-        self.key.is_none() || self.key.as_ref() == key
+        self.key.as_ref().is_none_or(|only| key == Some(&only.key))
     }
 
     fn keeps_operation(&self, operation: &Operation) -> bool {
@@ -130,23 +189,6 @@ impl<'a> Filter<'a> {
             _ => true,
         }
     }
-
-    fn is_carried_by(&self, message: &Message) -> bool {
-        if message.entries.iter().any(|entry| entry.key == self.key) {
-            return true;
-        }
-
-        let Some((prev, count)) = message.prev.zip(message.count) else {
-            return false;
-        };
-
-        // Without entries, it commits the one before, or finds that a follower lacks it.
-        if count == 0 {
-            return self.indexes.contains(&prev);
-        }
-        let mut unnamed = (prev + 1..=prev + count).skip(message.entries.len());
-        unnamed.any(|index| self.indexes.contains(&index))
-    }
 }
 
 /// Returns for each message of the run whether the diagram shows it.
@@ -158,8 +200,8 @@ fn shown_messages(run: &Run, steps: &[(u64, Step)], filter: &Filter) -> Vec<bool
     }
 
     let mut is_shown = Vec::from_iter(run.messages.iter().map(|message| {
-        match filter.key {
-            Some(_) => filter.is_carried_by(message),
+        match &filter.key {
+            Some(entries) => entries.may_concern(message),
             None => {
                 !message.arrow.is_idle
                     || message
@@ -170,27 +212,24 @@ fn shown_messages(run: &Run, steps: &[(u64, Step)], filter: &Filter) -> Vec<bool
         }
     }));
 
-    let mut last_at_node = BTreeMap::new();
+    for position in messages_of_reads(run, steps, &reported) {
+        is_shown[position] = true;
+    }
 
-    // Heartbeats have a connection of their own, so they pass other requests.
-    let mut last_request_on_link = BTreeMap::new();
+    let mut last_at_node = BTreeMap::new();
+    let mut last_request = BTreeMap::new();
     let mut exchanges = Vec::new();
     for (_, step) in steps {
         match *step {
             Step::Arrival(position) if run.messages[position].fate == Fate::Arrived => {
                 let message = &run.messages[position];
                 last_at_node.insert(message.to.as_str(), position);
-                if message.arrow.is_response {
-                    continue;
+                if !message.arrow.is_response {
+                    last_request.insert(message.exchange(), position);
                 }
-
-                let link = (&message.from, &message.to, message.arrow.is_idle);
-                last_request_on_link.insert(link, position);
             }
             Step::Departure(response) if run.messages[response].arrow.is_response => {
-                let message = &run.messages[response];
-                let request =
-                    last_request_on_link.get(&(&message.to, &message.from, message.arrow.is_idle));
+                let request = last_request.get(&run.messages[response].exchange());
                 exchanges.extend(request.map(|request| (*request, response)));
             }
             _ => {
@@ -209,6 +248,32 @@ fn shown_messages(run: &Run, steps: &[(u64, Step)], filter: &Filter) -> Vec<bool
     is_shown
 }
 
+/// Returns the messages that a linearizable read waits for. Without them, it would look like a local read.
+fn messages_of_reads(run: &Run, steps: &[(u64, Step)], reported: &BTreeSet<u64>) -> Vec<usize> {
+    let mut positions = Vec::new();
+    let mut open_reads = 0;
+
+    for (_, step) in steps {
+        match *step {
+            Step::Request(read) if read.is_linearizable_read() => open_reads += 1,
+            Step::Response(read) if read.is_linearizable_read() => open_reads -= 1,
+            Step::Departure(position) if open_reads > 0 => {
+                // While time runs, nothing tells which heartbeats confirm the read.
+                let message = &run.messages[position];
+                let number = message.arrow.sent_us.and(message.arrow.number);
+                let is_needed = !message.arrow.is_idle
+                    || number.is_none_or(|number| reported.contains(&number));
+
+                if message.can_serve_read() && is_needed {
+                    positions.push(position);
+                }
+            }
+            _ => {}
+        }
+    }
+    positions
+}
+
 /// Returns the node of a step that only a message can cause, and that a heartbeat may.
 fn node_that_reacts<'a>(step: &Step<'a>) -> Option<&'a str> {
     let node = match step {
@@ -223,38 +288,4 @@ fn node_that_reacts<'a>(step: &Step<'a>) -> Option<&'a str> {
         _ => None,
     };
     node.map(|node| node.as_str())
-}
-
-/// Whether something happens between the departure of a message and its arrival, so that its arrow alone would mislead.
-/// `later` are the steps after the departure. The other messages of its round, and what they cause, do not count.
-pub(super) fn is_overtaken(run: &Run, position: usize, later: &[Step]) -> bool {
-    let message = &run.messages[position];
-
-    for step in later {
-        let is_news = match step {
-            Step::Arrival(other) if *other == position => return false,
-            Step::Arrival(other) => {
-                let other = &run.messages[*other];
-                other.to == message.from || (other.to == message.to && other.sent > message.sent)
-            }
-            Step::Request(_) | Step::Response(_) => true,
-            Step::Event(recorded) => !matches!(
-                recorded.event,
-                Event::Following { .. } | Event::WaitingForLeader { .. }
-            ),
-            Step::Fact(fact) => match &fact.fact {
-                Fact::Write(write) => write.stage == WriteStage::Committed,
-                Fact::Request { .. } => true,
-                _ => false,
-            },
-            Step::Line(line) => line.message.is_none(),
-            Step::Departure(_) | Step::Gap(_) => false,
-        };
-        if is_news {
-            return true;
-        }
-    }
-
-    // It is still in flight.
-    true
 }

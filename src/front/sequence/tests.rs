@@ -148,14 +148,51 @@ fn writes(count: u64, request: &str) -> Vec<Json> {
 }
 
 #[test]
-fn default_has_the_last_100_arrows_and_counts_the_others() {
+fn default_has_the_last_60_arrows_and_counts_the_others() {
     let Diagram { text, arrows } = diagram(&writes(60, "PUT x"), &DiagramOptions::default());
 
-    assert_eq!(arrows, 100);
+    assert_eq!(arrows, 60);
     assert!(
-        text.contains("Note over C,N1: earlier arrows omitted: 20\n"),
+        text.contains("Note over C,N1: requests and responses omitted: 60\n"),
         "{text}"
     );
+}
+
+#[test]
+fn reads_are_omitted_before_writes() {
+    let read = |at: u64| {
+        let labels = json!({"request": format!("GET {at}"), "key": at.to_string()});
+        operation("get", [100 + 2 * at, 101 + 2 * at], 200, labels)
+    };
+    let records = [writes(25, "PUT x"), Vec::from_iter((0..25).map(read))].concat();
+    let Diagram { text, arrows } = diagram(&records, &DiagramOptions::default());
+
+    assert_eq!(arrows, 60);
+    assert_eq!(text.matches("C->>N1: PUT x").count(), 25, "{text}");
+}
+
+#[test]
+fn asynchronous_acknowledgement_passes_messages_but_no_request_and_no_fault() {
+    let header = include_str!("../../../tests/page/earlier_raft.ndjson")
+        .lines()
+        .next();
+    let header = header.expect("a header").replace("quorum", "async");
+
+    let write = operation("put", [1, 9], 200, json!({"response": "OK"}));
+    let copy = json!({"t": 6, "message": {
+        "from": "node-1", "to": "node-2", "sent": 5, "arrives": 6, "fate": "arrived",
+        "kind": "entries", "type": "append", "caption": "copy",
+    }});
+    let read = operation("get", [7, 10], 200, json!({}));
+    let kill = json!({"t": 7, "event": {"node": "node-3", "event": "killed", "text": ""}});
+
+    for (between, is_moved) in [(json!({}), true), (read, false), (kill, false)] {
+        let recording = format!("{header}\n{write}\n{copy}\n{between}");
+        let text = Diagram::of(&recording, &DiagramOptions::default()).text;
+
+        let [ok, copy] = ["C: OK", "N2: copy"].map(|part| text.find(part).expect(part));
+        assert_eq!(ok < copy, is_moved, "{text}");
+    }
 }
 
 #[test]
@@ -182,5 +219,5 @@ fn recording_of_an_earlier_version_has_its_requests_and_leaders() {
     let Diagram { text, arrows } = Diagram::of(recording, &DiagramOptions::default());
 
     assert!(arrows > 0 && text.contains("-->>C: put "), "{text}");
-    assert!(text.contains(" leads term "), "{text}");
+    assert!(text.contains(": leads term "), "{text}");
 }

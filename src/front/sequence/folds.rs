@@ -1,0 +1,141 @@
+//! Folds the repeats of a diagram into loops.
+//!
+//! Successful writes, faults and changes of leader cut a run into stretches, and each stretch gets at most one loop:
+//!
+//! ```text
+//! node-2 was killed                         node-2 was killed
+//! PUT x = 1, refused                        loop
+//! request for a pre-vote, lost        →       PUT x = 1 ×2
+//! PUT x = 1, refused                          refused ×2
+//! request for a pre-vote, lost                request for a pre-vote, lost ×2
+//! ```
+//!
+//! A round stays outside the loop if anything in it happens only once, such as the last pre-vote, which succeeds. The
+//! loop stands where the last of its rows first occurs, so none of them precedes its cause.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::front::sequence::rounds::Round;
+use crate::front::sequence::row::{Folding, Label, Participant, Place, Repeat, Row, Subject};
+
+/// A loop has a first and a last line of its own.
+const MIN_SAVED_ROWS: usize = 2;
+
+pub(super) fn fold<'a>(rows: &[Row<'a>]) -> Vec<Row<'a>> {
+    let boundaries = boundaries(rows);
+    let pinned = BTreeSet::from_iter(boundaries.iter().map(|at| rows[*at].round));
+
+    let mut folded = Vec::new();
+    let mut start = 0;
+    for end in boundaries.into_iter().chain([rows.len()]) {
+        folded.extend(fold_stretch(&rows[start..end], &pinned, start));
+        folded.extend(rows.get(end).cloned());
+        start = end + 1;
+    }
+
+    // An arrow may be folded in a later stretch than the note of its departure.
+    let numbers = folded
+        .iter()
+        .filter(|row| row.is_arrow())
+        .flat_map(|row| &row.numbers);
+    let numbers = BTreeSet::from_iter(numbers.copied());
+    let leads_to_arrow = |row: &Row| {
+        row.numbers.is_empty() || row.numbers.iter().any(|number| numbers.contains(number))
+    };
+
+    folded.retain(|row| row.folding != Folding::Aside || leads_to_arrow(row));
+    folded
+}
+
+fn boundaries(rows: &[Row]) -> Vec<usize> {
+    let mut boundaries = Vec::new();
+    let mut read_nodes = BTreeSet::new();
+
+    for (position, row) in rows.iter().enumerate() {
+        if let Place::Arrow(Participant::Node(node), _, Participant::Client) = row.place
+            && matches!(row.subject, Subject::Read | Subject::StaleRead)
+        {
+            read_nodes.insert(node);
+        }
+
+        // Otherwise a loop could show a stale read after the write has arrived.
+        let ends_reads = row.folding == Folding::DataChange
+            && matches!(row.place, Place::Note(node) if read_nodes.contains(node));
+
+        if row.folding == Folding::Boundary || ends_reads {
+            boundaries.push(position);
+            read_nodes.clear();
+        }
+    }
+    boundaries
+}
+
+fn fold_stretch<'a>(rows: &[Row<'a>], pinned: &BTreeSet<Round>, loop_id: usize) -> Vec<Row<'a>> {
+    let repeats = repeats(rows, pinned);
+    let saved: usize = repeats.iter().map(|positions| positions.len() - 1).sum();
+    if saved < MIN_SAVED_ROWS {
+        return rows.to_vec();
+    }
+
+    let folded_rounds = BTreeSet::from_iter(repeats.iter().flatten().map(|at| rows[*at].round));
+    let stays = |row: &&Row| !folded_rounds.contains(&row.round);
+
+    let loop_position = repeats.last().map_or(0, |positions| positions[0]);
+    let (earlier, later) = rows.split_at(loop_position);
+
+    let mut folded = Vec::from_iter(earlier.iter().filter(stays).cloned());
+    for positions in &repeats {
+        folded.push(loop_row(rows, positions, loop_id));
+    }
+    folded.extend(later.iter().filter(stays).cloned());
+    folded
+}
+
+/// Returns the positions of each kind of row that can be folded, in the order of their first occurrences.
+fn repeats(rows: &[Row], pinned: &BTreeSet<Round>) -> Vec<Vec<usize>> {
+    let mut kinds: BTreeMap<(Place, &Label), Vec<usize>> = BTreeMap::new();
+    for (position, row) in rows.iter().enumerate() {
+        if row.folding != Folding::Aside && !pinned.contains(&row.round) {
+            let positions = kinds.entry((row.place, &row.kind)).or_default();
+            positions.push(position);
+        }
+    }
+
+    // A round that stays may leave another kind with a single row.
+    let mut repeats = Vec::from_iter(kinds.into_values());
+    loop {
+        let singles = repeats.iter().filter(|positions| positions.len() == 1);
+        let staying = BTreeSet::from_iter(singles.map(|positions| rows[positions[0]].round));
+        if staying.is_empty() {
+            break;
+        }
+
+        for positions in &mut repeats {
+            positions.retain(|at| !staying.contains(&rows[*at].round));
+        }
+        repeats.retain(|positions| !positions.is_empty());
+    }
+
+    repeats.sort();
+    repeats
+}
+
+/// Returns the row that stands for those at `positions`. It says only what is true of them all.
+fn loop_row<'a>(rows: &[Row<'a>], positions: &[usize], loop_id: usize) -> Row<'a> {
+    let mut row = rows[positions[0]].clone();
+    let labels = || positions.iter().map(|at| &rows[*at].label);
+
+    if labels().any(|label| label.text != row.label.text) {
+        row.label.text.clone_from(&row.kind.text);
+    }
+
+    // A note may have relied on its number to lead to the arrow. The kind then names the message.
+    if row.label.remarks.is_empty() || labels().any(|label| label.remarks != row.label.remarks) {
+        row.label.remarks.clone_from(&row.kind.remarks);
+    }
+
+    let count = positions.len();
+    row.numbers.clear();
+    row.repeat = Some(Repeat { loop_id, count });
+    row
+}

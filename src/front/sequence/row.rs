@@ -1,0 +1,122 @@
+//! A row of a diagram: an arrow or a note, and what `folds.rs` and `limit.rs` need to know of it.
+
+use crate::front::sequence::rounds::Round;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Participant<'a> {
+    Client,
+    Node(&'a str),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum ArrowKind {
+    Request,
+    Response,
+    Lost,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Place<'a> {
+    Arrow(Participant<'a>, ArrowKind, Participant<'a>),
+    Note(&'a str),
+    /// A note over all participants.
+    Everywhere,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Label {
+    pub(super) text: String,
+    /// Each begins on a new line, such as why a message was rejected or lost.
+    pub(super) remarks: Vec<String>,
+}
+
+impl From<String> for Label {
+    fn from(text: String) -> Label {
+        Label {
+            text,
+            remarks: Vec::new(),
+        }
+    }
+}
+
+/// What a row is about. A diagram that is too long omits them in this order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Subject {
+    Message,
+    Read,
+    StaleRead,
+    Write,
+    /// A fault, a change of leader or a loss. It is never omitted.
+    Milestone,
+}
+
+/// How a row takes part in folding.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Folding {
+    MayRepeat,
+    /// No loop reaches past it.
+    Boundary,
+    /// A node's data changes. That is a boundary if a client has read there.
+    DataChange,
+    /// The note of a departure, which disappears when its arrow is folded.
+    Aside,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Repeat {
+    /// The same for all rows of one loop.
+    pub(super) loop_id: usize,
+    pub(super) count: usize,
+}
+
+#[derive(Clone)]
+pub(super) struct Row<'a> {
+    pub(super) place: Place<'a>,
+    /// The numbers of its messages in `cluster time`.
+    pub(super) numbers: Vec<u64>,
+    pub(super) label: Label,
+    /// The label without terms and indexes. Rows with the same place and kind are repeats.
+    pub(super) kind: Label,
+
+    pub(super) round: Round,
+    pub(super) subject: Subject,
+    pub(super) folding: Folding,
+    /// `None` outside a loop.
+    pub(super) repeat: Option<Repeat>,
+}
+
+impl<'a> Row<'a> {
+    pub(super) fn new(place: Place<'a>, label: impl Into<Label>, subject: Subject) -> Row<'a> {
+        let label = label.into();
+        let folding = match subject {
+            Subject::Milestone => Folding::Boundary,
+            _ => Folding::MayRepeat,
+        };
+
+        Row {
+            place,
+            numbers: Vec::new(),
+            kind: label.clone(),
+            label,
+            round: 0,
+            subject,
+            folding,
+            repeat: None,
+        }
+    }
+
+    pub(super) fn is_arrow(&self) -> bool {
+        matches!(self.place, Place::Arrow(..))
+    }
+
+    /// Returns how many recorded arrows the row stands for.
+    pub(super) fn recorded_arrows(&self) -> usize {
+        let count = self.repeat.map_or(1, |repeat| repeat.count);
+
+        if self.is_arrow() { count } else { 0 }
+    }
+
+    pub(super) fn loop_id(&self) -> Option<usize> {
+        self.repeat.map(|repeat| repeat.loop_id)
+    }
+}
