@@ -136,7 +136,7 @@ fn steps_of_a_terminal_stay_in_the_list_and_the_diagram_of_a_saved_page() {
     assert!(positions.is_sorted() && positions[0].is_some(), "{text}");
 
     live.click("button", "Diagram");
-    live.await_text("] replicate x = \"pear\" (entry 2)");
+    live.await_text("] copy of entry 2 (x = \"pear\")");
     accessibility::check(&live);
     assert_eq!(copy_mermaid(&live), mermaid);
     live.close();
@@ -217,7 +217,7 @@ fn lesson_offers_the_diagram_of_a_card_only_after_its_answer() {
 
     predict(&page, "No: it waits for that follower");
     page.click("button", "Diagram");
-    page.await_text("= \"kiwi\" (entry ");
+    page.await_text("= \"kiwi\")");
 
     let mermaid = copy_mermaid(&page);
     assert!(

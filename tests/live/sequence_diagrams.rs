@@ -14,11 +14,14 @@ fn save(up: &Up, name: &str, options: &[&str]) -> String {
     std::fs::read_to_string(file).expect("a file")
 }
 
+fn arrows(diagram: &str) -> usize {
+    diagram.matches("->>").count() + diagram.matches("-x").count()
+}
+
 /// Checks that a diagram is small enough to hand in, and that it has these parts in this order.
 #[track_caller]
 fn assert_shows(diagram: &str, parts: &[&str]) {
-    let arrows = diagram.matches("->>").count() + diagram.matches("-x").count();
-    assert!(arrows <= 25, "{diagram}");
+    assert!(arrows(diagram) <= 25, "{diagram}");
 
     let mut rest = diagram;
     for part in parts {
@@ -51,13 +54,12 @@ fn write_is_replicated_and_read_from_the_leader_and_a_follower() {
 
     let parts = [
         "C->>N1: PUT name = \"Alice\"",
-        "node-1 stores name",
-        "node-1 sends to node-2 and node-3",
+        "Note over N1: stores it",
         "N1-->>C: OK",
-        "N1->>N2: [6] replicate name = \"Alice\"",
-        "N1->>N3: [7] replicate",
-        "N2-->>N1: [9] acknowledge entry 1",
-        "N3-->>N1: [10] acknowledge entry 1",
+        "N1->>N2: [6] copy of entry 1 (name = \"Alice\")",
+        "N1->>N3: [7] copy",
+        "N2-->>N1: [9] confirmation of entry 1",
+        "N3-->>N1: [10] confirmation of entry 1",
         "C->>N1: GET name",
         "C->>N2: GET name\n    N2-->>C: OK: name = \"Alice\"",
     ];
@@ -75,7 +77,11 @@ fn synchronous_write_waits_for_every_follower() {
     let waiting = save(&up, "run.mmd", &["--key", "name"]);
     assert_shows(
         &waiting,
-        &["C->>N1: PUT name", "proposes", "sends to node-2 and node-3"],
+        &[
+            "C->>N1: PUT name",
+            "proposes",
+            "still in flight to node-2 and node-3: copy",
+        ],
     );
     assert!(!waiting.contains("-->>C"), "{waiting}");
 
@@ -98,18 +104,24 @@ fn bully_election_is_won_by_the_highest_id_that_lives() {
     up.play("time step --until leader; time step 100ms; kill leader; time step --until leader");
 
     let parts = [
-        "node-3 ✗ was killed",
+        "Note over N3: ✗ was killed",
         "N1->>N2: [",
-        "its<br/>own id is higher",
         "N1-xN3",
-        "vote refused",
+        "refusal of a vote for term 2<br/>because its own id is higher",
         "N2->>N1",
-        "vote granted",
-        "node-2 leads term 2",
-        "heartbeat (term 2)",
-        "node-1 follows node-2",
+        "] vote for term 2",
+        "Note over N2: leads term 2",
+        "heartbeat of term 2",
+        "Note over N1: follows node-2",
     ];
-    assert_shows(&save(&up, "run.mmd", &[]), &parts);
+    let diagram = save(&up, "run.mmd", &["--from", "3"]);
+    assert_shows(&diagram, &parts);
+
+    // No client has taken part, and the arrows say who votes.
+    assert!(
+        !diagram.contains("participant C") && !diagram.contains("gives its vote"),
+        "{diagram}"
+    );
 }
 
 #[test]
@@ -120,10 +132,10 @@ fn lost_write_is_drawn_in_french_or_in_the_words_of_the_raft_paper() {
 
     let parts = [
         "seulement pour la réplication",
-        "N1-xN2: [6] répliquer x = 1",
+        "N1-xN2: [6] copie de l'entrée 1 (x = 1)",
         "perdu : ",
         "a été tué",
-        "node-2 est leader",
+        "N2: est leader",
         "PERDU 1 écriture",
     ];
     let diagram = save(&up, "run.mmd", &["--key", "x"]).replace("<br/>", " ");
@@ -160,7 +172,11 @@ fn waiting_read_has_the_same_place_in_each_run() {
         .expect("the read");
     assert_shows(
         after_read,
-        &["PUT x = 2", "read index request", "N2-->>C: OK: x = "],
+        &[
+            "PUT x = 2",
+            "request for the commit index",
+            "N2-->>C: OK: x = ",
+        ],
     );
     assert_eq!(diagram, run());
 }
@@ -173,13 +189,13 @@ fn running_time_has_requests_and_replication_without_numbers() {
     // The response to a heartbeat can overtake the acknowledgement, and commit the entry first.
     let diagram = || save(&up, "run.mmd", &["--key", "name"]);
     await_that("the acknowledgement", || {
-        diagram().contains("N2-->>N1: acknowledge")
+        diagram().contains("N2-->>N1: confirmation")
     });
 
     let parts = [
         "C->>N1: PUT",
-        "N1->>N2: replicate name",
-        "node-2 stores",
+        "N1->>N2: copy of entry 2 (name",
+        "Note over N2: stores",
         "commits",
         "N1-->>C: OK",
     ];
@@ -222,6 +238,10 @@ fn name_of_the_file_decides_the_format() {
 
     let with_key = |name, key| up.run(&["save", &path(name), "--key", key]).assert();
     with_key("run.html", "x")
+        .code(2)
+        .stderr(contains("only to a sequence diagram"));
+    up.run(&["save", &path("run.sh"), "--lang", "fr"])
+        .assert()
         .code(2)
         .stderr(contains("only to a sequence diagram"));
     with_key("run.md", "y")
@@ -286,9 +306,195 @@ fn heartbeats_do_not_push_a_write_out_of_the_recording() {
         &[
             "N1->>N2: [1] heartbeat",
             "C->>N1: PUT",
-            "replicate x = 1",
-            "acknowledge entry 1",
+            "copy of entry 1 (x = 1)",
+            "confirmation of entry 1",
         ],
     );
     assert!(!diagram.contains("no longer has"), "{diagram}");
+}
+
+#[test]
+fn retries_and_pre_votes_form_one_loop_after_the_write_and_the_kills() {
+    let up = Up::led_by_node_1(&["--raft"]);
+    up.play("put name Alice --no-wait; time step 100ms; kill 2; kill 1");
+    for _ in 0..5 {
+        up.play("time expire 3");
+        assert_eq!(ask(&up.url(3), "PUT", "/key/name", b"2").0, 503);
+    }
+    up.play("time step 20ms");
+
+    let parts = [
+        "C->>N1: PUT name = \"Alice\"",
+        "N1-->>C: OK",
+        "Note over N2: ✗ was killed",
+        "Note over N1: ✗ was killed",
+        "loop repeated\n",
+        "Note over N3: hears no leader ×5\n",
+        "C->>N3: PUT name = 2 ×5\n",
+        "N3-->>C: refused (503): name = 2 ×5\n",
+        "\n    end\n",
+    ];
+    let diagram = save(&up, "run.mmd", &["--from", "3"]);
+    assert_shows(&diagram, &parts);
+    assert!(
+        diagram.contains("N3-xN1: request for a pre-vote for term 2 ×5"),
+        "{diagram}"
+    );
+    assert_eq!(diagram.matches("loop").count(), 1, "{diagram}");
+
+    let unfolded = save(&up, "run.mmd", &["--last", "1000"]);
+    assert_eq!(unfolded.matches("C->>N3: PUT name = 2\n").count(), 5);
+}
+
+#[test]
+fn stale_reads_are_not_folded_with_the_reads_after_the_copy() {
+    let up = Up::stopped(&["--nodes", "2"]);
+    up.play("put x 1; time step 50ms; put x 2");
+    up.play("get x --from 2; get x --from 2; time step 50ms; get x --from 2; get x --from 2");
+
+    let parts = [
+        "OK: x = 1 ×2",
+        "stale read",
+        "end",
+        "copy of entry 2",
+        "loop",
+        "OK: x = 2 ×2",
+    ];
+    assert_shows(&save(&up, "run.mmd", &[]), &parts);
+}
+
+#[test]
+fn long_run_omits_messages_before_writes_and_says_where() {
+    let up = Up::led_by_node_1(&["--raft"]);
+    for value in 1..=8 {
+        up.play(&format!("put x {value} --no-wait; time step 50ms"));
+    }
+    up.play("kill 1; time step --until leader");
+
+    let diagram = save(&up, "run.mmd", &[]);
+    assert!(arrows(&diagram) <= 60, "{diagram}");
+    for part in ["N1: leads term 1", "was killed", "leads term 2"] {
+        assert!(diagram.contains(part), "{diagram}");
+    }
+    assert_eq!(diagram.matches("-->>C: OK").count(), 8);
+
+    let (omitting, _) = diagram
+        .split_once("between nodes omitted up to here")
+        .expect("a note");
+    let (_, omitting) = omitting
+        .split_once("between nodes omitted from here")
+        .expect("a note");
+    assert_eq!(
+        arrows(omitting),
+        2 * omitting.matches("PUT").count(),
+        "{diagram}"
+    );
+}
+
+#[test]
+fn asynchronous_write_is_acknowledged_before_its_copies_while_time_runs() {
+    let up = Up::steady(&[]);
+    for value in 1..=5 {
+        up.play(&format!("put x {value}; wait equal"));
+    }
+
+    let diagram = save(&up, "run.mmd", &["--last", "1000"]);
+    for value in 1..=5 {
+        let write = format!("PUT x = {value}\n    Note over N1: stores it\n    N1-->>C: OK");
+        assert!(diagram.contains(&write), "{diagram}");
+    }
+}
+
+#[test]
+fn diagram_of_a_key_has_the_round_of_a_linearizable_read() {
+    let up = Up::led_by_node_1(&["--raft"]);
+    up.play("time step 100ms; put x 1 --no-wait; time step 100ms");
+    up.play("get x --consistency linearizable --from 2 --no-wait; time step 100ms");
+
+    let parts = [
+        "C->>N2: GET x (linearizable)",
+        "request for the commit index",
+        "heartbeat of term 1",
+        "answer to a heartbeat",
+        "N1->>N2: [",
+        "N2-->>C: OK",
+    ];
+    assert_shows(&save(&up, "run.mmd", &["--key", "x"]), &parts);
+}
+
+#[test]
+fn message_includes_a_key_only_if_it_carries_an_entry_of_it() {
+    let up = Up::led_by_node_1(&["--raft"]);
+    up.play("time step 100ms; kill 3; put x 1 --no-wait; time step 21ms");
+    up.play("put y 2 --no-wait; time step 50ms; revive 3; time step 200ms");
+
+    let diagram = save(&up, "run.mmd", &["--key", "x"]).replace("<br/>", " ");
+    let including = Vec::from_iter(diagram.lines().filter(|line| line.contains("including x")));
+
+    assert!(diagram.contains("copy of entry 3 (y = 2)\n"), "{diagram}");
+    assert!(!including.is_empty(), "{diagram}");
+    assert!(
+        including.iter().all(|line| line.contains("entries 2 to 3")),
+        "{diagram}"
+    );
+}
+
+#[test]
+fn note_of_a_broadcast_has_all_its_messages() {
+    let up = Up::seeded(&["--raft", "--nodes", "4", "--no-pre-vote"], 7);
+    up.play("time expire 1; time expire 4; time deliver --from 1 --to 2");
+    up.play("time deliver --from 4 --to 3; time step 20ms");
+
+    let parts = [
+        "Note over N1: [1] [2] [3] sent",
+        "Note over N4: [4] [5] [6] sent",
+    ];
+    let diagram = save(&up, "run.mmd", &[]);
+    assert!(parts.iter().all(|part| diagram.contains(part)), "{diagram}");
+}
+
+#[test]
+fn other_language_gives_the_diagram_of_a_cluster_in_that_language() {
+    let diagrams = ["en", "fr"].map(|lang| {
+        let up = Up::stopped(&["--lang", lang]);
+        up.play("link to 3 --only replicate --hold; put x 1; pause 2 --for 50ms");
+        up.run(&["get", "x", "--from", "3"]).assert().code(1);
+        up.play("time step 100ms; partition 1; time step 1s; put y 2 --to 1; delete x --to 1");
+        up.play("put x 3 --to 2; heal; time step 200ms; kill 2; time step 1s");
+
+        ["en", "fr"].map(|lang| save(&up, "run.mmd", &["--lang", lang, "--last", "1000"]))
+    });
+
+    let [
+        [english, translated_to_french],
+        [translated_to_english, french],
+    ] = diagrams;
+    assert!(
+        english.contains("LOST") && french.contains("PERDU"),
+        "{english}"
+    );
+    assert_eq!(translated_to_french, french);
+    assert_eq!(translated_to_english, english);
+}
+
+#[test]
+fn diagram_begins_only_at_an_action_that_is_done() {
+    let up = Up::seeded(&[], 1);
+    up.play("time step 100ms; put x 1; put y 2; put z 3; time back");
+
+    let diagram = save(&up, "run.mmd", &["--from", "3"]);
+    assert!(
+        diagram.contains("PUT y") && !diagram.contains("PUT x"),
+        "{diagram}"
+    );
+    assert_eq!(
+        save(&up, "run.mmd", &["--from", "0"]),
+        save(&up, "run.mmd", &[])
+    );
+
+    let file = up.home.path().join("refused.mmd");
+    let from = |number| up.run(&["save", "--from", number]).arg(&file).assert();
+    from("4").code(2).stderr(contains("time forward 1"));
+    from("5").code(2).stderr(contains("time history"));
+    assert!(!file.exists());
 }

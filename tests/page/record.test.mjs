@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import test from "node:test";
 
 import { listedEvents } from "../../src/front/page/panels/event_rows.js";
+import { mermaidRows } from "./mermaid.mjs";
 import { playScript } from "./scripts.mjs";
 
 const SCRIPTS = Number(process.env.SCRIPTS ?? 9);
@@ -28,16 +29,30 @@ function listRows(recording) {
     .map(({ node, text, nowUs }) => ({ text: withoutSigns(node ? `${node} ${text}` : text), nowUs }));
 }
 
-/** Returns a note as its text, and an arrow as `node-1 ->> node-2 label`. */
-function mermaidRows(mermaid) {
-  const name = (id) => (id === "C" ? "client" : `node-${id.slice(1)}`);
+/**
+ * Returns an arrow as `node-1 ->> node-2 label`, and a note as a sentence of its node. "Stores it" gets the write of the
+ * last arrow to that node.
+ */
+function spelledOut(rows) {
+  const lastArrows = new Map();
 
-  return [...mermaid.matchAll(/^ +(?:Note over \S+|(\w+)(-+>>|-x)(\w+)): (.*)$/gm)].map(
-    ([, from, arrow, to, label]) => {
-      const text = label.replaceAll("<br/>", " ").replace(/#(\d+);/g, (_, code) => String.fromCodePoint(code));
-      return { text: from ? `${name(from)} ${arrow} ${name(to)} ${text}` : withoutSigns(text) };
-    },
-  );
+  return rows.map(({ node, from, arrow, to, label }) => {
+    if (arrow) {
+      if (arrow !== "-x") lastArrows.set(to, { from, label });
+      return { text: `${from} ${arrow} ${to} ${label}` };
+    }
+
+    const sentence = withoutSigns(node ? `${node} ${label}` : label);
+    return { text: withWrite(sentence, lastArrows.get(node)) };
+  });
+}
+
+function withWrite(sentence, lastArrow) {
+  if (!/^\S+ (stores|proposes) /.test(sentence)) return sentence;
+
+  const [, put, deleted] = lastArrow.label.match(/(\w = "\w+")|delete (\w)/i) ?? [];
+  const named = sentence.replace(/ it$/, ` ${put ?? `the deletion of ${deleted}`}`);
+  return lastArrow.from === "client" ? named : `${named} from ${lastArrow.from}`;
 }
 
 /** Each rule has an effect, and the cause that must come before it. `$1` is a group of the effect. */
@@ -47,7 +62,6 @@ function rulesOfBoth(replication) {
     [/^(\S+) applies (\w = "\w+")/, "commits $2"],
     [/^(\S+) commits (\w = "\w+")/, "proposes $2"],
     [/^(\S+) follows (\S+) in term (\d+)/, "^$2 leads term $3"],
-    [/^\S+ (?:gives|refuses) its ((?:pre-)?vote) for term (\d+) to (node-\d)/, "^$3 .*asks for $1s for term $2"],
     [/^(\S+) is undone/, "^$1: "],
     [/(hold-\d+) keeps/, "^$1: "],
     [/(node-\d) went down/, "^$1 was killed"],
@@ -65,6 +79,7 @@ const ACKNOWLEDGED = {
 };
 
 const LIST_RULES = [
+  [/^\S+ (?:gives|refuses) its ((?:pre-)?vote) for term (\d+) to (node-\d)/, "^$3 .*asks for $1s for term $2"],
   [/^(\S+) (?:proposes|stores) (\w = "\w+")$/, "^$1 receives PUT $2"],
   [/^(\S+) stores .* from (\S+)$/, "^$1 gets a copy .* from $2"],
   [/^\S+ gets a copy of .*(\w = "\w+")\) from/, "(proposes|stores) $1$"],
@@ -74,14 +89,17 @@ const LIST_RULES = [
 
 const MERMAID_RULES = [
   [/^(\S+) (?:proposes|stores) (\w = "\w+")$/, "^client ->> $1 PUT $2"],
-  [/^(\S+) stores .* from (\S+)$/, "^$2 ->> $1 \\S+ replicate"],
-  [/^\S+ -\S+ \S+ \S+ replicate (\w = "\w+")/, "(proposes|stores) $1$"],
-  [/^(\S+) -->> (\S+) \S+ acknowledge entry/, "^$2 ->> $1 \\S+ (replicate|commit index)"],
-  [/^(\S+) -->> (\S+) \S+ ((?:pre-)?vote) granted/, "^$1 gives its $3 .* to $2"],
-  [/^(\S+) (?:gives|refuses) its ((?:pre-)?vote) for term (\d+) to (node-\d)/, "^$4 ->> $1 \\S+ $2 request .term $3"],
+  [/^(\S+) stores .* from (\S+)$/, "^$2 ->> $1 \\S+ copy"],
+  [/^\S+ -\S+ \S+ \S+ copy of .*(\w = "\w+")/, "(proposes|stores) $1$"],
+  [/^(\S+) -->> (\S+) \S+ confirmation of entry/, "^$2 ->> $1 \\S+ (copy|commit index)"],
+  [
+    /^(\S+) -->> (\S+) \S+ (?:refusal of a )?((?:pre-)?vote) for term (\d+)/,
+    "^$2 ->> $1 \\S+ request for a $3 for term $4",
+  ],
+  [/^(\S+) ->> \S+ \S+ request for a vote/, "^$1 becomes a candidate"],
   [/^(\S+) follows/, "^node-\\d -+>> $1"],
   [/^(\S+) -\S+ client /, "^client ->> $1"],
-  [/^stale read: PUT (\w = "\w+")/, "-->> client OK: $1"],
+  [/ stale read: PUT (\w = "\w+")/, "-->> client OK: $1"],
 ];
 
 /** Returns how many effects it has checked. */
@@ -102,6 +120,21 @@ function checkCauses(rows, rules) {
   return effects;
 }
 
+/** A line of a step, and what Mermaid has in its place. A message that is still in flight has only a note. */
+const SHORTER_IN_MERMAID = [
+  [/^(\S+) gives its (.*) to (\S+)$/, "^$1 (-\\S+ $3 \\S+|.*still in flight to $3:|.*held for $3: .*) $2"],
+  [
+    /^(\S+) refuses its (.*) to (\S+), .*/,
+    "^$1 (-\\S+ $3 \\S+|.*still in flight to $3:|.*held for $3: .*) refusal of a $2",
+  ],
+  [/^(\S+) asks whether .*/, "^$1 .* ping"],
+  [/^(\S+) asks for votes .*/, "^$1 becomes a candidate"],
+  [/^(\S+) hears no leader.*/, "^$1 hears no leader"],
+  [/^(\S+) (?:acknowledges|cannot acknowledge) .*/, "^$1 (-\\S+ client|acknowledges|cannot acknowledge) "],
+  [/^(\S+) was killed.*/, "^$1 was killed"],
+  [/^a timer of (\S+) expires/, "^$1 a timer expires"],
+];
+
 /** Returns what tells a line of a step in the list, and in Mermaid. */
 function counterparts(line) {
   const [, number] = line.match(/\(message (\d+)\)/) ?? [];
@@ -112,9 +145,11 @@ function counterparts(line) {
       rejects: `\\[${number}\\] .*rejected: `,
       ignores: `\\[${number}\\] .*ignored: `,
       "is lost": ` -x \\S+ \\[${number}\\] .*lost: `,
+      resends: `\\[${number}\\] resent to `,
+      "is held": `\\[${number}\\] held for `,
     };
     const listed = new RegExp(` ${verb} .*\\(message ${number}\\)`);
-    return [listed, drawn[verb] ? new RegExp(drawn[verb]) : listed];
+    return [listed, new RegExp(drawn[verb])];
   }
 
   const [, to, from] = line.match(/^(\S+) gets .* from (\S+)$/) ?? [];
@@ -128,7 +163,9 @@ function counterparts(line) {
   // The log puts the cause of a loss in brackets.
   const words = withoutSigns(line).replace(/(LOST .*?) \(.*/, "$1");
   const sentence = new RegExp(`^${words.replace(/[()[\]?+.*]/g, "\\$&")}`);
-  return [sentence, sentence];
+
+  const [shape, drawn] = SHORTER_IN_MERMAID.find(([shape]) => shape.test(words)) ?? [];
+  return [sentence, shape ? new RegExp(words.replace(shape, drawn)) : sentence];
 }
 
 function checkCounterparts(lines, rows, side) {
@@ -141,7 +178,11 @@ function checkCounterparts(lines, rows, side) {
     );
 
     assert.ok(row, `"${text}" at ${nowUs} µs has no counterpart ${pattern}`);
-    if (/\(message \d+\)/.test(text) || !text.includes(" gets ")) unused.delete(row);
+
+    // One row may tell both the sending of a message and its arrival.
+    const isShared =
+      / (gets|gives its|refuses its|asks whether|acknowledges?) /.test(text) && !text.startsWith("client: ");
+    if (/\(message \d+\)/.test(text) || !isShared) unused.delete(row);
   }
 }
 
@@ -150,7 +191,7 @@ for (let seed = FIRST_SEED; seed < FIRST_SEED + SCRIPTS; seed++) {
     const { replication, lines, description, recording, mermaid } = await playScript(context, seed);
     const views = [
       [listRows(recording), LIST_RULES],
-      [mermaidRows(mermaid), MERMAID_RULES],
+      [spelledOut(mermaidRows(mermaid)), MERMAID_RULES],
     ];
 
     for (const [side, [rows, rules]] of views.entries()) {

@@ -7,8 +7,10 @@ use std::time::Duration;
 use clap::Args;
 use serde_json::json;
 
+use crate::base::event::event_text::Lang;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
+use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, GlobalArgs, out, output_file, target};
 use crate::front::page;
 use crate::front::sequence::{Diagram, DiagramOptions, MAX_CHARACTERS};
@@ -23,8 +25,10 @@ const OTHER_FORMATS: [&str; 24] = [
 ///
 /// FILE.sh gets a script that repeats the run, which must have begun with `up --time stopped`.
 ///
-/// FILE.md gets a Mermaid sequence diagram in a code fence, and FILE.mmd the bare Mermaid text. With -v, messages have
-/// the names and fields of the Raft paper. Any other name gets a self-contained page, which shows the same view as
+/// FILE.md gets a Mermaid sequence diagram in a code fence, and FILE.mmd the bare Mermaid text. It folds repeats into
+/// loops, and has at most 60 arrows. With -v, messages have the names and fields of the Raft paper.
+///
+/// Any other name gets a self-contained page, which shows the same view as
 /// `cluster open` for every recorded moment. `cluster up --record` limits the size of the recording.
 #[derive(Args)]
 #[command(after_help = "Examples:
@@ -32,6 +36,7 @@ const OTHER_FORMATS: [&str; 24] = [
   cluster save run.md
   cluster save lab.sh               sh lab.sh brings anyone to this moment
   cluster save write.mmd --key name --last 20
+  cluster save run.md --from 5 --lang fr
   cluster up --record 256MiB        keeps a longer recording for cluster save")]
 pub(crate) struct Save {
     /// Output file
@@ -40,9 +45,15 @@ pub(crate) struct Save {
     /// Draw only the requests and the replication of this key, with faults and leaders
     #[arg(long, value_name = "KEY", allow_hyphen_values = true)]
     key: Option<String>,
-    /// Draw the last N arrows [default: 100]
+    /// Draw just the last N arrows, without folding repeats
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     last: Option<u32>,
+    /// Begin the diagram at action N of `cluster time history`
+    #[arg(long, value_name = "N")]
+    from: Option<usize>,
+    /// Language of the diagram [default: that of the cluster]
+    #[arg(long, value_enum)]
+    lang: Option<Lang>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -71,22 +82,19 @@ impl Format {
 
 pub(crate) async fn run(args: &Save, global: &GlobalArgs) -> Result<(), CliError> {
     let format = Format::of(&args.file);
-    let is_diagram = matches!(format, Format::Markdown | Format::Mermaid);
-    if !is_diagram && (args.key.is_some() || args.last.is_some()) {
-        let why = "--key and --last apply only to a sequence diagram; end the name of the file in .md or .mmd";
-        return Err(CliError::usage(why));
-    }
+    refuse_options_of_diagram(args, format)?;
 
     output_file::check_writable(Some(&args.file))?;
     let running = target::find_running(global)?;
-    let recording = || running.ask(running.control.recorded_text(Duration::MAX));
     let content = match format {
-        Format::Page | Format::MisnamedPage => page::saved_in_its_language(&recording().await?),
+        Format::Page | Format::MisnamedPage => {
+            page::saved_in_its_language(&recording(&running).await?)
+        }
         Format::Markdown => format!(
             "```mermaid\n{}```\n",
-            diagram(args, &recording().await?, global)
+            diagram(args, &running, global).await?
         ),
-        Format::Mermaid => diagram(args, &recording().await?, global),
+        Format::Mermaid => diagram(args, &running, global).await?,
         Format::Script => running.ask(running.control.script()).await?,
     };
 
@@ -105,15 +113,79 @@ pub(crate) async fn run(args: &Save, global: &GlobalArgs) -> Result<(), CliError
     out::print_unwrapped(&format!("saved in {}", args.file.display()))
 }
 
-fn diagram(args: &Save, recording: &str, global: &GlobalArgs) -> String {
-    let options = DiagramOptions {
+fn refuse_options_of_diagram(args: &Save, format: Format) -> Result<(), CliError> {
+    if matches!(format, Format::Markdown | Format::Mermaid) {
+        return Ok(());
+    }
+
+    let options = if args.key.is_some() || args.last.is_some() {
+        "--key and --last"
+    } else if args.from.is_some() || args.lang.is_some() {
+        "--from and --lang"
+    } else {
+        return Ok(());
+    };
+    Err(CliError::usage(format!(
+        "{options} apply only to a sequence diagram; end the name of the file in .md or .mmd"
+    )))
+}
+
+async fn recording(running: &RunningCluster) -> Result<String, CliError> {
+    running
+        .ask(running.control.recorded_text(Duration::MAX))
+        .await
+}
+
+/// Returns the time of the recording at which an action begins.
+async fn start_of_action(
+    number: usize,
+    running: &RunningCluster,
+    global: &GlobalArgs,
+) -> Result<u64, CliError> {
+    let history = running.ask(running.control.history()).await?;
+    if number == 0 {
+        return Ok(0);
+    }
+
+    let time = || CommandLine::for_cluster(global, "time");
+    let why = match history.actions.get(number - 1) {
+        // Without a recording, an action has no time. The request for the recording then says so.
+        Some(action) if number <= history.present => return Ok(action.at.unwrap_or(0)),
+        Some(_) => {
+            let forward = time().arg("forward").arg(number - history.present);
+            format!("action {number} is undone; to do it again: {forward}")
+        }
+        None => format!(
+            "the run has no action {number}; to list its actions: {}",
+            time().arg("history")
+        ),
+    };
+    Err(CliError::usage(why))
+}
+
+async fn diagram(
+    args: &Save,
+    running: &RunningCluster,
+    global: &GlobalArgs,
+) -> Result<String, CliError> {
+    let mut options = DiagramOptions {
         key: args.key.clone(),
         last: args.last.map(|arrows| arrows as usize),
+        lang: args.lang,
         is_verbose: global.verbose,
         ..DiagramOptions::default()
     };
-    let diagram = Diagram::of(recording, &options);
+    if let Some(number) = args.from {
+        let start = start_of_action(number, running, global).await?;
+        options.period = Some(start..u64::MAX);
+    }
 
+    let diagram = Diagram::of(&recording(running).await?, &options);
+    warn_of_size(&diagram, args);
+    Ok(diagram.text)
+}
+
+fn warn_of_size(diagram: &Diagram, args: &Save) {
     let characters = diagram.characters();
     if characters > MAX_CHARACTERS {
         out::warn(&format!(
@@ -123,6 +195,9 @@ fn diagram(args: &Save, recording: &str, global: &GlobalArgs) -> String {
     }
     if diagram.arrows == 0 {
         out::warn(match args.key {
+            _ if args.from.is_some() => {
+                "the diagram has no arrows from that action on; choose an earlier one"
+            }
             Some(_) => {
                 "the diagram has no arrows, because the recording has no request for that key"
             }
@@ -131,7 +206,6 @@ fn diagram(args: &Save, recording: &str, global: &GlobalArgs) -> String {
             }
         });
     }
-    diagram.text
 }
 
 fn warn_of_page(file: &Path, global: &GlobalArgs) {
