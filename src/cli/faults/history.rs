@@ -101,7 +101,7 @@ pub(super) async fn list(running: &RunningCluster, global: &GlobalArgs) -> Resul
         let back = CommandLine::for_cluster(global, "time").arg("back");
         let back = back.option("to", history.present);
         lines.push(format!(
-            "time has run since; to return to →, which discards all later writes: {back}"
+            "time has run since the arrow; to return there, which discards all later writes: {back}"
         ));
     }
     out::print_result(global, &history, &lines.join("\n"))

@@ -4,7 +4,7 @@
 
 use crate::base::types::NodeId;
 use crate::cli::run::watch::replays::ReplayWatch;
-use crate::cli::run::watch::{Logs, exercise, follow_while_read, pause_unless_gone};
+use crate::cli::run::watch::{Logs, exercise, follow_while_read};
 use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::front::views::log_lines::{Line, LogStyle};
@@ -69,7 +69,9 @@ impl<'a> FactPrinter<'a> {
     pub(super) async fn follow(mut self) -> Result<(), CliError> {
         follow_while_read(async {
             while !self.print_stream().await? {
-                pause_unless_gone(self.running).await?;
+                if !self.replays.await_retry(self.running).await? {
+                    break;
+                }
             }
             Ok(())
         })

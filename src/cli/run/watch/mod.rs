@@ -224,7 +224,9 @@ async fn follow(
                 }
             }
         }
-        pause_unless_gone(running).await?;
+        if !replays.await_retry(running).await? {
+            return Ok(());
+        }
     }
 }
 

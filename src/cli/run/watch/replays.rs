@@ -1,7 +1,11 @@
 //! Lets a reader of the log notice `time back`. The connection ends then, and the next one reaches a new log.
+//!
+//! The last event of a log says that the cluster has stopped. A reader that has yet to reach the new log misses that
+//! event, and must not conclude that the cluster has crashed.
 
-use crate::cli::shared::out;
+use crate::cli::run::watch::pause_unless_gone;
 use crate::cli::shared::target::RunningCluster;
+use crate::cli::shared::{CliError, out};
 use crate::model::wire::control::InfoWithOptions;
 
 /// Tells the logs of one cluster apart.
@@ -25,27 +29,56 @@ impl LogId {
 pub(super) struct ReplayWatch {
     /// The log that the reader has seen.
     seen: LogId,
+    /// The cluster has gone back, and the reader has no connection to its new log.
+    is_between_logs: bool,
 }
 
 impl ReplayWatch {
     pub(super) fn since(info: &InfoWithOptions) -> ReplayWatch {
         ReplayWatch {
             seen: LogId::of(info),
+            is_between_logs: false,
         }
     }
 
     /// Call it after each connection. If it returns true, the reader must begin again at the start of the log.
     pub(super) async fn has_gone_back(&mut self, running: &RunningCluster) -> bool {
-        let info = running.control.info_with_options().await.ok();
-        let Some(info) = info.filter(|info| info.info.nonce == running.state.nonce) else {
+        let Some(info) = present_info(running).await else {
             return false;
         };
 
         let earlier = std::mem::replace(&mut self.seen, LogId::of(&info));
-        let has_gone_back = earlier != self.seen;
-        if has_gone_back {
+        self.is_between_logs = earlier != self.seen;
+        if self.is_between_logs {
             out::warn("note: the cluster has gone back in time, so its log begins again");
         }
-        has_gone_back
+        self.is_between_logs
     }
+
+    /// Waits before the next connection. Returns false if the cluster has ended between two logs, and fails if it has
+    /// ended in the midst of one.
+    pub(super) async fn await_retry(&mut self, running: &RunningCluster) -> Result<bool, CliError> {
+        if let Some(info) = present_info(running).await {
+            if let Some(direction) = info.replaying.filter(|_| !self.is_between_logs) {
+                out::warn(&format!("waiting, because {}", direction.describe()));
+            }
+            self.is_between_logs |= info.replaying.is_some() || LogId::of(&info) != self.seen;
+        }
+
+        match pause_unless_gone(running).await {
+            Ok(()) => Ok(true),
+            Err(_) if self.is_between_logs => {
+                out::warn("note: the cluster has gone back in time, and has ended since");
+                Ok(false)
+            }
+            Err(crashed) => Err(crashed),
+        }
+    }
+}
+
+/// Returns `None` if the cluster does not answer, or if another one has its address.
+async fn present_info(running: &RunningCluster) -> Option<InfoWithOptions> {
+    let info = running.control.info_with_options().await.ok();
+
+    info.filter(|info| info.info.nonce == running.state.nonce)
 }
