@@ -68,6 +68,8 @@ async fn server_passes_changes_to_the_engine_and_offers_nothing_beyond_it() {
         ("POST /api/time/back", 404, "unknown-route"),
         ("GET /api/entries", 404, "unknown-route"),
         ("GET /api/script", 404, "unknown-route"),
+        ("GET /api/history", 404, "unknown-route"),
+        ("POST /api/time/forward", 404, "unknown-route"),
     ];
     let bearer = format!("Authorization: Bearer {TOKEN}\r\n");
     for (request, expected, part) in table {

@@ -1,14 +1,14 @@
 //! From a stopped boot with a seed, the same commands print the same text.
 //!
 //! The first run makes up its script as it goes, because a drop or a delivery needs the number of a message. The second
-//! run types the same lines, and reads in between.
+//! run types the same lines, and reads in between. It then goes back and forward again.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use cluster::rng::Rng;
 
-use super::seeded;
+use super::{present, saved, seeded, state};
 use crate::support::{Home, Up, cluster_in};
 
 const ELECTIONS: [&str; 3] = ["raft", "lowest-id", "bully"];
@@ -145,6 +145,21 @@ fn assert_repeats(seed: u64, script: &[Exchange]) {
             exchange(&up, "get k0 --from random");
         }
     }
+
+    assert_forward_undoes_back(&up, seed);
+}
+
+fn assert_forward_undoes_back(up: &Up, seed: u64) {
+    let has_recording = !flags(seed).contains("--record=0");
+    let story = || {
+        let diagram = has_recording.then(|| saved(up, "run.mmd"));
+        (state(up), saved(up, "run.sh"), diagram)
+    };
+    let before = story();
+
+    let count = 1 + Rng::new(seed).below(present(up));
+    up.play(&format!("time back {count}; time forward {count}"));
+    assert_eq!(story(), before, "seed {seed}, {count} actions");
 }
 
 #[test]

@@ -2,10 +2,13 @@
 
 mod back;
 mod determinism;
+mod forward;
+mod interruptions;
 mod messages;
 mod mixed;
 mod reads;
 mod requests;
+mod running;
 mod saved_scripts;
 mod selections;
 mod staged;
@@ -43,9 +46,27 @@ fn refusal(up: &Up, command: &str) -> String {
 fn state(up: &Up) -> String {
     let status = up.run(&["status", "--entries"]).output();
     let status = String::from_utf8(status.expect("the binary").stdout).expect("text");
-    let (_, logs) = status.split_once("\nindex").expect("the logs");
+
+    // Without any entry, there is no table.
+    let logs = status.split_once("\nindex").map_or("", |(_, logs)| logs);
 
     up.play("time -v") + logs
+}
+
+/// Returns the text that `save` writes into a file with this name.
+fn saved(up: &Up, name: &str) -> String {
+    let file = up.home.path().join(name);
+    up.run(&["save"]).arg(&file).assert().success();
+
+    let text = std::fs::read_to_string(&file).expect("text");
+    std::fs::remove_file(file).expect("our file");
+    text
+}
+
+/// Returns the number of the last action that is done.
+fn present(up: &Up) -> u64 {
+    let history = up.json(&["time", "history", "--json"]);
+    history["present"].as_u64().expect("a number")
 }
 
 fn await_waiting(up: &Up, count: usize) {

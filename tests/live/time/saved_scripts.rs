@@ -8,14 +8,11 @@ use std::path::Path;
 use std::process::{Command, Output};
 use std::{env, fs};
 
-use super::{refusal, state, stopped};
+use super::{refusal, saved, state, stopped};
 use crate::support::{BINARY, Home, Up, ask_with, assert_has, clean, cluster_in, free_ports};
 
 pub(super) fn save(up: &Up) -> String {
-    let file = up.home.path().join("lab.sh");
-    up.run(&["save"]).arg(&file).assert().success();
-
-    fs::read_to_string(file).expect("a script")
+    saved(up, "lab.sh")
 }
 
 /// Runs a script on free ports, and hides what its `up` prints.
@@ -58,20 +55,40 @@ fn without_addresses(output: &str) -> String {
 }
 
 #[test]
-fn scripts_of_0_6_0_print_what_they_printed() {
+fn scripts_of_0_6_0_print_what_they_printed_and_can_be_walked() {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/live/time/scripts");
 
     for name in ["figure8", "clients", "counterexample"] {
         let file = directory.join(name);
         let script = fs::read_to_string(file.with_extension("sh")).expect("a script");
-        let printed = without_addresses(&play(&Home::new(), &script));
+        let home = Home::new();
+        let printed = without_addresses(&play(&home, &script));
 
         if env::var_os("UPDATE_OUTPUTS").is_some() {
             fs::write(file.with_extension("txt"), &printed).expect("a file");
         }
         let expected = fs::read_to_string(file.with_extension("txt")).expect("its output");
         assert_eq!(printed, expected, "{name}");
+
+        assert_can_be_walked(&home, &printed);
     }
+}
+
+/// Goes from the start of a run to its end. Each line of a step must be one that the script has `printed`.
+fn assert_can_be_walked(home: &Home, printed: &str) {
+    let history = says(home, &["time", "history"]);
+    let end = says(home, &["time", "-v"]);
+    let actions = says(home, &["time", "back", "--to", "0"]).lines().count();
+
+    let redone = says(home, &["time", "forward", &actions.to_string()]);
+    let is_of_step = |line: &&str| line.trim_start().starts_with('+');
+    assert_eq!(
+        Vec::from_iter(redone.lines().filter(is_of_step)),
+        Vec::from_iter(printed.lines().filter(is_of_step)),
+    );
+
+    assert_eq!(says(home, &["time", "-v"]), end);
+    assert_eq!(says(home, &["time", "history"]), history);
 }
 
 #[test]

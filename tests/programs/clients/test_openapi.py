@@ -159,6 +159,8 @@ def test_control():
     number = api.call("GET /api/time")["messages"][-1]["number"]
     assert api.call("POST /api/time", body={"do": "deliver", "message": number})["events"]
     api.call("POST /api/time/back", 409, {"actions": 1})
+    api.call("POST /api/time/forward", 409, {"actions": 1})
+    assert api.call("GET /api/history", 409)["reason"] == "began-running"
     api.call("GET /api/script", 409)
     api.call("POST /api/time", body={"do": "run"})
     api.call("POST /api/lesson", body={"do": "leave"})
