@@ -341,6 +341,12 @@ impl Command {
         }
     }
 
+    fn only_reports(&self) -> bool {
+        use Command::*;
+
+        matches!(self, Status(_) | Lost(_) | Save(_) | Logs(_) | Faults(_))
+    }
+
     /// Returns the values of `--peers`, which hints must repeat.
     fn peers(&self) -> &[String] {
         match self {
@@ -451,7 +457,7 @@ fn without_empty_variables(command: clap::Command) -> clap::Command {
 fn run(cli: &Cli) -> Result<(), CliError> {
     let global = &cli.global;
     if cli.command.needs_cluster() && cli.command.peers().is_empty() {
-        replay_wait::await_end(global)?;
+        replay_wait::await_end(global, cli.command.only_reports())?;
     }
 
     match &cli.command {

@@ -1,8 +1,8 @@
 //! Keeps a command from meeting a cluster that replays actions.
 //!
 //! The ports of such a cluster hold requests back, and its nodes are in a state of the past. So a command first asks the
-//! control server. It says that a replay runs, waits a moment for its end, and then gives up. The state file tells
-//! which clusters can replay, so the commands of all others send no further request.
+//! control server. It says that a replay runs, and waits for its end. A command that only reports gives up after a moment.
+//! The state file tells which clusters can replay, so the commands of all others send no further request.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The command itself reports a cluster that is missing or does not answer.
-pub(crate) fn await_end(global: &GlobalArgs) -> Result<(), CliError> {
+pub(crate) fn await_end(global: &GlobalArgs, only_reports: bool) -> Result<(), CliError> {
     let state = registry::find(global.cluster.as_ref()).ok();
     let Some(state) = state.filter(registry::may_replay) else {
         return Ok(());
@@ -37,15 +37,15 @@ pub(crate) fn await_end(global: &GlobalArgs) -> Result<(), CliError> {
             global,
             &format!("waiting, because {}", direction.describe()),
         );
-        poll_until_end(&control).await
+        poll_until_end(&control, only_reports).await
     }))
 }
 
-async fn poll_until_end(control: &ControlClient) -> Result<(), CliError> {
+async fn poll_until_end(control: &ControlClient, only_reports: bool) -> Result<(), CliError> {
     let deadline = Instant::now() + MAX_WAIT_FOR_REPLAY;
 
     while let Some(direction) = present_replay(control).await {
-        if Instant::now() >= deadline {
+        if only_reports && Instant::now() >= deadline {
             return Err(CliError::new(ErrorCode::Refused, direction.refusal()));
         }
         sleep(POLL_INTERVAL).await;
