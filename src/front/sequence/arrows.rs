@@ -97,10 +97,8 @@ pub(super) fn message<'a>(
     names: &Names,
 ) -> Row<'a> {
     let lang = names.lang;
-    let (from, to) = (
-        Participant::Node(&message.from),
-        Participant::Node(&message.to),
-    );
+    let from = Participant::Node(&message.from);
+    let to = Participant::Node(&message.to);
     let place = Place::Arrow(from, arrow_kind(message, line), to);
 
     let outcome = match line {

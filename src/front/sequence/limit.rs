@@ -131,7 +131,8 @@ fn omission_notes(rows: &[Row], is_omitted: &[bool], traffic: Traffic, lang: Lan
 
     let name = traffic.name(lang);
     let count: usize = omitted.iter().map(|at| rows[*at].recorded_arrows()).sum();
-    let (start, end) = (start_of_loop(rows, first), end_of_loop(rows, last));
+    let start = start_of_loop(rows, first);
+    let end = end_of_loop(rows, last);
     let note = |before, text| Note { before, text };
 
     if is_omitted[start..end].iter().all(|is_omitted| *is_omitted) {

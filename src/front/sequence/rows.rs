@@ -169,7 +169,8 @@ impl<'a> RowBuilder<'a> {
     }
 
     fn add_fact(&mut self, fact: &'a NodeFact, later: &[Step]) {
-        let (node, lang) = (fact.node.as_str(), self.run.lang);
+        let node = fact.node.as_str();
+        let lang = self.run.lang;
 
         match &fact.fact {
             Fact::Ping { .. } if self.next_sent(node, later, is_ping).is_some() => return,

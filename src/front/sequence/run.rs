@@ -121,12 +121,11 @@ impl Message {
 
     /// Returns what a request and its response have in common.
     pub(super) fn exchange(&self) -> Exchange<'_> {
-        let (from, to) = (self.from.as_str(), self.to.as_str());
-        let (caller, responder) = if self.arrow.is_response {
-            (to, from)
-        } else {
-            (from, to)
-        };
+        let mut ends = [self.from.as_str(), self.to.as_str()];
+        if self.arrow.is_response {
+            ends.reverse();
+        }
+        let [caller, responder] = ends;
 
         let response = self.exact_kind.map(|kind| match kind {
             MessageKind::Heartbeat => MessageKind::HeartbeatAck,
