@@ -246,8 +246,8 @@ function copyableCommand(cluster, words) {
   return html("span", { class: "copyable" }, commandText(command, { class: "command" }), button);
 }
 
-/** The windows in which many controls have no room for their commands. The second one lacks it only above the messages. */
-const NARROW_PANEL = matchMedia("(861px <= width < 1200px) and (height < 950px)");
+/** The windows in which many controls have no room for their commands. The second one lacks it only while the messages are listed. */
+const NARROW_PANEL = matchMedia("(width < 1200px) and (height < 950px)");
 const LOW_PANEL = matchMedia("(width >= 861px) and (height < 950px)");
 
 const MAX_UNPACKED = 4;
