@@ -85,7 +85,13 @@ fn counterexample_is_walked_through_changed_and_downloaded() {
     page.await_one("heading", "node-2 leads term 1");
     await_present(&page, 4, 0);
 
-    page.type_keys(&["b", "b", "b", "f"]);
+    // Each way back is a new run, and the picture can follow later than the list. Only the last run has no ping.
+    page.type_keys(&["b", "b", "b"]);
+    await_present(&page, 1, 3);
+    let is_last_run = "return byId('leaders').textContent === 'node-1 leads term 1' && !byId('queued').textContent.includes('ping')";
+    measure(&page, "the moment before the ping", is_last_run);
+
+    page.type_keys(&["f"]);
     page.await_text("redone: cluster time expire node-2");
     await_present(&page, 2, 2);
 
