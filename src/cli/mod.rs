@@ -344,7 +344,11 @@ impl Command {
     fn only_reports(&self) -> bool {
         use Command::*;
 
-        matches!(self, Status(_) | Lost(_) | Save(_) | Logs(_) | Faults(_))
+        match self {
+            Status(_) | Wait(_) | Lost(_) | Save(_) | Logs(_) | Faults(_) => true,
+            Time(time) => !time.changes_the_cluster(),
+            _ => false,
+        }
     }
 
     /// Returns the values of `--peers`, which hints must repeat.

@@ -14,9 +14,8 @@ use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::replay_wait::present_replay;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::target::RunningCluster;
-use crate::cli::shared::time_watch::older_cluster;
+use crate::cli::shared::time_watch::read_history;
 use crate::cli::shared::{CliError, GlobalArgs, out};
-use crate::client::control::ControlError;
 use crate::front::views::history::{forward_lines, history_lines};
 use crate::model::wire::replay::{ActionHistory, BackRequest, ForwardRequest, WentBack};
 
@@ -78,18 +77,6 @@ fn action_number(text: &str) -> Result<usize, &'static str> {
     text.parse().map_err(
         |_| "expected the number of an action in `cluster time history`, or 0 for the start",
     )
-}
-
-/// The inner error says why the run has no history.
-async fn read_history(
-    running: &RunningCluster,
-) -> Result<Result<ActionHistory, ControlError>, CliError> {
-    match running.control.history().await {
-        Err(ControlError::Rejected(detail)) if detail.has(ErrorCode::UnknownRoute) => {
-            Err(older_cluster())
-        }
-        answer => Ok(answer),
-    }
 }
 
 pub(super) async fn list(running: &RunningCluster, global: &GlobalArgs) -> Result<(), CliError> {

@@ -28,7 +28,7 @@ pub(super) struct SelectionArgs {
     /// Its kind; append carries entries, probe is a ping, and -ack marks a response
     ///
     /// The names of `link --only`, of a diagram and of the Raft paper work too, such as copy, 'vote granted' or
-    /// AppendEntries.
+    /// AppendEntries. vote and pre-vote select the requests.
     #[arg(long, value_name = "KIND", value_parser = KindParser)]
     kind: Option<MessageName>,
     /// Its position among those that fit; 1 is the oldest

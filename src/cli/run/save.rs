@@ -11,6 +11,7 @@ use crate::base::event::event_text::Lang;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::target::RunningCluster;
+use crate::cli::shared::time_watch::read_history;
 use crate::cli::shared::{CliError, GlobalArgs, out, output_file, target};
 use crate::front::page;
 use crate::front::sequence::{Diagram, DiagramOptions, MAX_CHARACTERS};
@@ -142,7 +143,8 @@ async fn start_of_action(
     running: &RunningCluster,
     global: &GlobalArgs,
 ) -> Result<u64, CliError> {
-    let history = running.ask(running.control.history()).await?;
+    let history = read_history(running).await?;
+    let history = history.map_err(|error| running.to_error(error))?;
     if number == 0 {
         return Ok(0);
     }

@@ -14,13 +14,14 @@ use tokio::time::{sleep, timeout};
 use crate::base::error_code::ErrorCode;
 use crate::base::types::{NodeId, Replication};
 use crate::cli::shared::command_line::CommandLine;
-use crate::cli::shared::target::Peers;
+use crate::cli::shared::target::{Peers, RunningCluster};
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
-use crate::client::control::ControlClient;
+use crate::client::control::{ControlClient, ControlError};
 use crate::client::registry;
 use crate::front::views::pace::{pace_advice, pace_notice};
 use crate::front::views::time::pace_text;
 use crate::model::faults::target::Target;
+use crate::model::wire::replay::ActionHistory;
 use crate::model::wire::time::{TimePace, TimeState};
 
 /// A person needs this long to type some steps in another terminal.
@@ -221,6 +222,18 @@ pub(crate) async fn require_stopped_time(
 pub(crate) fn pending_text(node: &NodeId, global: &GlobalArgs) -> String {
     let step = CommandLine::for_cluster(global, "time").arg("step");
     format!("{node} has the request; for its answer: {step}")
+}
+
+/// The inner error says why the run has no history.
+pub(crate) async fn read_history(
+    running: &RunningCluster,
+) -> Result<Result<ActionHistory, ControlError>, CliError> {
+    match running.control.history().await {
+        Err(ControlError::Rejected(detail)) if detail.has(ErrorCode::UnknownRoute) => {
+            Err(older_cluster())
+        }
+        answer => Ok(answer),
+    }
 }
 
 pub(crate) fn older_cluster() -> CliError {
