@@ -364,6 +364,20 @@ fn stale_reads_are_not_folded_with_the_reads_after_the_copy() {
 }
 
 #[test]
+fn loop_moves_no_cause_past_its_effect() {
+    let up = Up::stopped(&["--nodes", "2"]);
+    up.play("put x 1; put x 1; put x 1; time step 100ms; get x --from 2; get x; get x; get x");
+
+    let parts = [
+        "copy of entry 1",
+        "Note over N2: stores it",
+        "N2-->>C: OK: x = 1",
+        "loop",
+    ];
+    assert_shows(&save(&up, "run.mmd", &[]), &parts);
+}
+
+#[test]
 fn long_run_omits_messages_before_writes_and_says_where() {
     let up = Up::led_by_node_1(&["--raft"]);
     for value in 1..=8 {

@@ -11,7 +11,8 @@
 //! ```
 //!
 //! A round stays outside the loop if anything in it happens only once, such as the last pre-vote, which succeeds. The
-//! loop stands where the last of its rows first occurs, so none of them precedes its cause.
+//! loop stands where the last of its rows first occurs, so none of them precedes its cause. If that would move a row
+//! past one that stays, and which it may have caused, its first round stays too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -80,8 +81,7 @@ fn fold_stretch<'a>(rows: &[Row<'a>], pinned: &BTreeSet<Round>, loop_id: usize) 
     let folded_rounds = BTreeSet::from_iter(repeats.iter().flatten().map(|at| rows[*at].round));
     let stays = |row: &&Row| !folded_rounds.contains(&row.round);
 
-    let loop_position = repeats.last().map_or(0, |positions| positions[0]);
-    let (earlier, later) = rows.split_at(loop_position);
+    let (earlier, later) = rows.split_at(loop_position(&repeats));
 
     let mut folded = Vec::from_iter(earlier.iter().filter(stays).cloned());
     for positions in &repeats {
@@ -93,31 +93,60 @@ fn fold_stretch<'a>(rows: &[Row<'a>], pinned: &BTreeSet<Round>, loop_id: usize) 
 
 /// Returns the positions of each kind of row that can be folded, in the order of their first occurrences.
 fn repeats(rows: &[Row], pinned: &BTreeSet<Round>) -> Vec<Vec<usize>> {
+    let mut repeats = positions_by_kind(rows);
+    let firsts = BTreeSet::from_iter(repeats.iter().map(|positions| positions[0]));
+    remove_rounds(&mut repeats, rows, pinned);
+
+    // Each round that stays may make another one stay.
+    loop {
+        let singles = repeats.iter().filter(|positions| positions.len() == 1);
+        let mut staying = Vec::from_iter(singles.map(|positions| positions[0]));
+        if staying.is_empty() {
+            staying = overtaken_rows(rows, &repeats);
+            staying.retain(|position| firsts.contains(position));
+        }
+        if staying.is_empty() {
+            return repeats;
+        }
+
+        let rounds = BTreeSet::from_iter(staying.iter().map(|at| rows[*at].round));
+        remove_rounds(&mut repeats, rows, &rounds);
+    }
+}
+
+fn positions_by_kind(rows: &[Row]) -> Vec<Vec<usize>> {
     let mut kinds: BTreeMap<(Place, &Label), Vec<usize>> = BTreeMap::new();
+
     for (position, row) in rows.iter().enumerate() {
-        if row.folding != Folding::Aside && !pinned.contains(&row.round) {
+        if row.folding != Folding::Aside {
             let positions = kinds.entry((row.place, &row.kind)).or_default();
             positions.push(position);
         }
     }
+    kinds.into_values().collect()
+}
 
-    // A round that stays may leave another kind with a single row.
-    let mut repeats = Vec::from_iter(kinds.into_values());
-    loop {
-        let singles = repeats.iter().filter(|positions| positions.len() == 1);
-        let staying = BTreeSet::from_iter(singles.map(|positions| rows[positions[0]].round));
-        if staying.is_empty() {
-            break;
-        }
-
-        for positions in &mut repeats {
-            positions.retain(|at| !staying.contains(&rows[*at].round));
-        }
-        repeats.retain(|positions| !positions.is_empty());
+fn remove_rounds(repeats: &mut Vec<Vec<usize>>, rows: &[Row], rounds: &BTreeSet<Round>) {
+    for positions in repeats.iter_mut() {
+        positions.retain(|at| !rounds.contains(&rows[*at].round));
     }
 
+    repeats.retain(|positions| !positions.is_empty());
     repeats.sort();
-    repeats
+}
+
+fn loop_position(repeats: &[Vec<usize>]) -> usize {
+    repeats.last().map_or(0, |positions| positions[0])
+}
+
+/// Returns the first row of each kind that the loop would move past a row that stays.
+fn overtaken_rows(rows: &[Row], repeats: &[Vec<usize>]) -> Vec<usize> {
+    let folded = BTreeSet::from_iter(repeats.iter().flatten());
+    let stays = |at: &usize| !folded.contains(at) && rows[*at].folding != Folding::Aside;
+    let last_staying = (0..loop_position(repeats)).rfind(stays).unwrap_or(0);
+
+    let firsts = repeats.iter().map(|positions| positions[0]);
+    Vec::from_iter(firsts.filter(|first| *first < last_staying))
 }
 
 /// Returns the row that stands for those at `positions`. It says only what is true of them all.

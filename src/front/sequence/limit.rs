@@ -1,6 +1,6 @@
 //! Omits rows until a diagram has few enough arrows, and says where.
 //!
-//! Messages between nodes go first, then those in loops, then reads, and writes last. Among equals, the oldest round goes
+//! Messages between nodes go first, then those in loops, then reads and failed writes, and successful writes last. Among equals, the oldest round goes
 //! first. So the omitted rows of each kind lie in one part of the diagram, and two notes can enclose it. If there is room,
 //! that part goes on to the next request or fault, so that the diagram shows no half of an election.
 

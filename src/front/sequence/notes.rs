@@ -60,6 +60,11 @@ pub(super) fn event<'a>(recorded: &'a RecordedEvent, run: &Run) -> Row<'a> {
         Event::ElectionStarted { .. } if run.election.is_some() => {
             say!(lang, "hears no leader", "n'entend aucun leader")
         }
+        Event::Snapshot { index, .. } => say!(
+            lang,
+            "installs it, up to entry {index}",
+            "l'installe, jusqu'à l'entrée {index}"
+        ),
 
         // The arrows show the cause. Those of other stores do not.
         Event::Lost(loss) if run.election.is_some() => {

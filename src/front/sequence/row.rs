@@ -44,6 +44,8 @@ impl From<String> for Label {
 pub(super) enum Subject {
     Message,
     Read,
+    /// It was refused, or its outcome is unknown.
+    FailedWrite,
     StaleRead,
     Write,
     /// A fault, a change of leader or a loss. It is never omitted.

@@ -11,7 +11,7 @@ use crate::front::sequence::notes;
 use crate::front::sequence::rounds::{self, Round};
 use crate::front::sequence::row::{Row, Subject};
 use crate::front::sequence::run::{
-    EntryKey, Fate, Message, NodeFact, Operation, Run, Step, entry_key,
+    EntryKey, Fate, Message, NodeFact, Operation, OperationOutcome, Run, Step, entry_key,
 };
 use crate::front::sequence::stale::Writes;
 use crate::model::recording::caption::Caption;
@@ -48,6 +48,7 @@ struct RowBuilder<'a> {
     named_write: BTreeMap<&'a str, NamedWrite<'a>>,
     /// The entries of the writes whose response has an arrow.
     answered: BTreeSet<EntryKey<'a>>,
+    failed_writes: BTreeSet<Round>,
 
     round: Round,
     rows: Vec<Row<'a>>,
@@ -79,6 +80,7 @@ impl<'a> RowBuilder<'a> {
             refusals: BTreeMap::new(),
             named_write: BTreeMap::new(),
             answered: answered.collect(),
+            failed_writes: BTreeSet::new(),
             round: 0,
             rows: Vec::new(),
         }
@@ -100,10 +102,14 @@ impl<'a> RowBuilder<'a> {
         1
     }
 
-    fn push(&mut self, row: Row<'a>) {
-        let round = self.round;
+    fn push(&mut self, mut row: Row<'a>) {
+        row.round = self.round;
 
-        self.rows.push(Row { round, ..row });
+        // A note about a write is omitted together with its request.
+        if row.subject == Subject::Write && self.failed_writes.contains(&row.round) {
+            row.subject = Subject::FailedWrite;
+        }
+        self.rows.push(row);
     }
 
     fn add_broadcast(&mut self, steps: &[Step]) -> usize {
@@ -134,6 +140,9 @@ impl<'a> RowBuilder<'a> {
         self.named_write.insert(operation.port(), named);
 
         let subject = self.subject_of(operation);
+        if subject == Subject::FailedWrite {
+            self.failed_writes.insert(self.round);
+        }
         self.push(arrows::request(self.run, operation, subject));
     }
 
@@ -147,12 +156,14 @@ impl<'a> RowBuilder<'a> {
     }
 
     fn subject_of(&self, operation: &Operation) -> Subject {
-        if !operation.is_read() {
-            Subject::Write
-        } else if self.writes.missed_by(operation).is_some() {
+        if self.writes.missed_by(operation).is_some() {
             Subject::StaleRead
-        } else {
+        } else if operation.is_read() {
             Subject::Read
+        } else if operation.ended.is_some() && operation.outcome != OperationOutcome::Done {
+            Subject::FailedWrite
+        } else {
+            Subject::Write
         }
     }
 

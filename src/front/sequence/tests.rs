@@ -159,12 +159,13 @@ fn default_has_the_last_60_arrows_and_counts_the_others() {
 }
 
 #[test]
-fn reads_are_omitted_before_writes() {
-    let read = |at: u64| {
-        let labels = json!({"request": format!("GET {at}"), "key": at.to_string()});
-        operation("get", [100 + 2 * at, 101 + 2 * at], 200, labels)
+fn reads_and_failed_writes_are_omitted_before_earlier_writes() {
+    let later = |at: u64| {
+        let (call, status) = [("get", 200), ("put", 504)][at as usize % 2];
+        let labels = json!({"request": format!("{call} {at}"), "key": at.to_string()});
+        operation(call, [100 + 2 * at, 101 + 2 * at], status, labels)
     };
-    let records = [writes(25, "PUT x"), Vec::from_iter((0..25).map(read))].concat();
+    let records = [writes(25, "PUT x"), Vec::from_iter((0..50).map(later))].concat();
     let Diagram { text, arrows } = diagram(&records, &DiagramOptions::default());
 
     assert_eq!(arrows, 60);
@@ -219,5 +220,5 @@ fn recording_of_an_earlier_version_has_its_requests_and_leaders() {
     let Diagram { text, arrows } = Diagram::of(recording, &DiagramOptions::default());
 
     assert!(arrows > 0 && text.contains("-->>C: put "), "{text}");
-    assert!(text.contains(": leads term "), "{text}");
+    assert!(text.contains(" leads term "), "{text}");
 }
