@@ -1,6 +1,6 @@
 //! A teacher stages Figure 8 of the Raft paper with clicks, and goes back to show its other ending.
 
-use crate::going_forward::await_present;
+use crate::going_forward::{REBOOT, await_present};
 use crate::support::{Up, await_that};
 use crate::webdriver::{ENTER, ESCAPE, Page};
 
@@ -132,7 +132,7 @@ fn figure_8_has_both_endings_without_a_terminal() {
     lab.page.await_text("because the log of node-5 is behind");
     assert!(lab.second_entries().contains("\"apple\" ✓"));
 
-    lab.page.close_despite("net::ERR_");
+    lab.page.close_despite(REBOOT);
 }
 
 #[test]

@@ -13,8 +13,8 @@ use crate::support::{BINARY, Home, Up, assert_has, clean, cluster_in};
 use crate::webdriver::{ESCAPE, Page};
 use crate::{accessibility, still};
 
-/// While the cluster goes back, its ports are closed.
-const REBOOT: &str = "net::ERR_";
+/// While the cluster goes back, it closes its ports and refuses requests.
+pub const REBOOT: &str = "Failed to load resource";
 
 fn run_script(home: &Home, script: &str) {
     let file = home.path().join("copy.sh");
@@ -174,6 +174,24 @@ fn client_waits_for_its_request_after_going_back_and_forward_and_after_a_reload(
 
     up.play("time step 50ms");
     await_only_request("OK");
+    page.close_despite(REBOOT);
+}
+
+#[test]
+fn page_follows_again_after_a_replay_has_refused_the_recording() {
+    let up = Up::stopped(&[]);
+    let page = open_stopped(&up.says(&["open", "--print"]));
+    page.script(
+        "const real = fetch;
+         window.fetch = async (url, options) => {
+           if (!url.startsWith('/api/recording')) return real(url, options);
+           window.fetch = real;
+           return Response.json({ error: { message: 'a replay runs' } }, { status: 409 });
+         };",
+    );
+
+    up.play("time back --to 0");
+    page.await_one("heading", "No leader");
     page.close_despite(REBOOT);
 }
 

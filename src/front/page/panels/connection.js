@@ -31,7 +31,7 @@ export class Connection {
     return Math.max(this.recording.first, performance.now() * 1000 + this.offset - DELAY);
   }
 
-  /** Returns only if the server refuses the recording. @param {() => boolean} isAwaited Whether a cluster will start soon. */
+  /** Returns only if the server refuses the first request. @param {() => boolean} isAwaited Whether a cluster will start soon. */
   async follow(isAwaited) {
     for (;;) {
       if (document.hidden) {
@@ -41,7 +41,9 @@ export class Connection {
 
       const stream = new AbortController();
       const failure = await this.read(stream).catch((error) => error);
-      if (failure instanceof Refusal) return failure;
+
+      // A cluster that has had a recording refuses it only while it replays actions.
+      if (failure instanceof Refusal && !this.recording.header) return failure;
 
       // The next card may belong to another cluster, so its replay must wait for the next connection.
       this.received = 0;
