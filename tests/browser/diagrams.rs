@@ -6,7 +6,7 @@ use crate::layout::measure;
 use crate::lessons::{on_projector, save};
 use crate::student::predict;
 use crate::support::{Home, Up};
-use crate::webdriver::Page;
+use crate::webdriver::{ENTER, Page};
 use crate::{accessibility, saved};
 
 const MERMAID: &str = concat!(
@@ -180,6 +180,30 @@ fn svg_of_a_split_brain_folds_its_pings_and_marks_the_stale_read() {
     page.script("document.querySelector('#messages .heartbeats input').click()");
     let (lower, texts) = download_svg(&page);
     assert!(lower < height && !texts.contains("heartbeat"), "{texts}");
+    page.close();
+}
+
+#[test]
+fn notes_of_five_nodes_fit_a_small_projector_and_the_svg_ignores_the_selection() {
+    let up = Up::led_by_node_1(&["--raft", "--nodes", "5"]);
+    up.play("link 3,4,5 all --hold; put x pear --no-wait; time step 20ms");
+
+    let page = open_diagram(&up);
+    page.await_text("] held: ");
+    page.resize(1024, 768);
+    let notes_fit = "const notes = all('.area li').map(box);
+        return notes.length > 3 && notes.every((note) => note.right <= box(diagram.area).right)
+          && !pairs(notes).some(([one, other]) => overlap(one, other));";
+    measure(&page, "whole notes", notes_fit);
+
+    page.press("button", "node-2, term 1", ENTER);
+    let has_pale_arrows = "return all('.message.pale').length > 0";
+    measure(&page, "pale arrows", has_pale_arrows);
+
+    download_svg(&page);
+    let is_faded = page.script("return downloaded.includes('opacity=\"0.2\"')");
+    assert_eq!(is_faded, false);
+    measure(&page, "pale arrows", has_pale_arrows);
     page.close();
 }
 

@@ -10,7 +10,7 @@ import { store } from "../recording/store.js";
 import { countText } from "./diagram_loops.js";
 import { fitToFile } from "./diagram_omissions.js";
 import { outlinePeriod } from "./diagram_outline.js";
-import { BAR_HEIGHT, CALL_HEIGHT, drawnOperations, LIVE_DELAY, LOOP_LABEL_HEIGHT, MANY_MESSAGES, TimeScale, usualDelay } from "./diagram_scale.js";
+import { BAR_HEIGHT, CALL_HEIGHT, drawnOperations, LIVE_DELAY, LOOP_LABEL_HEIGHT, MANY_MESSAGES, STORY_WIDTH, TimeScale, usualDelay } from "./diagram_scale.js";
 import { shapeOf } from "./timeline.js";
 
 /** @import { Recording } from "../recording/recording.js" */
@@ -30,10 +30,12 @@ const AXIS_WIDTH = 92;
 const CALL_WIDTH = 172;
 const CLIENT_WIDTH = 26;
 const NODE_WIDTH = { least: 84, most: 150 };
-const STORY_WIDTH = 360;
+
+/** The space between the last lane and the story. */
+const STORY_GAP = 16;
 
 /** With captions: the distance from the client to the first node, the width of a lane, and the room after the last one. */
-const CAPTIONED = { client: { least: 180, most: 250 }, lane: { least: 130, most: 290 }, margin: 40 };
+const CAPTIONED = { client: { least: 140, most: 250 }, lane: { least: 130, most: 290 }, margin: 40 };
 
 /** The longest caption in characters. */
 const CAPTION_LETTERS = 56;
@@ -121,6 +123,8 @@ export class Diagram {
   /** The node that each lane of clients has asked. @type {Map<string | undefined, string | undefined>} */
   ports = new Map();
   firstNode = 0;
+  /** The width for which it was built. */
+  fullWidth = 0;
   width = 0;
   end = 0;
   /** The height of the moment that was drawn last. @type {number | null} */
@@ -154,7 +158,12 @@ export class Diagram {
     this.area.addEventListener("keydown", (event) => this.move(event));
     this.area.addEventListener("pointerover", (event) => this.tell(event.target.closest("[data-says]")?.dataset.says));
     addEventListener("beforeprint", () => this.fill(true));
-    addEventListener("resize", () => this.fill());
+    addEventListener("resize", () => this.refit());
+  }
+
+  refit() {
+    if (this.scale && !this.parent.hidden && this.area.clientWidth !== this.fullWidth) this.build(this.run);
+    this.fill();
   }
 
   /**
@@ -218,13 +227,13 @@ export class Diagram {
 
   build(run, fullWidth = this.area.clientWidth) {
     this.run = run;
+    this.fullWidth = fullWidth;
     setText(byId("messages-title"), run.messages.length > 0 ? say("Messages") : say("Operations"));
     this.said.hidden = run.messages.length === 0;
     this.said.classList.toggle("bodies", !store.isBuiltIn);
     const missing = run.leftOut.reduce((sum, one) => sum + one.messages + one.operations, 0);
     setText(this.missing, missing > 0 ? say("the cluster was too busy to record {count} more", { count: NUMBERS.format(missing) }) : "");
     this.end = run.to;
-    this.scale = new TimeScale(run, this.recording);
     const operations = drawnOperations(run);
     const nodes = this.recording.latest.cluster.nodes.map((node) => node.id);
     this.ports = new Map(operations.map(({ client, node }) => [client, this.recording.verdict ? undefined : node]));
@@ -235,16 +244,23 @@ export class Diagram {
     const isWide = run.hasCaptions && !this.isNarrow;
     const first = AXIS_WIDTH + (clients.length > 0 && !this.isNarrow && !run.hasCaptions ? CALL_WIDTH : 0);
     this.lanes = new Map(clients.map((name, at) => [name, first + at * CLIENT_WIDTH + 12]));
-    const clientGap = Math.max(CAPTIONED.client.least, Math.min(CAPTIONED.client.most, (fullWidth - first - STORY_WIDTH) / (nodes.length + 1)));
+    const clientGap = Math.max(CAPTIONED.client.least, Math.min(CAPTIONED.client.most, (fullWidth - first - STORY_WIDTH.most) / (nodes.length + 1)));
     const next = first + clients.length * CLIENT_WIDTH + (isWide && clients.length > 0 ? clientGap : this.isNarrow ? 30 : 50);
     this.firstNode = next;
     const gaps = isWide ? Math.max(1, nodes.length - 1) : nodes.length;
     const margin = isWide ? CAPTIONED.margin : 0;
-    const room = (fullWidth - next - margin - (this.isNarrow ? 0 : STORY_WIDTH + 16)) / gaps;
+    const roomBeside = (storyWidth) => (fullWidth - next - margin - (this.isNarrow ? 0 : storyWidth + STORY_GAP)) / gaps;
     const { least, most } = isWide ? CAPTIONED.lane : NODE_WIDTH;
-    const width = Math.max(this.isNarrow ? 50 : least, Math.min(most, room));
+
+    // Where room is short, the story gets narrower first, and then the lanes. Only then does the diagram scroll sideways.
+    const wanted = Math.max(least, Math.min(most, roomBeside(STORY_WIDTH.most)));
+    const width = Math.max(this.isNarrow ? 50 : NODE_WIDTH.least, Math.min(wanted, roomBeside(STORY_WIDTH.least)));
     for (const [at, id] of nodes.entries()) this.lanes.set(id, next + at * width);
     this.width = next + gaps * width + margin;
+
+    const storyWidth = Math.max(STORY_WIDTH.least, Math.min(STORY_WIDTH.most, fullWidth - this.width - STORY_GAP));
+    this.story.style.width = `${storyWidth}px`;
+    this.scale = new TimeScale(run, this.recording, storyWidth);
     this.shapes = [];
     this.room = new Room();
     this.addStory(run.story);
@@ -435,7 +451,7 @@ export class Diagram {
       row.style.top = `${this.scale.sentences[number] - 11}px`;
       return row;
     });
-    this.story.style.left = `${this.width + 16}px`;
+    this.story.style.left = `${this.width + STORY_GAP}px`;
     this.story.replaceChildren(...rows);
     let last = -Infinity;
     let lastTime = "";

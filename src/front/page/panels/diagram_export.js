@@ -104,15 +104,17 @@ function svgOfShown(diagram) {
   return new XMLSerializer().serializeToString(file).replace(/[\p{Cc}\ufffe\uffff]/gu, "\ufffd");
 }
 
-/** The file has the whole run, also if the page shows only a part. @param {Diagram} diagram @returns {string} */
+/** The file has the whole run, whatever the page shows or highlights. @param {Diagram} diagram @returns {string} */
 export function svgFile(diagram) {
-  const { area, run } = diagram;
+  const { area, run, selected, chosen } = diagram;
   const { scrollTop } = area;
 
   try {
+    Object.assign(diagram, { selected: [], chosen: null });
     diagram.buildWhole();
     return svgOfShown(diagram);
   } finally {
+    Object.assign(diagram, { selected, chosen });
     diagram.build(run);
     area.scrollTop = scrollTop;
     diagram.fill();

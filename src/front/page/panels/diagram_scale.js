@@ -50,11 +50,14 @@ export const MANY_MESSAGES = 20_000;
 /** A live cluster delivers a message almost at once, but writes take longer. */
 export const LIVE_DELAY = 2000;
 
-/** A line of the story: its length in characters, and its height. The gap follows a sentence. */
-const LETTERS = 43;
+/** A line of the story: the width of a letter, the letters that padding and wrapping cost, and its height. The gap follows a sentence. */
+const STORY_LETTER = 7;
+const UNUSED_LETTERS = 7;
 const LINE_HEIGHT = 19;
 const SENTENCE_GAP = 11;
 export const CALL_HEIGHT = 15;
+
+export const STORY_WIDTH = { least: 230, most: 350 };
 
 /** Returns the operations that are drawn. Of a long run, the recording has only the last messages. @param {{operations: Operation[], messages: Message[]}} run */
 export function drawnOperations({ operations, messages }) {
@@ -75,8 +78,8 @@ export function usualDelay(messages) {
   return Math.max(1, delays[delays.length >> 1] ?? 1000);
 }
 
-/** Returns what needs room at each moment, in order. @param {any} run @param {Recording} recording */
-function momentsOf(run, { verdict, time }) {
+/** Returns what needs room at each moment, in order. @param {any} run @param {Recording} recording @param {number} storyWidth */
+function momentsOf(run, { verdict, time }, storyWidth) {
   /** @type {Map<number, Moment>} */
   const moments = new Map();
 
@@ -89,10 +92,11 @@ function momentsOf(run, { verdict, time }) {
     return moment;
   };
 
+  const lineLength = Math.floor(storyWidth / STORY_LETTER) - UNUSED_LETTERS;
   for (const { t, nowUs, event, text } of run.story) {
     // The broken promise is in bold letters. With captions, only the axis shows the time.
     const letters = text.length + (run.hasCaptions ? 2 : 10);
-    at(t, nowUs).lines.push(Math.ceil(letters / (event === "broken" ? LETTERS - 5 : LETTERS)));
+    at(t, nowUs).lines.push(Math.ceil(letters / (event === "broken" ? lineLength - 5 : lineLength)));
   }
   for (const { invoked, ended } of drawnOperations(run)) {
     at(invoked).calls += 1;
@@ -137,12 +141,12 @@ export class TimeScale {
   height = 0;
 
   /** @param {any} run @param {Recording} recording */
-  constructor(run, recording) {
+  constructor(run, recording, storyWidth = STORY_WIDTH.most) {
     this.run = run;
     this.completeFrom = Math.max(recording.completeFrom, recording.idleFrom);
     this.delay = Math.max(recording.header.startedAt > 0 ? LIVE_DELAY : 1, usualDelay(run.messages));
 
-    const moments = momentsOf(run, recording);
+    const moments = momentsOf(run, recording, storyWidth);
     levelArrows(moments);
     this.place(moments);
   }
