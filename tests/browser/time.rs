@@ -159,6 +159,7 @@ fn links_of_selected_nodes_are_held_and_released() {
         ("node-2", ENTER, "its links", "1→2"),
         ("node-1", SHIFT_ENTER, "the link", "1→2"),
         ("node-3", SHIFT_ENTER, "their links", "1→2,1→3,1→4"),
+        ("node-1", SHIFT_ENTER, "their links", "1→2,1→3"),
     ];
     for (value, (node, keys, links, routes)) in selections.into_iter().enumerate() {
         page.press("button", &format!("{node}, term 1"), keys);

@@ -59,7 +59,10 @@ export function withWholeNames(text) {
 
 /** A line must not break at the hyphen of a flag or a name. @param {string} command @param {Record<string, string>} [attributes] */
 export function commandText(command, attributes = {}) {
-  const words = command.split(" ").flatMap((word) => [" ", html("span", {}, word)]);
+  // A list of nodes may break after each comma.
+  const partsOf = (word) => word.split(/(?<=node-\d+,)/).map((part) => html("span", {}, part));
+  const words = command.split(" ").flatMap((word) => [" ", ...partsOf(word)]);
+
   return html("code", attributes, ...words.slice(1));
 }
 

@@ -108,7 +108,10 @@ function release(label, holds) {
 /** Returns the choice to hold all links of these nodes, and to release those that are held. @param {State} state @param {string[]} nodes */
 function holdChoices(state, nodes) {
   const isOne = nodes.length === 1;
-  const holds = holdsOn(state, ({ from, to }) => nodes.includes(from) || nodes.includes(to));
+
+  // The link between two selected nodes has controls of its own.
+  const isChosen = ({ from, to }) => (nodes.length === 2 ? nodes.includes(from) !== nodes.includes(to) : nodes.includes(from) || nodes.includes(to));
+  const holds = holdsOn(state, isChosen);
   const coversAll = (hold) => !hold.only?.length && !hold.oneWay && hold.to?.length === state.entries.size;
   const isHeld = holds.some((hold) => coversAll(hold) && nodes.every((id) => hold.from?.includes(id)));
 
@@ -191,7 +194,7 @@ function choices(recording, selected, election, delayMs, showsAll) {
     [say("50% packet loss"), ["link", a, b, "--loss", "50%"], () => injectFault({ ...link, loss: 50 })],
     [say("Heal the link"), ["heal", a, b], () => post("/api/heal", { between: [a, b] })],
   ];
-  if (others.length > 0) all.push(partition);
+  if (others.length > 0) all.push(partition, ...holdChoices(state, selected));
   return all;
 }
 

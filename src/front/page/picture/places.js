@@ -214,7 +214,10 @@ function timerBoxes(centres, { plate, width }) {
 
     // In a high ring, or below the note of another node, a box has no room above it.
     if (plate.kind === "full" && centres.size <= 5 && !isBelowNote) {
-      boxes.set(node, boxAround([x + (plate.width - TIMER.width) / 2 - 6, Math.max(TIMER.height / 2, top - 8)], TIMER));
+      // Messages arrive at the inner corner, so the timer takes the outer one.
+      const side = x + plate.width / 2 < width / 2 ? -1 : 1;
+      const cornerX = x + side * ((plate.width - TIMER.width) / 2 - 6);
+      boxes.set(node, boxAround([cornerX, Math.max(TIMER.height / 2, top - 8)], TIMER));
       continue;
     }
 
