@@ -178,6 +178,19 @@ fn client_waits_for_its_request_after_going_back_and_forward_and_after_a_reload(
 }
 
 #[test]
+fn step_after_an_asynchronous_put_replicates_it() {
+    let up = Up::stopped(&[]);
+    let page = open_stopped(&up.says(&["open", "--print"]));
+
+    page.click("button", "Put");
+    await_answer(&page, "OK");
+    page.click("button", "Step");
+    await_present(&page, 4, 0);
+    page.await_text("stores x = \"apple\" from node-1");
+    page.close();
+}
+
+#[test]
 fn page_follows_again_after_a_replay_has_refused_the_recording() {
     let up = Up::stopped(&[]);
     let page = open_stopped(&up.says(&["open", "--print"]));
@@ -207,6 +220,7 @@ fn going_back_after_time_has_run_asks_first() {
 
     page.click("button", "Go back");
     page.await_text("discards all later writes");
+    page.await_text("cluster time back --to 3");
     accessibility::check(&page);
     page.type_keys(&[ESCAPE]);
     assert_eq!(up.play("get x"), "late");
@@ -221,8 +235,15 @@ fn going_back_after_time_has_run_asks_first() {
 #[test]
 fn page_says_why_it_cannot_go_back_and_what_to_type() {
     let (_up, page) = still(&["--nodes", "4"]);
+    let explanation = "You cannot go back, because this run began with running time";
+
+    page.click("button", "More controls");
+    page.await_text(explanation);
+    page.click("button", "More controls");
+    measure(&page, "no note", "return all('#no-way-back').length === 0");
+
     page.click("button", "Stop time");
-    page.await_text("You cannot go back, because this run began with running time");
+    page.await_text(explanation);
 
     let command = measure(
         &page,

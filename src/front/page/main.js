@@ -199,7 +199,7 @@ function drawTexts(state, t) {
   byId("slow-motion").hidden = !request?.usesSlowMotion;
   controls?.draw(selected, showsAllControls());
   clientForm?.draw();
-  timeControls?.draw();
+  timeControls?.draw(showsAllControls());
 }
 
 function drawTimeline() {

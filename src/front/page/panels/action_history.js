@@ -1,6 +1,6 @@
 // @ts-check
 // The actions of a repeatable run: asks the control server for them, lists them, and downloads them as a script.
-// The page asks only once the time has been stopped, because no other run is repeatable.
+// Only a run whose time has been stopped can be repeatable. In any other, the page asks only to say why it is not.
 
 import { byId, commandText, download, html, onClick, set, setText } from "../base/dom.js";
 import { say } from "../base/words.js";
@@ -91,8 +91,8 @@ export class ActionHistory {
     }
   }
 
-  /** Asks again if the recording shows a change. While time runs, only a fault or a new member can end the history. */
-  async follow() {
+  /** Asks again if the recording shows a change. While time runs, only a fault or a new member can end the history. @param {boolean} showsAll */
+  async follow(showsAll) {
     const { header, latest, last, time } = this.recording;
     const { nodes, faults } = latest.cluster;
     const state =
@@ -100,7 +100,7 @@ export class ActionHistory {
     const hasStopped = time.marks.some((mark) => !mark.runs);
 
     if (this.asked.run !== header.startedAt) this.beginRun(header.startedAt, hasStopped);
-    if (!hasStopped || this.refusal || this.isAsking || state === this.asked.state) return;
+    if (!(hasStopped || showsAll) || this.refusal || this.isAsking || state === this.asked.state) return;
 
     this.asked.state = state;
     this.isAsking = true;
@@ -119,9 +119,10 @@ export class ActionHistory {
     if (!hasStopped) this.known = null;
   }
 
-  draw() {
+  /** @param {boolean} showsAll Also explains a refusal to a user who has never stopped the time. */
+  draw(showsAll) {
     const isStepping = this.recording.latest.time !== null;
-    const refusal = isStepping || this.wasKnown ? this.refusal : null;
+    const refusal = isStepping || this.wasKnown || showsAll ? this.refusal : null;
 
     const key = JSON.stringify([this.known, refusal]);
     if (key === this.drawn) return;

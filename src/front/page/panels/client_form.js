@@ -1,8 +1,8 @@
 // @ts-check
 // The form of the client in the picture. It reads and writes on a chosen node, and shows the command that does the same.
 //
-// While time is stopped, it sends a request as `--no-wait` does, and takes the response from the recording. A request
-// that waited on its connection would end with a reload of the page.
+// While time is stopped, it sends a request that can wait as `--no-wait` does, and takes the response from the
+// recording. A request that waited on its connection would end with a reload of the page.
 
 import { byId, onClick, set, setText } from "../base/dom.js";
 import { conditionText, labelled, say, sayReason } from "../base/words.js";
@@ -121,6 +121,11 @@ function newIdempotencyKey() {
 
   const [number] = crypto.getRandomValues(new Uint32Array(1));
   return `page-${number.toString(36)}`;
+}
+
+/** Any other request is answered at once. With `--no-wait`, the next step would only report that. @param {FormRequest} request */
+function canWait({ call, level }) {
+  return call === "get" ? level === "linearizable" : store.hasCommits;
 }
 
 export class ClientForm {
@@ -269,7 +274,7 @@ export class ClientForm {
         call.toUpperCase(),
         key,
         level ? `?consistency=${level}` : "",
-        { body: value, idempotencyKey, noWait: this.recording.latest.time?.pace === "stopped" },
+        { body: value, idempotencyKey, noWait: this.recording.latest.time?.pace === "stopped" && canWait(request) },
         timeRuns,
       );
       if (response.status === ACCEPTED) {

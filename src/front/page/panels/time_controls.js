@@ -104,7 +104,7 @@ export class TimeControls {
     await history.refresh();
 
     const { known, refusal } = history;
-    if (refusal) return report(`${noWayBackText(refusal)} ${refusal.up}`, true);
+    if (refusal) return report(`${noWayBackText(refusal)} ${refusal.up}`);
     if (known?.hasTimeRun) return this.goTo(known.present);
     if (known?.present === 0) return report(say("this is the start of the run"));
 
@@ -211,20 +211,29 @@ export class TimeControls {
     byId(byId("time-stop").hidden ? "time-step" : "time-stop").focus();
   }
 
-  draw() {
+  /** Returns the words of the command beside the buttons. */
+  shownWords() {
+    const { known } = this.history;
+    const words = this.previewed ?? [this.recording.latest.time ? "step" : "stop"];
+
+    return words[0] === "back" && known?.hasTimeRun ? [...words, "--to", String(known.present)] : words;
+  }
+
+  /** @param {boolean} showsAll Whether the user has asked for more controls. */
+  draw(showsAll) {
     const { time } = this.recording.latest;
     const focused = document.activeElement;
     byId("pace").hidden = !store.isBuiltIn;
     document.body.classList.toggle("stepping", time !== null);
 
-    this.history.follow();
-    this.history.draw();
+    this.history.follow(showsAll && store.isBuiltIn);
+    this.history.draw(showsAll);
     this.offerButtons();
     this.keepFocus(focused);
 
     for (const [pace, id] of Object.entries(PACE_BUTTONS)) {
       set(byId(id), { "aria-pressed": String(pace === (time?.pace ?? "running")) });
     }
-    setText(byId("time-command"), this.command(...(this.previewed ?? [time ? "step" : "stop"])));
+    setText(byId("time-command"), this.command(...this.shownWords()));
   }
 }
