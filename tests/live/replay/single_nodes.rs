@@ -72,9 +72,16 @@ async fn replay_of_nodes_that_know_each_other_by_url_is_identical() {
         .no_proxy()
         .build()
         .expect("a client");
+
+    // On a busy machine, another node than the first one may lead.
     let is_written = async || {
-        let put = client.put(format!("{}/key/k", urls[0])).body("\"a value\"");
-        put.send().await.is_ok_and(|answer| answer.status() == 200)
+        for url in &urls {
+            let put = client.put(format!("{url}/key/k")).body("\"a value\"");
+            if put.send().await.is_ok_and(|answer| answer.status() == 200) {
+                return true;
+            }
+        }
+        false
     };
     recorder.await_that("a write", is_written).await;
     let all_known = async || recorder.seen("in PeerIdLearned") >= 4;
