@@ -29,6 +29,10 @@ impl Lab {
         self.page.press("button", button, ENTER);
         await_that(button, || self.time() != before);
 
+        // `cluster time` also answers in the middle of a step, with a state that the page never shows.
+        let await_click = "timeControls.lastClick.then(() => arguments[0]())";
+        self.page.script_async(await_click, serde_json::json!([]));
+
         let is_current = "const summary = ({ nowUs, messages, timers }) =>
                 String([nowUs, messages.map((one) => one.number), timers.map((one) => one.leftUs)]);
             const { time } = recording.latest;
