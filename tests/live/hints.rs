@@ -86,7 +86,8 @@ fn hint_about_a_lost_write_names_its_key() {
 #[test]
 fn hints_about_a_wrong_line_work() {
     follow_hints(&format!("{UP}; time 50ms"), &["time step 50ms"]);
-    follow_hints(&format!("{UP}; save a.md --from 3"), &["save --help"]);
+    follow_hints(&format!("{UP}; save a.md --since 3"), &["save --help"]);
+    follow_hints(&format!("{UP}; save a.md --from 3"), &["time history"]);
 }
 
 #[test]

@@ -511,4 +511,8 @@ fn diagram_begins_only_at_an_action_that_is_done() {
     from("4").code(2).stderr(contains("time forward 1"));
     from("5").code(2).stderr(contains("time history"));
     assert!(!file.exists());
+
+    let script = up.home.path().join("run.sh");
+    let saved = up.run(&["save"]).arg(script).assert().success();
+    saved.stderr(contains("without the 1 undone action"));
 }

@@ -8,6 +8,7 @@ use clap::Args;
 use serde_json::json;
 
 use crate::base::event::event_text::Lang;
+use crate::base::text::format_count;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::target::RunningCluster;
@@ -96,7 +97,7 @@ pub(crate) async fn run(args: &Save, global: &GlobalArgs) -> Result<(), CliError
             diagram(args, &running, global).await?
         ),
         Format::Mermaid => diagram(args, &running, global).await?,
-        Format::Script => running.ask(running.control.script()).await?,
+        Format::Script => script(&running, global).await?,
     };
 
     // Ctrl-C would leave a draft behind, so the command finishes. A pipe may block for ever.
@@ -129,6 +130,23 @@ fn refuse_options_of_diagram(args: &Save, format: Format) -> Result<(), CliError
     Err(CliError::usage(format!(
         "{options} apply only to a sequence diagram; end the name of the file in .md or .mmd"
     )))
+}
+
+async fn script(running: &RunningCluster, global: &GlobalArgs) -> Result<String, CliError> {
+    let script = running.ask(running.control.script()).await?;
+
+    // A cluster of 0.6.0 has no history, and keeps no undone action.
+    if let Ok(history) = running.control.history().await
+        && history.present < history.actions.len()
+    {
+        let undone = history.actions.len() - history.present;
+        let actions = format_count(undone, "undone action", "undone actions");
+        out::note(
+            global,
+            &format!("the script ends at the present, without the {actions}"),
+        );
+    }
+    Ok(script)
 }
 
 async fn recording(running: &RunningCluster) -> Result<String, CliError> {
