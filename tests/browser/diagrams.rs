@@ -214,9 +214,10 @@ fn svg_has_the_beginning_of_a_run_that_is_too_long_for_the_page() {
     up.play("time step 60s; time step 60s; time step 60s; revive node-1");
 
     let page = open_diagram(&up);
-    page.await_text("node-1 was revived");
-    let notes = "return document.querySelector('.area ol').textContent";
-    let shown = page.script(notes);
+    // The event list has that sentence before the diagram is drawn.
+    let notes = "const text = document.querySelector('.area ol')?.textContent;
+        return text?.includes('node-1 was revived') && text;";
+    let shown = page.until("the last note", notes, &[]);
     assert!(!shown.to_string().contains("killed"), "{shown}");
 
     let (height, texts) = download_svg(&page);
