@@ -213,15 +213,21 @@ async fn pause_stops_processes_that_fork_and_daemonize_meanwhile() {
         return run_without_the_switch().await;
     }
 
-    let script = "for n in 1 2; do setsid sh -c 'echo; while :; do (setsid sleep 0.05 &); done' & done; wait";
-    let mut process = start(&Guardian::start().unwrap(), script);
+    // A shell with 50 MB takes so long to fork that a pause often arrives meanwhile.
+    let grow = r#"ballast=$(head -c 50000000 /dev/zero | tr "\0" x)"#;
+    let fork = "while :; do (setsid sleep 0.05 &); done";
+    let script = format!("for n in 1 2; do setsid sh -c '{grow}; echo; {fork}' & done; wait");
+    let mut process = start(&Guardian::start().unwrap(), &script);
     let mut pipe = process.stdout.take().unwrap();
     pipe.read_u16().await.unwrap();
-    for _ in 0..10 {
+    for _ in 0..40 {
         process.pause().await;
         let tree = table::take_trees(&mut table::all().unwrap(), &process.ids()[1..]);
         assert!(tree.len() > 3);
-        assert!(tree[1..].iter().all(|it| it.has_only_threads_in("TZD")));
+        for member in &tree[1..] {
+            // X is the state of a zombie while the supervisor reaps it.
+            assert!(member.has_only_threads_in("TZXD"), "{} runs", member.name);
+        }
         process.resume().await;
     }
     process.kill().await;

@@ -140,6 +140,7 @@ pub(super) fn pause(mut reap: impl FnMut()) -> Option<String> {
         })
     };
     let (mut signalled, mut forbidden, mut growths) = (BTreeSet::new(), BTreeSet::new(), 0);
+    let mut was_settled = false;
     loop {
         // A slow listing is no escape: only one that begins after the limit may end the pause.
         let is_last = began.elapsed() > SIGNAL_TIMEOUT;
@@ -168,7 +169,12 @@ pub(super) fn pause(mut reap: impl FnMut()) -> Option<String> {
             }
         }
         let has_grown = signalled.len() > known;
-        if is_settled || is_last {
+
+        // A member may have finished a `fork` between the listing and its stop. Only the next listing has that child.
+        let is_confirmed = was_settled && is_settled;
+        was_settled = is_settled;
+
+        if is_confirmed || is_last {
             let runs = |member: &&Entry| !member.has_only_threads_in(STOPPED_OR_IN_KERNEL);
             let running = members
                 .iter()
