@@ -33,7 +33,7 @@ pub mod registry {
 #[doc(hidden)]
 pub mod runtime {
     pub use crate::hosts::cluster::{
-        BootError, ClusterOptions, StepObserver, StepRecord, acknowledged, boot, clock,
+        BootError, ClusterOptions, StepObserver, StepRecord, access, acknowledged, boot, clock,
         descriptors, events, loss_causes, net, observer, sockets,
     };
     pub use crate::hosts::tasks::{

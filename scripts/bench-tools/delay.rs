@@ -51,6 +51,7 @@ fn options(observer: StepObserver) -> Result<ClusterOptions> {
         nodes: Some(5),
         data_dir: None,
         host: [127, 0, 0, 1].into(),
+        access: Default::default(),
         port: 0,
         mode: "lowest-id + async".parse::<Mode>().ok().context("a mode")?,
         raft: RaftOptions::default(),

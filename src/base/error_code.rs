@@ -108,6 +108,8 @@ pub(crate) enum ErrorCode {
     OtherMembers,
     /// The data was made in another kind of network.
     OtherNetwork,
+    /// The cluster belongs to another user of this machine.
+    OtherUser,
     /// The change may have taken effect, or may still do so.
     OutcomeUnknown,
     /// Another program uses the port.

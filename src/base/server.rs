@@ -13,7 +13,7 @@ use std::future::{Future, poll_fn};
 use std::io::{self, IoSlice};
 use std::mem::MaybeUninit;
 use std::net::Shutdown;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, MutexGuard};
@@ -360,7 +360,7 @@ impl ClientConnection {
         stream.poll_read_ready(context).is_ready() && has_left(&stream)
     }
 
-    fn stream(&self) -> MutexGuard<'_, TcpStream> {
+    pub(crate) fn stream(&self) -> MutexGuard<'_, TcpStream> {
         self.0.stream.lock()
     }
 }
@@ -553,4 +553,22 @@ pub(crate) fn reachable(address: SocketAddr) -> SocketAddr {
         ip => ip,
     };
     SocketAddr::new(ip, address.port())
+}
+
+/// Returns whether the route to `ip` starts at that same address. Connecting a UDP socket sends nothing. An attempt to
+/// bind the address would not tell, because a system may allow that for any address.
+pub(crate) fn is_own_address(ip: IpAddr) -> bool {
+    const DISCARD_PORT: u16 = 9;
+
+    let unspecified: IpAddr = match ip {
+        IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
+        IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
+    };
+    let source = || {
+        let socket = UdpSocket::bind((unspecified, 0))?;
+        socket.connect((ip, DISCARD_PORT))?;
+        socket.local_addr()
+    };
+
+    ip.is_loopback() || source().is_ok_and(|source| source.ip() == ip)
 }

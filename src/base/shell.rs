@@ -197,7 +197,7 @@ pub(crate) fn quote_path(path: &Path) -> String {
 }
 
 /// Quotes a word, if that is necessary.
-fn quote(word: &str) -> String {
+pub(crate) fn quote(word: &str) -> String {
     // `shlex` would also quote words such as `a=b`. Only a leading `=` is special, in zsh.
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "%+,-./:=@_".contains(c);
     if !word.is_empty() && !word.starts_with('=') && word.chars().all(is_plain) {

@@ -82,7 +82,10 @@ const FLAGS_OF_UP: [(&str, &str); 8] = [
         "Timing and limits",
         "time seed heartbeat election_timeout write_timeout snapshot_every max_value",
     ),
-    ("Addresses", "host control_host control_port port_fallback"),
+    (
+        "Addresses and access",
+        "host control_host control_port port_fallback allow_origin allow_other_users",
+    ),
     ("Logging and recording", "lang record record_inputs html"),
 ];
 

@@ -54,6 +54,7 @@ use crate::cli::run::{
     watch,
 };
 use crate::cli::shared::args::Colour;
+use crate::cli::shared::replay_wait::Involvement;
 use crate::cli::shared::runtime::{block_on, serve};
 use crate::cli::shared::{
     CliError, GlobalArgs, ending, error, notices, out, replay_wait, starting, typed_command,
@@ -341,13 +342,14 @@ impl Command {
         }
     }
 
-    fn only_reports(&self) -> bool {
+    fn involvement(&self) -> Involvement {
         use Command::*;
 
         match self {
-            Status(_) | Wait(_) | Lost(_) | Save(_) | Logs(_) | Faults(_) => true,
-            Time(time) => !time.changes_the_cluster(),
-            _ => false,
+            Status(_) | Wait(_) | Lost(_) | Save(_) | Logs(_) | Faults(_) => Involvement::Reports,
+            Time(time) if !time.changes_the_cluster() => Involvement::Reports,
+            Watch(_) => Involvement::Follows,
+            _ => Involvement::Joins,
         }
     }
 
@@ -461,7 +463,7 @@ fn without_empty_variables(command: clap::Command) -> clap::Command {
 fn run(cli: &Cli) -> Result<(), CliError> {
     let global = &cli.global;
     if cli.command.needs_cluster() && cli.command.peers().is_empty() {
-        replay_wait::await_end(global, cli.command.only_reports())?;
+        replay_wait::await_end(global, cli.command.involvement())?;
     }
 
     match &cli.command {

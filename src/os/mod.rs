@@ -2,6 +2,7 @@
 //!
 //! | module | contents |
 //! |---|---|
+//! | `socket_owner` | the user at the other end of a connection |
 //! | `sockets` | the table of TCP sockets, and the processes that hold them |
 //! | `process` | child processes that never outlive this one, and their output |
 //! | `signals` | recognizes `nohup`, and the signals of a terminal's keys |
@@ -19,5 +20,6 @@ mod platform;
 pub(crate) mod process;
 pub(crate) mod signal_names;
 pub(crate) mod signals;
+pub(crate) mod socket_owner;
 pub(crate) mod sockets;
 pub(crate) mod text_file;

@@ -3,6 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 use std::{fs, io};
 
 use crate::base::sync::Mutex;
@@ -24,6 +25,8 @@ pub(crate) struct Socket {
     pub(crate) state: u8,
     /// 0 if no process holds the socket: it is closed, or not yet accepted.
     pub(crate) inode: u64,
+    /// The user who has created the socket. It means nothing without an inode.
+    pub(crate) uid: u32,
 }
 
 /// The sockets of the network namespace in which a `sock_diag` socket was opened.
@@ -45,18 +48,38 @@ impl Table {
     }
 }
 
+/// Returns the socket that is connected from `local` to `remote`, in any state.
+pub(crate) fn connected(local: SocketAddr, remote: SocketAddr) -> Option<Socket> {
+    // A server asks for each connection. The first question comes from its own nodes, long before it could run out of
+    // descriptors.
+    static OWN_NETWORK: LazyLock<Option<Table>> =
+        LazyLock::new(|| diag::open().ok().map(Table::new));
+
+    let ends = (canonical(local), canonical(remote));
+    let find = |sockets: io::Result<Vec<Socket>>| {
+        let mut sockets = sockets.ok()?.into_iter();
+        sockets.find(|socket| (socket.local, socket.remote) == ends)
+    };
+
+    let Some(Table(kernel)) = &*OWN_NETWORK else {
+        return find(from_proc());
+    };
+    let kernel = kernel.lock();
+
+    // A kernel without sock_diag for TCP gives the same error as for a missing socket, so the whole table decides.
+    find(diag::one_in(&kernel, ends.0, ends.1))
+        .or_else(|| find(diag::all_in(&kernel, u32::MAX).or_else(|_| from_proc())))
+}
+
 /// Returns the inode of the socket that is connected from `local` to `remote`, if a process still holds it.
 pub(crate) fn inode(local: SocketAddr, remote: SocketAddr) -> Option<u64> {
-    let canonical =
-        |address: SocketAddr| SocketAddr::new(address.ip().to_canonical(), address.port());
-    let ends = (canonical(local), canonical(remote));
-    // A kernel without sock_diag for TCP gives the same error as for a missing socket, so the tables decide.
-    let sockets = diag::one(ends.0, ends.1).or_else(|_| from_proc()).ok()?;
-    let mut held = sockets.iter().filter(|socket| socket.inode != 0);
-    Some(
-        held.find(|socket| (socket.local, socket.remote) == ends)?
-            .inode,
-    )
+    let inode = connected(local, remote)?.inode;
+
+    (inode != 0).then_some(inode)
+}
+
+fn canonical(address: SocketAddr) -> SocketAddr {
+    SocketAddr::new(address.ip().to_canonical(), address.port())
 }
 
 /// Returns at least the established and the listening sockets.
@@ -127,7 +150,8 @@ fn parse_row(row: &str) -> Option<Socket> {
         local: parse_address(columns.next()?)?,
         remote: parse_address(columns.next()?)?,
         state: u8::from_str_radix(columns.next()?, 16).ok()?,
-        inode: columns.nth(5)?.parse().ok()?,
+        uid: columns.nth(3)?.parse().ok()?,
+        inode: columns.nth(1)?.parse().ok()?,
     })
 }
 
@@ -166,15 +190,14 @@ mod diag {
     const NLM_F_REQUEST: u16 = 1;
     const NLM_F_DUMP: u16 = 0x300;
     const HEADER_BYTES: usize = 16;
+    /// Asked for this interface, the kernel finds the unbound sockets, and also those of `curl --interface lo`.
+    const LOOPBACK_INTERFACE: u32 = 1;
     const REQUEST_BYTES: u32 = 72;
     const MAX_DATAGRAM_BYTES: usize = 32 << 10;
+    const MAX_BYTES_OF_ONE_SOCKET: usize = 1 << 10;
 
     /// Both ports and both addresses, as `inet_diag_sockid` begins.
     type Ends = [u8; 36];
-
-    pub(super) fn one(local: SocketAddr, remote: SocketAddr) -> io::Result<Vec<Socket>> {
-        one_in(&open()?, local, remote)
-    }
 
     pub(super) fn one_in(
         kernel: &OwnedFd,
@@ -212,7 +235,7 @@ mod diag {
             Some(_) => NLM_F_REQUEST,
             None => NLM_F_REQUEST | NLM_F_DUMP,
         };
-        let (sequence_and_port, any_interface, no_cookie) = ([0; 8], [0; 4], [0xff; 8]);
+        let (sequence_and_port, no_cookie) = ([0; 8], [0xff; 8]);
         [
             &REQUEST_BYTES.to_ne_bytes()[..],
             &SOCK_DIAG_BY_FAMILY.to_ne_bytes(),
@@ -221,13 +244,13 @@ mod diag {
             &[family, IPPROTO_TCP, 0, 0],
             &states.to_ne_bytes(),
             &ends.unwrap_or([0; 36]),
-            &any_interface,
+            &LOOPBACK_INTERFACE.to_ne_bytes(),
             &no_cookie,
         ]
         .concat()
     }
 
-    fn open() -> io::Result<OwnedFd> {
+    pub(super) fn open() -> io::Result<OwnedFd> {
         let (family, protocol) = (AddressFamily::NETLINK, Some(netlink::SOCK_DIAG));
         Ok(net::socket_with(
             family,
@@ -244,7 +267,10 @@ mod diag {
         states: u32,
     ) -> io::Result<Vec<Socket>> {
         net::send(kernel, &request(family, ends, states), SendFlags::empty())?;
-        let (mut datagram, mut sockets) = (vec![0; MAX_DATAGRAM_BYTES], Vec::new());
+
+        let bytes = ends.map_or(MAX_DATAGRAM_BYTES, |_| MAX_BYTES_OF_ONE_SOCKET);
+        let mut datagram = vec![0; bytes];
+        let mut sockets = Vec::new();
         loop {
             let (length, _) = net::recv(kernel, &mut datagram[..], RecvFlags::empty())?;
             let is_done = parse_datagram(&datagram[..length], &mut sockets)
@@ -284,6 +310,7 @@ mod diag {
             local: end(4, 8)?,
             remote: end(6, 24)?,
             state,
+            uid: u32::from_ne_bytes(field(body, 64)?),
             inode: u32::from_ne_bytes(field(body, 68)?).into(),
         })
     }
@@ -297,8 +324,8 @@ mod diag {
 mod diag {
     use super::*;
 
-    pub(super) fn one(_: SocketAddr, _: SocketAddr) -> io::Result<Vec<Socket>> {
-        all(u32::MAX)
+    pub(super) fn open() -> io::Result<OwnedFd> {
+        Err(io::ErrorKind::Unsupported.into())
     }
 
     pub(super) fn all(_states: u32) -> io::Result<Vec<Socket>> {
@@ -343,8 +370,10 @@ mod tests {
                 remote,
                 state: ESTABLISHED,
                 inode,
+                uid: rustix::process::geteuid().as_raw(),
             };
-            assert_eq!(diag::one(local, remote).unwrap(), [expected]);
+            let kernel = diag::open().unwrap();
+            assert_eq!(diag::one_in(&kernel, local, remote).unwrap(), [expected]);
             assert!(diag::all(1 << ESTABLISHED).unwrap().contains(&expected));
             assert!(from_proc().unwrap().contains(&expected));
         }

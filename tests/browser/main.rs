@@ -5,6 +5,7 @@ mod accessibility;
 mod controls;
 mod diagrams;
 mod engines;
+mod foreign_pages;
 mod french;
 mod going_back;
 mod going_forward;

@@ -50,6 +50,7 @@ cd "$1"
 chromium --headless $root --disable-gpu --disable-dev-shm-usage --disable-quic --no-first-run --disable-sync \
     --disable-background-networking --disable-component-update --enable-blink-features=ComputedAccessibilityInfo \
     --disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,PreloadTopChromeWebUI,SpareRendererForSitePerProcess \
+    --host-resolver-rules='MAP foreign.test 127.0.0.1' \
     --window-size=1280,800 --remote-debugging-port=0 --user-data-dir="$1/profile" about:blank \
     >chromium.log 2>&1 & browser=$!
 chromedriver --port=0 >driver.log 2>&1 & driver=$!

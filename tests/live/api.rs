@@ -118,7 +118,7 @@ fn connection_can_be_used_again_after_a_refusal() {
     let mut stream = connect(&up.url(2));
     let mut answer = [0; 4096];
     for request in ["PUT /key/a", "DELETE /key/a", "POST /nowhere", "PUT /key/a"] {
-        let text = format!("{request} HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n1");
+        let text = format!("{request} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\n1");
         stream.write_all(text.as_bytes()).expect("to send");
         let n = stream.read(&mut answer).expect("an answer");
         let body = String::from_utf8_lossy(&answer[..n]);
@@ -230,8 +230,7 @@ fn invalid_and_too_large_values_are_refused() {
     assert_eq!(ask(&url, "GET", "/key/v", b"").0, 404, "nothing was stored");
     // A chunked body does not declare its length.
     let chunks = format!("{:x}\r\n{too_large}\r\n0\r\n\r\n", too_large.len());
-    let head =
-        "PUT /key/v HTTP/1.1\r\nHost: x\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n";
+    let head = "PUT /key/v HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n";
     assert!(raw(&url, (head.to_owned() + &chunks).as_bytes()).contains(" 413 "));
 }
 
@@ -250,7 +249,7 @@ fn half_open_clients_do_not_block_others() {
     for (index, stream) in open.iter_mut().enumerate() {
         let part: &[u8] = match index % 2 {
             0 => b"PUT /key/slow HTT",
-            _ => b"PUT /key/slow HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n\"never",
+            _ => b"PUT /key/slow HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\n\"never",
         };
         stream.write_all(part).expect("to send");
     }
@@ -266,7 +265,7 @@ fn kill_resets_connections_and_the_port_refuses() {
     let url = up.url(1);
     let mut idle = connect(&url);
     let mut busy = connect(&url);
-    busy.write_all(b"PUT /key/k HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n\"ha")
+    busy.write_all(b"PUT /key/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\n\"ha")
         .expect("to send");
     up.says(&["kill", "node-1"]);
     for stream in [&mut idle, &mut busy] {
@@ -290,7 +289,7 @@ fn web_page_cannot_send_messages_of_a_leader() {
         &up.url(2),
         "POST",
         "/internal/heartbeat",
-        "Origin: http://evil\r\n",
+        "Origin: http://localhost:3000\r\n",
         body,
     );
     assert_eq!(page.0, 403);
@@ -341,21 +340,21 @@ impl Connection {
 
 fn put(key: &str, value: &str) -> String {
     let length = value.len();
-    format!("PUT /key/{key} HTTP/1.1\r\nHost: x\r\nContent-Length: {length}\r\n\r\n{value}")
+    format!("PUT /key/{key} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {length}\r\n\r\n{value}")
 }
 
 #[test]
 fn request_is_answered_before_the_next_one_is_complete() {
     let up = Up::steady(&[]);
     let url = up.url(1);
-    let get = "GET /key/a HTTP/1.1\r\nHost: x\r\n\r\n";
+    let get = "GET /key/a HTTP/1.1\r\nHost: localhost\r\n\r\n";
     // The first response arrives before `rest` is sent.
     for (behind, rest) in [
         ("\n", ""),
         ("\r\n", ""),
         ("\r\n\r\n", ""),
-        ("GET /key/a HT", "TP/1.1\r\nHost: x\r\n\r\n"),
-        ("\r\nGET /key/a HTTP/1.1\r\n", "Host: x\r\n\r\n"),
+        ("GET /key/a HT", "TP/1.1\r\nHost: localhost\r\n\r\n"),
+        ("\r\nGET /key/a HTTP/1.1\r\n", "Host: localhost\r\n\r\n"),
     ] {
         let mut connection = Connection::with(&url);
         connection.send(&(put("a", "1") + behind));
@@ -391,11 +390,11 @@ fn request_is_understood_in_any_pieces_and_encodings() {
         connection.send(&whole[index..]);
         assert_eq!(connection.response(true).0, 200, "split at {index}");
     }
-    let chunked = "PUT /key/c HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n";
+    let chunked = "PUT /key/c HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n";
     connection.send(&format!("{chunked}1\r\n4\r\n1\r\n2\r\n0\r\n\r\n\r\n"));
     assert!(connection.response(true).1.contains("\"value\":42"));
     connection.send(
-        "PUT /key/e HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\nExpect: 100-continue\r\n\r\n",
+        "PUT /key/e HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\nExpect: 100-continue\r\n\r\n",
     );
     assert_eq!(connection.response(true).0, 100);
     connection.send("5");
@@ -443,7 +442,7 @@ fn request_is_not_executed_if_its_client_has_left() {
     }
     // Unread bytes after the request do not hide that the client has left.
     Connection::with(&url).send(&(put("late-and-more", "1") + "\r\n"));
-    Connection::with(&url).send("DELETE /key/kept HTTP/1.1\r\nHost: x\r\n\r\n");
+    Connection::with(&url).send("DELETE /key/kept HTTP/1.1\r\nHost: localhost\r\n\r\n");
     Connection::with(control).send(&kill);
     // The commands detect the suspended process and send nothing that could take effect later.
     for command in [
@@ -509,7 +508,9 @@ fn half_open_clients_exhaust_neither_connections_nor_disk_files() {
             let mut stream = connect(&url);
             let part: &[u8] = match index % 2 {
                 0 => b"PUT /key/slow HTT",
-                _ => b"PUT /key/slow HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n\"never",
+                _ => {
+                    b"PUT /key/slow HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\n\"never"
+                }
             };
             // The server may have closed this connection to make room for another one.
             let _ = stream.write_all(part);

@@ -147,7 +147,7 @@ fn cors_allows_the_headers_of_conditional_writes() {
         &up.url(1),
         "OPTIONS",
         "/key/k",
-        "Origin: http://a.example\r\n",
+        "Origin: http://localhost:3000\r\n",
         "",
     );
     assert_eq!(preflight.status, 200);
@@ -166,7 +166,7 @@ fn cors_allows_the_headers_of_conditional_writes() {
         &up.url(1),
         "PUT",
         "/key/k",
-        "Origin: http://a.example\r\n",
+        "Origin: http://localhost:3000\r\n",
         "1",
     );
     assert!(

@@ -20,6 +20,7 @@ fn options() -> ClusterOptions {
         nodes: Some(3),
         data_dir: None,
         host: [127, 0, 0, 1].into(),
+        access: Default::default(),
         port: 0,
         mode: config.mode,
         raft: config.raft_options,
@@ -42,6 +43,7 @@ async fn server_passes_changes_to_the_engine_and_offers_nothing_beyond_it() {
     let url = format!("http://{}", listener.local_addr().expect("an address"));
     let access = Access {
         token: TOKEN.to_owned(),
+        rules: Default::default(),
         members_changed: Box::new(|| {}),
     };
     let stop = CancellationToken::new();

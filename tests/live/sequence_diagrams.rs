@@ -208,7 +208,7 @@ fn response_that_a_fault_drops_does_not_reach_the_client() {
     up.play("client node-1 --delay 1ms");
     let mut client = connect(&up.url(1));
     client
-        .write_all(b"PUT /key/x HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n1")
+        .write_all(b"PUT /key/x HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\n1")
         .expect("a request");
     await_that("the write", || up.play("logs").contains("proposes x"));
 
@@ -277,7 +277,7 @@ fn response_that_a_trigger_destroys_acknowledges_nothing() {
     up.play("trigger reset --at applied --method PUT");
     raw(
         &up.url(1),
-        b"PUT /key/x HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n1",
+        b"PUT /key/x HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\n1",
     );
     up.run(&["get", "x", "--from", "node-2"]).assert().code(1);
 

@@ -15,6 +15,7 @@ mod clients;
 mod docker;
 mod endings;
 mod engines;
+mod other_users;
 mod readme;
 mod schemas;
 mod services;

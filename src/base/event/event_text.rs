@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::base::event::{Event, Loss, LostWrite};
+use crate::base::shell::quote;
 use crate::base::text::{clean, format_count, format_number, join};
 use crate::base::types::{Election, Mode, NodeId, RaftOptions};
 use crate::base::value::Key;
@@ -304,6 +305,14 @@ fn sentence(lang: Lang, event: &Event) -> String {
             "was removed from the cluster, and stopped",
             "n'est plus membre, et s'arrête"
         ),
+        Event::OriginRefused { origin } => {
+            let word = quote(origin);
+            say!(
+                lang,
+                "refuses a foreign origin; if it is yours, start with --allow-origin {word}",
+                "refuse une origine étrangère ; si c'est la vôtre, démarrez avec --allow-origin {word}"
+            )
+        }
         Event::PeerRejected { peer, why } => {
             say!(lang, "refuses {peer}: {why}", "refuse {peer} : {why}")
         }

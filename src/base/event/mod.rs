@@ -169,6 +169,11 @@ pub enum Event {
         /// The reason as a sentence.
         why: String,
     },
+    /// The node refused a foreign web page, or a foreign name in the header `Host`. Only the first is reported.
+    OriginRefused {
+        /// The value of `--allow-origin` that would admit the request.
+        origin: String,
+    },
     /// A follower restarted with fewer entries than it had confirmed to this leader, so its disk holds an old copy.
     OldDisk {
         /// The follower that restarted.

@@ -31,6 +31,7 @@ use crate::client::registry::{self, StateFile, StateFileLock};
 use crate::external::launch::Launch;
 use crate::front::views::lines::EventFormatter;
 use crate::front::views::table::describe_sites;
+use crate::hosts::cluster::access::AccessRules;
 use crate::hosts::cluster::boot::{self};
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::wire::control::NodeAddress;
@@ -69,8 +70,9 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
         options: stop::start_options(up, &launch),
         is_of_record: up.of_record,
     };
+    let rules = launch.options.access.clone();
     let host = Box::pin(launch.boot(notify).err_into());
-    serve(global, address, lines, shutdown, origin, host).await
+    serve(global, address, rules, lines, shutdown, origin, host).await
 }
 
 fn named_descriptors(up: &Up, launch: &Launch) -> inherited::Named {
@@ -99,6 +101,7 @@ pub(crate) struct Origin {
 pub(crate) async fn serve(
     global: &GlobalArgs,
     address: SocketAddr,
+    rules: AccessRules,
     lines: EventFormatter,
     mut shutdown: ShutdownSignal,
     origin: Origin,
@@ -126,6 +129,7 @@ pub(crate) async fn serve(
     let mut served = TemporaryCluster::serve(
         cluster,
         &ControlPort::open(port, None)?,
+        rules,
         Some(name_lock.clone()),
         log,
         down.clone(),

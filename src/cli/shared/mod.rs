@@ -1,5 +1,6 @@
 //! What several groups of commands use: their common flags, their output, and the way to find or start a cluster.
 
+pub(super) mod access_args;
 pub(super) mod args;
 pub(super) mod boot_errors;
 pub(super) mod candidates;

@@ -3,6 +3,8 @@
 //! The ports of such a cluster hold requests back, and its nodes are in a state of the past. So a command first asks the
 //! control server. It says that a replay runs, and waits for its end. A command that only reports gives up after a moment.
 //! The state file tells which clusters can replay, so the commands of all others send no further request.
+//!
+//! A command that changes the cluster then joins its present run (`client/action.rs`).
 
 use std::time::Duration;
 
@@ -11,8 +13,10 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::base::error_code::ErrorCode;
 use crate::cli::shared::runtime::block_on;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
+use crate::client::action;
 use crate::client::control::ControlClient;
-use crate::client::registry;
+use crate::client::registry::{self, StateFile};
+use crate::model::wire::control::InfoWithOptions;
 use crate::model::wire::replay::{MAX_WAIT_FOR_REPLAY, ReplayDirection};
 
 /// The nodes can answer even if their control server does not.
@@ -20,32 +24,73 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
+/// What a command has to do with the run of a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Involvement {
+    Reports,
+    /// It acts in whichever run its user sees, as the dashboard does.
+    Follows,
+    /// What it does fits only the run in which it has begun.
+    Joins,
+}
+
 /// The command itself reports a cluster that is missing or does not answer.
-pub(crate) fn await_end(global: &GlobalArgs, only_reports: bool) -> Result<(), CliError> {
-    let state = registry::find(global.cluster.as_ref()).ok();
-    let Some(state) = state.filter(registry::may_replay) else {
+pub(crate) fn await_end(global: &GlobalArgs, involvement: Involvement) -> Result<(), CliError> {
+    let Some(state) = replaying_cluster(global) else {
         return Ok(());
     };
 
-    block_on(Box::pin(async {
-        let control = target::connect(state)?.control;
-        let Some(direction) = present_replay(&control).await else {
-            return Ok(());
-        };
-
-        out::note(
-            global,
-            &format!("waiting, because {}", direction.describe()),
-        );
-        poll_until_end(&control, only_reports).await
-    }))
+    block_on(Box::pin(await_end_at(state, global, involvement)))
 }
 
-async fn poll_until_end(control: &ControlClient, only_reports: bool) -> Result<(), CliError> {
-    let deadline = Instant::now() + MAX_WAIT_FOR_REPLAY;
+/// Like [`await_end`], for a command that decides only later whether it uses the running cluster.
+pub(crate) async fn join_run(global: &GlobalArgs) -> Result<(), CliError> {
+    match replaying_cluster(global) {
+        Some(state) => await_end_at(state, global, Involvement::Joins).await,
+        None => Ok(()),
+    }
+}
 
-    while let Some(direction) = present_replay(control).await {
-        if only_reports && Instant::now() >= deadline {
+/// Whether the run that this command has joined was replaced.
+pub(crate) async fn has_gone_back(control: &ControlClient) -> bool {
+    let Some(joined) = action::joined_run() else {
+        return false;
+    };
+
+    let info = present_info(control).await;
+    info.is_some_and(|info| info.replays > joined)
+}
+
+/// Returns the running cluster, if it can replay.
+fn replaying_cluster(global: &GlobalArgs) -> Option<StateFile> {
+    let state = registry::find(global.cluster.as_ref()).ok();
+
+    state.filter(registry::may_replay)
+}
+
+async fn await_end_at(
+    state: StateFile,
+    global: &GlobalArgs,
+    involvement: Involvement,
+) -> Result<(), CliError> {
+    let control = target::connect(state)?.control;
+    let deadline = Instant::now() + MAX_WAIT_FOR_REPLAY;
+    let mut has_said_why = false;
+
+    while let Some(info) = present_info(&control).await {
+        let Some(direction) = info.replaying else {
+            if involvement == Involvement::Joins {
+                action::join_run(info.replays);
+            }
+            break;
+        };
+
+        if !has_said_why {
+            let note = format!("waiting, because {}", direction.describe());
+            out::note(global, &note);
+            has_said_why = true;
+        }
+        if involvement == Involvement::Reports && Instant::now() >= deadline {
             return Err(CliError::new(ErrorCode::Refused, direction.refusal()));
         }
         sleep(POLL_INTERVAL).await;
@@ -54,7 +99,11 @@ async fn poll_until_end(control: &ControlClient, only_reports: bool) -> Result<(
 }
 
 pub(crate) async fn present_replay(control: &ControlClient) -> Option<ReplayDirection> {
+    present_info(control).await?.replaying
+}
+
+async fn present_info(control: &ControlClient) -> Option<InfoWithOptions> {
     let answer = timeout(ANSWER_TIMEOUT, control.info_with_options()).await;
 
-    answer.ok()?.ok()?.replaying
+    answer.ok()?.ok()
 }

@@ -15,6 +15,7 @@ use crate::client::registry::{RegistryError, StateFile, StateFileLock};
 use crate::front::control::{self, Access};
 use crate::front::lessons::desk::Desk;
 use crate::hosts::cluster::StartError;
+use crate::hosts::cluster::access::AccessRules;
 use crate::hosts::cluster::boot::random_seed;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::sockets::ReservedPort;
@@ -50,6 +51,7 @@ impl TemporaryCluster {
     pub(crate) fn serve(
         cluster: Arc<dyn NodeHost>,
         port: &ControlPort,
+        rules: AccessRules,
         name_lock: Option<Arc<StateFileLock>>,
         log: Option<PathBuf>,
         down: CancellationToken,
@@ -93,6 +95,7 @@ impl TemporaryCluster {
         let (token, stop) = (state.token.clone(), CancellationToken::new());
         let access = Access {
             token,
+            rules,
             members_changed,
         };
         let server = control::serve_host(

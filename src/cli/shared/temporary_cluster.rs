@@ -120,8 +120,10 @@ impl TemporaryCluster {
         down: CancellationToken,
     ) -> Result<Self, StartError> {
         name_lock.name().clone_into(&mut launch.options.name);
+        let rules = launch.options.access.clone();
         let host = launch.boot(notify).await?;
-        let booted = TemporaryCluster::serve(host, port, Some(name_lock.clone()), None, down)?;
+        let booted =
+            TemporaryCluster::serve(host, port, rules, Some(name_lock.clone()), None, down)?;
         let booted = booted.with_leader().await?;
         if let Err(error) = publish(&name_lock, &booted.state, booted.host()) {
             booted.stop().await;
@@ -154,10 +156,11 @@ impl TemporaryCluster {
     /// Boots a cluster, and returns once its nodes answer. They may never elect a leader.
     pub(crate) async fn start(launch: Launch) -> Result<Self, StartError> {
         let port = reserve_control_port()?;
+        let rules = launch.options.access.clone();
         let host = launch.boot(notify).await?;
 
         let port = ControlPort::open(port, None)?;
-        TemporaryCluster::serve(host, &port, None, None, CancellationToken::new())
+        TemporaryCluster::serve(host, &port, rules, None, None, CancellationToken::new())
     }
 
     async fn await_leader(&self, limit: Duration) -> bool {

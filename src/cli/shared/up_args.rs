@@ -12,6 +12,7 @@ use crate::base::event::event_text::with_sign;
 use crate::base::rules::MissingRules;
 use crate::base::text::name_of;
 use crate::base::types::{Config, Election, Mode, NodeId};
+use crate::cli::shared::access_args::AccessArgs;
 use crate::cli::shared::args::{Timing, bytes, recording_size, seed_or_random};
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::log_args::{LogFlags, OtherFlags};
@@ -35,7 +36,8 @@ const DEFAULT_PORT: u16 = 4001;
 const LARGEST_RAFT_CLUSTER: usize = 50;
 
 /// The options that have no effect on other programs.
-pub(super) const BUILT_IN_ONLY: [&str; 17] = [
+pub(super) const BUILT_IN_ONLY: [&str; 18] = [
+    "allow_origin",
     "port_fallback",
     "record_inputs",
     "host",
@@ -124,6 +126,8 @@ pub(crate) struct Up {
     /// Address that the control server listens on [default: --host if that is a loopback address, otherwise 127.0.0.1]
     #[arg(long, value_name = "ADDRESS", value_parser = host)]
     control_host: Option<IpAddr>,
+    #[command(flatten)]
+    access: AccessArgs,
     #[command(flatten)]
     pub(crate) subject: SubjectArgs,
     #[command(flatten)]
@@ -431,6 +435,7 @@ impl Up {
             write_timeout: self.rules.write_timeout,
             snapshot_every: self.rules.snapshot_every(),
             host: self.host,
+            access: self.access.rules(),
             port: if self.port_fallback { 0 } else { self.port() },
             heartbeat,
             election_timeout,

@@ -117,7 +117,7 @@ pub(crate) fn lasting_flags(given: &ArgMatches) -> Vec<OsString> {
 pub(crate) fn repeating_command(given: &ArgMatches) -> CommandLine {
     let shapes_run = |id: &str| match id {
         "nodes" | "lang" | "record" => true,
-        "host" | "port_fallback" => false,
+        "host" | "port_fallback" | "allow_origin" => false,
         id => BUILT_IN_ONLY.contains(&id),
     };
     let mut up = CommandLine::for_script("up").flag("detach", true);

@@ -1,9 +1,8 @@
-//! Checks the Host header and the token of each request.
+//! Checks the token of each request before the routes.
 //!
-//! Through a forwarded port, the Host header must be `localhost` or a loopback address. `cluster open` does not put the
-//! token into the browser's URL. It uses a ticket that works once, and expires after two minutes.
+//! `cluster open` does not put the token into the browser's URL. It uses a ticket that works once, and expires after two
+//! minutes.
 
-use std::net::{IpAddr, SocketAddr};
 use std::sync::MutexGuard;
 use std::time::{Duration, Instant};
 
@@ -21,6 +20,7 @@ use crate::base::sync::Mutex;
 use crate::front::control::change::ACTION_ID;
 use crate::front::control::response::{error_response, json};
 use crate::front::control::{ControlState, Shared, replay};
+use crate::hosts::cluster::access::{self, Refusal, is_equal_in_constant_time};
 use crate::model::wire::control::{Session, Ticket};
 use crate::model::wire::replay::action_id;
 
@@ -29,6 +29,9 @@ const MAX_BODY: usize = 1 << 20;
 
 /// The route where a page exchanges a ticket for the token.
 pub(super) const SESSION: &str = "/api/session";
+
+/// The route where `cluster open` gets a ticket.
+pub(super) const TICKETS: &str = "/api/tickets";
 
 /// How long a ticket is valid.
 const TICKET_TIME: Duration = Duration::from_secs(120);
@@ -104,61 +107,35 @@ fn unauthorized(message: String, hint: &str) -> Response {
     response
 }
 
-/// The Host headers that the server at this address accepts.
-pub(super) struct AllowedHosts(SocketAddr);
+/// Returns the 403 for a visitor that the server does not serve.
+pub(super) fn forbidden(refusal: &Refusal) -> Response {
+    let (code, message) = match refusal {
+        Refusal::OtherUser => (ErrorCode::OtherUser, "this cluster belongs to another user"),
+        Refusal::ForeignHost(_) | Refusal::ForeignOrigin(_) => (
+            ErrorCode::ForeignHost,
+            "this server does not accept this Host header",
+        ),
+    };
 
-impl AllowedHosts {
-    pub(super) fn of(address: SocketAddr) -> AllowedHosts {
-        AllowedHosts(address)
-    }
-
-    /// Whether a request to `host` is allowed. A web page can make its own domain name resolve to this server (DNS
-    /// rebinding), but the browser then sends this name. So only `localhost` and IP addresses are accepted.
-    ///
-    /// A forwarded port (`ssh -L 8000:localhost:4000`) has another number, so a loopback name may have any port.
-    fn contains(&self, host: &str) -> bool {
-        let (name, port) = match host.rsplit_once(':') {
-            Some((name, port)) if !host.ends_with(']') => (name, port),
-            _ => (host, "80"),
-        };
-        let Ok(port) = port.parse::<u16>() else {
-            return false;
-        };
-
-        let name = name.trim_start_matches('[').trim_end_matches(']');
-        match name.parse::<IpAddr>() {
-            Ok(ip) if ip.is_loopback() => true,
-            Ok(ip) => port == self.0.port() && (ip == self.0.ip() || self.0.ip().is_unspecified()),
-            Err(_) => name.eq_ignore_ascii_case("localhost"),
-        }
-    }
+    let hint = Some(refusal.hint());
+    error_response(StatusCode::FORBIDDEN, code, message.to_owned(), hint)
 }
 
 pub(super) async fn authorize(State(shared): Shared, request: Request, next: Next) -> Response {
-    let host = request
-        .headers()
-        .get(header::HOST)
-        .and_then(|host| host.to_str().ok());
-    if !host.is_some_and(|host| shared.hosts.contains(host)) {
-        let message = "this server does not accept this Host header".to_owned();
-        let hint = Some(format!(
-            "use http://127.0.0.1:{}, or localhost with the port that you forward to it",
-            shared.hosts.0.port()
-        ));
-        return error_response(StatusCode::FORBIDDEN, ErrorCode::ForeignHost, message, hint);
-    }
     // A ticket is a credential of its own.
     let changes = request.method() == Method::POST && request.uri().path() != SESSION;
     if changes && !has_token(&request, &shared.access.token) {
         return missing_token("a request that changes the cluster");
     }
-    if let Some(refusal) = replay::await_end(&shared, request.method(), request.uri().path()).await
-    {
-        return refusal;
+
+    if changes {
+        replay::guard(&shared, request, |request| run_change(request, next)).await
+    } else {
+        replay::guard(&shared, request, |request| next.run(request)).await
     }
-    if !changes {
-        return next.run(request).await;
-    }
+}
+
+async fn run_change(request: Request, next: Next) -> Response {
     let client = request.extensions().get::<ClientConnection>().cloned();
     let (head, body) = request.into_parts();
     let body = Limited::new(body, MAX_BODY).collect();
@@ -200,20 +177,7 @@ pub(super) fn may_see_past(shared: &ControlState, request: &Request) -> bool {
 }
 
 pub(super) fn has_token(request: &Request, token: &str) -> bool {
-    let given = request
-        .headers()
-        .get(header::AUTHORIZATION)
-        .and_then(|given| given.to_str().ok()?.split_once(' '));
-    // The case of a scheme does not matter (RFC 9110, §11.1).
-    given.is_some_and(|(scheme, given)| {
-        scheme.eq_ignore_ascii_case("Bearer")
-            && is_equal_in_constant_time(given.trim_start().as_bytes(), token.as_bytes())
-    })
-}
-
-/// Compares in constant time, so that the duration reveals nothing about the token.
-fn is_equal_in_constant_time(a: &[u8], b: &[u8]) -> bool {
-    a.len() == b.len() && a.iter().zip(b).fold(0, |all, (x, y)| all | (x ^ y)) == 0
+    access::has_token(request.headers(), token)
 }
 
 #[cfg(test)]
@@ -227,25 +191,5 @@ mod tests {
         assert!(!tickets.redeem("") && !tickets.redeem(&first[1..]));
         assert!(tickets.redeem(&first) && !tickets.redeem(&first));
         assert!(tickets.redeem(&second));
-    }
-
-    #[test]
-    fn only_addresses_and_localhost_name_the_server() {
-        let hosts = |address: &str| AllowedHosts::of(address.parse().expect("an address"));
-        let (own, open) = (hosts("127.0.0.1:4000"), hosts("0.0.0.0:4000"));
-        for host in ["127.0.0.1:4000", "LOCALHOST:4000", "[::1]:4000"] {
-            assert!(own.contains(host) && open.contains(host), "{host}");
-        }
-        for host in [
-            "evil.example:4000",
-            "127.0.0.1.evil.example:4000",
-            "localhost.evil.example:4000",
-            "localhost:evil.example",
-            "192.168.1.5:4001",
-            "",
-        ] {
-            assert!(!own.contains(host) && !open.contains(host), "{host}");
-        }
-        assert!(open.contains("192.168.1.5:4000") && !own.contains("192.168.1.5:4000"));
     }
 }

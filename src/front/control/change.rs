@@ -115,7 +115,7 @@ mod tests {
 
     use super::*;
     use crate::client::data::DataClient;
-    use crate::front::control::auth::{AllowedHosts, Tickets};
+    use crate::front::control::auth::Tickets;
     use crate::front::control::recording::Feed;
     use crate::front::control::{Access, NODE_TIMEOUT, messages, output};
     use crate::front::lessons::tours;
@@ -134,9 +134,9 @@ mod tests {
             nodes: DataClient::observer(NODE_TIMEOUT).expect("a client"),
             access: Arc::new(Access {
                 token: String::new(),
+                rules: Default::default(),
                 members_changed: Box::new(|| {}),
             }),
-            hosts: AllowedHosts::of(([127, 0, 0, 1], 0).into()),
             tickets: Tickets::default(),
             feed: Feed::default(),
             desk: Arc::new(tours::desk_for(&*cluster)),
@@ -145,7 +145,6 @@ mod tests {
             is_load_wanted: watch::Sender::new(false),
             is_wipe_tip_taken: Arc::default(),
             replays: mpsc::unbounded_channel().0,
-            replay_count: 0,
             down: CancellationToken::new(),
             stop: CancellationToken::new(),
         });

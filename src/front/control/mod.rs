@@ -1,9 +1,8 @@
 //! The control server of a cluster. It offers the status, faults and changes of members as JSON over HTTP, and events as
 //! server-sent events.
 //!
-//! It listens on loopback, where every local program may read. Changes require the token from the state file. The
-//! server refuses unknown Host headers, so that no web page can reach it through a domain name of its own (DNS
-//! rebinding), and sends no CORS headers.
+//! It listens on loopback, where every program of our user may read: see `hosts/cluster/access.rs`. Changes require the
+//! token from the state file.
 //!
 //! `routes` names the handler of each route. A handler that changes the cluster does so through `change`.
 
@@ -27,8 +26,6 @@ mod nodes;
 mod openapi;
 mod output;
 mod recording;
-#[cfg(test)]
-mod released_enums;
 mod replay;
 mod response;
 mod roles;
@@ -42,13 +39,14 @@ mod undo;
 mod wait;
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
-use axum::extract::State;
+use axum::extract::{Request, State};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
@@ -58,11 +56,12 @@ use tower::ServiceExt;
 use crate::base::server::{ClientConnection, Connections};
 use crate::base::task;
 use crate::client::data::DataClient;
-use crate::front::control::auth::{AllowedHosts, Tickets};
+use crate::front::control::auth::Tickets;
 use crate::front::control::recording::Feed;
 use crate::front::control::undo::Replay;
 use crate::front::lessons::desk::Desk;
 use crate::front::lessons::tours;
+use crate::hosts::cluster::access::{AccessControl, AccessRules};
 use crate::hosts::cluster::descriptors::CONTROL_CLIENTS;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::process_control::ServiceControl;
@@ -78,9 +77,11 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long to wait for open streams when the cluster stops.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// The token that allows changes, and a callback that updates the state file.
+/// Who may use the server, and a callback that updates the state file.
 pub struct Access {
+    /// Allows changes.
     pub token: String,
+    pub rules: AccessRules,
     /// Called after nodes were added or removed, before the response is sent.
     pub members_changed: Box<dyn Fn() + Send + Sync>,
 }
@@ -90,7 +91,6 @@ pub(crate) struct ControlState {
     host: Arc<dyn NodeHost>,
     nodes: DataClient,
     access: Arc<Access>,
-    hosts: AllowedHosts,
     tickets: Tickets,
     highest_sent_event: AtomicU64,
     feed: Feed,
@@ -101,7 +101,6 @@ pub(crate) struct ControlState {
     is_wipe_tip_taken: Arc<AtomicBool>,
     /// Takes the cluster that replaces this one.
     replays: mpsc::UnboundedSender<Replay>,
-    replay_count: u64,
     down: CancellationToken,
     stop: CancellationToken,
 }
@@ -112,7 +111,6 @@ struct Server {
     access: Arc<Access>,
     classroom: Option<Arc<Desk>>,
     is_wipe_tip_taken: Arc<AtomicBool>,
-    replay_count: u64,
     down: CancellationToken,
     stop: CancellationToken,
 }
@@ -129,7 +127,6 @@ impl Server {
             access: Arc::new(access),
             classroom: None,
             is_wipe_tip_taken: Arc::default(),
-            replay_count: 0,
             down,
             stop,
         }
@@ -184,7 +181,7 @@ pub(crate) async fn serve_host(
     down: CancellationToken,
     stop: CancellationToken,
 ) -> io::Result<()> {
-    let mut server = Server {
+    let server = Server {
         classroom,
         ..Server::new(listener, access, down, stop)
     };
@@ -196,7 +193,6 @@ pub(crate) async fn serve_host(
             return Ok(());
         };
 
-        server.replay_count += 1;
         host = next.host.clone();
         replay = Some((next, &present));
     }
@@ -209,9 +205,9 @@ async fn serve_with(
     replay: Option<(Replay, &watch::Sender<PresentHost>)>,
 ) -> io::Result<Option<Replay>> {
     let Server { listener, stop, .. } = server;
-    let nodes = DataClient::observer(NODE_TIMEOUT).map_err(io::Error::other)?;
+    let nodes = replay::observer(NODE_TIMEOUT).map_err(io::Error::other)?;
     let address = listener.local_addr()?;
-    let hosts = AllowedHosts::of(address);
+    let guard = Arc::new(guard_for(&server.access, address, &*host));
     let has_tours = server.classroom.is_none();
     let desk = server
         .classroom
@@ -226,7 +222,6 @@ async fn serve_with(
         host,
         nodes,
         access: server.access.clone(),
-        hosts,
         tickets: Tickets::default(),
         highest_sent_event: AtomicU64::new(0),
         feed: Feed::default(),
@@ -236,7 +231,6 @@ async fn serve_with(
         is_load_wanted: watch::Sender::new(false),
         is_wipe_tip_taken: server.is_wipe_tip_taken.clone(),
         replays,
-        replay_count: server.replay_count,
         down: server.down.clone(),
         stop: closing.clone(),
     });
@@ -249,7 +243,7 @@ async fn serve_with(
                 .await;
             task::spawn_in(
                 &tasks,
-                serve_connection(client, router.clone(), closing.clone()),
+                serve_connection(client, guard.clone(), router.clone(), closing.clone()),
             );
         }
     };
@@ -284,13 +278,37 @@ async fn serve_with(
     Ok(None)
 }
 
-async fn serve_connection(client: ClientConnection, router: Router, stop: CancellationToken) {
+/// Returns the guard of the server at `address`. The nodes learn its token and its page too.
+fn guard_for(access: &Access, address: SocketAddr, host: &dyn NodeHost) -> AccessControl {
+    if let Some(of_nodes) = host.node_access() {
+        of_nodes.trust_control_server(address, &access.token);
+    }
+
+    let guard = AccessControl::new(access.rules.clone(), address.ip());
+    guard.trust_control_server(address, &access.token);
+    guard
+}
+
+async fn serve_connection(
+    client: ClientConnection,
+    guard: Arc<AccessControl>,
+    router: Router,
+    stop: CancellationToken,
+) {
+    let visitor = guard.identify(&client);
+    let respond = async |mut request: Request, client: ClientConnection| {
+        if let Err(refusal) = guard.check_control_request(visitor, request.headers()) {
+            return auth::forbidden(&refusal);
+        }
+
+        request.extensions_mut().insert(client);
+        let response = router.clone().oneshot(request).await;
+        response.unwrap_or_else(|never| match never {})
+    };
+
     // There is no write timeout, because a user may read events in a pager and pause for any time.
     let connection = client.serve(None, Some(stop), |request, client| {
-        let mut request = request.map(Body::new);
-        request.extensions_mut().insert(client);
-        let response = router.clone().oneshot(request);
-        async move { response.await.unwrap_or_else(|never| match never {}) }
+        respond(request.map(Body::new), client)
     });
     tokio::select! {
         () = client.closed() => {}

@@ -59,7 +59,7 @@ const CONTROL_API: &str = "\
     Each POST needs the header `Authorization: Bearer TOKEN`, except `POST /api/session`. Its body has at most 1 \
     MiB.\n\n\
     Errors: 400, the request is invalid; 401, the token is missing (with the header `WWW-Authenticate`); 403, \
-    the header `Host` is not accepted; 404, no node, fault or route has this name; 405, the method is wrong (the \
+    the header `Host` is foreign, or the client is another user without the token; 404, no node, fault or route has this name; 405, the method is wrong (the \
     header `Allow` lists the right ones); 409, the change is impossible at the moment; 501, the mode or the \
     store does not offer this.\n\n\
     A change may have to wait for an earlier change. If the client disconnects while its change waits, the \
@@ -68,8 +68,10 @@ const CONTROL_API: &str = "\
 
 const NODE_API: &str = "\
     Every node answers reads, but only the leader accepts writes. An answer may have more fields than this \
-    document shows. Every answer has the header `Access-Control-Allow-Origin: *`. `OPTIONS` gets 200, and an \
-    unknown route gets 404.\n\n\
+    document shows. `OPTIONS` gets 200, and an unknown route gets 404. A foreign `Origin` or `Host`, and another \
+    user without the token, get 403: see `cluster manual http`. Every other answer has the header \
+    `Access-Control-Allow-Origin: *`. While `cluster time back` or `forward` replays actions, a write or a \
+    linearizable read gets 503, and any other request waits.\n\n\
     With `--leaders`, each site has a leader, and conditions, idempotency keys and linearizable reads get 501. \
     For siblings and contexts, see `cluster manual data`.\n\n\
     A node ignores an unknown or repeated parameter, and explains that in the field `warning` and the header \

@@ -1,15 +1,15 @@
 //! Performs the undone entries of a timeline again, for `time back` and `time forward`.
 //!
-//! Each input takes the same way as the first time. Other requests wait for the end of the replay.
+//! Each input takes the same way as the first time. `hosts/cluster/replay_gate.rs` keeps the others out.
 //!
 //! Before each input and at the end, the replay compares the state with that of the first run. At a difference it
 //! stops. It repeats each step, so it is slow after long steps.
 
 use std::time::Duration;
 
-use axum::body::Bytes;
+use axum::body::{Body, Bytes};
 use axum::response::Response;
-use http::{Method, Request, StatusCode};
+use http::{HeaderMap, HeaderValue, Method, Request, StatusCode};
 use http_body_util::{BodyExt, Full};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
@@ -17,18 +17,22 @@ use hyper_util::rt::TokioExecutor;
 use tokio::time::timeout;
 
 use crate::base::text::cut;
+use crate::client::data::DataClient;
 use crate::front::control::response::engine_error;
-use crate::front::control::{ControlState, time};
+use crate::front::control::{ControlState, auth, time};
 use crate::front::views::results;
 use crate::front::views::time::report_lines;
 use crate::hosts::cluster::actions;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::journal::REPLAY;
+use crate::hosts::cluster::replay_gate::{self, Intent, NotAdmitted, refuse_during_replay};
 use crate::model::engine::{Caller, EngineError};
 use crate::model::journal::timeline::Timeline;
 use crate::model::journal::{ClientRequest, Effect, Entry, Input};
-use crate::model::wire::data::NO_WAIT_HEADER;
-use crate::model::wire::replay::{ACTION_HEADER, MAX_WAIT_FOR_REPLAY, RepeatedCommand};
+use crate::model::wire::data::{NO_WAIT_HEADER, OBSERVER_HEADER};
+use crate::model::wire::replay::{
+    ACTION_HEADER, MAX_WAIT_FOR_REPLAY, RepeatedCommand, ReplayDirection,
+};
 use crate::model::wire::time::{StepDetail, TimeRequest};
 
 /// The longest command in an answer, in characters.
@@ -43,30 +47,45 @@ type HttpClient = Client<HttpConnector, Full<Bytes>>;
 /// The next undone entry has met another state than in the first run, or has failed.
 pub(super) struct Diverged;
 
-/// Keeps a request from seeing a replay. Returns its refusal if that takes too long.
-pub(super) async fn await_end(
+/// Responds with `next`, unless the request would see a replay or enter a run that it was not meant for.
+pub(super) async fn guard<F: Future<Output = Response>>(
     shared: &ControlState,
-    method: &Method,
-    path: &str,
-) -> Option<Response> {
-    // The client that has asked to go back pings the first route meanwhile.
-    if matches!(path, "/api/info" | "/api/down") {
-        return None;
+    request: Request<Body>,
+    next: impl FnOnce(Request<Body>) -> F,
+) -> Response {
+    let journal = shared.host.core().net.journal();
+    let refuse = |why: NotAdmitted| engine_error(shared, &EngineError::Refused(why.to_string()));
+
+    let intent = match request.uri().path() {
+        // The client that has asked to go back pings the first route meanwhile.
+        "/api/info" | "/api/down" => return next(request).await,
+        auth::TICKETS | auth::SESSION => Intent::Watch,
+        _ if request.method() == Method::POST => Intent::Change,
+        _ => Intent::Watch,
+    };
+
+    let admitting = replay_gate::admit(journal, request.headers(), intent);
+    let admitted = timeout(MAX_WAIT_FOR_REPLAY, admitting).await;
+    if let Err(why) = admitted.unwrap_or_else(|_| refuse_during_replay(journal)) {
+        return refuse(why);
     }
 
-    let journal = shared.host.core().net.journal();
-    journal.replay()?;
+    let response = next(request).await;
 
-    let end = journal.await_end_of_replay();
-    let refusal = if method == Method::POST {
-        end.await;
-        journal.refuse_if_replaced().err()?
-    } else {
-        // The journal says below whether the replay has ended.
-        let _ = timeout(MAX_WAIT_FOR_REPLAY, end).await;
-        EngineError::Refused(journal.replay()?.refusal())
-    };
-    Some(engine_error(shared, &refusal))
+    // If `time back` has begun meanwhile, the nodes on our ports may have answered from its replay.
+    if intent == Intent::Watch && journal.replay() == Some(ReplayDirection::Back) {
+        return refuse(NotAdmitted::Replaying(ReplayDirection::Back));
+    }
+    response
+}
+
+/// Returns a client that sees the nodes even during a replay, whose steps check their conditions with it.
+pub(super) fn observer(timeout: Duration) -> Result<DataClient, reqwest::Error> {
+    let mut headers = HeaderMap::new();
+    headers.insert(OBSERVER_HEADER, HeaderValue::from_static("yes"));
+    headers.insert(ACTION_HEADER, REPLAY.into());
+
+    DataClient::patient(timeout, timeout, headers)
 }
 
 pub(super) fn describe(entry: &Entry) -> String {

@@ -17,7 +17,7 @@ pub(super) async fn info(State(shared): Shared) -> Response {
     let info = InfoWithOptions {
         info: shared.host.info(),
         options: shared.host.node_options(),
-        replays: shared.replay_count,
+        replays: shared.host.core().net.journal().replays(),
         replaying: shared.host.core().net.journal().replay(),
     };
 

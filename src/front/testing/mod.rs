@@ -229,6 +229,7 @@ async fn serve(
     };
     let access = Access {
         token: addresses.token.clone(),
+        rules: Default::default(),
         members_changed: Box::new(|| ()),
     };
     // If the test has stopped waiting, `stop` is cancelled, too.

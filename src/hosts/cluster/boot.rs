@@ -10,6 +10,7 @@ use crate::base::rules::MissingRules;
 use crate::base::shell::CommandLine;
 use crate::base::text::format_count;
 use crate::base::types::{Config, Mode, NodeId, RaftOptions};
+use crate::hosts::cluster::access::AccessRules;
 use crate::hosts::cluster::clock::timestamp;
 use crate::hosts::cluster::descriptors::TooFewDescriptors;
 use crate::hosts::cluster::observer::StepObserver;
@@ -27,6 +28,7 @@ pub struct ClusterOptions {
     /// `None`: the nodes keep their data in memory.
     pub data_dir: Option<PathBuf>,
     pub host: IpAddr,
+    pub access: AccessRules,
     /// The port of `node-1`; the others follow. 0: any free ports.
     pub port: u16,
     pub mode: Mode,
@@ -59,6 +61,7 @@ impl Default for ClusterOptions {
             nodes: Some(1),
             data_dir: None,
             host: [127, 0, 0, 1].into(),
+            access: AccessRules::default(),
             port: 0,
             mode: Mode::default(),
             raft: RaftOptions::default(),
@@ -86,8 +89,8 @@ pub(crate) struct BootExtras {
     pub(crate) is_stopped: bool,
     /// `up` with those of its flags that shape a run; `None` if something else starts the cluster.
     pub(crate) up: Option<CommandLine>,
-    /// The cluster repeats the inputs of an earlier one before it takes any other.
-    pub(crate) is_replay: bool,
+    /// How often the run has gone back in time. If it has, the cluster begins with a replay.
+    pub(crate) replays: u64,
     /// How often the time has stopped in the clusters that this one replaces after their time has run.
     pub(crate) earlier_stops: u64,
     /// The rules of Raft that the nodes do not follow.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::base::event::Event;
 use crate::base::task::{BoxFuture, boxed};
 use crate::base::types::{NodeId, Term};
+use crate::hosts::cluster::access::AccessControl;
 use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::process_control::{ProcessControl, ServiceControl};
 use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
@@ -41,6 +42,11 @@ pub(crate) trait NodeHost: Send + Sync + 'static {
 
     /// Only the built-in store with one leader has these.
     fn node_options(&self) -> Option<NodeOptions> {
+        None
+    }
+
+    /// Returns the guard of the nodes' ports, if the nodes are ours.
+    fn node_access(&self) -> Option<&AccessControl> {
         None
     }
 

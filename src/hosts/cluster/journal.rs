@@ -11,7 +11,7 @@
 //! journal also omits requests with an invalid key or header, and requests that wait at a paused node.
 
 use std::hash::{DefaultHasher, Hasher};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use tokio::sync::Notify;
@@ -30,7 +30,7 @@ use crate::model::wire::time::TimeState;
 const MAX_ENTRIES: usize = 10_000;
 const MAX_BYTES: usize = 16 << 20;
 
-/// The action id with which a replay sends its requests. All others wait for its end.
+/// The action id with which a replay sends its requests. Only these pass `replay_gate.rs` meanwhile.
 pub(crate) const REPLAY: u64 = 0;
 
 /// Clones are the same journal.
@@ -43,6 +43,8 @@ struct Shared {
     is_kept: AtomicBool,
     /// The run has begun as a repeatable one, and its time has never run.
     is_stepped: AtomicBool,
+    /// How often the run has gone back in time before this cluster.
+    replays: AtomicU64,
     state: Mutex<State>,
     /// A fair lock could pass the turn to the frozen port of a paused node. So all waiters wake, and one wins.
     changed: Notify,
@@ -140,7 +142,8 @@ impl Journal {
         let mut state = self.0.state.lock();
         state.host = Some(host);
         state.up = extras.up_command();
-        state.replay = extras.is_replay.then_some(ReplayDirection::Back);
+        state.replay = (extras.replays > 0).then_some(ReplayDirection::Back);
+        self.0.replays.store(extras.replays, Ordering::SeqCst);
 
         if has_directory {
             state.why_not_kept = Unrepeatable::DataDirectory;
@@ -388,6 +391,10 @@ impl Journal {
     /// Whether the cluster may ever replay actions.
     pub(crate) fn may_replay(&self) -> bool {
         self.is_kept() || self.0.state.lock().has_time_run()
+    }
+
+    pub(crate) fn replays(&self) -> u64 {
+        self.0.replays.load(Ordering::Relaxed)
     }
 
     pub(crate) fn replay(&self) -> Option<ReplayDirection> {

@@ -6,7 +6,9 @@
 //! [`NodeHost`](host::NodeHost). [`acknowledged`] and [`loss_causes`] find and explain lost writes.
 //! [`descriptors`] decides how many connections clients and nodes get. The [`journal`] has the inputs of a repeatable
 //! run, and [`actions`] adds those that change nodes. [`unrepeatable`] says why a run has none.
+//! Before a request reaches a route, it passes [`access`] and the [`replay_gate`].
 
+pub mod access;
 pub mod acknowledged;
 pub(crate) mod actions;
 pub mod boot;
@@ -24,9 +26,11 @@ pub(crate) mod keeping;
 pub mod loss_causes;
 pub mod net;
 pub mod observer;
+pub mod origin;
 pub(crate) mod peer_connection;
 pub(crate) mod probed_roles;
 pub(crate) mod process_control;
+pub(crate) mod replay_gate;
 pub(crate) mod requests;
 pub mod sockets;
 mod start_error;

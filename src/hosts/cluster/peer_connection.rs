@@ -48,6 +48,8 @@ pub(crate) struct HttpConnection {
     /// Reads and writes the socket, until that is closed. The caller's task polls it during each request: a task of its
     /// own would cost two hand-offs for each message.
     driver: Box<Fuse<http1::Connection<TokioIo<TcpStream>, Full<Bytes>>>>,
+    /// The value of the header `Host`.
+    host: HeaderValue,
     /// The last field, so that the socket is closed before its place is free.
     _place: Place,
 }
@@ -61,8 +63,12 @@ impl HttpConnection {
 
     async fn exchange(
         &mut self,
-        request: Request<Full<Bytes>>,
+        mut request: Request<Full<Bytes>>,
     ) -> Result<(StatusCode, Bytes), NoResponse> {
+        request
+            .headers_mut()
+            .insert(header::HOST, self.host.clone());
+
         let mut response = pin!(send(&mut self.sender, request));
         poll_fn(|context| {
             // The request reports the errors of the connection.
@@ -202,7 +208,6 @@ impl PeerConnection {
         Request::builder()
             .method(method)
             .uri(path)
-            .header(header::HOST, &*self.authority)
             .header(header::CONTENT_TYPE, json)
             .body(Full::new(body))
             .ok()
@@ -239,6 +244,7 @@ async fn connect(pool: &PeerPool, authority: &str) -> Result<HttpConnection, NoR
         })?;
     // Otherwise Nagle's algorithm may delay small messages.
     stream.set_nodelay(true).map_err(|_| NoResponse::Other)?;
+    let host = host_header(&stream, authority).ok_or(NoResponse::Other)?;
     let (sender, connection) = http1::Builder::new()
         .max_buf_size(16 << 10)
         .handshake(TokioIo::new(stream))
@@ -248,8 +254,17 @@ async fn connect(pool: &PeerPool, authority: &str) -> Result<HttpConnection, NoR
     Ok(HttpConnection {
         sender,
         driver,
+        host,
         _place: place,
     })
+}
+
+/// A node on loopback refuses a name that it does not know, and its `PEERS` need not contain its own name.
+fn host_header(stream: &TcpStream, authority: &str) -> Option<HeaderValue> {
+    match stream.peer_addr() {
+        Ok(address) if address.ip().is_loopback() => address.to_string().parse().ok(),
+        _ => authority.parse().ok(),
+    }
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ use crate::base::server::Connections;
 use crate::base::sync::Mutex as SyncMutex;
 use crate::base::task::{self, BoxFuture, boxed};
 use crate::base::types::{Mode, NodeId};
+use crate::hosts::cluster::access::AccessControl;
 use crate::hosts::cluster::boot::{BootExtras, random_seed, reserve_node_port};
 use crate::hosts::cluster::clock::{Clock, rfc3339};
 use crate::hosts::cluster::core::ClusterCore;
@@ -107,6 +108,7 @@ pub(crate) async fn boot(
         topology,
         addresses,
         connections: Connections::new(budget.accepted_connections()),
+        access: AccessControl::new(options.access.clone(), options.host),
         losses: SyncMutex::new(Losses::new(&stored, topology.leaders)),
         states: SyncMutex::default(),
         true_clock: Clock::start(),
@@ -350,6 +352,10 @@ impl SitesHost {
 impl NodeHost for SitesHost {
     fn core(&self) -> &Arc<ClusterCore> {
         &self.core
+    }
+
+    fn node_access(&self) -> Option<&AccessControl> {
+        Some(&self.shared.access)
     }
 
     fn info(&self) -> ClusterInfo {

@@ -24,8 +24,8 @@ use crate::hosts::sites::node::{Node, role};
 use crate::hosts::sites::node_id;
 use crate::hosts::tasks::http::listing::Listing;
 use crate::hosts::tasks::http::{
-    body, client_faults, consistency, invalid_key_response, key, note_client, query, response,
-    triggers,
+    access, body, client_faults, consistency, invalid_key_response, key, note_client, query,
+    response, triggers,
 };
 use crate::model::recording::EndedOperation;
 use crate::model::recording::fields::PortFacts;
@@ -60,8 +60,21 @@ pub(super) fn serve(node: &Arc<Node>, listener: TcpListener) {
 }
 
 async fn serve_connection(node: Arc<Node>, client: ClientConnection) {
+    let visitor = node.cluster.access.identify(&client);
+
     let connection = client.serve(Some(WRITE_TIMEOUT), None, |request, client| {
-        route(node.clone(), request.map(Body::new), client)
+        let request = request.map(Body::new);
+        let report = |event| node.report(event);
+        let next = |request| route(node.clone(), request, client);
+
+        access::around(
+            &node.cluster.access,
+            &node.id,
+            visitor,
+            request,
+            report,
+            next,
+        )
     });
     tokio::select! {
         biased;

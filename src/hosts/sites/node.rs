@@ -19,6 +19,7 @@ use crate::base::task;
 use crate::base::types::{NodeId, Role};
 use crate::base::value::Key;
 use crate::hosts::cluster::ClusterOptions;
+use crate::hosts::cluster::access::AccessControl;
 use crate::hosts::cluster::clock::Clock;
 use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::sites::disk::LogFile;
@@ -48,6 +49,7 @@ pub(super) struct Shared {
     pub(super) options: ClusterOptions,
     pub(super) addresses: Vec<SocketAddr>,
     pub(super) connections: Connections,
+    pub(super) access: AccessControl,
     pub(super) losses: Mutex<Losses>,
     /// The last state of each node, also of a dead one, for the recording. A wiped node has none.
     pub(super) states: Mutex<BTreeMap<NodeId, Arc<Mutex<State>>>>,

@@ -15,6 +15,7 @@ use crate::base::server::Connections;
 use crate::base::shell::CommandLine;
 use crate::base::sync::Mutex as SyncMutex;
 use crate::base::types::{ClusterId, Config, Election, Members, Mode, NodeId};
+use crate::hosts::cluster::access::AccessControl;
 use crate::hosts::cluster::boot::{
     BootError, BootExtras, ClusterOptions, info, node_number, random_seed, reserve_node_port,
 };
@@ -145,6 +146,7 @@ impl Cluster {
                     pause: NodePause::default(),
                     net: core.net.clone(),
                     connections: Connections::new(budget.accepted_connections()),
+                    access: Arc::new(AccessControl::new(options.access.clone(), options.host)),
                     max_value: options.max_value,
                     log_requests: options.log_requests,
                     observer: options.observer.clone(),

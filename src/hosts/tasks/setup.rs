@@ -8,6 +8,7 @@ use tokio::net::TcpListener;
 use crate::base::event::Event;
 use crate::base::server::Connections;
 use crate::base::types::{Config, NodeId};
+use crate::hosts::cluster::access::AccessControl;
 use crate::hosts::cluster::acknowledged::AcknowledgedEntries;
 use crate::hosts::cluster::clock::Clock;
 use crate::hosts::cluster::net::Network;
@@ -37,6 +38,8 @@ pub struct NodeContext {
     pub net: Network,
     /// Limits the connections that all ports of this process accept together.
     pub connections: Connections,
+    /// Decides who may use the ports.
+    pub access: Arc<AccessControl>,
     /// The largest value a client may write, in bytes.
     pub max_value: usize,
     /// Whether the nodes report client requests as events, as the course chapter's programs log them.

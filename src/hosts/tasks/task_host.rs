@@ -6,6 +6,7 @@ use crate::base::event::Event;
 use crate::base::task::{BoxFuture, boxed};
 use crate::base::types::{NodeId, Term};
 use crate::hosts::cluster::ClusterOptions;
+use crate::hosts::cluster::access::AccessControl;
 use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::faults::nodes::invalid_request;
 use crate::hosts::cluster::host::{NodeHost, StepCondition};
@@ -79,6 +80,10 @@ impl NodeHost for Cluster {
             check_quorum: options.raft.check_quorum,
             without: self.extras.missing_rules,
         })
+    }
+
+    fn node_access(&self) -> Option<&AccessControl> {
+        Some(&self.context.access)
     }
 
     fn desired_states(&self) -> Vec<DesiredState> {

@@ -64,7 +64,7 @@ pub(crate) struct InfoWithOptions {
     /// How often the cluster has gone back in time. Its log begins again each time.
     #[serde(default)]
     pub(crate) replays: u64,
-    /// Why the cluster replays actions at the moment; missing if it does not. Other requests wait meanwhile.
+    /// Why the cluster replays actions at the moment; missing if it does not. Meanwhile reads wait, and changes are refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) replaying: Option<ReplayDirection>,
 }

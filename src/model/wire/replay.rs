@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 /// Requests in a row that have the same number in this header belong to one command or click, and are undone together.
 pub(crate) const ACTION_HEADER: &str = "x-cluster-action";
 
+/// How often the cluster had gone back in time when the client began. A later run refuses such a request.
+pub(crate) const REPLAYS_HEADER: &str = "x-cluster-replays";
+
 /// How long a request that only looks, or a command, waits for the end of a replay. After five seconds, its client would
 /// take the cluster for hung.
 pub(crate) const MAX_WAIT_FOR_REPLAY: Duration = Duration::from_secs(3);
@@ -16,6 +19,11 @@ pub(crate) const MAX_WAIT_FOR_REPLAY: Duration = Duration::from_secs(3);
 /// Returns the number in the [`ACTION_HEADER`].
 pub(crate) fn action_id(headers: &http::HeaderMap) -> Option<u64> {
     headers.get(ACTION_HEADER)?.to_str().ok()?.parse().ok()
+}
+
+/// Returns the number in the [`REPLAYS_HEADER`].
+pub(crate) fn known_replays(headers: &http::HeaderMap) -> Option<u64> {
+    headers.get(REPLAYS_HEADER)?.to_str().ok()?.parse().ok()
 }
 
 /// Why a cluster replays actions.

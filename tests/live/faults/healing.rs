@@ -112,6 +112,7 @@ async fn heal_of_everything_includes_unregistered_faults() {
         nodes: Some(2),
         data_dir: None,
         host: [127, 0, 0, 1].into(),
+        access: Default::default(),
         port: 0,
         mode: config.mode,
         raft: config.raft_options,

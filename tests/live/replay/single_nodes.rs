@@ -49,6 +49,10 @@ async fn replay_of_nodes_that_know_each_other_by_url_is_identical() {
         pause: cluster::runtime::pause::NodePause::default(),
         net: cluster::runtime::net::Network::default(),
         connections: cluster::server::Connections::new(100),
+        access: Arc::new(cluster::runtime::access::AccessControl::new(
+            Default::default(),
+            [127, 0, 0, 1].into(),
+        )),
         max_value: 1 << 20,
         log_requests: false,
         observer: Some(recorder.observer()),

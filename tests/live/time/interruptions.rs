@@ -4,8 +4,10 @@ use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 
-use super::{present, stopped};
-use crate::support::{BINARY, Up, ask, assert_has, await_that, clean, exit_code, signal};
+use super::{present, state, stopped};
+use crate::support::{
+    BINARY, Up, ask, ask_with, assert_has, await_that, clean, exit_code, get, signal,
+};
 
 fn start(up: &Up, line: &str) -> Child {
     let mut command = Command::new(BINARY);
@@ -90,6 +92,77 @@ fn replay_goes_on_after_ctrl_c_and_each_command_says_so() {
     assert_has(&said, "cluster time back 2");
     await_that("its end", || !is_replaying(&up));
     assert_eq!(up.play("get name --from 1"), "Alice");
+}
+
+fn post_to_control(up: &Up, path: &str, headers: &str) -> u16 {
+    let state_file = up.state();
+    let control = state_file["control"].as_str().expect("a URL");
+    let token = state_file["token"].as_str().expect("a token");
+
+    let headers = format!("Authorization: Bearer {token}\r\n{headers}");
+    ask_with(control, "POST", path, &headers, b"").0
+}
+
+#[test]
+#[cfg_attr(unoptimized, ignore = "keeps a core busy for seconds")]
+fn replay_refuses_changes_and_lets_reads_wait() {
+    let up = with_long_step();
+    up.play("put city Paris");
+    let url = up.url(1);
+
+    let mut back = start(&up, "time back");
+    await_that("the nodes of the replay", || {
+        let control = up.state()["control"].as_str().expect("a URL").to_owned();
+        let info = ask(&control, "GET", "/api/info", b"").2;
+        info.contains(r#""replays":1"#)
+    });
+
+    assert_eq!(ask(&url, "PUT", "/key/late", b"1").0, 503);
+    assert_eq!(post_to_control(&up, "/api/nodes/node-2/kill", ""), 409);
+    std::thread::scope(|scope| {
+        for path in ["/keys", "/status", "/key/name"] {
+            let url = &url;
+            scope.spawn(move || assert_has(&ask(url, "GET", path, b"").2, r#""name""#));
+        }
+    });
+
+    assert_eq!(exit_code(&mut back), Some(0));
+    assert_has(&up.play("time forward"), "put city Paris");
+}
+
+#[test]
+fn restored_run_refuses_a_client_of_an_earlier_run() {
+    let up = stopped(&[]);
+    up.play("kill 3; time back");
+    let url = up.url(1);
+
+    let earlier = "x-cluster-replays: 0\r\n";
+    assert_eq!(ask_with(&url, "PUT", "/key/k", earlier, b"1").0, 503);
+    assert_eq!(ask_with(&url, "GET", "/keys", earlier, b"").0, 503);
+    assert_eq!(post_to_control(&up, "/api/nodes/node-2/kill", earlier), 409);
+
+    assert_has(&up.play("time forward"), "node-3 killed");
+}
+
+#[test]
+fn command_that_runs_while_the_cluster_goes_back_leaves_the_undone_actions() {
+    for line in ["chaos --for 50s --seed 2", "load --rate 50"] {
+        let up = stopped(&[]);
+        let back = format!("time back --to {}", present(&up));
+        let before = state(&up);
+        up.play("kill 3; revive 3; time run");
+
+        let mut command = start(&up, line);
+        await_that("its first write", || {
+            let keys = get(&format!("{}/keys", up.url(1)));
+            keys.contains("chaos-") || keys.contains("load")
+        });
+        up.play(&back);
+
+        assert_ne!(exit_code(&mut command), Some(0), "{line}");
+        assert_eq!(state(&up), before, "{line}");
+        assert_has(&up.play("time forward"), "node-3 killed");
+    }
 }
 
 #[test]

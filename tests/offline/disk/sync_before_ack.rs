@@ -93,6 +93,10 @@ async fn complete_disks_in_order(order: [usize; 3]) {
         pause: cluster::runtime::pause::NodePause::default(),
         net: cluster::runtime::net::Network::default(),
         connections: cluster::server::Connections::new(100),
+        access: Arc::new(cluster::runtime::access::AccessControl::new(
+            Default::default(),
+            [127, 0, 0, 1].into(),
+        )),
         max_value: 1 << 20,
         log_requests: false,
         observer: None,

@@ -80,7 +80,7 @@ fn dropped_answer_leaves_the_connection_open() {
     up.says(&["trigger", "drop", "--method", "PUT"]);
     let mut client = connect(&leader);
     client
-        .write_all(b"PUT /key/n HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n1")
+        .write_all(b"PUT /key/n HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\n1")
         .unwrap();
     await_that("it has fired", || {
         up.says(&["logs"]).contains("its answer was lost")

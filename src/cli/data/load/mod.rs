@@ -15,6 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::observer::Observer;
 use self::report::{Report, Summary};
+use crate::base::error_code::ErrorCode;
 use crate::base::task;
 use crate::base::text::join;
 use crate::cli::data::leader_finder::NodeAnswers;
@@ -115,12 +116,23 @@ pub(crate) async fn run(args: &Load, global: &GlobalArgs) -> Result<(), CliError
 
     // The keys must go even if the output has failed.
     traffic.stop().await;
+    if observer.has_gone_back().await {
+        return Err(went_back());
+    }
     remove_keys(&traffic, observer.is_own_store(), global).await;
 
     if traffic.is_store_full() {
         out::warn(FULL_STORE_WARNING);
     }
     report.print_summary(&followed?)
+}
+
+/// The restored run has none of our keys, and refuses our requests.
+fn went_back() -> CliError {
+    let message = "the cluster has gone back in time, which has discarded the writes of `load`";
+
+    CliError::new(ErrorCode::Refused, message)
+        .hint("to load the restored run, type the command again")
 }
 
 /// A connection that fails for lack of files would look like a refusal of the store.
@@ -176,6 +188,10 @@ async fn follow(
         let until = end.map_or(tick, |end| end.min(tick));
 
         let is_interrupted = stop.run_until_cancelled(sleep_until(until)).await.is_none();
+        if observer.has_gone_back().await {
+            return Err(went_back());
+        }
+
         let is_last = is_interrupted || Some(until) == end || traffic.is_store_full();
 
         if is_last {

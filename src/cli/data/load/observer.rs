@@ -11,6 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use super::losses::{LossCount, Risk};
 use crate::base::event::Event;
+use crate::cli::shared::replay_wait;
 use crate::cli::shared::target::{Peers, RunningCluster};
 use crate::cli::shared::{CliError, GlobalArgs, target};
 use crate::client::registry::{self, StateFile, stopped};
@@ -125,6 +126,13 @@ impl Observer {
 
     pub(super) fn is_own_store(&self) -> bool {
         self.cluster.is_some() && !Subject::of(self.store()).has_operator()
+    }
+
+    pub(super) async fn has_gone_back(&self) -> bool {
+        match &self.cluster {
+            Some(cluster) => replay_wait::has_gone_back(&cluster.control).await,
+            None => false,
+        }
     }
 
     pub(super) fn sees_all_losses(&self) -> bool {

@@ -19,7 +19,7 @@ use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::target::{self, RunningCluster};
 use crate::cli::shared::time_watch::require_running;
-use crate::cli::shared::{CliError, GlobalArgs, out, temporary_cluster};
+use crate::cli::shared::{CliError, GlobalArgs, out, replay_wait, temporary_cluster};
 use crate::client::control::ControlClient;
 use crate::external::launch::Launch;
 use crate::hosts::cluster::boot::random_seed;
@@ -218,11 +218,15 @@ impl LiveChaos<'_> {
 
         live.interrupted.cancel();
         time_stopped.cancel();
-        Err(self.end_without_verdict(playing).await)
+        Err(self.end_without_verdict(cluster, playing).await)
     }
 
     /// Gives a run whose time was stopped a moment to heal its faults. Its cluster may never settle.
-    async fn end_without_verdict(&self, playing: impl FusedFuture) -> CliError {
+    async fn end_without_verdict(
+        &self,
+        cluster: &RunningCluster,
+        playing: impl FusedFuture,
+    ) -> CliError {
         let has_ended =
             playing.is_terminated() || tokio::time::timeout(HEALING_TIME, playing).await.is_ok();
 
@@ -232,7 +236,8 @@ impl LiveChaos<'_> {
             return error;
         }
 
-        if !has_ended {
+        // Going back has discarded them.
+        if !has_ended && !replay_wait::has_gone_back(&cluster.control).await {
             error = error
                 .hint("faults and keys of the run may remain")
                 .see_status();

@@ -34,6 +34,7 @@ use crate::cli::shared::client_command::ClientCommand;
 use crate::cli::shared::ending::{self, Ending};
 use crate::cli::shared::files::{Files, Output};
 use crate::cli::shared::notices::announce_servers;
+use crate::cli::shared::replay_wait;
 use crate::cli::shared::runtime::serve;
 use crate::cli::shared::starting::await_cluster;
 use crate::cli::shared::time_watch::require_running;
@@ -200,6 +201,8 @@ async fn config_before_boot(
     }
 
     await_cluster(global).await;
+    replay_wait::join_run(global).await?;
+
     let running = target::find_running(global)?;
     let config = running.ask(ClusterConfig::fetch(&running.control)).await?;
     if !args.sim {

@@ -27,6 +27,7 @@ use crate::external::processes::EngineSpec;
 use crate::external::processes::attached::AttachedHost;
 use crate::front::views::lines::EventFormatter;
 use crate::hosts::cluster::ClusterOptions;
+use crate::hosts::cluster::access::AccessRules;
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::recording::Recorder;
 use crate::model::wire::control::NodeAddress;
@@ -57,6 +58,9 @@ pub(crate) struct Attach {
     /// Port of the control server that other commands connect to (0: any free port)
     #[arg(long, value_name = "PORT", default_value_t = 0)]
     control_port: u16,
+    /// Also let the other users of this machine see the cluster
+    #[arg(long)]
+    allow_other_users: bool,
     /// Memory limit for recording recent events (0: disable recording)
     #[arg(long, value_name = "SIZE", default_value = "64MiB", value_parser = recording_size)]
     record: usize,
@@ -80,10 +84,15 @@ pub(crate) async fn run(args: &Attach, global: &GlobalArgs) -> Result<(), CliErr
         inherited::close_descriptors(&named);
 
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, args.control_port));
+        let rules = AccessRules {
+            allows_other_users: args.allow_other_users,
+            ..AccessRules::default()
+        };
         let lines = EventFormatter::new(Lang::En, false);
         return up::serve(
             global,
             address,
+            rules,
             lines,
             ShutdownSignal::new()?,
             up::Origin::default(),
@@ -170,6 +179,7 @@ fn spawn(args: &Attach, access: &Access, name: &ClusterName, log: &NewLog) -> io
         .arg(format!("--cluster={}", name.as_str()))
         .arg(format!("--control-port={}", args.control_port))
         .arg(format!("--record={}", args.record))
+        .args(args.allow_other_users.then_some("--allow-other-users"))
         .arg("--color=never")
         .stdin(Stdio::piped())
         .spawn()?;

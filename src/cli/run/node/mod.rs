@@ -13,6 +13,7 @@ use crate::base::event::Event;
 use crate::base::types::{Config, DiskId, Election, Mode, NodeId};
 use crate::cli::run::node::peer_list::PeerList;
 use crate::cli::run::node::startup::Started;
+use crate::cli::shared::access_args::AccessArgs;
 use crate::cli::shared::args::{Timing, bytes};
 use crate::cli::shared::boot_errors::disk_failure;
 use crate::cli::shared::mode_args::ProtocolArgs;
@@ -54,6 +55,8 @@ pub(crate) struct Node {
     /// Address to listen on; use 0.0.0.0 if peers run on other machines or in containers
     #[arg(long, value_name = "ADDRESS", env = "CLUSTER_HOST", default_value = "127.0.0.1", value_parser = host)]
     host: IpAddr,
+    #[command(flatten)]
+    access: AccessArgs,
     /// Store data under this directory, in a subdirectory named after the node [default: in memory]
     #[arg(long, value_name = "DIR", value_hint = clap::ValueHint::DirPath)]
     data_dir: Option<PathBuf>,

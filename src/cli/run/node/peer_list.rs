@@ -1,15 +1,17 @@
 //! The list of `--peers`. Majorities are counted from it, so each node must count once, however its URL is spelled.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 
+use crate::base::server::is_own_address;
 use crate::base::task::join_few;
 use crate::base::types::NodeId;
 use crate::cli::shared::{CliError, target};
+use crate::hosts::cluster::origin::host_of;
 use crate::hosts::tasks::transport::authority;
 
 /// A peer that starts later may have no address yet, and must not hold up this node.
@@ -85,6 +87,13 @@ impl PeerList {
         Ok(others)
     }
 
+    /// Returns the host of each URL, also that of this node if the list has it.
+    pub(super) fn hosts(&self) -> Vec<String> {
+        let authorities = self.peers.iter().map(|peer| authority(&peer.url));
+
+        authorities.filter_map(host_of).map(str::to_owned).collect()
+    }
+
     fn is_own(&self, peer: &Peer) -> bool {
         peer.id == self.own_id || peer.addresses.iter().any(|to| reaches(*to, self.listener))
     }
@@ -139,18 +148,7 @@ fn destination(address: SocketAddr) -> SocketAddr {
 fn reaches(to: SocketAddr, listener: SocketAddr) -> bool {
     let host = listener.ip().to_canonical();
     let accepts_all = host.is_unspecified() && (host.is_ipv6() || to.is_ipv4());
-    to.port() == listener.port() && (to.ip() == host || (accepts_all && is_local(to, host)))
-}
-
-/// Returns whether the route to `to` starts at that same address. Connecting a UDP socket sends nothing. An attempt to
-/// bind the address would not tell, because a system may allow that for any address.
-fn is_local(to: SocketAddr, unspecified: IpAddr) -> bool {
-    let source = || {
-        let socket = UdpSocket::bind((unspecified, 0))?;
-        socket.connect(to)?;
-        socket.local_addr()
-    };
-    to.ip().is_loopback() || source().is_ok_and(|source| source.ip().to_canonical() == to.ip())
+    to.port() == listener.port() && (to.ip() == host || (accepts_all && is_own_address(to.ip())))
 }
 
 #[cfg(test)]

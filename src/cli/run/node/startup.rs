@@ -13,6 +13,7 @@ use crate::base::server::Connections;
 use crate::base::types::{Config, DiskId, Election, Members, Mode, NodeId};
 use crate::cli::shared::up_args::{warn_about_descriptors, warn_about_network};
 use crate::cli::shared::{CliError, GlobalArgs, kept_data, out};
+use crate::hosts::cluster::access::{AccessControl, AccessRules};
 use crate::hosts::cluster::clock::Clock;
 use crate::hosts::cluster::events::EventLog;
 use crate::hosts::cluster::net::Network;
@@ -75,7 +76,7 @@ pub(super) async fn start(node: &Node, global: &GlobalArgs) -> Result<Started, C
         peers: Arc::new(RwLock::new(peers)),
         listener: listener.map_err(cannot_listen)?,
         disk,
-        context: context(node, events.clone(), connections),
+        context: context(node, &peer_list, events.clone(), connections),
     };
     Ok(Started {
         running: node_task::start(setup, recovered, rng.draw()),
@@ -158,8 +159,23 @@ fn mark_as_lost(disk: &mut dyn Disk, recovered: &mut DurableState) -> Result<(),
     Ok(())
 }
 
-fn context(node: &Node, events: Arc<EventLog>, connections: Connections) -> NodeContext {
+fn context(
+    node: &Node,
+    peers: &PeerList,
+    events: Arc<EventLog>,
+    connections: Connections,
+) -> NodeContext {
+    // In a container, this is the name of its service.
+    let mut own_names = peers.hosts();
+    own_names.extend(std::env::var("HOSTNAME"));
+
+    let rules = AccessRules {
+        own_names,
+        ..node.access.rules()
+    };
+
     NodeContext {
+        access: Arc::new(AccessControl::new(rules, node.host)),
         clock: Clock::start(),
         acknowledged: events.acknowledged(),
         events: Arc::new(move |id, event| events.add(Some(id.clone()), event)),

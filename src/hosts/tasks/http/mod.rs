@@ -1,5 +1,6 @@
 //! The HTTP server of a node, with the course chapter's API for clients and routes for other nodes.
 
+pub(crate) mod access;
 pub(crate) mod body;
 pub(crate) mod client_faults;
 mod internal;
@@ -28,7 +29,9 @@ use tokio_util::task::TaskTracker;
 use crate::base::server::{ClientConnection, WRITE_TIMEOUT};
 use crate::base::task;
 use crate::base::types::{Config, Mode, NodeId};
+use crate::base::value::Key;
 use crate::hosts::cluster::net::Network;
+use crate::hosts::cluster::replay_gate::{self, Intent};
 use crate::hosts::tasks::crash::PanicGuard;
 use crate::hosts::tasks::http::operation::Operation;
 use crate::hosts::tasks::http::reads::ReadIndexBatcher;
@@ -136,8 +139,15 @@ pub(super) async fn serve(
 }
 
 async fn serve_connection(client: ClientConnection, service: Arc<Service>, pause_gate: PauseGate) {
+    let Service { id, context, .. } = &*service;
+    let visitor = context.access.identify(&client);
+
     let connection = client.serve(Some(WRITE_TIMEOUT), None, |request, client| {
-        route(&service, request.map(Body::new), client)
+        let request = request.map(Body::new);
+        let report = |event| (context.events)(id, event);
+        let next = |request| route(&service, request, client);
+
+        access::around(&context.access, id, visitor, request, report, next)
     });
     tokio::select! {
         biased;
@@ -148,7 +158,16 @@ async fn serve_connection(client: ClientConnection, service: Arc<Service>, pause
 
 /// Handles all requests. A router would normalize paths, and unknown routes need the chapter's 404.
 async fn route(service: &Service, request: Request, client: ClientConnection) -> Response {
-    let (net, warning) = (&service.context.net, query::warning(&request));
+    let net = &service.context.net;
+
+    // Only a cluster that `time back` has started ever replays.
+    if net.journal().replays() > 0
+        && let Some(refusal) = Box::pin(pass_replay_gate(service, &request)).await
+    {
+        return refusal;
+    }
+
+    let warning = query::warning(&request);
     if net.is_fault_free() && !net.requests().is_active() && warning.is_none() {
         note_client(net, &request);
         return answer(service, request, &client).await;
@@ -158,6 +177,35 @@ async fn route(service: &Service, request: Request, client: ClientConnection) ->
     match warning {
         Some(warning) => Box::pin(query::with_warning(response, &warning)).await,
         None => response,
+    }
+}
+
+/// Returns the refusal of a request that must not enter the present run.
+fn pass_replay_gate<'a>(
+    service: &'a Service,
+    request: &Request,
+) -> impl Future<Output = Option<Response>> + use<'a> {
+    let path = request.uri().path();
+    let is_of_peer = path.starts_with("/internal/");
+    let key = key::decode(path).unwrap_or_else(|_| Key::new(""));
+    let headers = request.headers().clone();
+
+    let is_write = matches!(*request.method(), Method::PUT | Method::DELETE);
+    let intent = if is_write || reads::is_linearizable(service, request) {
+        Intent::Change
+    } else {
+        Intent::Read
+    };
+
+    async move {
+        // The messages between the nodes are a part of the replay.
+        if is_of_peer {
+            return None;
+        }
+
+        let admitted = replay_gate::admit(service.context.net.journal(), &headers, intent);
+        let refusal = admitted.await.err()?;
+        Some(response::unavailable(&key, &refusal.to_string()))
     }
 }
 

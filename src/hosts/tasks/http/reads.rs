@@ -36,6 +36,12 @@ pub(crate) fn consistency(request: &Request) -> Cow<'_, str> {
     query::word(request.uri().query(), "consistency").unwrap_or("local".into())
 }
 
+pub(super) fn is_linearizable(service: &Service, request: &Request) -> bool {
+    let level = Consistency::of_query(&consistency(request), service.strongest_read());
+
+    matches!(level, Ok(Consistency::Linearizable))
+}
+
 pub(super) fn status(service: &Service, request: &Request) -> Response {
     let with_keys = !query::says_no(request.uri().query(), "keys");
     let view = service.view.read(Clone::clone);

@@ -37,7 +37,7 @@ static HEADERS: [(HeaderName, HeaderValue); 4] = [
 pub(crate) struct Error<'a> {
     /// What is wrong, such as `Invalid JSON`.
     error: &'a str,
-    /// Explains a body that is not UTF-8, or is nested too deep.
+    /// What to do about a 403, or about a body that is not UTF-8 or is nested too deep.
     #[serde(skip_serializing_if = "Option::is_none")]
     hint: Option<String>,
 }
@@ -133,6 +133,17 @@ pub(crate) fn json(status: StatusCode, body: &impl Serialize) -> Response {
 
 pub(crate) fn error(status: StatusCode, error: &str) -> Response {
     json(status, &Error { error, hint: None })
+}
+
+/// Has no CORS headers, so that a foreign page learns nothing.
+pub(super) fn forbidden(error: &str, hint: String) -> Response {
+    let hint = Some(hint);
+    let mut response = json(StatusCode::FORBIDDEN, &Error { error, hint });
+
+    for (name, _) in &HEADERS {
+        response.headers_mut().remove(name);
+    }
+    response
 }
 
 pub(crate) fn invalid_json(body: &[u8]) -> Response {

@@ -21,7 +21,7 @@ use tokio::time::timeout;
 use crate::base::server::ClientConnection;
 use crate::base::task;
 use crate::base::types::NodeId;
-use crate::hosts::cluster::journal::{Journal, Outcome, REPLAY, Turn};
+use crate::hosts::cluster::journal::{Journal, Outcome, Turn};
 use crate::hosts::cluster::loss_causes::AcknowledgedWrite;
 use crate::hosts::cluster::time::WaitingRequest;
 use crate::hosts::tasks::http::operation::Operation;
@@ -187,9 +187,6 @@ async fn await_turn(journal: &Journal, call: &Call, action_id: Option<u64>) -> O
         return journal.take_turn(action_id).await;
     }
 
-    if action_id != Some(REPLAY) {
-        journal.await_end_of_replay().await;
-    }
     let turn = timeout(MAX_WAIT_OF_READ, journal.take_turn(action_id)).await;
     turn.ok().flatten()
 }

@@ -47,7 +47,7 @@ impl Cluster {
             ..self.options().clone()
         };
         let extras = BootExtras {
-            is_replay: true,
+            replays: self.extras.replays + 1,
             earlier_stops: self.extras.earlier_stops + own_stops,
             ..self.extras.clone()
         };
