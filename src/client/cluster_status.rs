@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use futures_util::{StreamExt, stream};
+use futures_util::{StreamExt, TryStreamExt, stream};
 
 use crate::base::event::event_text::split_crash;
 use crate::base::shell::{self, CommandLine};
 use crate::base::text::join;
 use crate::base::types::{ClusterId, Election, LeaderTerm, Mode, NodeId, Replication};
-use crate::client::data::{DataClient, RequestError};
+use crate::client::data::{DataClient, Forbidden, RequestError};
 use crate::model::engine::DesiredState;
 use crate::model::wire::control::{
     ClusterInfoBrief, ClusterStatus, LostTotals, ModeInfo, NodeRow, NodeState, STATUS_VERSION,
@@ -24,6 +24,21 @@ const MAX_CONCURRENT: usize = 64;
 /// Queries the status of every node. Returns the rows in the given order.
 pub async fn query_nodes(client: &DataClient, nodes: Vec<DesiredState>) -> Vec<NodeRow> {
     query_unless(|_| false, client, nodes).await
+}
+
+/// For nodes that another user may have started. Fails with the URL of the first one that does not serve us, because
+/// its row would call it silent.
+pub(crate) async fn query_foreign_nodes(
+    client: &DataClient,
+    nodes: Vec<DesiredState>,
+) -> Result<Vec<NodeRow>, (String, Forbidden)> {
+    let query = async |node: DesiredState| match client.status_unless_forbidden(&node.url).await {
+        Ok(answer) => Ok(row(node, answer)),
+        Err(forbidden) => Err((node.url, forbidden)),
+    };
+
+    let rows = stream::iter(nodes).map(query).buffered(MAX_CONCURRENT);
+    rows.try_collect().await
 }
 
 /// For a step, which must not wait for the port of a dead node. On some systems, such a port is silent.

@@ -53,6 +53,13 @@ pub enum RequestError {
     UnexpectedResponse(String),
 }
 
+/// The body of a node's 403.
+#[derive(serde::Deserialize)]
+pub(crate) struct Forbidden {
+    pub(crate) error: String,
+    pub(crate) hint: Option<String>,
+}
+
 pub(crate) struct FailedRead {
     pub(crate) error: RequestError,
     /// `None` if no whole response arrived.
@@ -234,12 +241,28 @@ impl DataClient {
         query: &str,
     ) -> Result<T, RequestError> {
         let response = send(self.request(Method::GET, url, &format!("/status{query}"))).await?;
-        let body = text(response).await?;
-        serde_json::from_str(&body).map_err(|_| match split_token(url) {
-            // The gateway says why a probe failed. A node that answers so is not silent.
-            (_, Some(_)) => unavailable(&body),
-            _ => RequestError::UnexpectedResponse(shorten(&body)),
-        })
+        read_status(url, response).await
+    }
+
+    /// Like [`status`](Self::status) without the keys, for a node that may not serve this client at all.
+    pub(crate) async fn status_unless_forbidden(
+        &self,
+        url: &str,
+    ) -> Result<Result<NodeStatus, RequestError>, Forbidden> {
+        let response = match send(self.request(Method::GET, url, "/status?keys=no")).await {
+            Ok(response) => response,
+            Err(error) => return Ok(Err(error)),
+        };
+        if response.status() != StatusCode::FORBIDDEN {
+            return Ok(read_status(url, response).await);
+        }
+
+        let body = text(response).await.unwrap_or_default();
+        let unexplained = |_| Forbidden {
+            error: shorten(&body),
+            hint: None,
+        };
+        Err(serde_json::from_str(&body).unwrap_or_else(unexplained))
     }
 
     pub(crate) fn request(&self, method: Method, url: &str, path: &str) -> RequestBuilder {
@@ -378,6 +401,18 @@ impl DataClient {
         let request = self.request(Method::DELETE, url, &key_path(key));
         send_write(options.add_headers(request)).await
     }
+}
+
+async fn read_status<T: serde::de::DeserializeOwned>(
+    url: &str,
+    response: Response,
+) -> Result<T, RequestError> {
+    let body = text(response).await?;
+    serde_json::from_str(&body).map_err(|_| match split_token(url) {
+        // The gateway says why a probe failed. A node that answers so is not silent.
+        (_, Some(_)) => unavailable(&body),
+        _ => RequestError::UnexpectedResponse(shorten(&body)),
+    })
 }
 
 /// Returns whether one attempt of a write took effect.

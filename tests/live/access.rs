@@ -1,5 +1,8 @@
 //! Which web pages and host names the nodes serve.
 
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
+
 use crate::support::{self, Up, ask, ask_with, assert_has, await_that, raw};
 
 const SITE: &str = "https://site.test";
@@ -88,6 +91,28 @@ fn allowed_origin_and_its_host_are_served_after_going_back_and_after_a_stop() {
 
     up.play("stop; start; wait 1=leader");
     assert_admits_one_site();
+}
+
+#[test]
+fn command_says_that_a_node_refuses_it() {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let url = format!("http://{}", listener.local_addr().expect("an address"));
+    let server = std::thread::spawn(move || {
+        let (mut stream, _) = listener.accept().expect("the command");
+        let head = BufReader::new(&stream).lines().map_while(Result::ok);
+        head.take_while(|line| !line.is_empty()).for_each(drop);
+
+        let body = r#"{"error":"Not yours","hint":"ask its owner"}"#;
+        write!(stream, "HTTP/1.0 403 Forbidden\r\n\r\n{body}").expect("to respond");
+    });
+
+    let home = tempfile::tempdir().expect("a directory");
+    let mut status = support::cluster_in(home.path(), &["status", "--peers", &url]);
+    let ended = status.assert().code(1);
+    server.join().expect("the server");
+
+    let error = String::from_utf8_lossy(&ended.get_output().stderr);
+    assert_has(&error, "403: Not yours\n  ask its owner");
 }
 
 #[test]

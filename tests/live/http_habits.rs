@@ -34,7 +34,7 @@ fn idle_connection_outlives_a_slow_head() {
 }
 
 #[test]
-fn forwarded_port_takes_only_loopback_names_and_a_change_needs_the_token() {
+fn forwarded_port_takes_only_addresses_and_loopback_names_and_a_change_needs_the_token() {
     let up = Up::start(&["--nodes", "1"]);
     let status = |request: &str, host: &str| {
         let head = format!("{request} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n");
@@ -48,16 +48,12 @@ fn forwarded_port_takes_only_loopback_names_and_a_change_needs_the_token() {
         "[::1]:8000",
         "localhost",
         "[::1]",
+        "192.0.2.1:8000",
     ] {
         assert_eq!(status("GET /metrics", host), "200", "{host}");
         assert_eq!(status("POST /api/down", host), "401", "{host}");
     }
-    for host in [
-        "a.example:8000",
-        "localhost.example",
-        "192.0.2.1:8000",
-        "localhost:x",
-    ] {
+    for host in ["a.example:8000", "localhost.example", "localhost:x"] {
         assert_eq!(status("GET /metrics", host), "403", "{host}");
     }
 }

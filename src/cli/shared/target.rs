@@ -9,7 +9,7 @@ use clap::Args;
 use crate::base::error_code::ErrorCode;
 use crate::base::rules::MissingRules;
 use crate::base::shell;
-use crate::base::text::join;
+use crate::base::text::{clean, join};
 use crate::base::types::NodeId;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::node_numbers::by_number;
@@ -17,7 +17,7 @@ use crate::cli::shared::runtime::block_on;
 use crate::cli::shared::{CliError, GlobalArgs, kept_data, out};
 use crate::client::cluster_status::Remedy;
 use crate::client::control::{self, ControlClient, ControlError};
-use crate::client::data::DataClient;
+use crate::client::data::{DataClient, Forbidden};
 use crate::client::registry::stopped::{self, StoppedCluster};
 use crate::client::registry::{self, FindError, StateFile};
 use crate::client::{cluster_status, peer_status};
@@ -536,7 +536,18 @@ async fn rows(peers: &Peers) -> Result<Vec<NodeRow>, CliError> {
         .iter()
         .map(desired)
         .collect::<Result<Vec<DesiredState>, CliError>>()?;
-    Ok(cluster_status::query_nodes(&data_client(Duration::from_secs(1))?, nodes).await)
+
+    let client = data_client(Duration::from_secs(1))?;
+    let rows = cluster_status::query_foreign_nodes(&client, nodes).await;
+    rows.map_err(|(url, Forbidden { error, hint })| {
+        let message = format!("{url} responds with 403: {}", clean(&error));
+        let error = CliError::new(ErrorCode::Rejected, message);
+
+        match hint {
+            Some(hint) => error.hint(clean(&hint)),
+            None => error,
+        }
+    })
 }
 
 /// Returns the error for a node that does not exist. It lists the nodes that do.

@@ -56,8 +56,8 @@ impl Refusal {
     pub(crate) fn hint(&self) -> String {
         match self {
             Refusal::OtherUser => {
-                "its owner can start it with --allow-other-users; for a cluster of your own: \
-                cluster up --port 0 --control-port 0"
+                "its owner can start it with --allow-other-users; for a cluster of your own, on free ports: \
+                cluster up --port-fallback"
                     .to_owned()
             }
             Refusal::ForeignOrigin(origin) | Refusal::ForeignHost(origin) => {

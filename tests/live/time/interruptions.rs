@@ -146,7 +146,7 @@ fn restored_run_refuses_a_client_of_an_earlier_run() {
 
 #[test]
 fn command_that_runs_while_the_cluster_goes_back_leaves_the_undone_actions() {
-    for line in ["chaos --for 50s --seed 2", "load --rate 50"] {
+    for (line, code) in [("chaos --for 50s --seed 2", 4), ("load --rate 50", 1)] {
         let up = stopped(&[]);
         let back = format!("time back --to {}", present(&up));
         let before = state(&up);
@@ -159,7 +159,7 @@ fn command_that_runs_while_the_cluster_goes_back_leaves_the_undone_actions() {
         });
         up.play(&back);
 
-        assert_ne!(exit_code(&mut command), Some(0), "{line}");
+        assert_eq!(exit_code(&mut command), Some(code), "{line}");
         assert_eq!(state(&up), before, "{line}");
         assert_has(&up.play("time forward"), "node-3 killed");
     }
