@@ -25,17 +25,14 @@ enum Running {
     On(PathBuf),
 }
 
-/// What `start` finds.
-enum Record {
-    Of(PathBuf),
-    Replaced,
-}
-
 struct World {
     user: User,
     rng: Rng,
     running: Option<Running>,
-    record: Option<Record>,
+    /// The directory that `start` finds.
+    record: Option<PathBuf>,
+    /// The directories of the stopped clusters whose name an `up` has taken, by their new names.
+    renamed: BTreeMap<String, PathBuf>,
     directories: BTreeMap<PathBuf, Directory>,
     /// The lines from hints that did not say "remove". A user may paste them much later.
     hints: Vec<String>,
@@ -93,12 +90,10 @@ impl World {
         match (&words[1..], directory) {
             (["logs", ..], _) => {}
             (["stop", ..], _) => self.stop(&line),
+            (["start", name], _) if *name != "default" => self.start_beside(name),
             (["start", ..], _) => self.start(&line),
             (["up", "--nodes", "3"], _) => self.up(None),
             (["up", ..], Some(directory)) => self.type_up(&line, Some(directory)),
-            (["--cluster", name, "up", ..], Some(directory)) => {
-                self.open_beside(&line, name, &directory);
-            }
             _ => panic!("this hint may lose data: {line}"),
         }
     }
@@ -142,12 +137,7 @@ impl World {
         }
         result.success();
 
-        if let Some(Record::Of(older)) = &self.record
-            && Some(older) != directory.as_ref()
-        {
-            self.directories.get_mut(older).unwrap().is_kept = false;
-            self.record = Some(Record::Replaced);
-        }
+        self.take_name(directory.as_ref());
 
         let Some(directory) = directory else {
             self.running = Some(Running::InMemory(Keys::new()));
@@ -159,20 +149,31 @@ impl World {
         self.running = Some(Running::On(directory));
     }
 
-    fn open_beside(&mut self, line: &str, name: &str, directory: &Path) {
-        let result = self.paste(line);
-        self.directories.get_mut(directory).unwrap().is_kept = false;
-        if matches!(&self.running, Some(Running::On(used)) if used == directory) {
-            result.code(1);
-            return;
+    fn take_name(&mut self, directory: Option<&PathBuf>) {
+        let mut records = self.record.iter().chain(self.renamed.values());
+        let continued = records.find(|known| Some(*known) == directory).cloned();
+        self.renamed.retain(|_, known| Some(&*known) != directory);
+
+        let older = std::mem::replace(&mut self.record, continued);
+        if let Some(older) = older.filter(|older| Some(older) != directory) {
+            let numbered = (2..).map(|number| format!("default-old-{number}"));
+            let mut names = std::iter::once("default-old".to_owned()).chain(numbered);
+            let name = names.find(|name| !self.renamed.contains_key(name)).unwrap();
+            self.renamed.insert(name, older);
         }
-        result.success();
+    }
 
-        assert_eq!(self.served_keys(name), self.directories[directory].keys);
-        self.user.says(&format!("down {name}"));
+    /// Starts a renamed cluster, checks its keys, and ends it.
+    fn start_beside(&mut self, name: &str) {
+        let Some(directory) = self.renamed.remove(name) else {
+            return;
+        };
 
-        // The hints of this cluster lead to one that the model does not have.
-        self.hints.retain(|hint| hint.contains("--data-dir"));
+        self.user.says(&format!("start {name}"));
+        assert_eq!(self.served_keys(name), self.directories[&directory].keys);
+
+        let result = self.user.run(&format!("down {name}")).success();
+        self.note_end(&directory, &result);
     }
 
     fn stop(&mut self, line: &str) {
@@ -193,13 +194,13 @@ impl World {
         };
 
         result.success();
-        self.record = Some(Record::Of(directory));
+        self.record = Some(directory);
     }
 
     fn start(&mut self, line: &str) {
         let result = self.paste(line);
 
-        if let (None, Some(Record::Of(directory))) = (&self.running, &self.record) {
+        if let (None, Some(directory)) = (&self.running, &self.record) {
             self.running = Some(Running::On(directory.clone()));
         }
         result.code(if self.running.is_some() { 0 } else { 3 });
@@ -210,16 +211,21 @@ impl World {
         let existed = self.running.take().is_some() || self.record.is_some();
         let result = result.code(if existed { 0 } else { 3 });
 
-        if let Some(Record::Of(directory)) = self.record.take()
-            && self.directories[&directory].is_kept
-        {
-            let removed = format!("removed its data in {}", quoted(&directory));
-            assert!(printed(&result).contains(&removed));
-
-            self.directories.remove(&directory);
-            let path = quoted(&directory);
-            self.hints.retain(|hint| !hint.contains(&path));
+        if let Some(directory) = self.record.take() {
+            self.note_end(&directory, &result);
         }
+    }
+
+    /// `down` has ended the cluster of `directory`, with this `result`.
+    fn note_end(&mut self, directory: &Path, result: &Assert) {
+        if !self.directories[directory].is_kept {
+            return;
+        }
+
+        let path = quoted(directory);
+        assert!(printed(result).contains(&format!("removed its data in {path}")));
+        self.directories.remove(directory);
+        self.hints.retain(|hint| !hint.contains(&path));
     }
 
     fn crash(&mut self) {
@@ -234,10 +240,6 @@ impl World {
 
         println!("(a logout)");
         self.user.paste("rm -rf cluster").success();
-        self.record = None;
-        for directory in self.directories.values_mut() {
-            directory.is_kept = false;
-        }
     }
 
     fn add_directory(&mut self, path: &Path, keys: Keys, is_kept: bool) {
@@ -268,6 +270,10 @@ impl World {
 
         for path in self.directories.keys() {
             assert!(path.is_dir(), "{} is gone", path.display());
+
+            let mut records = self.record.iter().chain(self.renamed.values());
+            let has_owner = !self.directories[path].is_kept || records.any(|known| known == path);
+            assert!(has_owner, "no command can remove {}", path.display());
         }
         for path in self.user.kept_directories() {
             let is_known = self.directories.contains_key(&path);
@@ -278,6 +284,9 @@ impl World {
     fn open_every_directory(&mut self) {
         self.log_out();
 
+        for name in Vec::from_iter(self.renamed.keys().cloned()) {
+            self.start_beside(&name);
+        }
         for path in Vec::from_iter(self.directories.keys().cloned()) {
             self.up(Some(path));
             self.check();
@@ -293,6 +302,7 @@ fn play(seed: u64) {
         rng: Rng::new(seed),
         running: None,
         record: None,
+        renamed: BTreeMap::new(),
         directories: BTreeMap::new(),
         hints: Vec::new(),
         steps: 0,

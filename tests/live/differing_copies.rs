@@ -51,6 +51,7 @@ fn restart_saves_each_copy() {
         let restart = user.run("restart --wait").success();
         assert_both_writes_are_saved(&user, &restart);
 
+        user.run("ls").stderr(contains("default-backup is stopped"));
         user.paste(&hint(&restart, "to remove them:")).success();
         assert!(user.kept_directories().is_empty());
     }

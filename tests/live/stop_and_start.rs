@@ -266,24 +266,78 @@ fn hints_after_start_keep_the_data() {
 }
 
 #[test]
-fn up_begins_empty_and_leaves_the_older_directory_to_the_user() {
-    let (user, directory) = stopped_with_key("--raft");
+fn up_begins_empty_and_renames_the_stopped_cluster() {
+    for flags in ["--raft", "--data-dir data", "-n 4 --leaders 2"] {
+        let (user, directory) = stopped_with_key(flags);
 
-    let line = hint(&user.up(""), "to open it:");
-    assert_eq!(hint(&user.run("start").success(), "to open it:"), line);
-    assert_eq!(user.says("keys"), "");
+        let up = user.up("");
+        assert_eq!(user.says("keys"), "");
+        user.says("put new 2");
+        user.says("stop");
+        user.run("ls").stderr(contains("default-old is stopped"));
 
-    user.says("put new 2");
-    user.run("stop")
-        .stderr(contains(directory.to_str().unwrap()));
-    user.says("start");
-    assert_eq!(user.says("keys"), "new");
+        // A command without a name still means the cluster that the user has stopped last.
+        user.says("start");
+        assert_eq!(user.says("keys"), "new");
 
-    user.paste(&line).success();
-    assert_eq!(user.says("--cluster old get a"), "1");
-    user.says("down old");
-    user.says("down default");
-    assert_eq!(user.kept_directories(), [directory]);
+        user.paste(&hint(&up, "to bring it back:")).success();
+        assert_eq!(user.says("--cluster default-old get a"), "1");
+        user.says("stop default-old");
+
+        user.says("down default");
+        assert!(directory.exists(), "{flags}");
+        user.says("down default-old");
+        assert!(user.kept_directories().is_empty());
+        assert_eq!(directory.exists(), flags.contains("--data-dir"));
+    }
+}
+
+#[test]
+fn each_round_of_stop_and_up_leaves_a_cluster_that_only_its_name_removes() {
+    let (user, _) = stopped_with_key("");
+    user.up("");
+    user.says("put a 2");
+    user.says("stop");
+    user.paste("cluster up --cluster default -- true").success();
+
+    user.run("down").code(3);
+    user.says("down default-old");
+    user.run("down").code(3);
+    assert_eq!(user.kept_directories().len(), 1);
+
+    user.says("start default-old-2");
+    assert_eq!(user.says("get a"), "2");
+}
+
+#[test]
+fn renamed_cluster_starts_beside_the_one_that_has_its_ports() {
+    let user = User(Home::new());
+    let port = support::free_ports(2);
+    let up = format!("up -d -n 1 --port {port} --control-port {}", port + 1);
+    user.says(&up);
+    user.says("put a 1");
+    user.says("stop");
+    user.says(&up);
+
+    let start = user.run("start default-old").success();
+
+    start.stderr(contains("clients need new ports"));
+    assert_eq!(user.says("--cluster default-old get a"), "1");
+}
+
+#[test]
+fn directory_that_returns_under_its_former_name_has_one_record() {
+    let (user, _) = stopped_with_key("--data-dir first");
+
+    for directory in ["second", "first", "second"] {
+        user.up(&format!("--data-dir {directory}"));
+        user.says("stop");
+    }
+
+    let listed = printed(&user.run("ls"));
+    assert_eq!(listed.matches("is stopped").count(), 2, "{listed}");
+    user.says("start default-old");
+    assert_eq!(user.says("get a"), "1");
 }
 
 #[test]
@@ -294,10 +348,42 @@ fn start_does_not_pass_off_older_data_after_a_crash_of_a_later_cluster() {
     user.crash();
 
     let refusal = user.run("start").code(3);
-    let refusal = refusal.stderr(contains("its data was in memory, and is gone"));
 
-    user.paste(&hint(&refusal, "to open it:")).success();
+    assert_eq!(hint(&refusal, "back:"), "cluster start default-old");
+    user.says("start default-old");
     assert_eq!(user.says("get a"), "1");
+}
+
+#[test]
+fn record_that_version_0_7_has_marked_as_replaced_gets_another_name() {
+    let (user, directory) = stopped_with_key("");
+    let path = user.0.path().join("cluster/default.stopped");
+    let mut record: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    record["state"] = serde_json::json!({"replaced": {"directory": null}});
+    record["ownsData"] = false.into();
+    fs::write(&path, record.to_string()).unwrap();
+
+    user.run("start").code(3);
+    user.says("start default-old");
+    assert_eq!(user.says("get a"), "1");
+
+    // That version has told the user that no command removes the directory.
+    user.says("down");
+    assert!(directory.exists());
+}
+
+#[test]
+fn stopped_cluster_is_still_known_after_a_logout() {
+    let (user, _) = stopped_with_key("");
+
+    user.log_out();
+    user.says("start");
+    assert_eq!(user.says("get a"), "1");
+
+    user.says("down");
+    let left = fs::read_dir(user.0.path()).unwrap().flatten();
+    let left = Vec::from_iter(left.map(|entry| entry.file_name()));
+    assert_eq!(left, ["cluster"]);
 }
 
 #[test]
@@ -321,13 +407,12 @@ fn directory_that_the_user_has_typed_is_never_removed() {
 }
 
 #[test]
-fn line_of_stop_works_after_a_logout() {
+fn line_of_stop_opens_the_directory_from_any_folder() {
     for flags in ["--raft -n 5", "--data-dir data", "-n 4 --leaders 2"] {
         let user = User::with_cluster(flags);
         user.put_a("1", flags);
-        let line = hint(&user.run("stop").success(), "after a logout:");
+        let line = hint(&user.run("stop").success(), "that `down` keeps:");
 
-        user.log_out();
         user.paste(&format!("cd / && {line}")).success();
 
         user.says("wait equal");

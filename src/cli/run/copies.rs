@@ -59,14 +59,15 @@ impl Doubt {
         )
     }
 
-    /// Returns the lines that print the keys of single nodes. `saved` is a copy of the data directory.
-    pub(super) fn lines_to_read(&self, saved: &Path) -> Vec<String> {
+    /// Returns the lines that print the keys of single nodes. `saved` is a copy of the data directory, and the lines work
+    /// in the folder `scratch`.
+    pub(super) fn lines_to_read(&self, saved: &Path, scratch: &Path) -> Vec<String> {
         let Doubt::Writes(MissingWrites { nodes, .. }) = self else {
             return Vec::new();
         };
 
         let first_nodes = nodes.iter().take(MAX_LINES);
-        let mut lines = Vec::from_iter(first_nodes.map(|node| line_to_read(saved, node)));
+        let mut lines = Vec::from_iter(first_nodes.map(|node| line_to_read(saved, scratch, node)));
         if nodes.len() > MAX_LINES {
             lines.push("for another node, change the name in such a line".to_owned());
         }
@@ -75,15 +76,15 @@ impl Doubt {
 }
 
 /// A node without the disks of its peers keeps its log, and they copy it.
-fn line_to_read(saved: &Path, node: &NodeId) -> String {
+fn line_to_read(saved: &Path, scratch: &Path, node: &NodeId) -> String {
     let disk = quote_path(&saved.join(node.as_str()));
-    let alone = saved.join(format!("only-{node}"));
+    let alone = scratch.join(format!("only-{node}"));
 
     let up = CommandLine::new("up").arg("--data-dir").path(&alone);
     let export = up.then_command(&["cluster".into(), "export".into()]);
 
     let alone = quote_path(&alone);
-    format!("to read the backup of {node}: mkdir {alone} && cp -R {disk} {alone} && {export}")
+    format!("to read the backup of {node}: mkdir -p {alone} && cp -R {disk} {alone} && {export}")
 }
 
 /// Returns the warning of `stop`, with the line that saves all disks in `data`.
@@ -96,12 +97,12 @@ pub(super) fn advice_before_start(doubt: &Doubt, data: &Path) -> String {
     );
 
     let mut lines = vec![doubt.warning("start"), save];
-    lines.extend(doubt.lines_to_read(&saved));
+    lines.extend(doubt.lines_to_read(&saved, &saved));
     lines.join("\n  ")
 }
 
 /// Returns `saved`, or `saved-2` if that exists, and so on.
-fn unused_folder() -> PathBuf {
+pub(super) fn unused_folder() -> PathBuf {
     let mut folder = PathBuf::from("saved");
     let mut number = 1;
     while folder.symlink_metadata().is_ok() {

@@ -15,7 +15,7 @@ use crate::base::shell;
 use crate::cli::run::started::{Started, way_to_end};
 use crate::cli::run::up::CLIENTS_REACH;
 use crate::cli::shared::command_line::CommandLine;
-use crate::cli::shared::notices::announce_servers;
+use crate::cli::shared::notices::{announce_servers, repeat_notices};
 use crate::cli::shared::report::INTERRUPTED;
 use crate::cli::shared::shutdown_signal::{DETACHED, ShutdownSignal};
 use crate::cli::shared::target::RunningCluster;
@@ -157,6 +157,10 @@ impl Start {
 
         result.map_err(|failure| match failure {
             Failure::Ended(error) => {
+                // The process may have renamed a stopped cluster before it failed.
+                if !global.json {
+                    repeat_notices(&boot.log.text());
+                }
                 boot.log.discard();
                 error
             }

@@ -163,18 +163,8 @@ pub(crate) async fn end(
     global: &GlobalArgs,
 ) -> Result<(), CliError> {
     let options = registry::start_options(&running.state);
+    let record = kept_data::record_of(&running.state, options.as_ref())?;
     let ended = end_process(running, grace, global).await?;
-
-    // The record may belong to an earlier cluster with this name, whose data must stay.
-    let mut record = stopped::find(&running.state.name);
-    if let Some(record) = &mut record
-        && !record.is_copy_of(&running.state)
-        && !options
-            .as_ref()
-            .is_some_and(|it| record.is_continued_by(it))
-    {
-        record.yield_to(options.as_ref())?;
-    }
 
     finish(ended, record, global)
 }
@@ -187,11 +177,13 @@ fn finish(
 ) -> Result<(), CliError> {
     registry::remove_log(&ended.name);
     let Some(record) = record else {
-        return ended.print("down", global);
+        ended.print("down", global)?;
+        mention_older_data(&ended.name, global);
+        return Ok(());
     };
 
     ended.removed = record.remove()?.map(Path::to_owned);
-    if !record.is_replaced() && ended.removed.is_none() {
+    if ended.removed.is_none() {
         ended.data_dir = record.data().filter(|it| it.exists()).map(Path::to_owned);
     }
     ended.print("down", global)?;
@@ -210,13 +202,17 @@ fn finish(
     if let Some(data) = &ended.data_dir {
         out::note(global, &format!("its data stays in {}", quote_path(data)));
     }
-    if let Some(older) = kept_data::older_data(&record) {
-        out::note(
-            global,
-            &format!("it had replaced a stopped cluster; {older}"),
-        );
-    }
+    mention_older_data(&ended.name, global);
     Ok(())
+}
+
+/// Names the stopped clusters that have had the name `name`, because the user may think that their data is gone too.
+fn mention_older_data(name: &str, global: &GlobalArgs) {
+    for record in stopped::list() {
+        if record.former_name.as_deref() == Some(name) {
+            kept_data::mention(&record, global);
+        }
+    }
 }
 
 /// Ends the process of a cluster, and waits for that.

@@ -1,7 +1,8 @@
 //! Warns if `restart` can lose writes.
 //!
 //! The user has no moment between the stop and the start to save anything. So a restart of all nodes copies their disks
-//! itself, while they are stopped. That directory belongs to the user. A restart of single nodes only warns.
+//! itself, while they are stopped. That backup is a stopped cluster, so `ls` lists it and `down` removes it. A restart
+//! of single nodes only warns.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,10 +13,13 @@ use crate::base::error_code::ErrorCode;
 use crate::base::shell::quote_path;
 use crate::base::types::NodeId;
 use crate::cli::run::copies::{self, Doubt};
+use crate::cli::run::stop;
+use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::{Peers, RunningCluster};
 use crate::cli::shared::time_watch::TimeWatch;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::client::registry;
+use crate::client::registry::stopped::{Ports, State, StoppedCluster};
 use crate::hosts::cluster::keeping::new_directory;
 use crate::model::wire::control::{ClusterStatus, KeptData};
 use crate::model::wire::pace::LAST_STEP;
@@ -92,11 +96,8 @@ impl Risk {
         match saved {
             Ok(None) => return,
             Ok(Some(saved)) => {
-                let path = quote_path(&saved);
-                lines.push(format!(
-                    "the replicas are backed up in {path}; to remove them: rm -r {path}"
-                ));
-                lines.extend(self.doubt.lines_to_read(&saved));
+                lines.push(self.register(&saved));
+                lines.extend(self.doubt.lines_to_read(&saved, &copies::unused_folder()));
             }
             Err(error) => lines.push(format!(
                 "the copies were not saved: {}",
@@ -104,6 +105,43 @@ impl Risk {
             )),
         }
         out::warn(&lines.join("\n  "));
+    }
+
+    /// Makes the backup in `saved` a stopped cluster, if we know how to start one. Says how to remove it.
+    fn register(&self, saved: &Path) -> String {
+        let path = quote_path(saved);
+
+        match self
+            .record_of_backup(saved)
+            .map(StoppedCluster::save_as_backup)
+        {
+            Some(Ok(name)) => format!(
+                "the replicas are backed up in {path}, as the stopped cluster {name}; to remove them: {}",
+                CommandLine::new("down").operand(&name)
+            ),
+            None | Some(Err(_)) => {
+                format!("the replicas are backed up in {path}; to remove them: rm -r {path}")
+            }
+        }
+    }
+
+    fn record_of_backup(&self, saved: &Path) -> Option<StoppedCluster> {
+        // A project of `cluster compose` runs only on the directory in its folder.
+        let options = registry::start_options(&self.running.state);
+        let mut options = options.filter(|options| options.project().is_none())?;
+        options.data_dir = Some(saved.to_owned());
+
+        Some(StoppedCluster {
+            name: self.running.state.name.clone(),
+            former_name: None,
+            nodes: stop::nodes_with_files(&self.running, &options).ok()?,
+            options,
+            owns_data: true,
+            state: State::default(),
+            spare_nodes: Vec::new(),
+            nonce: None,
+            ports: Ports::default(),
+        })
     }
 
     /// Returns a new directory with all disks, or `None` if they turn out to hold the same acknowledged writes.

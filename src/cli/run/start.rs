@@ -11,7 +11,7 @@ use crate::cli::run::detach::{self, Awaited};
 use crate::cli::run::turn;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::{CliError, GlobalArgs, kept_data, out, target, up_option};
-use crate::client::registry;
+use crate::client::registry::ClusterName;
 use crate::client::registry::checksums::{self, Differences};
 use crate::client::registry::stopped::{self, Ports, StartOptions, State, StoppedCluster};
 use crate::hosts::cluster::acknowledged::SavedTracker;
@@ -41,6 +41,14 @@ pub(crate) async fn run(
         return Ok(());
     };
 
+    if let Some(project) = record.options.project().filter(|project| *project != name)
+        && record.former_name.is_some()
+    {
+        let project = project.to_owned();
+        take_name_of_project(record, &project, global).await?;
+        return Box::pin(run(&project, must_wait, prepare, global)).await;
+    }
+
     refuse_older_data(&record)?;
     check_data(&record)?;
     enter_folder(&record)?;
@@ -52,7 +60,7 @@ pub(crate) async fn run(
         warn_of_new_ports(&record);
         return Ok(());
     };
-    if target::find_again(name).is_ok() {
+    if target::find_again(&record.name).is_ok() {
         return Err(error);
     }
 
@@ -69,6 +77,26 @@ pub(crate) async fn run(
         ),
     };
     Err(error.hint(hint))
+}
+
+/// `compose` finds a project by its name. Under another one, `compose down` would remove the files of running services.
+async fn take_name_of_project(
+    record: StoppedCluster,
+    project: &str,
+    global: &GlobalArgs,
+) -> Result<(), CliError> {
+    let _turn = turn::wait_for(project, global).await?;
+
+    if target::find_again(project).is_ok() {
+        let stop = CommandLine::new("stop").operand(project);
+        let what = format!("its project needs the name {project}, which a running cluster has");
+        return Err(cannot_start(&record, &what).hint(format!("stop that one: {stop}")));
+    }
+
+    if let Some(renamed) = record.rename(project)? {
+        kept_data::announce_new_name(project, &renamed);
+    }
+    Ok(())
 }
 
 /// A client that has outlived the stop still uses the earlier ports.
@@ -98,20 +126,12 @@ fn warn_of_new_ports(record: &StoppedCluster) {
 
 /// Names the data that the user may have meant, after `start` has reached a cluster that runs.
 pub(crate) fn mention_other_data(global: &GlobalArgs) {
-    let Ok(running) = registry::find(global.cluster.as_ref()) else {
-        return;
-    };
+    let named = global.cluster.as_ref().map(ClusterName::as_str);
 
-    let record = stopped::find(&running.name);
-    if let Some(older) = record.as_ref().and_then(kept_data::older_data) {
-        let note = format!("note: this cluster has replaced a stopped one; {older}");
-        out::note(global, &note);
-    }
-
-    if global.cluster.is_none() {
-        stopped::list()
-            .iter()
-            .for_each(|record| kept_data::mention(record, global));
+    for record in stopped::list() {
+        if named.is_none() || named == record.former_name.as_deref() {
+            kept_data::mention(&record, global);
+        }
     }
 }
 

@@ -17,7 +17,7 @@ use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::up_args::Up;
 use crate::cli::shared::{CliError, GlobalArgs, kept_data, out, target};
-use crate::client::registry::stopped::{self, Ports, StartOptions, State, StoppedCluster};
+use crate::client::registry::stopped::{Ports, StartOptions, State, StoppedCluster};
 use crate::client::registry::{self, checksums};
 use crate::external::launch::Launch;
 use crate::external::processes::stored_engine;
@@ -79,7 +79,7 @@ pub(crate) async fn run(
 
     // If the cluster does not answer, `keep` reports that.
     let other_store = OtherStore::observe(&running).await.unwrap_or_default();
-    let earlier = earlier_record(&running, &options)?;
+    let earlier = kept_data::record_of(&running.state, Some(&options))?;
     let (mut record, at_risk) = keep(&running, options, earlier.as_ref()).await?;
 
     if let Some(earlier) = &earlier
@@ -105,12 +105,6 @@ pub(crate) async fn run(
         describe_data(data, &files, doubt.as_ref(), global);
     }
     out::note(global, &next_steps(&record));
-    if let Some(older) = earlier.as_ref().and_then(kept_data::older_data) {
-        out::note(
-            global,
-            &format!("it had replaced a stopped cluster; {older}"),
-        );
-    }
     Ok(())
 }
 
@@ -147,21 +141,6 @@ fn remove_older_copy(copy: &StoppedCluster) {
     }
 }
 
-/// Returns the record that this `stop` overwrites. If it belongs to other data, the user gets that directory first.
-fn earlier_record(
-    running: &RunningCluster,
-    options: &StartOptions,
-) -> Result<Option<StoppedCluster>, CliError> {
-    let Some(mut earlier) = stopped::find(&running.state.name) else {
-        return Ok(None);
-    };
-
-    if !earlier.is_continued_by(options) && !earlier.is_copy_of(&running.state) {
-        earlier.yield_to(Some(options))?;
-    }
-    Ok(Some(earlier))
-}
-
 /// Lets the cluster keep its data, and saves where that is. Also returns the writes that a restart can lose.
 async fn keep(
     running: &RunningCluster,
@@ -178,6 +157,7 @@ async fn keep(
     let is_copy = kept.directory.is_some() && !options.runs_programs();
     let record = StoppedCluster {
         name: name.clone(),
+        former_name: None,
         nodes: nodes_with_files(running, &options)?,
         spare_nodes: Vec::new(),
         nonce: Some(running.state.nonce.clone()),
@@ -197,7 +177,7 @@ async fn keep(
 }
 
 /// Fails if the files have vanished under the running nodes, which may then hold the only copy in their memory.
-fn nodes_with_files(
+pub(super) fn nodes_with_files(
     running: &RunningCluster,
     options: &StartOptions,
 ) -> Result<Vec<String>, CliError> {
@@ -331,15 +311,15 @@ fn describe_data(data: &Path, files: &Files, doubt: Option<&Doubt>, global: &Glo
 
 fn next_steps(record: &StoppedCluster) -> String {
     // Without a name, `start` would reach another cluster that runs or is stopped.
-    let is_alone =
-        registry::list().is_ok_and(|running| running.is_empty()) && stopped::list().len() == 1;
+    let unnamed = target::find_stopped(&GlobalArgs::default());
+    let is_alone = unnamed.is_some_and(|unnamed| unnamed.name == record.name);
     let needs_name = !is_alone || unless_default(&record.name).is_some();
     let start = CommandLine::new("start").operands(needs_name.then_some(&record.name));
 
     let mut lines = vec![
         format!("  to bring it back: {start}"),
         format!(
-            "or, as a directory that `down` keeps, also after a logout: {}",
+            "or, as a directory that `down` keeps: {}",
             kept_data::open_again(record)
         ),
     ];

@@ -92,7 +92,7 @@ fn named_descriptors(up: &Up, launch: &Launch) -> inherited::Named {
 pub(crate) struct Origin {
     /// With these, `cluster start` can bring it back after `cluster stop`.
     options: Option<StartOptions>,
-    /// Whether it continues a stopped cluster. Otherwise it replaces the one with its name.
+    /// Whether it continues a stopped cluster. Otherwise the one with its name gets another.
     is_of_record: bool,
     earlier_control_port: Option<u16>,
 }
@@ -119,7 +119,7 @@ pub(crate) async fn serve(
     };
 
     if !origin.is_of_record {
-        kept_data::replace_stopped(name_lock.name(), origin.options.as_ref())?;
+        kept_data::take_name(name_lock.name(), origin.options.as_ref())?;
     }
     name_lock.set_options(origin.options);
 

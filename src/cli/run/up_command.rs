@@ -58,7 +58,7 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     drop(port);
 
     let options = stop::start_options(up, &launch);
-    kept_data::replace_stopped(&cluster.state.name, options.as_ref())?;
+    kept_data::take_name(&cluster.state.name, options.as_ref())?;
 
     let store = cluster.host().store();
     let command = command.direct(Some(&launch), &cluster.state, store.as_ref());

@@ -7,10 +7,8 @@ use std::path::Path;
 use crate::base::shell::{CommandLine, quote_path, unless_default};
 use crate::cli::shared::notices::notify;
 use crate::cli::shared::{CliError, GlobalArgs, out};
-use crate::client::registry;
+use crate::client::registry::StateFile;
 use crate::client::registry::stopped::{self, StartOptions, State, StoppedCluster};
-
-const FREE_PORTS: [&str; 2] = ["--port=0", "--control-port=0"];
 
 /// Call this with each directory that the user types after `--data-dir`.
 pub(crate) fn hand_over(typed: &Path) -> Result<(), CliError> {
@@ -24,36 +22,48 @@ pub(crate) fn hand_over(typed: &Path) -> Result<(), CliError> {
 }
 
 /// Call this when a cluster that does not come from `start` has taken `name`.
-pub(crate) fn replace_stopped(name: &str, later: Option<&StartOptions>) -> Result<(), CliError> {
-    let Some(mut record) = stopped::find(name) else {
-        return Ok(());
-    };
-    record.yield_to(later)?;
-
-    if let Some(older) = older_data(&record) {
-        notify(format!(
-            "this is a new cluster, in place of a stopped one; {older}"
-        ));
+pub(crate) fn take_name(name: &str, options: Option<&StartOptions>) -> Result<(), CliError> {
+    if let Some(renamed) = stopped::take_name(name, options)? {
+        announce_new_name(name, &renamed);
     }
     Ok(())
 }
 
-/// Says where the data of a replaced cluster is, unless the user has removed it.
-pub(crate) fn older_data(record: &StoppedCluster) -> Option<String> {
-    let data = record
-        .data()
-        .filter(|data| record.is_replaced() && data.exists())?;
+/// Returns the record of `running`. One of an earlier cluster with its name gets another name, so that it stays.
+pub(crate) fn record_of(
+    running: &StateFile,
+    options: Option<&StartOptions>,
+) -> Result<Option<StoppedCluster>, CliError> {
+    let record = stopped::find(&running.name);
+    if record
+        .as_ref()
+        .is_none_or(|record| record.belongs_to(running, options))
+    {
+        return Ok(record);
+    }
 
-    let condition = if record.options.runs_programs() {
-        ", once its ports are free"
+    take_name(&running.name, options)?;
+    Ok(stopped::find(&running.name))
+}
+
+/// Says that the stopped cluster `name` is `renamed` now.
+pub(crate) fn announce_new_name(name: &str, renamed: &StoppedCluster) {
+    notify(format!(
+        "this cluster takes the name {name}, so the stopped one is now called {}; {}; {}",
+        renamed.name,
+        way_back(renamed),
+        way_to_remove(renamed)
+    ));
+}
+
+fn way_to_remove(record: &StoppedCluster) -> String {
+    let down = CommandLine::new("down").operand(&record.name);
+
+    if record.owns_data {
+        format!("to remove its data: {down}")
     } else {
-        ""
-    };
-    Some(format!(
-        "the older data stays in {}, and no command removes it; to open it{condition}: {}",
-        quote_path(data),
-        open_beside(&record.options)
-    ))
+        format!("to remove it from the list: {down}")
+    }
 }
 
 /// Tells the user of a cluster that does not run, and how to get its data.
@@ -63,7 +73,10 @@ pub(crate) fn mention(record: &StoppedCluster, global: &GlobalArgs) {
         _ => condition(record),
     };
 
-    let note = format!("cluster {} {state}; {}", record.name, way_back(record));
+    let mut note = format!("cluster {} {state}; {}", record.name, way_back(record));
+    if record.former_name.is_some() {
+        note += &format!("; {}", way_to_remove(record));
+    }
     out::note(global, &note);
 }
 
@@ -72,55 +85,34 @@ pub(crate) fn condition(record: &StoppedCluster) -> &'static str {
     match record.state {
         State::Stopped { .. } => "was stopped",
         State::Stopping => "has ended after an interrupted `stop`",
-        State::Started | State::Replaced { .. } => "has ended without `stop`",
+        State::Started | State::Replaced {} => "has ended without `stop`",
     }
 }
 
 /// Says how to get the data of a cluster that does not run.
 pub(crate) fn way_back(record: &StoppedCluster) -> String {
-    let directory = match &record.state {
-        State::Stopped { .. } | State::Started => {
-            let start = CommandLine::new("start").operand(&record.name);
-            return format!("to bring it back: {start}");
-        }
-        State::Stopping => {
-            let line = open_again(record);
-            return format!("any write after that `stop` is gone; to open what it kept: {line}");
-        }
-        State::Replaced { directory } => directory,
+    if matches!(record.state, State::Stopping) {
+        let line = open_again(record);
+        return format!("any write after that `stop` is gone; to open what it kept: {line}");
+    }
+
+    // The data of programs fixes their ports, which the later cluster may have.
+    let has_fixed_ports = record.former_name.is_some() && record.options.runs_programs();
+    let condition = if has_fixed_ports {
+        ", once its ports are free"
+    } else {
+        ""
     };
 
-    let latest = match directory {
-        Some(directory) => format!(
-            "its data is in {}, so run its `up` command again",
-            quote_path(directory)
-        ),
-        None => "its data was in memory, and is gone".to_owned(),
-    };
-    match older_data(record) {
-        Some(older) => format!("{latest}; it had replaced a stopped cluster, and {older}"),
-        None => latest,
-    }
+    let start = CommandLine::new("start").operand(&record.name);
+    format!("to bring it back{condition}: {start}")
 }
 
 /// Returns the line that does the work of `start` without a record.
 pub(crate) fn open_again(record: &StoppedCluster) -> String {
-    up_line(unless_default(&record.name), &record.options)
-}
+    let options = &record.options;
 
-/// Returns the line that runs a cluster with these options beside all others.
-pub(crate) fn open_beside(options: &StartOptions) -> String {
-    let is_port =
-        |flag: &String| matches!(flag.split('=').next(), Some("--port" | "--control-port"));
-
-    let mut options = options.clone();
-    options.flags.retain(|flag| !is_port(flag));
-    options.flags.extend(FREE_PORTS.map(str::to_owned));
-
-    up_line(Some(&unused_name()), &options)
-}
-
-fn up_line(name: Option<&str>, options: &StartOptions) -> String {
+    let name = unless_default(&record.name);
     let up = CommandLine::new("up").in_cluster(name).arg("-d");
     let mut up = options.flags.iter().fold(up, CommandLine::arg);
     if let Some(data) = &options.data_dir {
@@ -132,20 +124,4 @@ fn up_line(name: Option<&str>, options: &StartOptions) -> String {
     } else {
         up.to_string()
     }
-}
-
-/// Returns `old`, or `old-2` if a cluster has that name, and so on.
-fn unused_name() -> String {
-    let running = registry::list().unwrap_or_default();
-    let is_used = |name: &str| {
-        stopped::find(name).is_some() || running.iter().any(|state| state.name == name)
-    };
-
-    let mut name = "old".to_owned();
-    let mut number = 1;
-    while is_used(&name) {
-        number += 1;
-        name = format!("old-{number}");
-    }
-    name
 }

@@ -69,17 +69,19 @@ pub(crate) fn find_running(global: &GlobalArgs) -> Result<RunningCluster, CliErr
     connect(state)
 }
 
-/// Finds the stopped cluster that `global` names, or the only one if no cluster runs.
+/// Finds the stopped cluster that `global` names, or else the only one with a name of the user's, if none runs.
 pub(crate) fn find_stopped(global: &GlobalArgs) -> Option<StoppedCluster> {
     let mut stopped = stopped::list();
 
-    match &global.cluster {
-        Some(name) => stopped
+    if let Some(name) = &global.cluster {
+        return stopped
             .into_iter()
-            .find(|cluster| cluster.name == name.as_str()),
-        None if stopped.len() == 1 && registry::list().ok()?.is_empty() => stopped.pop(),
-        None => None,
+            .find(|cluster| cluster.name == name.as_str());
     }
+
+    stopped.retain(|cluster| cluster.former_name.is_none());
+    let is_alone = stopped.len() == 1 && registry::list().ok()?.is_empty();
+    stopped.pop().filter(|_| is_alone)
 }
 
 /// Finds the next run of the cluster called `name`.
@@ -109,7 +111,7 @@ pub(crate) fn connect(state: StateFile) -> Result<RunningCluster, CliError> {
 fn stopped_error(name: Option<&str>) -> Option<CliError> {
     let mut records = stopped::list();
     records.retain(|record| name.is_none_or(|name| record.name == name));
-    records.sort_by_key(StoppedCluster::is_replaced);
+    records.sort_by_key(|record| record.former_name.is_some());
 
     let first = records.first()?;
     let condition = kept_data::condition(first);

@@ -11,6 +11,7 @@
 pub(crate) mod checksums;
 mod own_files;
 mod private;
+mod records;
 pub(crate) mod stopped;
 
 use std::fs::{File, Metadata, TryLockError};

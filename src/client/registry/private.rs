@@ -155,6 +155,10 @@ impl PrivateDirectory {
         names.collect()
     }
 
+    pub(super) fn has_files(&self) -> bool {
+        self.names().iter().any(|name| name != "." && name != "..")
+    }
+
     pub(super) fn cannot_write(&self, name: &str, source: io::Error) -> RegistryError {
         let path = self.path.join(name);
         RegistryError::Write { path, source }

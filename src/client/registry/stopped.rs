@@ -5,34 +5,34 @@
 //! - **in memory**, where it ends with the process. A temporary directory of an engine counts as memory;
 //! - in a **kept directory**, into which `stop` has moved it from memory. Only `down` of this cluster removes it;
 //! - in **the user's directory**, which no command removes. A kept directory becomes the user's when the user types it
-//!   after `--data-dir`, or when `up` takes the name of its cluster.
+//!   after `--data-dir`.
 //!
-//! `stop` writes one record for each name, the file `NAME.stopped`. A cluster that was never stopped has none.
+//! `stop` writes one record for each name ([`records`]). A cluster that was never stopped has none.
 //!
 //! | state | record | `start` | `up` | `down` |
 //! |---|---|---|---|---|
-//! | running | none, `Started`, `Stopping` or `Replaced` | revives dead nodes | refuses | ends it |
-//! | stopped | `Stopped` | runs it, unless files have changed, or a needed disk is gone | replaces it | ends it |
-//! | ended after an interrupted `stop` | `Stopping` | refuses | replaces it | ends it |
-//! | crashed after `start` | `Started` | runs it, unless a needed disk is gone | replaces it | ends it |
-//! | replaced, and the later cluster has ended without `stop` | `Replaced` | refuses | runs | removes the record |
+//! | running | none, `Started` or `Stopping` | revives dead nodes | refuses | ends it |
+//! | stopped | `Stopped` | runs it, unless files have changed, or a needed disk is gone | renames it | ends it |
+//! | ended after an interrupted `stop` | `Stopping` | refuses | renames it | ends it |
+//! | crashed after `start` | `Started` | runs it, unless a needed disk is gone | renames it | ends it |
+//!
+//! No data loses its record before `down` names it. A new cluster that needs the name moves the record to `NAME-old`,
+//! unless it runs on the same directory. A backup of `restart` has the record `NAME-backup`. The user has not chosen
+//! these names, so a command without a name never means such a cluster.
 //!
 //! If a cluster runs on after an interrupted `stop`, its record stays `Stopping`. Its next `stop` replaces that copy of
 //! its memory, and `down` removes it.
-//!
-//! A logout may remove the records. The directories stay, and `up --data-dir` opens them.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
 use super::checksums::{Checksums, DataFiles};
-use super::{RegistryError, StateFile, directories, own_directory, own_files, read};
+use super::records::{self, Records};
+use super::{RegistryError, StateFile, own_files};
+use crate::base::debug_log::OrLog;
 use crate::base::types::NodeId;
-
-const EXTENSION: &str = ".stopped";
 
 /// How `up` has started a cluster.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -56,6 +56,28 @@ impl StartOptions {
         self.flags.iter().any(names_program)
     }
 
+    /// Returns the name of the project, if `cluster compose` has started the cluster.
+    pub(crate) fn project(&self) -> Option<&str> {
+        self.flags.iter().find_map(|flag| {
+            let (name, value) = flag.split_once('=')?;
+            matches!(name, "--plain-run" | "--volumes-of").then_some(value)
+        })
+    }
+
+    /// Lets the cluster run beside the one that has its ports now. With port 0, `start` still prefers the earlier ones.
+    fn allow_other_ports(&mut self) {
+        let mut options = vec!["--control-port"];
+        if !self.runs_programs() {
+            options.push("--port");
+        }
+
+        for option in options {
+            let start = format!("{option}=");
+            self.flags.retain(|flag| !flag.starts_with(&start));
+            self.flags.push(format!("{start}0"));
+        }
+    }
+
     pub(crate) fn data_files(&self) -> DataFiles {
         if self.runs_programs() {
             DataFiles::OfProgram
@@ -70,6 +92,9 @@ impl StartOptions {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct StoppedCluster {
     pub(crate) name: String,
+    /// The name of the cluster that had this data, if we have chosen `name`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) former_name: Option<String>,
     pub(crate) options: StartOptions,
     /// Whether the data is in a kept directory, and not in the user's.
     pub(crate) owns_data: bool,
@@ -117,8 +142,8 @@ pub(crate) enum State {
     Stopping,
     /// The cluster runs on its directory again, or has crashed since.
     Started,
-    /// A later `up` has taken the name. Without a directory, its data is in memory.
-    Replaced { directory: Option<PathBuf> },
+    /// Up to version 0.7.0, the record kept its name when a later `up` took that. [`all`] renames such a record.
+    Replaced {},
 }
 
 impl Default for State {
@@ -136,8 +161,17 @@ impl StoppedCluster {
         self.data().filter(|_| self.owns_data)
     }
 
-    pub(crate) fn is_replaced(&self) -> bool {
-        matches!(self.state, State::Replaced { .. })
+    fn is_replaced(&self) -> bool {
+        matches!(self.state, State::Replaced {})
+    }
+
+    /// Returns whether this is the record of `running`, and not that of an earlier cluster with its name.
+    pub(crate) fn belongs_to(&self, running: &StateFile, options: Option<&StartOptions>) -> bool {
+        let is_same_process = self.nonce.as_ref() == Some(&running.nonce);
+        let has_ended = matches!(self.state, State::Stopped { .. });
+
+        (is_same_process && !has_ended)
+            || options.is_some_and(|options| self.is_continued_by(options))
     }
 
     /// Returns whether the running cluster with these options continues this record.
@@ -158,7 +192,16 @@ impl StoppedCluster {
 
     /// Writes the record, in place of an earlier one with this name.
     pub(crate) fn save(&self) -> Result<(), RegistryError> {
-        own_directory()?.replace(&file_name(&self.name), self)
+        Records::lock()?.save(self)
+    }
+
+    /// Writes the record of a backup of the cluster `self.name`, and returns the name that the backup has got.
+    pub(crate) fn save_as_backup(mut self) -> Result<String, RegistryError> {
+        let mut records = Records::lock()?;
+
+        self.give_up_name(records.unused_name(&self.name, "backup"));
+        records.save(&self)?;
+        Ok(self.name)
     }
 
     /// Records what the directory holds now. No process may use it.
@@ -168,38 +211,60 @@ impl StoppedCluster {
             .data()
             .and_then(|data| Checksums::of(data, &self.nodes, self.options.data_files()).ok());
 
-        self.state = State::Stopped { checksums };
-        self.save()
+        self.change_state(State::Stopped { checksums })
     }
 
     pub(crate) fn mark_started(&mut self) -> Result<(), RegistryError> {
-        self.state = State::Started;
-        self.save()
+        self.change_state(State::Started)
     }
 
-    /// Gives the name to a cluster that the user has started with `up`, and the directory to the user.
-    pub(crate) fn yield_to(&mut self, later: Option<&StartOptions>) -> Result<(), RegistryError> {
-        self.owns_data = false;
+    fn change_state(&mut self, state: State) -> Result<(), RegistryError> {
+        let mut records = Records::lock()?;
 
-        if let Some(later) = later.filter(|later| self.describes(later)) {
-            self.options = later.clone();
-            return self.mark_started();
+        if let Some(renamed) = self.find_renamed(&records) {
+            self.give_up_name(renamed.name.clone());
+        }
+        self.state = state;
+        records.save(self)
+    }
+
+    /// Finds this record, if an `up` has renamed it since we have read it.
+    fn find_renamed<'a>(&self, records: &'a Records) -> Option<&'a StoppedCluster> {
+        if records.by_name.contains_key(&self.name) {
+            return None;
         }
 
-        let directory = later.and_then(|later| later.data_dir.clone());
-        self.state = State::Replaced { directory };
-        self.save()
+        records.by_name.values().find(|other| {
+            other.former_name.as_ref() == Some(&self.name)
+                && other.nonce == self.nonce
+                && other.data() == self.data()
+        })
+    }
+
+    fn give_up_name(&mut self, new_name: String) {
+        self.former_name = Some(std::mem::replace(&mut self.name, new_name));
+        self.options.allow_other_ports();
+    }
+
+    /// Gives this record the name `name`. Returns the record that had it, under its new name.
+    pub(crate) fn rename(mut self, name: &str) -> Result<Option<StoppedCluster>, RegistryError> {
+        let mut records = Records::lock()?;
+        let renamed = free_name(&mut records, name)?;
+
+        let old_name = std::mem::replace(&mut self.name, name.to_owned());
+        self.former_name = None;
+        records.save(&self)?;
+        records.remove(&old_name)?;
+        Ok(renamed)
     }
 
     /// Removes the record and the kept directory. Returns that directory, if it existed.
     pub(crate) fn remove(&self) -> Result<Option<&Path>, RegistryError> {
         let kept = self.remove_kept_directory()?;
 
-        let name = file_name(&self.name);
-        for directory in directories()? {
-            let removed = allow_missing(directory.remove(&name));
-            removed.map_err(|source| directory.cannot_write(&name, source))?;
-        }
+        let mut records = Records::lock()?;
+        let name = self.find_renamed(&records).unwrap_or(self).name.clone();
+        records.remove(&name)?;
         Ok(kept)
     }
 
@@ -217,26 +282,87 @@ impl StoppedCluster {
     }
 }
 
+/// Gives `name` to a cluster that does not come from `start`. Returns the record that had it, under its new name.
+pub(crate) fn take_name(
+    name: &str,
+    options: Option<&StartOptions>,
+) -> Result<Option<StoppedCluster>, RegistryError> {
+    let has_had_name = |record: &StoppedCluster| {
+        record.name == name || record.former_name.as_deref() == Some(name)
+    };
+    if !all().values().any(has_had_name) {
+        return Ok(None);
+    }
+
+    let mut records = Records::lock()?;
+    let Some(options) = options.filter(|options| options.data_dir.is_some()) else {
+        return free_name(&mut records, name);
+    };
+
+    let mut candidates = records.by_name.values();
+    let continued = candidates.find(|record| has_had_name(record) && record.describes(options));
+    let Some(mut continued) = continued.cloned() else {
+        return free_name(&mut records, name);
+    };
+
+    // The user has typed the directory of this record, so the new cluster continues it.
+    records.remove(&continued.name)?;
+    let renamed = free_name(&mut records, name)?;
+
+    continued.name = name.to_owned();
+    continued.former_name = None;
+    continued.options = options.clone();
+    continued.state = State::Started;
+    records.save(&continued)?;
+    Ok(renamed)
+}
+
+/// Moves the record under `name` to an unused name, and returns it. A record whose directory is gone just ends.
+fn free_name(records: &mut Records, name: &str) -> Result<Option<StoppedCluster>, RegistryError> {
+    let Some(mut record) = records.by_name.get(name).cloned() else {
+        return Ok(None);
+    };
+
+    let is_gone = |data: &Path| matches!(data.try_exists(), Ok(false));
+    if record.data().is_some_and(is_gone) {
+        records.remove(name)?;
+        return Ok(None);
+    }
+
+    if record.is_replaced() {
+        record.state = State::default();
+    }
+    record.give_up_name(records.unused_name(name, "old"));
+
+    // In this order, the data has a record at each moment.
+    records.save(&record)?;
+    records.remove(name)?;
+    Ok(Some(record))
+}
+
 /// Notes that the user has typed `path` after `--data-dir`, for a cluster with any name. Returns the kept directories that
 /// have thereby become the user's.
 pub(crate) fn hand_over(path: &Path) -> Result<Vec<PathBuf>, RegistryError> {
     let path = real_path(path);
+    let is_used = |record: &&StoppedCluster| {
+        let data = record.data();
+        data.is_some_and(|data| path.starts_with(real_path(data)))
+    };
+    if !all().values().any(|record| is_used(&record)) {
+        return Ok(Vec::new());
+    }
+
+    let mut records = Records::lock()?;
+    let used = Vec::from_iter(records.by_name.values().filter(is_used).cloned());
     let mut handed_over = Vec::new();
 
-    for mut record in all() {
-        let is_used = record
-            .data()
-            .is_some_and(|data| path.starts_with(real_path(data)));
-        if !is_used {
-            continue;
-        }
-
+    for mut record in used {
         handed_over.extend(record.kept_directory().map(Path::to_owned));
         record.owns_data = false;
         if let State::Stopped { checksums } = &mut record.state {
             *checksums = None;
         }
-        record.save()?;
+        records.save(&record)?;
     }
 
     Ok(handed_over)
@@ -244,33 +370,38 @@ pub(crate) fn hand_over(path: &Path) -> Result<Vec<PathBuf>, RegistryError> {
 
 /// Returns the record under `name`. A cluster with that name may run meanwhile.
 pub(crate) fn find(name: &str) -> Option<StoppedCluster> {
-    let directories = directories().ok()?;
-
-    directories
-        .iter()
-        .find_map(|directory| read(directory, &file_name(name)))
+    all().remove(name)
 }
 
 /// Returns the records whose names no running cluster has, sorted by name.
 pub(crate) fn list() -> Vec<StoppedCluster> {
     let mut stopped = all();
 
-    let running = super::list().unwrap_or_default();
-    stopped.retain(|cluster| running.iter().all(|state| state.name != cluster.name));
-    stopped.sort_by(|one, other| one.name.cmp(&other.name));
-    stopped
+    for running in super::list().unwrap_or_default() {
+        stopped.remove(&running.name);
+    }
+    stopped.into_values().collect()
 }
 
-fn all() -> Vec<StoppedCluster> {
-    let mut records = Vec::new();
-
-    for directory in directories().unwrap_or_default() {
-        let names = directory.names();
-        let files = names.iter().filter(|name| name.ends_with(EXTENSION));
-        records.extend(files.filter_map(|name| read::<StoppedCluster>(&directory, name)));
+fn all() -> BTreeMap<String, StoppedCluster> {
+    let records = records::read_all();
+    if !records.values().any(StoppedCluster::is_replaced) {
+        return records;
     }
 
-    records
+    rename_replaced().or_log("rename the record of a replaced cluster");
+    records::read_all()
+}
+
+fn rename_replaced() -> Result<(), RegistryError> {
+    let mut records = Records::lock()?;
+
+    for (name, record) in records.by_name.clone() {
+        if record.is_replaced() {
+            free_name(&mut records, &name)?;
+        }
+    }
+    Ok(())
 }
 
 /// Resolves the links in `path`. Its last parts need not exist.
@@ -283,15 +414,4 @@ fn real_path(path: &Path) -> PathBuf {
     };
 
     path.ancestors().find_map(resolve).unwrap_or(path.clone())
-}
-
-fn file_name(cluster: &str) -> String {
-    format!("{cluster}{EXTENSION}")
-}
-
-fn allow_missing(removed: io::Result<()>) -> io::Result<()> {
-    match removed {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        removed => removed,
-    }
 }

@@ -19,7 +19,7 @@ use crate::cli::shared::mode_args::ModeFlags;
 use crate::cli::shared::serving::ControlPort;
 use crate::cli::shared::temporary_cluster::{RECORDING_SIZE, reserve_control_port};
 use crate::cli::shared::time_watch::IN_LESSON;
-use crate::cli::shared::{CliError, GlobalArgs, out, temporary_cluster};
+use crate::cli::shared::{CliError, GlobalArgs, kept_data, out, temporary_cluster};
 use crate::client::control::ControlClient;
 use crate::client::registry::{self, ClusterName, StateFileLock};
 use crate::external::launch::{Launch, Nodes};
@@ -58,6 +58,7 @@ impl ExerciseCluster {
             CliError::new(ErrorCode::NameTaken, error.to_string())
                 .hint("another exercise is running; stop it with Ctrl-C in its terminal")
         })?;
+        kept_data::take_name(name_lock.name(), None)?;
 
         Ok(ExerciseCluster {
             name_lock: Some(Arc::new(name_lock)),
