@@ -73,7 +73,7 @@ const FLAGS_OF_UP: [(&str, &str); 8] = [
         "exec compose build last_build plain_run volumes_of start_only network services routes contract failover",
     ),
     ("A real database", "engine settings"),
-    ("An existing server", "urls variables files remote"),
+    ("An existing server", "urls variables files kept remote"),
     (
         "Elections and replication",
         "election replication fixed_timeout no_pre_vote no_check_quorum without logs leaders conflicts",

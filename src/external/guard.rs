@@ -1,48 +1,42 @@
-//! Keeps a command away from the user's servers while it runs on servers that we start.
+//! Keeps a command away from the user's servers, except those that the user has put behind the proxy.
 //!
-//! A file of `--env-file` often has more addresses than `--env` names. A second address of a server that we replace leads
-//! to the new server too. Each other address of a database or a broker leads to a port of ours, and a connection to that
-//! port stops the trial. The user may have set a variable of the shell for this very command, so that only gets a warning.
+//! The shell and the files of `--env-file` often have more addresses than `--env` names. One rule holds for both:
+//!
+//! - A second address of a server that we replace leads to the new server too.
+//! - Each other address of a database or a broker leads to a port of ours, and a connection to it stops the command.
+//! - If a variable or the command line still names a replaced server after that, nothing runs.
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
-use std::net::{Ipv4Addr, TcpListener};
-use std::sync::Arc;
+use std::ffi::OsString;
 
-use tokio::io::unix::AsyncFd;
-use tokio_util::sync::CancellationToken;
-
-use crate::base::debug_log::OrLog;
-use crate::base::error_code::ErrorCode;
-use crate::base::task;
+use crate::base::text::join;
 use crate::external::launch::Launch;
 use crate::external::servers::rewriting::{NewForm, Rewrite};
 use crate::external::servers::ways::Way;
 use crate::external::servers::written::Written;
-use crate::external::servers::{Environment, Names};
+use crate::external::servers::{Environment, Guard, Names};
 use crate::hosts::cluster::StartError;
 
 /// No host has this name (RFC 2606).
 const NOWHERE: &str = "cluster.invalid";
 
-/// The ports of ours, each with the variables that lead to it. Nothing accepts a connection before [`Guard::check`], so
-/// the kernel remembers even one that the command has closed at once.
-#[derive(Default)]
-pub(crate) struct Guard(Vec<(Vec<String>, Arc<AsyncFd<TcpListener>>)>);
+/// Stands for a new server before it runs. No server has this port by chance, because it lies above the ports that
+/// Linux gives out.
+const SAMPLE_URL: &str = "tcp://127.0.0.1:65535";
 
-fn is_same_server(one: &Written, other: &Written) -> bool {
-    one.servers().iter().any(|it| other.servers().contains(it))
-}
+/// An outer cluster has set the variables with this prefix, and the command gets those of the new one.
+const OWN_PREFIX: &str = "CLUSTER_";
 
 impl Launch {
-    /// Changes the variables that a client of all `launches` gets. Those in `kept` stay as they are.
+    /// Changes the variables that a client of all `launches` gets. `words` are those of the user's commands.
     pub(crate) fn guard(
         mut launches: Vec<&mut Launch>,
-        kept: &[String],
+        words: &[OsString],
         notify: fn(String),
     ) -> Result<Guard, StartError> {
+        let original = launches[0].environment.clone();
         let named = Vec::from_iter(launches.iter().flat_map(|it| it.variables.clone()));
-        if let Some(name) = kept.iter().find(|it| named.contains(it)) {
+        if let Some(name) = original.kept.iter().find(|it| named.contains(it)) {
             return Err(StartError::invalid(
                 format!("--env changes {name}, and --keep-env keeps it"),
                 format!(
@@ -51,36 +45,48 @@ impl Launch {
             ));
         }
 
-        // The user has chosen to run the command on their own servers.
-        if launches[0].servers().is_some() {
-            return Ok(Guard::default());
-        }
-
-        let original = launches[0].environment.clone();
         for launch in &mut launches {
             launch.environment = original.clone();
         }
 
         let mut fixed = original.added.clone();
-        fixed.retain(|name, _| kept.contains(name));
+        fixed.retain(|name, _| original.kept.contains(name));
 
         let mut redirection = Redirection {
             replaced: replaced_addresses(&launches, &original),
+            kept: kept_variables(launches[0]),
             launches,
             original: &original,
             named,
-            kept,
             notify,
             seen: Vec::new(),
             unclear: Vec::new(),
             fixed,
             guard: Guard::default(),
         };
+        redirection.refuse_command(words)?;
         for way in Way::all(&original) {
             redirection.redirect(way)?;
         }
-        Ok(redirection.finish())
+        redirection.finish()
     }
+}
+
+/// Returns the variables that stay as they are.
+fn kept_variables(launch: &Launch) -> Vec<String> {
+    let environment = &launch.environment;
+    let mut kept = environment.kept.clone();
+
+    let names = environment.own.keys();
+    kept.extend(names.filter(|name| name.starts_with(OWN_PREFIX)).cloned());
+
+    // The user has chosen to run the command on these servers.
+    if let Some(servers) = launch.servers() {
+        for names in servers.bypassing_variables(&launch.variables, environment) {
+            kept.extend(names.each().into_iter().map(str::to_owned));
+        }
+    }
+    kept
 }
 
 /// An address that `--env` names, so that a new server replaces it.
@@ -93,6 +99,10 @@ struct ReplacedAddress {
 fn replaced_addresses(launches: &[&mut Launch], original: &Environment) -> Vec<ReplacedAddress> {
     let mut replaced = Vec::new();
     for (position, launch) in launches.iter().enumerate() {
+        if launch.servers().is_some() {
+            continue;
+        }
+
         for names in Names::group(&launch.variables) {
             let way = Way::of(names, original);
             let addresses = way.addresses().iter().cloned();
@@ -111,15 +121,14 @@ struct Redirection<'a> {
     original: &'a Environment,
     /// The variables of `--env`.
     named: Vec<String>,
-    /// The variables of `--keep-env`.
-    kept: &'a [String],
+    kept: Vec<String>,
     notify: fn(String),
     replaced: Vec<ReplacedAddress>,
     /// The variables of the ways so far.
     seen: Vec<String>,
     /// The variables whose addresses may lead to anything.
     unclear: Vec<String>,
-    /// The values that the command gets in place of those in the files.
+    /// The values that the command gets in place of the user's.
     fixed: BTreeMap<String, String>,
     guard: Guard,
 }
@@ -129,12 +138,18 @@ impl Redirection<'_> {
         let original = self.original;
         let mut names = Vec::from_iter(way.names().each().into_iter().map(str::to_owned));
         let is_chosen = self.is_chosen(&names);
-        names.retain(|name| original.get(name).is_some());
+
+        // With only PGDATABASE, neither variable of the pair is set.
+        let is_set = |name: &String| original.get(name).is_some();
+        if names.iter().any(is_set) {
+            names.retain(is_set);
+        }
 
         // The pairs come first, so a host that we have seen has its port in another variable.
         let is_without_port = way.is_without_port() && !self.seen.contains(&names[0]);
         self.seen.extend(names.clone());
 
+        // A shell has many addresses that no test uses, such as those of package mirrors, so they get no warning.
         let is_in_file = names.iter().any(|name| original.added.contains_key(name));
         let is_unclear =
             is_in_file && !is_chosen && way.is_unclear() && !original.follows(&way, &self.named);
@@ -149,11 +164,12 @@ impl Redirection<'_> {
             return Ok(());
         }
 
-        if !is_in_file {
-            self.warn_of_shell(&names);
-        } else if is_without_port {
+        if is_without_port {
             self.lead_nowhere(&names);
         } else if let Some(position) = self.common_server(&stores) {
+            if !is_in_file {
+                self.announce_change_in_shell(&names);
+            }
             self.lead_to_new_server(way, stores, &names, position);
         } else {
             self.lead_to_guard(way, stores, names)?;
@@ -178,7 +194,7 @@ impl Redirection<'_> {
     /// Returns the position in `replaced` of an address of the same server. It prefers one with the same database.
     fn server_of(&self, address: &Written) -> Option<usize> {
         let all = self.replaced.iter().map(|it| &it.address).enumerate();
-        let same = all.filter(|(_, replaced)| is_same_server(replaced, address));
+        let same = all.filter(|(_, replaced)| replaced.is_same_server(address));
         let best = same.min_by_key(|(_, replaced)| replaced.database != address.database);
         best.map(|(position, _)| position)
     }
@@ -190,11 +206,11 @@ impl Redirection<'_> {
         servers.all(|other| other == Some(first)).then_some(first)
     }
 
-    fn warn_of_shell(&self, names: &[String]) {
+    /// The user may have set the variable for this very command, for example to copy a schema from the real server.
+    fn announce_change_in_shell(&self, names: &[String]) {
         (self.notify)(format!(
-            "your shell has the address of a server in {}, and the command gets it unchanged; if the command writes there, each run does. To prevent that, type: unset {}; to hide this warning, add --keep-env {}",
+            "your shell names the replaced server in {} too, so the command gets the new server there; to pass your own, add --keep-env {}",
             names.join(" and "),
-            names.join(" "),
             names[0]
         ));
     }
@@ -271,16 +287,78 @@ impl Redirection<'_> {
         Ok(())
     }
 
-    fn finish(mut self) -> Guard {
+    fn finish(mut self) -> Result<Guard, StartError> {
         if !self.unclear.is_empty() {
             (self.notify)(format!(
-                "the command gets the addresses in {} unchanged, because we cannot tell what is behind them; if it writes there, each run does. To hide this warning, add --keep-env for each",
+                "the command gets the addresses in {} unchanged, because we cannot tell what is behind them; if it writes there, it changes your data. To hide this warning, add --keep-env for each",
                 self.unclear.join(", ")
             ));
         }
 
-        self.launches[0].environment.fixed = self.fixed;
-        self.guard
+        let environment = &mut self.launches[0].environment;
+        environment.fixed = std::mem::take(&mut self.fixed);
+        environment.guard = self.guard.clone();
+
+        self.refuse_remaining_addresses()?;
+        Ok(self.guard)
+    }
+
+    fn mentions_replaced_server(&self, text: &str) -> bool {
+        let mut all = self.replaced.iter();
+        all.any(|replaced| replaced.address.is_mentioned_in(text))
+    }
+
+    /// The user's shell expands `-- psql $DATABASE_URL` before we can change that variable.
+    fn refuse_command(&self, words: &[OsString]) -> Result<(), StartError> {
+        let mut texts = Vec::from_iter(words.iter().map(|word| word.to_string_lossy()));
+        texts.push(join(&texts, " ").into());
+        if !texts.iter().any(|text| self.mentions_replaced_server(text)) {
+            return Ok(());
+        }
+
+        let message =
+            "the command line has the address of your own server, which --env would replace";
+        let hint = format!(
+            "let the command expand the variable, in single quotes: sh -c '… \"${}\"'; \
+            to reach your own server, put its address into another variable, and add --keep-env NAME",
+            self.named[0]
+        );
+        Err(StartError::invalid(message.to_owned(), hint))
+    }
+
+    /// Checks the values that the command will get.
+    fn refuse_remaining_addresses(&self) -> Result<(), StartError> {
+        let mut values = self.values_of_command();
+        values.retain(|name, value| {
+            !self.kept.contains(name) && self.mentions_replaced_server(value)
+        });
+
+        let Some(name) = values.keys().next() else {
+            return Ok(());
+        };
+        Err(StartError::invalid(
+            format!("{name} names your own server in a form that we cannot point to the new one"),
+            format!(
+                "unset {name}, or write its address as a URL; or, if the command may write to your server, add --keep-env {name}"
+            ),
+        ))
+    }
+
+    fn values_of_command(&self) -> BTreeMap<String, String> {
+        let mut replaced = Vec::new();
+        for launch in &self.launches {
+            let environment = &launch.environment;
+            replaced.extend(environment.rewritten_for(&launch.variables, SAMPLE_URL));
+        }
+
+        // The command also inherits the variables that are not UTF-8, which an `Environment` lacks.
+        let as_text = |text: OsString| text.to_string_lossy().into_owned();
+        let inherited = std::env::vars_os().map(|(name, value)| (as_text(name), as_text(value)));
+
+        let mut values = BTreeMap::from_iter(inherited);
+        values.extend(self.launches[0].environment.added_with(&replaced));
+        values.extend(replaced);
+        values
     }
 }
 
@@ -291,61 +369,12 @@ impl Environment {
         if !way.names().each().iter().any(is_built) {
             return false;
         }
-        // No server has the port 65535 by chance, because it lies above the ports that Linux gives out.
+
         let mut changed = self.clone();
-        changed.added = self.added_with(&self.rewritten_for(named, "tcp://127.0.0.1:65535"));
+        changed.added = self.added_with(&self.rewritten_for(named, SAMPLE_URL));
         let rebuilt = Way::of(way.names(), &changed);
         let ours = [("localhost".to_owned(), Some(u16::MAX))];
         let addresses = rebuilt.addresses();
         !addresses.is_empty() && addresses.iter().all(|it| it.servers() == ours)
-    }
-}
-
-impl Guard {
-    #[expect(
-        deprecated,
-        reason = "it is unsound only for types that do not own their descriptor"
-    )]
-    fn listen(&mut self, names: Vec<String>) -> std::io::Result<u16> {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-        listener.set_nonblocking(true)?;
-        let port = listener.local_addr()?.port();
-        self.0.push((names, Arc::new(AsyncFd::new(listener)?)));
-        Ok(port)
-    }
-
-    /// Returns a token that is cancelled with `interrupted`, and at the first connection to one of the ports.
-    pub(crate) fn watch(&self, interrupted: CancellationToken) -> CancellationToken {
-        let stopped = interrupted.child_token();
-        for (_, listener) in &self.0 {
-            let (listener, stopped) = (listener.clone(), stopped.clone());
-            task::spawn(async move {
-                listener.readable().await.or_log("wait for a connection");
-                stopped.cancel();
-            });
-        }
-        stopped
-    }
-
-    /// Fails if a command has connected to one of the ports. Call it before any other result counts.
-    pub(crate) fn check(&self) -> Result<(), StartError> {
-        let is_used = |listener: &TcpListener| {
-            !listener
-                .accept()
-                .is_err_and(|it| it.kind() == ErrorKind::WouldBlock)
-        };
-        let Some((names, _)) = self.0.iter().find(|(_, it)| is_used(it.get_ref())) else {
-            return Ok(());
-        };
-        let message = format!(
-            "a command tried to connect to your own server in {}; we had replaced that address of --env-file, so the connection did not reach it",
-            names.join(" and ")
-        );
-        let hint = format!(
-            "to use a new server instead, add --env {} after an --engine of that kind; or, if every run may write to your server, add --keep-env {}",
-            names.join(" --env "),
-            names[0]
-        );
-        Err(StartError::failed(ErrorCode::UsersServer, message, hint))
     }
 }

@@ -12,7 +12,7 @@
 //! | `points` | runs a command on a cluster with one fault in each run; chooses the points, and keeps the budget |
 //! | `grade` | plays checks on a student's node side by side, and explains their failures |
 //! | `compose` | reads and builds Compose projects |
-//! | `guard` | keeps a command away from the user's servers while it runs on ours |
+//! | `guard` | keeps a command away from the user's servers that are not under test |
 //! | `launch` | what a new cluster runs; boots it on one of the hosts |
 //! | `servers` | a user's servers, and the variables that lead to them |
 //! | `processes` | runs other stores and a user's programs as processes, or attaches to them |

@@ -6,7 +6,7 @@ use crate::base::error_code::ErrorCode;
 use crate::base::notes;
 use crate::cli::run::stop;
 use crate::cli::run::up::CLIENTS_REACH;
-use crate::cli::shared::client_command::{ClientCommand, Signals, exit_code};
+use crate::cli::shared::client_command::{self, ClientCommand, Signals, exit_code};
 use crate::cli::shared::files::Output;
 use crate::cli::shared::notices::announce_servers;
 use crate::cli::shared::serving::ControlPort;
@@ -36,7 +36,8 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
 
     let mut signals = Signals::listen()?;
     up.warn(global);
-    let launch = up.recorded_launch(global)?;
+    let mut launch = up.recorded_launch(global)?;
+    client_command::guard(&mut launch, &up.command)?;
     announce_servers(&launch, CLIENTS_REACH);
     up.announce_stopped_time(&launch, global)?;
 
@@ -82,7 +83,11 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
         )
         .hint("leave out --record 0")),
     });
-    CliError::after_verdict(exit_code(status.map_err(not_started)?), global.json, saved)
+    let status = match status {
+        Err(error) if error.is_about_users_server() => return Err(error),
+        status => status.map_err(not_started)?,
+    };
+    CliError::after_verdict(exit_code(status), global.json, saved)
 }
 
 /// The log ends with the cluster, so this is the last moment at which a CI job can get it.

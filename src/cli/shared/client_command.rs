@@ -14,6 +14,7 @@ use tokio::process::Command;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
+use crate::cli::shared::notices::notify;
 use crate::cli::shared::{CliError, out};
 use crate::client::control::ControlClient;
 use crate::client::registry::StateFile;
@@ -22,6 +23,7 @@ use crate::external::crashtest::servers::UsedStore;
 use crate::external::launch::Launch;
 use crate::external::points::runner::ClientOf;
 use crate::external::points::urls::{self, Role, UrlForms};
+use crate::external::servers::Guard;
 use crate::external::stores::known;
 use crate::model::wire::store::StoreInfo;
 use crate::os::process::{Process, STOP_GRACE, find_program};
@@ -94,6 +96,7 @@ impl<'a> ClientCommand<'a> {
         ForegroundCommand {
             command: command_with(users_form),
             second_try,
+            guard: launch.map_or(Guard::default(), |launch| launch.environment.guard.clone()),
             prints_to_stderr: false,
         }
     }
@@ -121,6 +124,14 @@ impl<'a> ClientCommand<'a> {
             command
         })
     }
+}
+
+/// Keeps a command that runs once away from the user's servers, if `--env` says that it is to use another one.
+pub(crate) fn guard(launch: &mut Launch, words: &[OsString]) -> Result<(), CliError> {
+    if !words.is_empty() && !launch.variables.is_empty() {
+        Launch::guard(vec![launch], words, notify)?;
+    }
+    Ok(())
 }
 
 /// Makes `words` a client of all `subjects`. It gets no input, and with `joins_outputs` its errors go to its output.
@@ -160,6 +171,7 @@ pub(crate) fn client_of_all<'a>(
 pub(crate) struct ForegroundCommand {
     command: Command,
     second_try: Option<SecondTry>,
+    guard: Guard,
     /// Sends its standard output to our standard error, which keeps a report in JSON apart from it.
     pub(crate) prints_to_stderr: bool,
 }
@@ -326,6 +338,20 @@ impl Signals {
     /// Its descendants end with it. They run on only after an undisturbed success, since one may be the user's browser
     /// or build server.
     pub(crate) async fn run(
+        self,
+        command: ForegroundCommand,
+        terminate: Option<&CancellationToken>,
+    ) -> Result<ExitStatus, CliError> {
+        let guard = command.guard.clone();
+        let terminate = guard.watch(terminate.cloned().unwrap_or_default());
+
+        let status = self.run_until_connected(command, Some(&terminate)).await;
+        guard.check()?;
+        status
+    }
+
+    /// Runs `command`, and its [`SecondTry`] if it needs one.
+    async fn run_until_connected(
         mut self,
         command: ForegroundCommand,
         terminate: Option<&CancellationToken>,

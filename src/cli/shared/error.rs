@@ -152,6 +152,10 @@ impl CliError {
         self.code == ErrorCode::TimeStopped
     }
 
+    pub(crate) fn is_about_users_server(&self) -> bool {
+        self.code == ErrorCode::UsersServer
+    }
+
     pub(super) fn is_broken_pipe(&self) -> bool {
         self.code == ErrorCode::BrokenPipe
     }

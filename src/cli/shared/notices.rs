@@ -56,7 +56,7 @@ pub(crate) fn announce_servers(launch: &Launch, effect: &str) {
             }
         }
         (None, [_, _, ..]) => warn(&format!(
-            "{} all lead to node-1; for a variable that names another server, leave out --env: the command still gets it, but that server gets no faults",
+            "{} all lead to node-1; for a variable that names another server, use --keep-env instead: the command still gets it, but that server gets no faults",
             launch.variables.join(" and ")
         )),
         (None, _) => {}

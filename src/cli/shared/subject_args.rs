@@ -149,37 +149,14 @@ pub(crate) struct SubjectArgs {
     /// Allow a server whose address is not a loopback address such as 127.0.0.1
     #[arg(long)]
     pub(super) remote: bool,
-}
-
-/// The flag of the judges that keep a command away from the user's servers.
-#[derive(Args)]
-pub(crate) struct KeepEnvArgs {
     /// Pass this environment variable to your command unchanged, even though it points to your own server (can be
     /// repeated)
     ///
-    /// When cluster starts the server (--engine), a connection to another database or broker listed in --env-file
-    /// aborts the run. With this option, every run may write to that server.
+    /// Otherwise, a second address of a server that --env replaces leads to the new server too, and a connection to
+    /// another database or broker in your shell or in --env-file stops the command. With this option, the command may
+    /// write to that server.
     #[arg(long = "keep-env", value_name = "NAME")]
     kept: Vec<String>,
-}
-
-impl KeepEnvArgs {
-    pub(crate) fn names(&self) -> Result<&[String], CliError> {
-        let error = CliError::usage("--keep-env takes the name of a variable");
-        match self
-            .kept
-            .iter()
-            .any(|it| it.is_empty() || it.contains(['=', ':', '$', ',']))
-        {
-            true => Err(error
-                .hint("write --keep-env REDIS_URL, without $ or a value, once for each variable")),
-            false => Ok(&self.kept),
-        }
-    }
-
-    pub(crate) fn given(&self) -> Given {
-        Vec::from_iter(self.kept.iter().map(|it| ("keep-env", it.clone())))
-    }
 }
 
 /// Options with their values, for a command that repeats a run.
@@ -343,6 +320,13 @@ impl SubjectArgs {
             let hint = "write --env DATABASE_URL, without $ or a value; or give the URL itself with --server";
             return Err(CliError::usage("--env takes the name of a variable").hint(hint));
         }
+
+        let is_no_name = |name: &String| name.is_empty() || name.contains(['=', ':', '$', ',']);
+        if self.kept.iter().any(is_no_name) {
+            let hint = "write --keep-env REDIS_URL, without $ or a value, once for each variable";
+            return Err(CliError::usage("--keep-env takes the name of a variable").hint(hint));
+        }
+
         match (self.variables.iter().enumerate())
             .find(|(at, name)| self.variables[..*at].contains(name))
         {
@@ -353,17 +337,16 @@ impl SubjectArgs {
         }
     }
 
-    /// Reads the files of `--env-file`.
+    /// Reads the variables of the shell, and the files of `--env-file`.
     pub(super) fn environment(&self) -> Result<Environment, CliError> {
-        if self.urls.is_empty() && self.variables.is_empty() {
-            if self.files.is_empty() {
-                return Ok(Environment::default());
-            }
+        if self.urls.is_empty() && self.variables.is_empty() && !self.files.is_empty() {
             let error =
                 CliError::usage("--env-file does not say which variable leads to the server");
             return Err(error.hint("name that too, such as: --env DATABASE_URL"));
         }
-        let environment = Environment::read(&self.files)?;
+        let mut environment = Environment::read(&self.files)?;
+        environment.kept.clone_from(&self.kept);
+
         let incomplete = environment.incomplete.iter();
         for (name, _) in incomplete.filter(|(name, unset)| {
             environment.added.contains_key(name) && !self.variables.contains(unset)
@@ -430,7 +413,13 @@ impl SubjectArgs {
     pub(crate) fn repeat(&self, up: Option<&str>, command: CommandLine) -> CommandLine {
         repeat_up(up, command)
             .options(self.given())
+            .options(self.given_kept())
             .flag("remote", self.remote)
+    }
+
+    /// `--keep-env` does not say what is under test, so [`SubjectArgs::given`] leaves it out.
+    pub(super) fn given_kept(&self) -> Given {
+        Vec::from_iter(self.kept.iter().map(|name| ("keep-env", name.clone())))
     }
 
     /// Adds the flags of `other`. The caller has checked that no flag with one value is in both.
@@ -458,6 +447,7 @@ impl SubjectArgs {
         self.urls.extend(other.urls);
         self.variables.extend(other.variables);
         self.files.extend(other.files);
+        self.kept.extend(other.kept);
         self.remote |= other.remote;
     }
 }

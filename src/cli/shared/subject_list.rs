@@ -120,29 +120,6 @@ impl SubjectList {
         }
     }
 
-    /// Refuses to run while the usual variable of an engine still leads to the user's own server.
-    pub(crate) fn check_usual_variables(&self) -> Result<(), CliError> {
-        for (engine, name, schemes) in [
-            ("postgres", "DATABASE_URL", &["postgres"][..]),
-            ("redis", "REDIS_URL", &["redis", "valkey"]),
-            ("valkey", "REDIS_URL", &["redis", "valkey"]),
-            ("valkey", "VALKEY_URL", &["redis", "valkey"]),
-        ] {
-            let mut subjects = self.0.iter();
-            if std::env::var(name).is_ok_and(|url| schemes.iter().any(|it| url.starts_with(it)))
-                && (subjects.clone()).any(|it| it.store.engine.as_deref() == Some(engine))
-                && !subjects.any(|it| it.variables.iter().any(|it| it == name))
-            {
-                let error =
-                    format!("{name} names your own server, and the command may write there");
-                return Err(CliError::usage(error).hint(format!(
-                    "add --env {name} after --engine {engine}, or type: unset {name}"
-                )));
-            }
-        }
-        Ok(())
-    }
-
     /// Adds these options, and the flags of `--up`, to a command that repeats a run.
     pub(crate) fn repeat(&self, up: Option<&str>, mut command: CommandLine) -> CommandLine {
         command = repeat_up(up, command);
@@ -152,6 +129,6 @@ impl SubjectList {
             given.sort_by_key(|(name, _)| name.starts_with("env"));
             command = command.options(given);
         }
-        command
+        command.options(self.0[0].given_kept())
     }
 }

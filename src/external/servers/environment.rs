@@ -17,7 +17,7 @@ use std::path::PathBuf;
 
 use super::parts::Parts;
 use super::rewriting::Rewrite;
-use super::{url, written};
+use super::{Guard, url, written};
 use crate::base::secrets::{Secrets, is_password_name, is_secret_name, is_secret_variable};
 use crate::external::programs::env_file;
 use crate::hosts::cluster::StartError;
@@ -31,7 +31,7 @@ type Values = BTreeMap<String, String>;
 #[derive(Clone, Default)]
 pub(crate) struct Environment {
     /// The variables of this process.
-    pub(super) own: Values,
+    pub(in crate::external) own: Values,
     /// What the files add.
     pub(crate) added: Values,
     files: Vec<PathBuf>,
@@ -39,8 +39,12 @@ pub(crate) struct Environment {
     /// Has `("URL", "x")` if a file says `URL=a$x`, and `x` is not set. Never print the second item: it may be a part
     /// of a password that contains a dollar sign.
     pub(crate) incomplete: Vec<(String, String)>,
-    /// The values with which `external/guard.rs` overrides variables of the files, to keep the command away from the
-    /// user's other servers.
+    /// The variables of `--keep-env`.
+    pub(crate) kept: Vec<String>,
+    /// The ports to which the addresses in `fixed` lead.
+    pub(crate) guard: Guard,
+    /// The values with which `external/guard.rs` overrides variables, to keep the command away from the user's other
+    /// servers.
     pub(in crate::external) fixed: Values,
     /// The further variables that lead to the server which we replace.
     pub(in crate::external) second_ways: Vec<Rewrite>,

@@ -8,12 +8,14 @@
 //! 4. [`host`] opens a *front* for each server: a port of the proxy, which the command gets in place of the real one.
 //! 5. [`bypasses`] finds the ways to a server that avoid its front.
 //!
-//! If we start the servers instead, `external/guard.rs` keeps the command away from those of the user. [`ways`] finds
-//! the variables that lead to them, and [`rewriting`] changes the addresses that [`written`] finds in their values.
+//! `external/guard.rs` keeps the command away from the user's other servers, and from those that we replace. [`ways`]
+//! finds the variables that lead to them, and [`rewriting`] changes the addresses that [`written`] finds in their values.
+//! They then lead to a new server, or to [`guard_ports`].
 
 mod address;
 pub(crate) mod bypasses;
 mod environment;
+mod guard_ports;
 mod host;
 mod keywords;
 mod names;
@@ -35,6 +37,7 @@ use crate::hosts::cluster::StartError;
 use crate::model::wire::control::NodeAddress;
 use address::Address;
 pub(crate) use environment::Environment;
+pub(crate) use guard_ports::Guard;
 pub(crate) use names::Names;
 use parts::Parts;
 use server::Server;

@@ -84,6 +84,7 @@ impl Environment {
         rewrites
             .iter()
             .flat_map(|rewrite| rewrite.apply(url))
+            .filter(|(name, _)| !self.kept.contains(name))
             .collect()
     }
 }

@@ -211,9 +211,10 @@ fn addresses_of_variable(name: &str, value: &str) -> Vec<Written> {
     addresses
 }
 
-/// Takes the names of two variables. Returns `None` if neither is set.
+/// Takes the names of two variables. Returns `None` if they name no server.
 fn address_of_pair(host: &str, port: &str, environment: &Environment) -> Option<Written> {
-    if environment.get(host).is_none() && environment.get(port).is_none() {
+    let has_database = host == "PGHOST" && environment.get("PGDATABASE").is_some();
+    if environment.get(host).is_none() && environment.get(port).is_none() && !has_database {
         return None;
     }
 
@@ -239,6 +240,8 @@ fn pair_at(name: &str, variables: &[&String], environment: &Environment) -> Opti
     let port = match name {
         // libpq reads PGPORT even if the user has not set it.
         "PGHOST" if !holds_port("PGPORT") => "PGPORT",
+        // With only a database, it takes its default server.
+        "PGDATABASE" if !holds_port("PGPORT") && environment.get("PGHOST").is_none() => "PGPORT",
         name if holds_port(name) => name,
         _ => return None,
     };

@@ -33,17 +33,22 @@ impl Project {
 
     /// Returns all output. No run may connect to a server of the user.
     fn run(&self, flags: &str, script: &str, exit: i32) -> String {
+        let (code, text) = self.run_to_end(flags, script);
+        assert_eq!(code, Some(exit), "{flags}: {text}");
+        text
+    }
+
+    fn run_to_end(&self, flags: &str, script: &str) -> (Option<i32>, String) {
         let words = Vec::from_iter(flags.split(' ').chain(["--", "sh", "-c", script]));
         let mut command = cluster_in(self.home.path(), &words);
         command.envs(self.shell.clone());
         let output = command.current_dir(self.home.path()).output().unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        assert_eq!(output.status.code(), Some(exit), "{text}");
         for server in &self.servers {
             server.set_nonblocking(true).unwrap();
             assert!(server.accept().is_err(), "{text}");
         }
-        text
+        (output.status.code(), text)
     }
 
     fn read(&self, file: &str) -> String {
@@ -115,21 +120,138 @@ DB_PASSWORD=Winter:2024\nCACHE_PREFIX=shop:2024\nDB_SERVER_VERSION=16.2",
     }
 }
 
+/// Returns a project whose shell has these variables, with ports as in [`Project::new`].
+fn with_shell(variables: &[(&'static str, &str)]) -> Project {
+    let mut project = Project::new("");
+    for (name, value) in variables {
+        project.shell.push((name, project.fill(value)));
+    }
+    project
+}
+
+/// Each command that gives a command a new Redis, with the exit code of an error of ours.
+const ALL_COMMANDS: [(&str, i32); 4] = [
+    (REDIS, 4),
+    (
+        "sweep --engine redis --env REDIS_URL --point 1:before:reset",
+        4,
+    ),
+    ("up --engine redis --env REDIS_URL", 1),
+    ("chaos --engine redis --env REDIS_URL --for 1s", 4),
+];
+
 #[test]
-fn address_of_the_shell_stays_with_a_warning_and_the_usual_one_is_refused() {
-    let mut project = Project::new("SECRET_KEY=abc$def9-xyz");
-    let source = project.fill("postgres://localhost:{2}/shop");
-    project.shell.push(("SOURCE_URL", source.clone()));
-    let script = format!("{WRITE}; echo $SOURCE_URL >seen");
-    let text = project.run(&format!("{REDIS} --junit j.xml"), &script, 0);
-    assert_eq!(project.read("seen").trim(), source);
+fn each_spelling_of_the_replaced_server_in_the_shell_leads_to_the_new_one() {
+    let project = with_shell(&[
+        ("REDIS_URL", "redis://127.0.0.1:{1}"),
+        ("DIRECT", "valkey://me:pw@localhost:{1}/2"),
+        ("NODE", "[::1]:{1}"),
+        ("JOBS_HOST", "localhost"),
+        ("JOBS_PORT", "{1}"),
+    ]);
+    let script = format!(
+        r#"echo "$DIRECT $NODE $JOBS_HOST:$JOBS_PORT ${{REDIS_URL##*:}}" >>seen; {WRITE} || {WRITE}"#
+    );
+
+    // The verdict of `chaos` depends on its faults, so only the variables count.
+    for (flags, _) in ALL_COMMANDS {
+        let (_, text) = project.run_to_end(flags, &script);
+        assert_has(&text, "--keep-env DIRECT");
+
+        for line in project.read("seen").lines() {
+            let port = line.rsplit(' ').next().unwrap();
+            let new = format!("127.0.0.1:{port}");
+            assert_eq!(line, format!("valkey://{new}/2 {new} {new} {port}"));
+        }
+        std::fs::remove_file(project.home.path().join("seen")).unwrap();
+    }
+}
+
+#[test]
+fn helpers_get_the_new_postgres_in_the_variables_of_libpq() {
+    let project = with_shell(&[
+        ("DATABASE_URL", "postgres://app:pw@localhost:{1}/shop"),
+        ("KEYWORDS", "host=127.0.0.1 port={1} dbname=shop user=app"),
+        ("PGPORT", "{1}"),
+        ("PGDATABASE", "shop"),
+    ]);
+    for (file, script) in [
+        ("before", "psql -Xqc 'create table t as select 1 as a'"),
+        ("check", r#"psql -XAt "$KEYWORDS" -c 'table t' | grep 2"#),
+    ] {
+        std::fs::write(project.home.path().join(file), script).unwrap();
+    }
+
+    let flags = format!("{POSTGRES} --env DATABASE_URL --before .\t./before --check .\t./check");
+    project.run(&flags, "psql -Xqc 'update t set a = 2'", 0);
+}
+
+#[test]
+fn other_server_of_the_shell_stops_each_command_unless_it_is_kept() {
+    let mut project = with_shell(&[("JOBS", "redis://localhost:{2}")]);
+
+    for (flags, exit) in ALL_COMMANDS {
+        let text = project.run(flags, r#"redis-cli -u "$JOBS" incr a"#, exit);
+        assert_has(&text, "--keep-env JOBS");
+    }
+    let without_env = "crashtest --engine redis";
+    project.run(without_env, r#"redis-cli -u "$JOBS" incr a"#, 4);
+
+    let source = project.fill("redis://localhost:{1}");
+    project.shell = vec![("REDIS_URL", source.clone()), ("SOURCE", source.clone())];
+    for flags in [REDIS, "up --engine redis --env REDIS_URL"] {
+        let script = format!("{WRITE}; echo $SOURCE >seen");
+        project.run(&format!("{flags} --keep-env SOURCE"), &script, 0);
+        assert_eq!(project.read("seen").trim(), source);
+    }
+}
+
+#[test]
+fn proxy_for_one_server_keeps_the_command_from_the_others() {
+    let proxied = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("redis://{}", proxied.local_addr().unwrap());
+    let project = with_shell(&[
+        ("REDIS_URL", &url),
+        ("SAME", &url),
+        ("JOBS", "redis://localhost:{2}"),
+    ]);
+
+    let script = r#"echo $SAME >seen; redis-cli -u "$JOBS" incr a"#;
+    let text = project.run("up --env REDIS_URL", script, 1);
+
+    assert_has(&text, "--keep-env JOBS");
+    assert_eq!(project.read("seen").trim(), url);
+}
+
+#[test]
+fn address_that_cannot_be_redirected_is_refused_before_anything_runs() {
+    let mut project = with_shell(&[("REDIS_URL", "redis://localhost:{1}")]);
+
+    let expanded = project.fill("touch ran; redis-cli -u redis://localhost:{1} incr a");
+    for (flags, _) in ALL_COMMANDS {
+        assert_has(&project.run(flags, &expanded, 2), "in single quotes");
+    }
+    let before = project.fill("--before redis-cli\t-p\t{1}\tflushall");
+    project.run(&format!("{REDIS} {before}"), "touch ran", 2);
+
+    let options = project.fill("-h 127.0.0.1 -p {1}");
+    project.shell.push(("OPTIONS", options));
+    assert_has(&project.run(REDIS, "touch ran", 2), "--keep-env OPTIONS");
+
+    assert!(!project.home.path().join("ran").exists());
+}
+
+#[test]
+fn notices_are_in_the_junit_file_too() {
+    let mut project = Project::new("SECRET_KEY=abc$def9-xyz\nREDIS_URL=redis://localhost:{1}");
+    let second = project.fill("redis://localhost:{1}");
+    project.shell.push(("SOURCE_URL", second));
+
+    let text = project.run(&format!("{REDIS} --junit j.xml"), WRITE, 0);
     for written in [text, project.read("j.xml")] {
-        assert_has(&written, "the address of a server in SOURCE_URL");
+        assert_has(&written, "the replaced server in SOURCE_URL");
         assert_has(&written, "the value of SECRET_KEY has a $");
     }
-    project.shell = vec![("REDIS_URL", project.fill("redis://localhost:{1}"))];
-    let text = project.run("crashtest --engine valkey --env V", WRITE, 2);
-    assert_has(&text, "REDIS_URL");
 }
 
 #[test]

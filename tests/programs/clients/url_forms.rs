@@ -19,6 +19,7 @@ fn run(url: &str, flags: &str, helpers: &[&str], script: &str, exit: i32) -> Str
     default_server.set_nonblocking(true).unwrap();
 
     let mut words = Vec::from_iter(flags.split(' '));
+    words.extend(["--keep-env", "PGHOST"]);
     words.extend(helpers);
     words.extend(["--", "sh", "-c", script]);
     let output = cluster_in(home.path(), &words)

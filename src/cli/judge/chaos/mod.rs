@@ -30,7 +30,7 @@ use crate::base::event::event_text::Lang;
 use crate::cli::judge::chaos::live::LiveChaos;
 use crate::cli::judge::chaos::planning::ClusterConfig;
 use crate::cli::judge::chaos::report::ChaosReport;
-use crate::cli::shared::client_command::ClientCommand;
+use crate::cli::shared::client_command::{self, ClientCommand};
 use crate::cli::shared::ending::{self, Ending};
 use crate::cli::shared::files::{Files, Output};
 use crate::cli::shared::notices::announce_servers;
@@ -182,7 +182,8 @@ fn parse_launch(
         return Ok(None);
     };
 
-    let launch = up.launch(global)?;
+    let mut launch = up.launch(global)?;
+    client_command::guard(&mut launch, &args.command)?;
     ending.hide_secrets_of(&launch);
     Ok(Some(launch))
 }

@@ -27,7 +27,6 @@ use crate::cli::shared::progress::ProgressLine;
 use crate::cli::shared::report::INTERRUPTED;
 use crate::cli::shared::runtime::serve;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
-use crate::cli::shared::subject_args::KeepEnvArgs;
 use crate::cli::shared::subject_list::SubjectList;
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::external::crashtest::baseline::{Baseline, baseline};
@@ -59,8 +58,6 @@ use crate::external::points::urls::UrlForms;
 pub(crate) struct Crashtest {
     #[command(flatten)]
     subjects: SubjectList,
-    #[command(flatten)]
-    keep_env: KeepEnvArgs,
     /// Start the cluster with these `up` flags
     ///
     /// The crash test can read data directly from a single postgres, redis or valkey node. Any other store requires
@@ -174,7 +171,10 @@ async fn crashtest(
 ) -> Result<(), CliError> {
     let mut subjects = args.subjects(global)?;
     let launches = subjects.iter_mut().map(|subject| &mut subject.launch);
-    let guard = Launch::guard(launches.collect(), args.keep_env.names()?, notify)?;
+    let helpers = [&args.before, &args.state, &args.check];
+    let mut words = args.command.clone();
+    words.extend(helpers.into_iter().flatten().map(OsString::from));
+    let guard = Launch::guard(launches.collect(), &words, notify)?;
 
     // This only checks the command, so that a wrong one fails before any server starts.
     ClientCommand::new(&args.command)?;

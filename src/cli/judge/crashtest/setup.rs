@@ -27,7 +27,7 @@ const MAX_DEFAULT_JOBS: usize = 16;
 
 const COPY_HINT: &str = "let it start a server of its own, and copy your schema into that:
 
-    SOURCE_URL=$DATABASE_URL cluster crashtest --engine postgres --env DATABASE_URL \\
+    SOURCE_URL=$DATABASE_URL cluster crashtest --engine postgres --env DATABASE_URL --keep-env SOURCE_URL \\
       --before 'pg_dump --schema-only --no-owner --no-privileges \"$SOURCE_URL\" -f schema.sql &&
                 psql -q -v ON_ERROR_STOP=1 \"$DATABASE_URL\" -f schema.sql' -- COMMAND
 
@@ -40,7 +40,6 @@ impl Crashtest {
         if self.subjects.names_users_server(self.up.is_some()) {
             return Err(users_server());
         }
-        self.subjects.check_usual_variables()?;
         self.check_stop_flags()?;
 
         let mut subjects = Vec::new();
@@ -169,7 +168,6 @@ impl Crashtest {
     pub(super) fn repeat_command(&self, setup: &Setup, point: Point) -> String {
         self.subjects
             .repeat(self.up.as_deref(), CommandLine::new("crashtest"))
-            .options(self.keep_env.given())
             .options(self.repeated_options(setup))
             .flag("allow-repeats", self.allow_repeats)
             .flag("every-copy", self.every_copy)

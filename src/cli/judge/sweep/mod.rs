@@ -26,7 +26,7 @@ use crate::cli::shared::progress::ProgressLine;
 use crate::cli::shared::report::INTERRUPTED;
 use crate::cli::shared::runtime::serve;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
-use crate::cli::shared::subject_args::{KeepEnvArgs, SubjectArgs};
+use crate::cli::shared::subject_args::SubjectArgs;
 use crate::cli::shared::{CliError, GlobalArgs, out, up_option};
 use crate::external::launch::Launch;
 use crate::external::points::baseline::Baseline;
@@ -74,8 +74,6 @@ pub(crate) struct Sweep {
     up: Option<String>,
     #[command(flatten)]
     subject: SubjectArgs,
-    #[command(flatten)]
-    keep_env: KeepEnvArgs,
     /// Shell command that resets the data before each run
     ///
     /// It receives the same environment variables as COMMAND.
@@ -162,7 +160,8 @@ async fn sweep(args: &Sweep, global: &GlobalArgs, ending: &Ending<'_>) -> Result
     let before = ClientCommand::new(&before_words)?;
 
     let mut launch = args.launch(global)?;
-    let guard = Launch::guard(vec![&mut launch], args.keep_env.names()?, notify)?;
+    let words = [&*args.command, &before_words].concat();
+    let guard = Launch::guard(vec![&mut launch], &words, notify)?;
     let launch = &launch;
     ending.hide_secrets_of(launch);
     ending.name_network(launch.store().as_ref(), Lang::En);
@@ -321,7 +320,6 @@ impl Sweep {
     /// Returns the command line that tries only `point` again.
     fn repeat_command(&self, launch: &Launch, point: Point) -> String {
         let mut command = self.subject.repeat(self.up(), CommandLine::new("sweep"));
-        command = command.options(self.keep_env.given());
         if let Some(before) = &self.before {
             command = command.option("before", launch.mask(before));
         }

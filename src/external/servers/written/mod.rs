@@ -1,9 +1,10 @@
 //! An address as the user wrote it in a variable. [`search`] finds such addresses in a value, and [`rewrite`] points
-//! them at another server.
+//! them at another server. [`mentions`] also finds those that we cannot rewrite.
 //!
 //! `address` refuses each form that the proxy cannot serve. This module must accept them all, because the command must
 //! not get the user's server in any form.
 
+mod mentions;
 mod rewrite;
 mod search;
 #[cfg(test)]
@@ -19,6 +20,7 @@ pub(super) use rewrite::Target;
 pub(super) use search::{find, find_urls, parse_url};
 
 const SQL_SERVER: &str = "sqlserver";
+const LOCALHOST: &str = "localhost";
 
 /// One address. A part that it does not have is empty.
 #[derive(Clone, Default)]
@@ -65,12 +67,12 @@ impl Endpoint {
         let host = self.host.trim_matches(['[', ']']).to_ascii_lowercase();
         // libpq takes its socket if there is no host. In a URL, the path of a socket begins with `%2F`.
         let is_socket = host.is_empty() || host.starts_with(['/', '%']);
-        let is_local_ip = host
-            .parse::<IpAddr>()
-            .is_ok_and(|ip| ip.is_loopback() || ip.is_unspecified());
+        let ip = host.parse::<IpAddr>().map(|ip| ip.to_canonical());
+        let is_local_ip = ip.is_ok_and(|ip| ip.is_loopback() || ip.is_unspecified());
+        let is_local_name = host.trim_end_matches('.') == LOCALHOST;
 
-        if is_socket || is_local_ip {
-            return "localhost".to_owned();
+        if is_socket || is_local_ip || is_local_name {
+            return LOCALHOST.to_owned();
         }
         host
     }

@@ -23,8 +23,10 @@ const INDIRECT_SCHEMES: [&str; 3] = ["srv", "socket", "unix"];
 const TLS_PREFIXES: [&str; 5] = ["ssl", "tls", "requiressl", "channelbinding", "gssenc"];
 
 /// libpq reads a text with `=` as a list of settings. So with this password, it refuses `postgresql+asyncpg://…` before
-/// it connects anywhere. Our servers ask for no password.
+/// it connects anywhere. It is for a server that asks for no password.
 const UNUSED_PASSWORD: &str = "not=used";
+/// Does the same for a URL that needs its own password. Parsers of URLs skip a parameter without a value.
+const EMPTY_PARAMETER: &str = "?=";
 
 /// The spelling of the keys that we add to an address.
 struct KeyNames {
@@ -103,10 +105,16 @@ impl Written {
         address.set_database(target);
         address.set_account(target);
 
-        if address.misleads_libpq(&address.text(target)) {
-            let user = address.userinfo.split(':').next().unwrap_or_default();
-            address.userinfo = format!("{user}:{UNUSED_PASSWORD}");
+        let text = address.text(target);
+        if !address.misleads_libpq(&text) {
+            return text;
         }
+        if target.userinfo.contains(':') {
+            return text + EMPTY_PARAMETER;
+        }
+
+        let user = address.userinfo.split(':').next().unwrap_or_default();
+        address.userinfo = format!("{user}:{UNUSED_PASSWORD}");
         address.text(target)
     }
 

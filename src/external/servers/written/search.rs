@@ -43,7 +43,9 @@ fn parse_keywords(text: &str) -> Option<Written> {
 
     // `Data Source` alone may be a file of SQLite.
     let names_host = address.has_setting(&["host", "hostaddr", "server"]);
-    if !names_host && !address.has_setting(&DATABASE_KEYS) {
+    // `--database=shop` is an option of some program, which would refuse further keys.
+    let names_database = address.has_setting(&DATABASE_KEYS) && !text.starts_with('-');
+    if !names_host && !names_database {
         return None;
     }
 

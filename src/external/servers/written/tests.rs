@@ -13,6 +13,8 @@ dbname=shop | localhost:5432
 app:4711@tcp(db)/shop | db:3306
 a:9092,b:9093 | a:9092 b:9093
 postgres:15 | none
+--database=shop | none
+redis://[::ffff:127.0.0.1],localhost. | localhost:6379 localhost:6379
 Data Source=shop.db | none"#;
 
 const FOR_POSTGRES: &str = "
@@ -22,6 +24,13 @@ jdbc:postgresql://db/shop?user=app&password=pw | jdbc:postgresql://127.0.0.1:9/d
 user=app hostaddr=192.0.2.1 password=pw | user=u host=127.0.0.1 port=9 dbname=d
 Server=db;User ID=app | Server=127.0.0.1;User ID=u;Port=9;Database=d
 pgsql:host=db;dbname=shop | pgsql:host=127.0.0.1;dbname=d;port=9;user=u";
+
+const WITH_PASSWORD: &str = "
+postgres://app:pw@db/shop | postgres://u:new@127.0.0.1:9/d
+postgresql+asyncpg://app:pw@db/shop | postgresql+asyncpg://u:new@127.0.0.1:9/d?=
+jdbc:postgresql://db/shop?password=pw | jdbc:postgresql://127.0.0.1:9/d?user=u&password=new
+host=db password=pw | host=127.0.0.1 port=9 dbname=d user=u password=new
+Server=db;Pwd=pw | Server=127.0.0.1;Port=9;Database=d;Username=u;Password=new";
 
 const FOR_GUARD: &str = "
 rediss://:pw@cache/1 | rediss://:pw@127.0.0.1:9/1
@@ -61,6 +70,7 @@ fn servers_are_found_in_each_form() {
 fn rewritten_address_keeps_its_form_and_loses_the_old_server() {
     for (url, table) in [
         ("postgresql://u@127.0.0.1:9/d", FOR_POSTGRES),
+        ("postgresql://u:new@127.0.0.1:9/d", WITH_PASSWORD),
         ("tcp://127.0.0.1:9", FOR_GUARD),
     ] {
         let target = Target::parse(url).unwrap();
@@ -68,4 +78,26 @@ fn rewritten_address_keeps_its_form_and_loses_the_old_server() {
             assert_eq!(find(value)[0].rewritten_for(&target), expected, "{value}");
         }
     }
+}
+
+const MENTIONS: &str = r#"
+valkey://me@127.0.0.1/3 | yes
+--api http://shop --cache localhost:6379 | yes
+-h 127.0.0.1 -p 6379 | yes
+redis-cli -p6379 | yes
+{"host": "::1", "port": 6379} | yes
+to=redis%3A%2F%2Flocalhost%3A6379 | yes
+redis://localhost:6380 | no
+redis://cache:6379 | no
+localhost 16379 | no
+6379 | no"#;
+
+#[test]
+fn server_is_recognized_in_forms_that_cannot_be_rewritten() {
+    let server = &find("redis://localhost")[0];
+    for (text, expected) in rows(MENTIONS) {
+        assert_eq!(server.is_mentioned_in(text), expected == "yes", "{text}");
+    }
+
+    assert!(!find("sqlite:///shop.db")[0].is_mentioned_in("file:///tmp"));
 }
