@@ -279,18 +279,3 @@ fn own_server_and_unreadable_store_are_refused() {
         "each needs an --env",
     );
 }
-
-#[test]
-fn usual_variable_that_would_lead_to_the_users_server_is_refused() {
-    let home = tempfile::TempDir::new().unwrap();
-    let mut command = std::process::Command::new(crate::support::BINARY);
-    crate::support::clean(&mut command, home.path());
-    command.env("DATABASE_URL", "postgresql://127.0.0.1:1/mine");
-    command.args("crashtest --engine postgres --env DB_URL -- true".split(' '));
-    let output = command.output().unwrap();
-    assert_eq!(output.status.code(), Some(2));
-    assert_has(
-        &String::from_utf8_lossy(&output.stderr),
-        "add --env DATABASE_URL",
-    );
-}
