@@ -20,7 +20,7 @@ pub enum Difference {
     MissingImageIsBuilt,
     ExternalVolumeBeginsEmpty,
     VolumeBeginsWithItsContainer,
-    AnonymousVolumeEndsWithItsMount,
+    EarlierAnonymousVolumesAreRemovedToo,
     OnlyAnonymousVolumeIsInherited,
     MovedVolumeReplacesContainer,
     NewProcessStopsOthers,
@@ -37,7 +37,7 @@ impl Difference {
         Self::MissingImageIsBuilt,
         Self::ExternalVolumeBeginsEmpty,
         Self::VolumeBeginsWithItsContainer,
-        Self::AnonymousVolumeEndsWithItsMount,
+        Self::EarlierAnonymousVolumesAreRemovedToo,
         Self::OnlyAnonymousVolumeIsInherited,
         Self::MovedVolumeReplacesContainer,
         Self::NewProcessStopsOthers,
@@ -60,6 +60,7 @@ pub struct Expected {
 impl Expected {
     /// Returns whether the command succeeds.
     pub fn run(&mut self, folder: &Folder, command: &Command) -> bool {
+        let had_container = Vec::from_iter(self.engine.containers.keys().copied());
         let succeeds = match command.verb {
             Verb::Up => self.up(folder, command),
             Verb::Start => self.start(folder, command),
@@ -79,7 +80,9 @@ impl Expected {
         if command.verb == Verb::Down {
             self.stop_all(Difference::DownStopsAllServices);
         }
-        self.remove_unused_anonymous_volumes();
+        if command.has(Flag::Volumes) {
+            self.remove_earlier_anonymous_volumes(folder, command, &had_container);
+        }
         succeeds
     }
 
@@ -284,10 +287,21 @@ impl Expected {
         self.remove_unused(is_new, Difference::VolumeBeginsWithItsContainer);
     }
 
-    /// Docker keeps them, but no command of Compose can mount them again.
-    fn remove_unused_anonymous_volumes(&mut self) {
-        let is_anonymous = |volume: &Storage| matches!(volume, Storage::Anonymous { .. });
-        self.remove_unused(is_anonymous, Difference::AnonymousVolumeEndsWithItsMount);
+    /// Docker leaves them to `docker volume prune`, which we lack.
+    fn remove_earlier_anonymous_volumes(
+        &mut self,
+        folder: &Folder,
+        command: &Command,
+        had_container: &[Name],
+    ) {
+        let mut services = folder.selected(&command.services);
+        if command.verb == Verb::Rm {
+            let containers = &self.engine.containers;
+            services.retain(|name| had_container.contains(name) && !containers.contains_key(name));
+        }
+
+        let is_theirs = |volume: &Storage| matches!(volume, Storage::Anonymous { service, .. } if services.contains(service));
+        self.remove_unused(is_theirs, Difference::EarlierAnonymousVolumesAreRemovedToo);
     }
 
     fn remove_unused(&mut self, is_chosen: impl Fn(&Storage) -> bool, difference: Difference) {

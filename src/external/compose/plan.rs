@@ -56,9 +56,19 @@ pub(crate) struct Record {
 #[derive(Debug, Clone)]
 pub(crate) enum Command {
     Up(Up),
-    Start { services: Names, no_deps: bool },
-    Rm { services: Names, stop: bool },
-    Down { volumes: bool, remove_orphans: bool },
+    Start {
+        services: Names,
+        no_deps: bool,
+    },
+    Rm {
+        services: Names,
+        stop: bool,
+        volumes: bool,
+    },
+    Down {
+        volumes: bool,
+        remove_orphans: bool,
+    },
 }
 
 #[derive(Debug, Clone, Default)]
@@ -83,7 +93,7 @@ pub(crate) enum Action {
     Replace,
     /// Stops the container, and keeps it.
     Stop,
-    /// Removes the container with its anonymous volumes.
+    /// Removes the container. Its anonymous volumes stay on the disk, but no later container gets them.
     Remove,
 }
 
@@ -92,6 +102,8 @@ pub(crate) struct Plan {
     /// For each service that the command concerns. All others stay as they are.
     pub(crate) actions: BTreeMap<String, Action>,
     pub(crate) removed_volumes: Names,
+    /// The services that lose all their anonymous volumes, also those of their earlier containers.
+    pub(crate) removed_anonymous_volumes: Names,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -106,7 +118,11 @@ pub(crate) fn plan(file: &File, records: &Records, command: &Command) -> Result<
     match command {
         Command::Up(up) => plan_up(file, records, up),
         Command::Start { services, no_deps } => plan_start(file, records, services, *no_deps),
-        Command::Rm { services, stop } => plan_rm(file, records, services, *stop),
+        Command::Rm {
+            services,
+            stop,
+            volumes,
+        } => plan_rm(file, records, services, *stop, *volumes),
         Command::Down {
             volumes,
             remove_orphans,
@@ -177,7 +193,13 @@ fn plan_start(
     Ok(plan)
 }
 
-fn plan_rm(file: &File, records: &Records, named: &Names, stop: bool) -> Result<Plan, Refusal> {
+fn plan_rm(
+    file: &File,
+    records: &Records,
+    named: &Names,
+    stop: bool,
+    volumes: bool,
+) -> Result<Plan, Refusal> {
     let mut plan = Plan::default();
 
     for name in file.select(named, true)? {
@@ -188,6 +210,10 @@ fn plan_rm(file: &File, records: &Records, named: &Names, stop: bool) -> Result<
             plan.actions.insert(name, Action::Remove);
         }
     }
+
+    if volumes {
+        plan.removed_anonymous_volumes = plan.services(&[Action::Remove]);
+    }
     Ok(plan)
 }
 
@@ -195,6 +221,7 @@ fn plan_down(file: &File, records: &Records, volumes: bool, remove_orphans: bool
     let mut plan = Plan::default();
     if volumes {
         plan.removed_volumes.clone_from(&file.volumes);
+        plan.removed_anonymous_volumes = file.services.keys().cloned().collect();
     }
 
     for (name, record) in records {

@@ -125,6 +125,8 @@ impl PrivateNetwork {
     }
 }
 
+const KEEPER_VARIABLES: [&str; 2] = ["CLUSTER_LOG", "LD_LIBRARY_PATH"];
+
 /// The process that holds the networks of one cluster. Dropping this value ends it.
 struct Keeper {
     id: u32,
@@ -144,6 +146,12 @@ impl Keeper {
 
         let child = std::process::Command::new(OWN_EXECUTABLE)
             .arg(KEEPER)
+            // It shares its user namespace with the services, so they could read its variables in `/proc`.
+            .env_clear()
+            .envs(
+                std::env::vars_os()
+                    .filter(|(name, _)| KEEPER_VARIABLES.iter().any(|own| name == own)),
+            )
             .stdin(OwnedFd::from(other_end))
             .stdout(Stdio::null())
             .stderr(stderr)

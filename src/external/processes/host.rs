@@ -402,7 +402,7 @@ impl NodeHost for ProcessHost {
                 self.report_stop(slot, &processes);
             }
             if damage == DiskDamage::Wipe {
-                let wiped = self.environment.wipe_volumes(processes.position);
+                let wiped = self.environment.wipe_volumes(processes.position).await;
                 wiped.map_err(|error| system(id, "cannot empty its volumes", error))?;
             }
             let wipes = damage == DiskDamage::Wipe && processes.directory().exists();

@@ -10,7 +10,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
 use super::Program;
-use super::files::{Entry, Files, OutputPath, remove_all, within};
+use super::files::{Entry, Files, OutputPath, within};
 use super::mounts::{Owner, RealMount, is_empty};
 use crate::base::waiting::explain_wait;
 use crate::external::namespaces::resolve_in;
@@ -56,9 +56,8 @@ impl Files {
     }
 
     fn write_copy(&self, root: &Path, data: &Path, mut update: Option<Update>) -> io::Result<()> {
-        if !data.exists() && root.exists() {
-            remove_all(root)?;
-        }
+        self.update_snapshots()?;
+
         let predates_copies = data.exists() && !root.exists();
         let full_volumes = self.full_volumes(root);
 
@@ -86,8 +85,22 @@ impl Files {
             self.place(path, entry, &target, root, data)?;
         }
 
+        self.redirect_former_links(root)?;
         fs::create_dir_all(data)?;
         self.make_outputs(root, data, predates_copies)
+    }
+
+    /// Earlier versions have linked the user's own directories, and a volume keeps such a link.
+    fn redirect_former_links(&self, root: &Path) -> io::Result<()> {
+        for (path, entry) in self.entries() {
+            if let Entry::Link(origin) = entry
+                && self.snapshot_of(origin).is_some()
+                && fs::read_link(within(root, path)).is_ok_and(|target| target == *origin)
+            {
+                self.place(path, entry, &within(root, path), root, root)?;
+            }
+        }
+        Ok(())
     }
 
     /// Whether the entry comes from a later image than the container. Texts such as `/etc/hosts` are ours.
@@ -218,6 +231,10 @@ impl Files {
 
     /// Returns the target in the copy at `root`, for the link from `path` to `other`.
     pub(crate) fn link_target(&self, path: &Path, other: &Path, root: &Path) -> PathBuf {
+        if let Some(snapshot) = self.snapshot_of(other) {
+            return snapshot;
+        }
+
         match self.get(path) {
             _ if self.is_root() => other.to_owned(),
             Some(Entry::InnerLink(_)) => self.confined_target(path).unwrap_or(within(root, other)),
@@ -308,7 +325,7 @@ pub(crate) fn is_newer(origin: &Path, present: &Metadata, is_mount: bool) -> boo
 
 /// The scripts of a virtual environment name it by its absolute path, so a copy of `pip` would change the original.
 /// `seen_at` is the path by which the node knows `target`.
-fn relocate_environment(origin: &Path, target: &Path, seen_at: &Path) -> io::Result<()> {
+pub(super) fn relocate_environment(origin: &Path, target: &Path, seen_at: &Path) -> io::Result<()> {
     let environment = |script: &Path| {
         let bin = script.parent().filter(|parent| parent.ends_with("bin"))?;
         Some(bin.parent()?.to_owned())

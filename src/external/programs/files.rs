@@ -7,11 +7,12 @@
 //! ```
 //!
 //! In a private network, the copy is the node's root directory and holds all its volumes, unless its `mounts` are real.
-//! `node-1/` then stays empty, and only its absence tells of a wipe.
+//! `node-1/` then stays empty, and its absence tells that the copy must be made again.
 //!
-//! Dependencies are copied too unless they are huge: `npm install` or `rm` would write through a link.
+//! Dependencies are copied too unless they are huge: `npm install` or `rm` would write through a link. The nodes share a
+//! huge directory: read-only in a private network, and otherwise as one of the `snapshots`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::ops::Bound;
@@ -86,6 +87,8 @@ pub(crate) struct Files {
     pub(crate) origin: Origin,
     /// The container was made from an earlier image, so this one must overwrite none of its files.
     pub(crate) has_older_container: bool,
+    /// The user's directories of dependencies to which a link of the copy leads.
+    pub(crate) shared_directories: BTreeSet<PathBuf>,
     /// The node has the copy as its root directory.
     is_root: bool,
     /// The directories of the machine that such a node sees at their own paths.
@@ -105,6 +108,14 @@ pub(crate) fn remove_all(directory: &Path) -> io::Result<()> {
             fs::remove_dir_all(directory)
         }
         removed => removed,
+    }
+}
+
+pub(crate) fn remove_if_present(path: &Path) -> io::Result<()> {
+    match path.symlink_metadata() {
+        Ok(found) if found.is_dir() => remove_all(path),
+        Ok(_) => fs::remove_file(path),
+        Err(_) => Ok(()),
     }
 }
 
@@ -218,6 +229,12 @@ impl Files {
             self.modes.remove(path);
         }
         self.entries.insert(path.to_owned(), entry)
+    }
+
+    /// Puts a directory of the user at `path`, without a copy for each node. No node can change `origin` through that.
+    pub(crate) fn share(&mut self, path: &Path, origin: &Path) {
+        self.insert(path, Entry::Link(origin.to_owned()));
+        self.shared_directories.insert(origin.to_owned());
     }
 
     /// Does nothing if the path exists, or lies in what is no directory of the copy.

@@ -6,12 +6,19 @@
 //! Java takes `user.home` from the system's list of users and not from `HOME`. On a shared network, a Java node
 //! therefore still finds the user's real home directory.
 
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use tokio::process::Command;
 
+use super::Files;
+
+/// The folder of a copy that gets the packages which its command installs.
+const INSTALLED: &str = ".cluster/installed";
+
 /// Each variable, with its default in the user's home directory.
-const TOOLS: [(&str, &str); 21] = [
+const TOOLS: [(&str, &str); 19] = [
     ("ASDF_DATA_DIR", ".asdf"),
     ("CARGO_HOME", ".cargo"),
     ("COREPACK_HOME", ".cache/node/corepack"),
@@ -23,9 +30,7 @@ const TOOLS: [(&str, &str); 21] = [
     ("MISE_CONFIG_DIR", ".config/mise"),
     ("MISE_DATA_DIR", ".local/share/mise"),
     ("NPM_CONFIG_CACHE", ".npm"),
-    ("NPM_CONFIG_USERCONFIG", ".npmrc"),
     ("NVM_DIR", ".nvm"),
-    ("PIP_CONFIG_FILE", ".config/pip/pip.conf"),
     ("PYENV_ROOT", ".pyenv"),
     ("PYTHONUSERBASE", ".local"),
     ("RBENV_ROOT", ".rbenv"),
@@ -36,15 +41,10 @@ const TOOLS: [(&str, &str); 21] = [
 ];
 /// A tool must be able to write into these.
 pub(crate) const CACHES: [&str; 3] = ["GOCACHE", "NPM_CONFIG_CACHE", "UV_CACHE_DIR"];
-const USERS_PLACES: [&str; 7] = [
-    "GIT_DIR",
-    "GIT_INDEX_FILE",
-    "GIT_WORK_TREE",
-    "XDG_CACHE_HOME",
-    "XDG_CONFIG_HOME",
-    "XDG_DATA_HOME",
-    "XDG_STATE_HOME",
-];
+
+pub(super) fn is_tool_place(variable: &str) -> bool {
+    TOOLS.iter().any(|(name, _)| *name == variable)
+}
 
 /// Returns where the user's tools may be installed.
 pub(super) fn installations() -> impl Iterator<Item = PathBuf> {
@@ -57,22 +57,57 @@ pub(super) fn installations() -> impl Iterator<Item = PathBuf> {
 
 /// Puts what a build has installed into `tools` before the user's own programs and packages.
 pub(crate) fn use_tools(command: &mut Command, tools: &Path) {
-    let given = command
-        .as_std()
-        .get_envs()
-        .find(|(name, _)| *name == "PATH");
-    let rest = given
-        .and_then(|(_, path)| Some(path?.to_owned()))
-        .or(std::env::var_os("PATH"));
-    let mut path = tools.join("bin").into_os_string();
-    path.extend([":".into(), rest.unwrap_or_default()]);
-    command
-        .env("PATH", path)
-        .env("VIRTUAL_ENV", tools)
-        .env("GEM_HOME", tools);
+    search_first(command, "PATH", &tools.join("bin"));
+    command.env("VIRTUAL_ENV", tools).env("GEM_HOME", tools);
 }
 
-/// `root` is the node's copy.
+/// Makes a command such as `pip install` write into the copy at `root`, for a node without a root directory of its own.
+pub(crate) fn install_into_copy(
+    command: &mut Command,
+    files: &Files,
+    root: &Path,
+) -> io::Result<()> {
+    let installed = root.join(INSTALLED);
+    // `npx` fails without this folder.
+    fs::create_dir_all(installed.join("lib"))?;
+
+    let mut places = vec![
+        ("CARGO_INSTALL_ROOT", installed.clone()),
+        ("GOBIN", installed.join("bin")),
+        ("NPM_CONFIG_PREFIX", installed.clone()),
+    ];
+    // A build gives Python a virtual environment.
+    if !files.is_built && files.tools.is_none() {
+        places.push(("PIP_TARGET", installed.clone()));
+        search_first(command, "PYTHONPATH", &installed);
+    }
+    search_first(command, "PATH", &installed.join("bin"));
+
+    // The Compose file may name a place itself.
+    places.retain(|(name, _)| value_in(command, name).is_none());
+    command.envs(places);
+    Ok(())
+}
+
+/// Puts `directory` before those that `variable` lists.
+fn search_first(command: &mut Command, variable: &str, directory: &Path) {
+    let mut list = directory.as_os_str().to_owned();
+    if let Some(rest) = value_in(command, variable) {
+        list.extend([":".into(), rest]);
+    }
+    command.env(variable, list);
+}
+
+/// Returns the value that the process of `command` would get.
+fn value_in(command: &Command, variable: &str) -> Option<OsString> {
+    let mut changes = command.as_std().get_envs();
+    match changes.find(|(name, _)| *name == variable) {
+        Some((_, value)) => value.map(OsString::from),
+        None => std::env::var_os(variable),
+    }
+}
+
+/// `root` is the node's copy. Variables such as `GIT_DIR` and `XDG_CONFIG_HOME` must be [withheld](super::inherited).
 pub(crate) fn confine(command: &mut Command, root: &Path) {
     let home = std::env::home_dir().unwrap_or_default();
     for (name, default) in TOOLS {
@@ -86,9 +121,6 @@ pub(crate) fn confine(command: &mut Command, root: &Path) {
         if is_wanted && std::env::var_os(name).is_none() {
             command.env(name, home.join(default));
         }
-    }
-    for name in USERS_PLACES {
-        command.env_remove(name);
     }
     // With `--data-dir`, the copy may lie in the user's repository.
     command

@@ -4,6 +4,7 @@
 //! project. The text of one link does not show that, because `..` after another link begins at the target of that link.
 //! So we follow each link through the list of [`Files`], as the container would.
 
+use std::fs;
 use std::path::{Component, Path, PathBuf};
 
 use super::files::{Entry, Files};
@@ -59,6 +60,30 @@ impl Files {
         }
         None
     }
+}
+
+/// Whether `link` leads to something of the machine for which no copy can stand in.
+pub(crate) fn leads_to_device_or_interpreter(link: &Path) -> bool {
+    let Ok(target) = fs::read_link(link) else {
+        return false;
+    };
+
+    // The files in `/dev/shm` are ordinary ones.
+    let goes_up = target.iter().any(|part| part == "..");
+    let is_device = target.starts_with("/dev") && !target.starts_with("/dev/shm") && !goes_up;
+    is_device || is_interpreter(link)
+}
+
+/// Whether `link` is the Python of a virtual environment, such as `.venv/bin/python3`.
+fn is_interpreter(link: &Path) -> bool {
+    let name = link.file_name().unwrap_or_default().to_string_lossy();
+    let program = name
+        .trim_end_matches('t')
+        .trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
+
+    let environment = link.ancestors().nth(2);
+    let is_in_environment = environment.is_some_and(|folder| folder.join("pyvenv.cfg").exists());
+    ["python", "pypy"].contains(&program) && is_in_environment && link.is_file()
 }
 
 fn leads_to_machine(entry: &Entry) -> bool {

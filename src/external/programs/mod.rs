@@ -4,7 +4,8 @@
 //! A [`Program`] has [`Files`], [`ServiceSettings`] and a [`Placement`]. The placement holds the command for one kind of
 //! network: [`Rewritten`] for the shared one, or [`Isolation`] for a private one.
 //!
-//! `files`, `copying` and `removal` copy the files of a program, and remove those copies.
+//! `files`, `copying` and `removal` copy the files of a program, and remove those copies. `snapshots` has
+//! the dependencies that nodes share. `inherited` and `home` choose what a program gets of the user's shell and home.
 //! `env_file` and `variables` read files of variables, for a Compose project and for `--env-file`.
 
 mod build_lines;
@@ -13,9 +14,10 @@ mod copying;
 pub(crate) mod env_file;
 pub(crate) mod files;
 pub(crate) mod home;
+pub(crate) mod inherited;
 mod isolation;
 mod linked_tools;
-mod links;
+pub(crate) mod links;
 pub(crate) mod machine;
 pub(crate) mod mounts;
 mod origin;
@@ -24,6 +26,7 @@ pub(crate) mod removal;
 mod rewritten;
 mod settings;
 pub(crate) mod signs;
+mod snapshots;
 pub(crate) mod variables;
 
 use crate::base::types::NodeId;

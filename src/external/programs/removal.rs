@@ -53,19 +53,26 @@ impl StoredVolume {
 pub(crate) fn remove_volumes(volumes: &[StoredVolume], say: &dyn Fn(&str)) -> io::Result<()> {
     for volume in volumes.iter().filter(|volume| volume.is_ours()) {
         // A link leads to a folder that is not ours.
-        let found = volume.folder.symlink_metadata();
-        let Some(found) = found.ok().filter(|found| found.is_dir()) else {
+        if volume.folder.is_symlink() || !volume.folder.is_dir() {
             continue;
-        };
+        }
 
-        // As root of its namespace, the node may have closed the folder to the user.
-        let mode = found.permissions().mode() | 0o700;
-        fs::set_permissions(&volume.folder, fs::Permissions::from_mode(mode))?;
-
+        open_to_user(&volume.folder)?;
         empty_except(&volume.folder, &[])?;
         say(&volume.description);
     }
     Ok(())
+}
+
+/// Lets the user empty or move `path`, if that is a folder. As root of its namespace, a node may have closed it.
+pub(crate) fn open_to_user(path: &Path) -> io::Result<()> {
+    let found = path.symlink_metadata()?;
+    if !found.is_dir() {
+        return Ok(());
+    }
+
+    let mode = found.permissions().mode() | 0o700;
+    fs::set_permissions(path, fs::Permissions::from_mode(mode))
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -146,7 +153,7 @@ impl Files {
         let real = real.filter(|(mount, _)| goes(mount));
         let real =
             real.map(|(mount, real)| StoredVolume::of_mount(service, mount, real.origin.clone()));
-        // The command `rm` names the services, and their anonymous volumes belong to them.
+        // The command `rm` has detached the data that must stay.
         remove_volumes(&Vec::from_iter(real), &|_| ())?;
 
         let volumes = self.mounts.iter().filter(|mount| !goes(mount));

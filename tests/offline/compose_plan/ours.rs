@@ -161,6 +161,7 @@ fn translate(command: &Command) -> Option<plan::Command> {
         Verb::Rm => plan::Command::Rm {
             services,
             stop: command.has(Flag::Stop),
+            volumes: command.has(Flag::Volumes),
         },
         Verb::Down => plan::Command::Down {
             volumes: command.has(Flag::Volumes),

@@ -18,6 +18,12 @@ struct Student {
     temporary: TempDir,
 }
 
+/// A service does not inherit `NODES`.
+fn raft_dockerfile() -> String {
+    let nodes = format!("{ROOT}/tests/programs/students/nodes");
+    format!("FROM python\nCMD python3 -B \"{nodes}/raft.py\"\n")
+}
+
 impl Student {
     fn new() -> Student {
         Student {
@@ -388,10 +394,7 @@ fn correct_raft_node_passes_majority_write_with_three_services() {
         "compose.yml",
         &format!("services:\n{}", (1..=3).map(service).collect::<String>()),
     );
-    student.write(
-        "Dockerfile",
-        "FROM python\nCMD python3 -B \"$NODES/raft.py\"\n",
-    );
+    student.write("Dockerfile", &raft_dockerfile());
     let report = student.grade(
         &[
             "--compose=compose.yml",
@@ -416,10 +419,7 @@ fn schedule_revives_a_service_whose_name_the_check_has_bound() {
   b: {build: ., environment: [NODE_ID=b, PORT=4000, 'PEERS=http://a:4000,http://c:4000']}
   c: {build: ., environment: [NODE_ID=c, PORT=4000, 'PEERS=http://a:4000,http://b:4000']}";
     student.write("compose.yml", services);
-    student.write(
-        "Dockerfile",
-        "FROM python\nCMD python3 -B \"$NODES/raft.py\"\n",
-    );
+    student.write("Dockerfile", &raft_dockerfile());
 
     // Whichever node leads, its name then stands for other nodes.
     let step = "section = { schedule = true }

@@ -89,7 +89,7 @@ fn down_removes_and_names_only_the_volumes_of_its_file() {
     project.put("a", "/spare/value", "anonymous");
 
     let said = project.run("compose -f compose.yaml -p shop down");
-    assert_has(&said, "removed: the anonymous volume of a at /spare");
+    assert_has(&said, "shop/dangling (/spare of a)");
 
     project.run("compose -f test.yaml up -d");
     project.put("a", "/data/value", "test");
@@ -286,7 +286,7 @@ mod private_networks {
         crate::support::await_that("the keys", || {
             project.run("compose logs cache").contains("keys loaded: 1")
         });
-        assert_has(&project.run("compose down"), "volume of cache at /data");
+        assert_has(&project.run("compose down"), "dangling (/data of cache)");
     }
 
     #[test]

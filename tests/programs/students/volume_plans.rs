@@ -104,7 +104,10 @@ fn forget_records(project: &Project) {
         .unwrap()
         .retain(|key, _| known.contains(&key.as_str()));
     project.write(&file, &list.to_string());
-    fs::remove_file(project.path(&format!("{FOLDER}/names.json"))).unwrap();
+
+    for later in ["lent.json", "names.json"] {
+        fs::remove_file(project.path(&format!("{FOLDER}/{later}"))).unwrap();
+    }
 }
 
 fn check_upgrade(network: Network) {

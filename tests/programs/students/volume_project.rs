@@ -34,6 +34,8 @@ pub struct Project {
     first_port: u16,
     /// A command may run in a thread that gives up its own range before the project ends.
     stored_ports: String,
+    /// Further variables of the user's shell.
+    pub shell: Vec<(&'static str, &'static str)>,
 }
 
 impl Project {
@@ -43,6 +45,7 @@ impl Project {
             network,
             first_port: free_ports(MOST_SERVICES),
             stored_ports: own_range().unwrap_or_default(),
+            shell: Vec::new(),
         };
         project.write("Dockerfile", DOCKERFILE);
         project.write("files.py", include_str!("nodes/files.py"));
@@ -100,6 +103,7 @@ impl Project {
         let mut command = cluster_in(self.home.path(), &words);
         command.env("HOME", self.home.path());
         command.env("CLUSTER_STORED_PORTS", &self.stored_ports);
+        command.envs(self.shell.iter().copied());
         let output = command.current_dir(self.path("")).output().unwrap();
 
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();

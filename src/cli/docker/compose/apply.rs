@@ -228,7 +228,8 @@ impl Project {
             return Ok(false);
         }
 
-        running.remove(&plan.services(&[Action::Remove])).await?;
+        self.remove_containers(running, &plan.services(&[Action::Remove]))
+            .await?;
         self.located
             .volumes
             .note_done(state, plan, Some(&reading.spec))?;
@@ -257,6 +258,12 @@ impl Project {
             if !names.is_empty() {
                 self.note(&format!("{verb}: {}", join(&names, ", ")));
             }
+        }
+
+        if !plan.services(&[Action::Remove]).is_empty()
+            && let Some(note) = self.located.volumes.describe_dangling()
+        {
+            self.note(&note);
         }
 
         self.warn_of_other_settings(&plan.services(&[Action::Start]), state);
@@ -291,7 +298,11 @@ impl RunningProject {
     }
 
     /// Returns false if that needs a new process.
-    async fn replace(&self, names: &Names, kind: ReplacementKind) -> Result<bool, CliError> {
+    pub(super) async fn replace(
+        &self,
+        names: &Names,
+        kind: ReplacementKind,
+    ) -> Result<bool, CliError> {
         let request = Replacement {
             services: self.ids_of(names),
             kind,
@@ -326,16 +337,5 @@ impl RunningProject {
         let names = Names::from_iter(plan.actions.keys().cloned());
         let has_all = names.iter().all(|name| self.row(name).is_some());
         Ok(has_all && self.replace(&names, ReplacementKind::IfChanged).await?)
-    }
-
-    /// Stops these services, and removes their containers.
-    pub(super) async fn remove(&self, names: &Names) -> Result<(), CliError> {
-        let active = self.ids_of(&(names & &self.active()));
-        if !active.is_empty() {
-            down::stop_services(&self.cluster, &active, None).await?;
-        }
-
-        self.replace(names, ReplacementKind::Remove).await?;
-        Ok(())
     }
 }

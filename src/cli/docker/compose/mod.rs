@@ -26,9 +26,9 @@
 //! - `stop` sends SIGTERM to the main process and to its children, whatever `stop_signal` says.
 //! - A volume is created with the first container that mounts it. An external volume starts empty, even if the project
 //!   has a volume of that name.
-//! - An anonymous volume is removed with its container, even by `--remove-orphans`. Until then it survives builds, and
-//!   a mount that the user removes and restores gets its data back. A new anonymous volume never takes over the data of
-//!   a named volume or a bind mount that had the same target.
+//! - `down -v` and `rm -v` also remove the anonymous volumes that the earlier containers of their services have left.
+//! - While its container or a successor exists, an anonymous mount that the user removes and restores gets its data
+//!   back. A new anonymous volume never takes over the data of a named volume or a bind mount that had the same target.
 //! - `up -d` waits up to 30 s for the published ports to open.
 //! - The log of a service merges standard error into standard output, and ends with `down` or Ctrl-C.
 //!   It keeps the last 256 KiB of output.
@@ -76,7 +76,7 @@ use up::Up;
   eval \"$(cluster compose env)\"  redirects docker and docker-compose to cluster in this shell
   docker compose up --build      builds and starts the project, and shows its output
   cluster compose stop node1     in a second terminal
-  cluster compose down -v        also removes the named volumes")]
+  cluster compose down -v        also removes the volumes")]
 pub(in crate::cli) struct Compose {
     #[arg(trailing_var_arg = true, allow_hyphen_values = true, hide = true)]
     words: Vec<OsString>,
@@ -173,12 +173,12 @@ enum ProjectCommand {
     Unpause(Nodes),
     /// Run a command in the network and file system of a service
     Exec(Exec),
-    /// Remove the files of stopped services, except named volumes
+    /// Remove the files of stopped services, except volumes
     Rm(Rm),
-    /// Stop the project and remove its files, except named volumes
+    /// Stop the project and remove its files, except volumes
     ///
-    /// Unlike in Docker, `down` removes anonymous volumes even without -v. It also stops the services that are no
-    /// longer in the Compose file, and those whose profile is inactive.
+    /// Unlike in Docker, `down` also stops the services that are no longer in the Compose file, and those whose profile
+    /// is inactive.
     Down(Down),
 }
 
@@ -236,8 +236,8 @@ struct Rm {
     /// Do not ask for confirmation
     #[arg(short, long)]
     force: bool,
-    /// The anonymous volumes go in any case.
-    #[arg(short, long, hide = true)]
+    /// Also remove the anonymous volumes of these services
+    #[arg(short, long)]
     volumes: bool,
     /// Remove only these services
     #[arg(value_name = "SERVICE")]
@@ -249,7 +249,8 @@ struct Down {
     /// Also remove the volumes mounted by the Compose file, except external volumes
     ///
     /// A volume stays if another container still uses it. It also stays if it has driver_opts, another driver or an
-    /// unknown setting, because such a setting may be meant to protect its data.
+    /// unknown setting, because such a setting may be meant to protect its data. Unlike in Docker, the anonymous volumes
+    /// that an earlier `down` or `rm` has left are removed too.
     #[arg(short, long)]
     volumes: bool,
     /// Also remove the build output, so that the next `up` rebuilds it

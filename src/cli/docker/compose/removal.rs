@@ -17,6 +17,7 @@ use crate::external::compose::plan::{Action, Command, Names, Plan};
 use crate::external::compose::{self, Mounts, Remains, State};
 use crate::external::processes::EngineSpec;
 use crate::model::wire::programs::Networking;
+use crate::model::wire::services::ReplacementKind;
 
 impl Project {
     pub(super) async fn rm(
@@ -48,6 +49,7 @@ impl Project {
             &Command::Rm {
                 services,
                 stop: args.stop,
+                volumes: args.volumes,
             },
         )?;
         let removed = plan.services(&[Action::Remove]);
@@ -58,7 +60,7 @@ impl Project {
         confirm(args, &names)?;
 
         if let Some(running) = running {
-            running.remove(&removed).await?;
+            self.remove_containers(running, &removed).await?;
             self.located.volumes.note_done(&state, &plan, None)?;
         } else {
             self.end(Grace::default()).await?;
@@ -66,7 +68,7 @@ impl Project {
         }
 
         out::print(&format!("removed: {names}"))?;
-        self.note("note: their anonymous volumes are removed too, and the named ones stay");
+        self.describe_saved_files();
         Ok(())
     }
 
@@ -89,6 +91,7 @@ impl Project {
 
         let remains = self.remove_files(&state, &plan)?;
         self.describe(&remains, args.volumes);
+        self.describe_saved_files();
         self.describe_orphans(&state, &plan);
 
         let inactive = &plan.services(&[Action::Stop]) & &state.file.inactive;
@@ -106,6 +109,22 @@ impl Project {
                 CliError::system("cannot remove the results of the build", &error)
             })?;
         }
+        Ok(())
+    }
+
+    /// Stops these services, and lets their cluster remove their containers. Their anonymous volumes stay.
+    pub(super) async fn remove_containers(
+        &self,
+        running: &RunningProject,
+        names: &Names,
+    ) -> Result<(), CliError> {
+        let active = running.ids_of(&(names & &running.active()));
+        if !active.is_empty() {
+            down::stop_services(&running.cluster, &active, None).await?;
+        }
+
+        self.located.volumes.detach_from_cluster(names)?;
+        running.replace(names, ReplacementKind::Remove).await?;
         Ok(())
     }
 
@@ -182,6 +201,15 @@ impl Project {
                 "the data of its bind mounts and external volumes stays in {}",
                 folder.display()
             ));
+        }
+    }
+
+    fn describe_saved_files(&self) {
+        let volumes = &self.located.volumes;
+        let notes = [volumes.describe_dangling(), volumes.describe_unlisted()];
+
+        for note in notes.into_iter().flatten() {
+            self.note(&note);
         }
     }
 

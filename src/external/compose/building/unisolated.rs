@@ -30,6 +30,7 @@ use crate::external::compose::{Project, dockerfile};
 use crate::external::programs::Files;
 use crate::external::programs::files::remove_all;
 use crate::external::programs::home::{confine, use_tools};
+use crate::external::programs::inherited::Heir;
 use crate::hosts::cluster::StartError;
 
 pub(crate) const OUTDATED: &str =
@@ -242,6 +243,7 @@ fn run(lines: &[String], build: &Build, folder: &Path) -> io::Result<ExitStatus>
     all_lines.extend_from_slice(lines);
 
     let mut command = shell_for(&all_lines);
+    Heir::UnisolatedBuild.withhold_others(&mut command);
     confine(&mut command, folder);
     let copies = settings::Folder::new()?;
     settings::replace(&mut command, &copies.path)?;

@@ -12,6 +12,7 @@ use crate::base::text::join;
 use crate::external::compose::dockerfile::BIN_DIRECTORIES;
 use crate::external::compose::dockerfile::steps::Run;
 use crate::external::programs::home;
+use crate::external::programs::inherited::Heir;
 
 const CACHES: [(&str, &str); 5] = [
     ("GOCACHE", "go"),
@@ -20,10 +21,7 @@ const CACHES: [(&str, &str); 5] = [
     ("UV_CACHE_DIR", "uv"),
     ("YARN_CACHE_FOLDER", "yarn"),
 ];
-/// How the names of the variables begin that a build gets from the user's shell.
-const TOOL_VARIABLES: &str = "ASDF_ CARGO_ COREPACK_ DOTNET_ GOINSECURE GONO GOPRIVATE GOPROXY GOROOT GOSUMDB GOTOOLCHAIN \
-    JAVA_HOME LANG LC_ LD_LIBRARY_PATH MISE_ NIX_ NPM_CONFIG_ NVM_ PIP_ PYENV_ RBENV_ RUSTUP_ UV_ VOLTA_ YARN_";
-/// Of those, these would lead out of the image.
+/// A build would inherit these from the user's shell, and they would lead out of the image.
 const USERS_VARIABLES: &str = "CARGO_TARGET_DIR npm_config_cache npm_config_prefix PIP_PREFIX PIP_REQUIRE_VIRTUALENV \
     PIP_TARGET PIP_USER UV_PROJECT_ENVIRONMENT";
 /// An image sets these for its own system and its own installations.
@@ -31,11 +29,7 @@ const IMAGE_VARIABLES: [&str; 5] = ["GOARCH", "GOOS", "JAVA_HOME", "PATH", "PYTH
 
 /// `copies` is the folder of the machine that the command sees at [`SETTINGS`].
 pub(super) fn set(command: &mut Command, run: &Run, copies: &Path) -> io::Result<()> {
-    for (name, _) in std::env::vars_os() {
-        if !is_for_tools(&name.to_string_lossy()) {
-            command.env_remove(name);
-        }
-    }
+    Heir::IsolatedBuild.withhold_others(command);
     home::confine(command, "/".as_ref());
     for name in USERS_VARIABLES.split_whitespace() {
         command.env_remove(name);
@@ -62,16 +56,6 @@ pub(super) fn set(command: &mut Command, run: &Run, copies: &Path) -> io::Result
     command.envs(of_image.filter(|(name, _)| !IMAGE_VARIABLES.contains(&name.as_str())));
     command.env("PATH", search_path(run));
     Ok(())
-}
-
-/// Docker gives a build no variable of the user's shell. Ours needs those of the machine's tools and of its network.
-fn is_for_tools(name: &str) -> bool {
-    let name = name.to_uppercase();
-    let has_prefix = |prefix: &str| name.starts_with(prefix);
-    TOOL_VARIABLES.split_whitespace().any(has_prefix)
-        || ["_PROXY", "CERT", "CA_BUNDLE", "CAINFO"]
-            .iter()
-            .any(|part| name.contains(part))
 }
 
 fn search_path(run: &Run) -> String {

@@ -18,8 +18,32 @@ use crate::external::compose::{Project, building, paths};
 use crate::external::programs::files::within;
 use crate::external::programs::{BuildLines, Entry};
 
+const TOOL_VERSIONS: &str = ".tool-versions";
 /// What is installed in the user's home directory, and has no variable that leads a tool there.
-const HOME_PACKAGES: [&str; 3] = [".gem", ".local/share/gem", "Library/Python"];
+const HOME_PACKAGES: [(&str, &[&str]); 3] = [
+    (".gem", &RUBY_SIGNS),
+    (".local/share/gem", &RUBY_SIGNS),
+    ("Library/Python", &PYTHON_SIGNS),
+];
+
+/// The programs of each language, and the names or endings of its files.
+const NODE_SIGNS: [&str; 13] = [
+    "bun",
+    "cjs",
+    "deno",
+    "js",
+    "mjs",
+    "mts",
+    "node",
+    "node_modules",
+    "npm",
+    "npx",
+    "package.json",
+    "ts",
+    "yarn",
+];
+const PYTHON_SIGNS: [&str; 3] = ["py", "python", "python3"];
+const RUBY_SIGNS: [&str; 5] = ["bundle", "Gemfile", "rb", "ru", "ruby"];
 
 impl Container {
     /// Returns the files of the image, over which the volumes are then mounted.
@@ -143,8 +167,9 @@ impl Container {
         project: &Project,
     ) {
         let build = service.build.as_ref();
-        let place_of_modules = self.place_of_modules(build, project);
-        self.link_outer_modules(&place_of_modules);
+        if self.may_use(&NODE_SIGNS, project) {
+            self.link_outer_modules(&self.place_of_modules(build, project));
+        }
 
         self.files.base_image = match build {
             Some(_) => image.base.clone(),
@@ -152,6 +177,19 @@ impl Container {
         };
         self.files.tools = build.and_then(|build| build.tools.clone());
         self.add_home(project);
+    }
+
+    /// Whether the service gets the user's packages for the language with these `signs`. On a shared network they cost
+    /// a copy, so its command or one of its files must show that language.
+    fn may_use(&self, signs: &[&str], project: &Project) -> bool {
+        let is_sign = |path: &Path| {
+            let mut parts = [path.file_name(), path.extension()].into_iter().flatten();
+            parts.any(|part| signs.iter().any(|sign| part == *sign))
+        };
+
+        project.is_private
+            || self.names_in_command().map(Path::new).any(is_sign)
+            || self.files.entries().any(|(path, _)| is_sign(path))
     }
 
     /// Returns the folder in which `npm install` has run. A bind mount may hide its result.
@@ -180,7 +218,7 @@ impl Container {
         let folders = context.ancestors().skip(usize::from(has_own));
         let mut candidates = folders.map(|folder| folder.join("node_modules"));
         if let Some(found) = candidates.find(|path| path.is_dir()) {
-            self.files.insert(inside, Entry::Link(found));
+            self.files.share(inside, &found);
         }
     }
 
@@ -191,19 +229,18 @@ impl Container {
         let Some(home_of_user) = project.variables.get("HOME").map(Path::new) else {
             return;
         };
-        for name in HOME_PACKAGES.into_iter().chain([".tool-versions"]) {
+        for (name, signs) in HOME_PACKAGES {
             let origin = home_of_user.join(name);
             let inside = home.join(name);
-            if !origin.exists() || self.files.contains(&inside) {
-                continue;
+            if origin.is_dir() && !self.files.contains(&inside) && self.may_use(signs, project) {
+                self.files.share(&inside, &origin);
             }
+        }
 
-            let entry = if origin.is_dir() {
-                Entry::Link(origin)
-            } else {
-                Entry::File(origin)
-            };
-            self.files.insert(&inside, entry);
+        let versions = home_of_user.join(TOOL_VERSIONS);
+        let inside = home.join(TOOL_VERSIONS);
+        if versions.is_file() && !self.files.contains(&inside) {
+            self.files.insert(&inside, Entry::File(versions));
         }
     }
 }

@@ -93,11 +93,11 @@ impl ContainerFiles {
             ));
         }
 
-        // In a private network, the shared directories are read-only.
+        // A private network shows the directory itself, read-only.
         if !project.is_private {
             for path in &self.listing.linked {
                 project.note(format!(
-                    "warning: {} is too large to copy, so the nodes share it, and what they change there changes your project",
+                    "note: {} is too large to copy for each node, so the nodes share one copy with read-only files",
                     self.chooser.shown(path)
                 ));
             }

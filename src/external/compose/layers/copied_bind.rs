@@ -71,6 +71,7 @@ impl CopiedBind<'_> {
                 files.insert(path, entry.clone());
             }
         }
+        files.shared_directories.extend(listing.linked);
     }
 }
 

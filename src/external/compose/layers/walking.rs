@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail};
 
-use super::choosing::{Chooser, holds_dependencies, is_executable};
-use crate::external::compose::paths;
+use super::choosing::{Chooser, holds_dependencies};
+use crate::external::programs::links::leads_to_device_or_interpreter;
 use crate::external::programs::{Entry, Files};
 
 /// What each node may get. A grading copies it for every check.
@@ -155,9 +155,7 @@ impl<'a> Walk<'a> {
                 .add_directory(inside, origin, depth, is_filtered)
                 .is_err();
         if is_too_large {
-            self.listing
-                .files
-                .insert(inside, Entry::Link(origin.to_owned()));
+            self.listing.files.share(inside, origin);
             self.listing.linked.insert(origin.to_owned());
         }
 
@@ -212,13 +210,6 @@ fn harmless_link(path: &Path, depth: usize) -> Option<PathBuf> {
     let ups = target.iter().filter(|part| *part == "..").count();
     let stays_within = target.is_relative() && ups < depth;
 
-    let is_device = target.starts_with("/dev") && ups == 0;
-    let is_harmless = stays_within || is_device || is_interpreter(path);
+    let is_harmless = stays_within || leads_to_device_or_interpreter(path);
     is_harmless.then_some(target)
-}
-
-/// Whether `path` is a program of a virtual environment, such as `.venv/bin/python`.
-fn is_interpreter(path: &Path) -> bool {
-    paths::join(path, "../../pyvenv.cfg").exists()
-        && fs::metadata(path).is_ok_and(|file| is_executable(&file))
 }

@@ -1,7 +1,8 @@
 //! Keeps the files of a container in view when it gains or loses an anonymous volume.
 //!
 //! In Docker, a `VOLUME` line counts only at a build. Here it counts at the next start, even for a container that stays.
-//! So the files at its target move into a new volume, and out of a former one.
+//! So the files at its target move into a new volume, and out of a former one. The former one stays as a dangling
+//! copy, because it must outlive the container.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -13,6 +14,7 @@ use super::containers::{move_contents, move_folder};
 use super::folders::Folders;
 use super::places::Use;
 use super::records::List;
+use crate::external::compose::building;
 use crate::external::programs::mounts::is_empty;
 use crate::external::programs::{Files, Program, Source};
 
@@ -76,6 +78,10 @@ impl Volumes {
         if is_empty(&folder) || self.is_behind_link(&place) || !is_empty(&data.join(&place)) {
             return Ok(());
         }
+
+        let draft = tempfile::tempdir_in(&self.folder)?;
+        building::copy_tree(&folder, draft.path())?;
+        move_folder(draft.path(), &self.place_for_dangling(&folder))?;
         move_folder(&folder, &data.join(place))?;
 
         // In a shared network, `DATA_DIR` lies beside the other files.

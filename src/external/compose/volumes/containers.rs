@@ -19,12 +19,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use super::folders::Folders;
 use super::migration::complete_records;
 use super::names::VolumeName;
 use super::places::{Use, uses};
 use super::records::{LIST, List, State, StoredRecords};
-use super::{KEPT, Volumes, with_part};
+use super::unlisted::CHECKSUM;
+use super::{KEPT, Volumes, free_place, with_part};
 use crate::base::error_code::ErrorCode;
 use crate::base::shell::quote_path;
 use crate::external::compose::building;
@@ -33,7 +33,7 @@ use crate::external::processes::EngineSpec;
 use crate::external::processes::layout::{
     forget_ports, mark_as_own, stored_engine, stored_network,
 };
-use crate::external::programs::files::remove_all;
+use crate::external::programs::files::remove_if_present;
 use crate::external::programs::mounts::is_empty;
 use crate::external::programs::{Program, Source};
 use crate::hosts::cluster::StartError;
@@ -69,19 +69,11 @@ fn volume_name(used: &Use) -> Option<VolumeName> {
     Some(VolumeName { written, full })
 }
 
-fn remove_link(path: &Path) -> io::Result<()> {
+pub(super) fn remove_link(path: &Path) -> io::Result<()> {
     if path.is_symlink() {
         fs::remove_file(path)?;
     }
     Ok(())
-}
-
-pub(super) fn remove_if_present(path: &Path) -> io::Result<()> {
-    match path.symlink_metadata() {
-        Ok(found) if found.is_dir() => remove_all(path),
-        Ok(_) => fs::remove_file(path),
-        Err(_) => Ok(()),
-    }
 }
 
 impl Volumes {
@@ -109,7 +101,7 @@ impl Volumes {
     }
 
     /// Returns the folders in the data directory.
-    pub(super) fn containers(&self) -> Vec<PathBuf> {
+    fn containers(&self) -> Vec<PathBuf> {
         let entries = fs::read_dir(self.data()).into_iter().flatten().flatten();
         let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
         folders.map(|entry| entry.path()).collect()
@@ -117,8 +109,7 @@ impl Volumes {
 
     /// Returns the folder with all data of the project, if `down -v` would leave a part of it.
     pub(crate) fn folder_with_kept_data(&self) -> Option<&Path> {
-        let has_kept_data = !is_empty(&self.folder.join(KEPT));
-        has_kept_data.then_some(&self.folder)
+        self.has_kept_data().then_some(&self.folder)
     }
 
     /// Carries out `plan` on the folders, before a new process runs the Compose `file`. Returns notes for the user.
@@ -143,12 +134,24 @@ impl Volumes {
         notes.extend(self.describe_unnamed_volumes());
         notes.extend(self.describe_unused_volumes(&uses));
         notes.extend(self.describe_copies());
+        notes.extend(self.describe_unlisted());
         notes.extend(self.describe_misread_volumes(&uses));
         Ok(notes)
     }
 
     pub(in crate::external::compose) fn failed(&self, error: &io::Error) -> StartError {
-        let why = format!("cannot use {}: {error}", quote_path(&self.folder));
+        let folder = quote_path(&self.folder);
+        let why = format!("cannot use {folder}: {error}");
+
+        if error.kind() == io::ErrorKind::InvalidData {
+            let aside = quote_path(&free_place(self.folder.with_extension("damaged")));
+            let hint = format!(
+                "the data is untouched, and that file says where the volumes are; restore it from a backup, \
+                or set all data aside and start with empty volumes: mv {folder} {aside}"
+            );
+            return StartError::failed(ErrorCode::Disk, why, hint);
+        }
+
         let hint = "stop the project, and check that you may write there";
         StartError::failed(ErrorCode::Disk, why, hint)
     }
@@ -177,7 +180,7 @@ impl Volumes {
         gone.extend(plan.services(&[Action::Create, Action::Replace]));
         self.save_unknown_containers(&gone, state, &services, &list)?;
         self.remove_containers(&gone, &mut list)?;
-        self.remove_anonymous_volumes(&plan.services(&[Action::Remove]), &|_| ())?;
+        self.detach_anonymous_volumes(&plan.services(&[Action::Remove]))?;
 
         let loaded = state.file.services.iter();
         let loaded = loaded.map(|(name, service)| (name.clone(), service.record()));
@@ -227,6 +230,7 @@ impl Volumes {
         self.make_owed_copies(&lent, list)?;
         self.hide_below_mounts(&lent, list)?;
         self.write(list)?;
+        self.write_checksum(list)?;
         self.lend(&lent, list)?;
 
         for (position, service) in services.iter().enumerate() {
@@ -244,9 +248,15 @@ impl Volumes {
         !used.is_real && (used.mount.holds_data || has_kept_data || self.is_copy(used))
     }
 
-    /// Brings all volumes back to their folders, and lets all containers wait. Returns the list.
+    /// Brings all volumes back to their folders, lets all containers wait, and saves what is left. Returns the list.
     pub(super) fn take_apart(&self, state: &State, uses: &[Use]) -> io::Result<List> {
         let mut stored = self.list()?;
+        if !self.is_present_list(&stored) {
+            stored.services.clear();
+            stored.lent.clear();
+            stored.targets.clear();
+            self.write(&stored)?;
+        }
         if !self.has(LIST.as_ref()) {
             // Only the untouched containers of version 0.3 tell what its list lacks.
             self.add_anonymous_volumes(&mut stored, uses);
@@ -255,6 +265,7 @@ impl Volumes {
 
         self.remove_links_to_data(&stored)?;
         self.take_back(&stored)?;
+        remove_if_present(&self.folder.join(CHECKSUM))?;
 
         // From here on, the files at those places belong to the containers.
         stored.lent.clear();
@@ -262,8 +273,13 @@ impl Volumes {
         stored.records = Some(StoredRecords::new(state.records.clone()));
         self.write(&stored)?;
 
+        // `reveal` would take a volume in an unlisted folder for what a tmpfs has left.
+        self.save_unlisted_data(&stored.services)?;
+        self.save_unlisted_beside_data(&stored)?;
         self.reveal()?;
+
         self.put_aside(&stored.services)?;
+        self.save_unlisted_data(&[])?;
         Ok(stored)
     }
 
@@ -294,8 +310,6 @@ impl Volumes {
 
     /// Moves each volume of `list` from its place to its folder.
     fn take_back(&self, list: &List) -> io::Result<()> {
-        self.finish_wipes(list)?;
-
         // An inner volume must leave first, and `DATA_DIR` must follow the volume that contains it.
         let data = self.data();
         let mut lent = Vec::from_iter(&list.lent);
@@ -316,25 +330,6 @@ impl Volumes {
             }
 
             move_contents(&place, &folder)?;
-        }
-        Ok(())
-    }
-
-    /// A wipe removes only the node's directory, and leaves the rest to the next start.
-    fn finish_wipes(&self, list: &List) -> io::Result<()> {
-        for position in 0..list.services.len() {
-            let Folders { directory, root } = self.numbered(position);
-            if directory.exists() {
-                continue;
-            }
-
-            let folder = list.lent.get(&Folders::numbered(position).directory);
-            if folder.is_some_and(|folder| !is_empty(&self.folder.join(folder))) {
-                // An interrupted command has taken the directory, and no wipe.
-                fs::create_dir_all(directory)?;
-            } else {
-                remove_if_present(&root)?;
-            }
         }
         Ok(())
     }
@@ -426,7 +421,7 @@ impl Volumes {
                 continue;
             }
 
-            // Without these two, the node would count as wiped.
+            // A directory without a root would count as that of a version without copies.
             let container = self.numbered(position);
             fs::create_dir_all(container.directory)?;
             fs::create_dir_all(container.root)?;

@@ -17,13 +17,13 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 use std::{fs, io};
 
-use super::containers::remove_if_present;
 use super::inventory::parts_of;
 use super::manifest::Content;
 use super::places::Use;
 use super::records::List;
 use super::{KEPT, Volumes, encoded};
 use crate::base::shell::quote_path;
+use crate::external::programs::files::remove_if_present;
 use crate::external::programs::mounts::is_empty;
 use crate::external::programs::{PYTHON_CACHE, Source};
 

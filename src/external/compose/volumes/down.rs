@@ -5,19 +5,21 @@
 //!
 //! `inventory` finds the folders, and changes none.
 
-use std::io;
+use std::{fs, io};
 
-use super::Volumes;
-use super::containers::remove_if_present;
 use super::inventory::Remains;
 use super::places::{Use, uses};
 use super::records::{List, State};
+use super::unlisted::is_draft;
+use super::{ANONYMOUS, DANGLING, OWN_ENTRIES, Volumes};
 use crate::external::compose::plan::{Command, File, Names, Plan, Records};
 use crate::external::processes::EngineSpec;
 use crate::external::programs::Program;
-use crate::external::programs::files::remove_all;
+use crate::external::programs::files::remove_if_present;
+use crate::external::programs::mounts::is_empty;
 use crate::external::programs::removal::{StoredVolume, remove_volumes};
 use crate::hosts::cluster::StartError;
+use crate::os::desktop_files::is_desktop_file;
 
 /// What the file allows a command to remove.
 #[derive(Default)]
@@ -49,7 +51,6 @@ impl Teardown<'_> {
 
         let mut list = self.take_containers_apart()?;
         self.move_out_former_mounts()?;
-        self.remove_unlisted_folders()?;
 
         let records = self.state.records_after(self.plan);
         let has_containers = !records.is_empty();
@@ -57,7 +58,7 @@ impl Teardown<'_> {
 
         self.save_written_copies(&gone, &list)?;
         self.remove_containers(&gone, &mut list)?;
-        self.remove_anonymous_volumes(&gone)?;
+        self.release_anonymous_volumes(&gone)?;
         self.write_records(records, &mut list)?;
 
         self.remove_named_volumes()?;
@@ -70,10 +71,10 @@ impl Teardown<'_> {
         Ok(remains)
     }
 
-    /// Moves each lent volume back to its folder, and each listed container to `waiting`.
+    /// Moves each lent volume back to its folder, each listed container to `waiting`, and any other to `kept`.
     ///
-    /// May remove: links that stand for `DATA_DIR`, the rest of a wiped container, what a mount such as a tmpfs has left
-    /// in place of hidden files, the folder of a container that already waits, and the list of version 0.3.
+    /// May remove: links that stand for `DATA_DIR`, what a mount such as a tmpfs has left in place of hidden files,
+    /// folders without any file, and the list of version 0.3.
     ///
     /// Comes first, because a lent volume lies among the files of its container, and would go with them.
     fn take_containers_apart(&self) -> io::Result<List> {
@@ -88,17 +89,6 @@ impl Teardown<'_> {
     /// The list does not name these mounts, so the first step has left them in the containers, which wait by now.
     fn move_out_former_mounts(&self) -> io::Result<()> {
         self.volumes.move_out_of_containers(self.state, &self.uses)
-    }
-
-    /// May remove: each folder in the data directory, whatever the plan says. The files at the top of that directory
-    /// stay. They have the ports, by which the nodes may know each other.
-    ///
-    /// Follows the first step, which has moved out each container and each volume that the list names.
-    fn remove_unlisted_folders(&self) -> io::Result<()> {
-        for folder in self.volumes.containers() {
-            remove_all(&folder)?;
-        }
-        Ok(())
     }
 
     /// Returns the services that have files, but none of `records`. A container counts only once it waits.
@@ -132,11 +122,16 @@ impl Teardown<'_> {
         self.volumes.remove_containers(gone, list)
     }
 
-    /// May remove: `anonymous/SERVICE@TARGET` of each service that is `gone`, even without `-v`.
+    /// Moves the anonymous volumes of the services that are `gone` to `dangling`, unless the plan removes them.
+    ///
+    /// May remove: `anonymous/SERVICE@…` and `dangling/SERVICE@…` of the services that the plan names, which only `-v`
+    /// does.
     ///
     /// Follows the first two steps, which bring these volumes to their folders.
-    fn remove_anonymous_volumes(&self, gone: &Names) -> io::Result<()> {
-        self.volumes.remove_anonymous_volumes(gone, self.say)
+    fn release_anonymous_volumes(&self, gone: &Names) -> io::Result<()> {
+        let named = &self.plan.removed_anonymous_volumes;
+        self.volumes.remove_anonymous_volumes(named, self.say)?;
+        self.volumes.detach_anonymous_volumes(gone)
     }
 
     /// Stores the `records` of the containers that stay. Without any, the list also forgets the copies and the Compose
@@ -174,13 +169,28 @@ impl Teardown<'_> {
         self.volumes.remove_unchanged_copies()
     }
 
-    /// May remove: all of `.cluster-build/projects/NAME`, with the ports and the list.
+    /// May remove: our own entries of `.cluster-build/projects/NAME`, with the ports and the list. The folder itself stays
+    /// if it has dangling volumes or unlisted files.
     ///
     /// Comes last, because only the other steps show whether a container, a volume or kept data is left.
     fn remove_project_folder(&self) -> io::Result<()> {
-        // Without its list, the data directory would be unusable, so it goes first.
-        remove_if_present(&self.volumes.data())?;
-        remove_all(&self.volumes.folder)
+        let folder = &self.volumes.folder;
+        for name in OWN_ENTRIES {
+            remove_if_present(&folder.join(name))?;
+        }
+
+        for entry in fs::read_dir(folder)? {
+            let path = entry?.path();
+            let is_desktop_file = path.file_name().is_some_and(is_desktop_file);
+            if is_desktop_file || is_draft(&path) || is_empty(&path) {
+                remove_if_present(&path)?;
+            }
+        }
+
+        if is_empty(folder) {
+            fs::remove_dir(folder)?;
+        }
+        Ok(())
     }
 }
 
@@ -243,7 +253,10 @@ impl Volumes {
         services: &Names,
         say: &dyn Fn(&str),
     ) -> io::Result<()> {
-        remove_with_folders(&self.anonymous_volumes(services), say)
+        for kind in [ANONYMOUS, DANGLING] {
+            remove_with_folders(&self.anonymous_volumes(kind, services), say)?;
+        }
+        Ok(())
     }
 }
 

@@ -10,17 +10,17 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::containers::{move_folder, remove_if_present};
+use super::containers::move_folder;
 use super::{Volumes, encoded};
 use crate::base::types::NodeId;
-use crate::external::programs::files::within;
+use crate::external::programs::files::{remove_if_present, within};
 
 pub(super) const WAITING: &str = "waiting";
 
 /// The two folders of one container.
 #[derive(Clone)]
 pub(super) struct Folders {
-    /// It stands for `DATA_DIR` in a shared network. Without it, the container counts as wiped.
+    /// It stands for `DATA_DIR` in a shared network.
     pub(super) directory: PathBuf,
     pub(super) root: PathBuf,
 }
@@ -72,12 +72,9 @@ impl Volumes {
             let from = self.numbered(position);
             let to = self.waiting(service);
 
-            // A root without its directory would count as wiped, so it leaves first and returns last.
             for (place, aside) in [(from.root, to.root), (from.directory, to.directory)] {
-                if aside.exists() {
-                    // An interrupted command has moved this one, and the next one has made it again.
-                    remove_if_present(&place)?;
-                } else if place.exists() {
+                // If an interrupted command has moved this one, what lies at its place now counts as unlisted.
+                if place.exists() && !aside.exists() {
                     move_folder(&place, &aside)?;
                 }
             }

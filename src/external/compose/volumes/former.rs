@@ -13,15 +13,16 @@ use std::{fs, io};
 
 use serde::Deserialize;
 
-use super::containers::{move_folder, remove_if_present};
+use super::containers::move_folder;
 use super::folders::Folders;
 use super::places::Use;
 use super::records::List;
-use super::{KEPT, NAMED, Volumes, encoded, with_part};
+use super::{KEPT, NAMED, Volumes, encoded, free_place, with_part};
 use crate::external::programs::Source;
+use crate::external::programs::files::remove_if_present;
 use crate::external::programs::mounts::is_empty;
 
-const FORMER_LIST: &str = "volumes.json";
+pub(super) const FORMER_LIST: &str = "volumes.json";
 /// No volume can have this name, because a name has its `+` encoded.
 const COPIES: &str = "kept/+copies";
 /// A file system allows 255 bytes, and a number may follow.
@@ -57,10 +58,12 @@ impl List {
 
 impl Volumes {
     pub(super) fn former_list(&self) -> io::Result<List> {
-        if !self.has_data() || !self.has(FORMER_LIST.as_ref()) {
+        if !self.has_data() {
             return Ok(List::default());
         }
-        let former: FormerList = serde_json::from_slice(&fs::read(self.folder.join(FORMER_LIST))?)?;
+        let Some(former) = self.read_json::<FormerList>(FORMER_LIST)? else {
+            return Ok(List::default());
+        };
 
         let mut lent = BTreeMap::new();
         for (place, is_removable) in &former.paths {
@@ -213,15 +216,7 @@ impl Volumes {
     pub(super) fn place_for_saved(&self, service: &str, target: &Path) -> PathBuf {
         let mut name = format!("{}@{}", encoded(service), encoded(target));
         name.truncate(LONGEST_NAME);
-        let first = self.folder.join(COPIES).join(name);
-
-        let mut saved = first.clone();
-        let mut number = 1;
-        while saved.symlink_metadata().is_ok() {
-            number += 1;
-            saved = with_part(&first, &number.to_string());
-        }
-        saved
+        free_place(self.folder.join(COPIES).join(name))
     }
 
     pub(super) fn describe_copies(&self) -> Option<String> {

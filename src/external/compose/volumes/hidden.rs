@@ -17,16 +17,17 @@ use std::{fs, io};
 
 use percent_encoding::percent_decode;
 
-use super::containers::{move_contents, move_folder, remove_if_present};
+use super::containers::{move_contents, move_folder};
 use super::places::{Use, uses};
 use super::records::List;
 use super::{DATA, Volumes, encoded};
 use crate::external::compose::State;
 use crate::external::processes::EngineSpec;
 use crate::external::programs::Source;
+use crate::external::programs::files::remove_if_present;
 use crate::external::programs::mounts::is_empty;
 
-const HIDDEN: &str = "hidden";
+pub(super) const HIDDEN: &str = "hidden";
 
 impl Volumes {
     /// `uses` are the mounts that `list` is about to lend.

@@ -11,6 +11,7 @@ use percent_encoding::percent_decode;
 
 use super::folders::WAITING;
 use super::places::Use;
+use super::unlisted::UNLISTED;
 use super::{ANONYMOUS, KEPT, NAMED, Volumes};
 use crate::external::compose::plan::{File, Names};
 use crate::external::programs::Source;
@@ -56,12 +57,18 @@ impl Volumes {
         let all = Names::from_iter(self.named_volumes().iter().map(Named::shown));
         let (used_volumes, volumes) = all.into_iter().partition(|name| own.contains(name));
 
-        let kept = Some(self.folder.join(KEPT)).filter(|kept| !is_empty(kept));
+        let kept = self.has_kept_data().then(|| self.folder.join(KEPT));
         Ok(Remains {
             volumes,
             used_volumes,
             kept,
         })
+    }
+
+    /// Whether `kept` has data of a mount.
+    pub(super) fn has_kept_data(&self) -> bool {
+        let folders = self.folders_in(KEPT);
+        folders.iter().any(|folder| !folder.ends_with(UNLISTED))
     }
 
     /// Returns the services with a container that waits, or with an anonymous volume.
@@ -95,14 +102,15 @@ impl Volumes {
         ))
     }
 
-    pub(super) fn anonymous_volumes(&self, services: &Names) -> Vec<StoredVolume> {
+    /// `kind` is the folder of the volumes that are in use, or that of the dangling ones.
+    pub(super) fn anonymous_volumes(&self, kind: &str, services: &Names) -> Vec<StoredVolume> {
         let volume = |folder: PathBuf| {
             let [service, target] = parts_of(&folder);
             let volume = StoredVolume::anonymous(&service, Path::new(&target), folder);
             services.contains(&service).then_some(volume)
         };
 
-        let folders = self.folders_in(ANONYMOUS).into_iter();
+        let folders = self.folders_in(kind).into_iter();
         folders.filter_map(volume).collect()
     }
 

@@ -10,17 +10,18 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
-use super::containers::{move_folder, remove_if_present};
+use super::containers::move_folder;
 use super::places::Use;
-use super::records::{Images, List, State};
+use super::records::{Images, LIST, List, State};
 use super::{Volumes, with_part};
 use crate::external::compose::plan::{File, Names, Record, Records};
+use crate::external::programs::files::remove_if_present;
 use crate::external::programs::mounts::is_empty;
 use crate::external::programs::{Origin, Program, Source};
 use crate::model::wire::programs::Networking;
 
 /// It lists the services that were built since their start, or is empty for all.
-const REBUILT: &str = "rebuilt";
+pub(super) const REBUILT: &str = "rebuilt";
 
 /// What the last version without records has noted about a container. That version needs all fields to read the list.
 #[derive(Serialize, Deserialize)]
@@ -87,7 +88,12 @@ impl State {
 
 impl Volumes {
     pub(super) fn former_records(&self, list: &List) -> Records {
-        let mut names = self.services_with_files();
+        // Version 0.3 had none of these folders, so without a list nothing explains them.
+        let mut names = Names::new();
+        if self.has(LIST.as_ref()) {
+            names = self.services_with_files();
+        }
+
         for (position, name) in list.services.iter().enumerate() {
             if !is_empty(&self.numbered(position).root) {
                 names.insert(name.clone());

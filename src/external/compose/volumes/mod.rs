@@ -3,8 +3,9 @@
 //! ```text
 //! .cluster-build/projects/shop/
 //!     volumes/orders          the volume `orders`; `down -v` removes this folder, if its file mounts it
-//!     anonymous/node1@%2Fdata the anonymous volume of node1 at /data; `down` removes this folder
-//!     kept/…                  external volumes, and data in place of a bind mount; no command removes this folder
+//!     anonymous/node1@%2Fdata the anonymous volume of node1 at /data
+//!     dangling/…              the anonymous volumes of removed containers; `-v` removes them
+//!     kept/…                  external volumes, data in place of a bind mount, and unlisted files; no command removes it
 //!     data/                   the files of the containers
 //!     copied/…                the manifest of each copy of a bind mount
 //!     waiting/…               the containers of services that the cluster does not have
@@ -21,11 +22,12 @@
 //! `folders` and `names` say where a container and a volume lie, and `places` where a service has its mounts. `copies`
 //! keeps what a service writes to a bind mount, and `hidden` what a mount covers. `migration`, with `former` and
 //! `external`, opens the data of earlier versions. `updates`, with `manifest`, brings the user's changes into a container,
-//! and `anonymous` follows a changed `VOLUME` line.
+//! and `anonymous` follows a changed `VOLUME` line. `dangling` and `unlisted` save what a removal must not take with it.
 
 mod anonymous;
 mod containers;
 mod copies;
+mod dangling;
 mod down;
 mod external;
 mod folders;
@@ -39,6 +41,7 @@ mod names;
 mod places;
 mod real;
 mod records;
+mod unlisted;
 mod updates;
 
 use std::path::{Path, PathBuf};
@@ -56,7 +59,24 @@ pub(crate) use records::State;
 const DATA: &str = "data";
 const NAMED: &str = "volumes";
 const ANONYMOUS: &str = "anonymous";
+const DANGLING: &str = "dangling";
 const KEPT: &str = "kept";
+/// What we make in the folder of a project, apart from `kept` and `dangling`. Without its list, the data directory would
+/// be unusable, so a removal begins with that directory.
+const OWN_ENTRIES: [&str; 12] = [
+    DATA,
+    NAMED,
+    ANONYMOUS,
+    folders::WAITING,
+    hidden::HIDDEN,
+    updates::MOUNT_MANIFESTS,
+    former::FORMER_LIST,
+    migration::REBUILT,
+    names::NAMES,
+    unlisted::CHECKSUM,
+    records::IMAGES,
+    records::LIST,
+];
 /// A name has no `/`, and no `@`, which separates its parts.
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
@@ -87,6 +107,17 @@ fn with_part(folder: &Path, part: &str) -> PathBuf {
     let mut name = folder.as_os_str().to_owned();
     name.push(format!("@{}", encoded(part)));
     name.into()
+}
+
+/// Returns `first`, with a number if that path is taken.
+fn free_place(first: PathBuf) -> PathBuf {
+    let mut place = first.clone();
+    let mut number = 1;
+    while place.symlink_metadata().is_ok() {
+        number += 1;
+        place = with_part(&first, &number.to_string());
+    }
+    place
 }
 
 impl Volumes {

@@ -16,7 +16,7 @@ use super::Volumes;
 use crate::external::compose::{PROJECT_NAME, Project};
 use crate::external::programs::Source;
 
-const NAMES: &str = "names.json";
+pub(super) const NAMES: &str = "names.json";
 
 #[derive(Clone)]
 pub(in crate::external::compose) struct VolumeName {

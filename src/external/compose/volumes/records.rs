@@ -24,39 +24,48 @@ use crate::external::programs::Program;
 use crate::hosts::cluster::StartError;
 
 pub(super) const LIST: &str = "containers.json";
-const IMAGES: &str = "images.json";
+pub(super) const IMAGES: &str = "images.json";
 
 /// The last image of each service that is built since its container was made. Earlier versions did not note which one.
 pub(super) type Images = BTreeMap<String, Option<Digest>>;
 
+/// Each version has written `services` and `lent`, so a list without them is damaged.
 #[derive(Default, Serialize, Deserialize)]
-#[serde(default)]
 pub(super) struct List {
     /// In the order of their numbers in the data directory.
     pub(super) services: Vec<String>,
     /// The folder of each volume that is lent, by its place in the data directory.
     pub(super) lent: BTreeMap<PathBuf, PathBuf>,
     /// The [`target`](super::places::Use::target) of each of these.
+    #[serde(default)]
     pub(super) targets: BTreeSet<PathBuf>,
     /// The service that last had the common folder of a volume. It keeps that if another service names the volume too.
+    #[serde(default)]
     pub(super) holders: BTreeMap<PathBuf, String>,
     /// The containers have copies of their bind mounts, to which they may have written.
+    #[serde(default)]
     pub(super) has_copies: bool,
     /// The Compose file of the last start, by its name in the project's folder.
     pub(super) file: Option<PathBuf>,
     /// Absent if an earlier version has written this list.
     pub(super) records: Option<StoredRecords>,
     /// See [`State::loaded`].
+    #[serde(default)]
     pub(super) loaded: StoredRecords,
     /// The user's files in each copy of a bind mount, with their times, by the folder of that copy.
+    #[serde(default)]
     pub(super) copied_files: BTreeMap<PathBuf, BTreeMap<String, SystemTime>>,
     /// The targets of the anonymous volumes of each container.
+    #[serde(default)]
     pub(super) anonymous: BTreeMap<String, BTreeSet<PathBuf>>,
     /// The own folders of those services that have lost a common folder to another one.
+    #[serde(default)]
     pub(super) owed_copies: BTreeSet<PathBuf>,
     /// See [`Volumes::deferred_builds`].
+    #[serde(default)]
     pub(super) deferred_builds: Names,
     /// What an earlier version has noted about containers that have not started since.
+    #[serde(default)]
     pub(super) made: BTreeMap<String, Made>,
 }
 
@@ -215,7 +224,7 @@ impl Volumes {
         let mut waiting = plan.services(&[Action::Remove]);
         waiting.retain(|name| !list.services.contains(name));
         self.remove_containers(&waiting, &mut list)?;
-        self.remove_anonymous_volumes(&waiting, &|_| ())?;
+        self.remove_anonymous_volumes(&plan.removed_anonymous_volumes, &|_| ())?;
 
         for name in renewed {
             let record = state.file.services[&name].record();
@@ -315,7 +324,14 @@ impl Volumes {
         if !self.has(name.as_ref()) {
             return Ok(None);
         }
-        Ok(serde_json::from_slice(&fs::read(self.folder.join(name))?)?)
+
+        let parsed = serde_json::from_slice(&fs::read(self.folder.join(name))?);
+        parsed.map(Some).map_err(|error| {
+            io::Error::new(
+                io::ErrorKind::InvalidData,
+                format!("{name} is damaged ({error})"),
+            )
+        })
     }
 
     /// Writes the file whole or not at all.

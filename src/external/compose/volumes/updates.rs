@@ -27,7 +27,7 @@ use crate::external::programs::{
 use crate::model::wire::services::SavedFile;
 
 const IMAGE_MANIFEST: &str = ".cluster-copied";
-const MOUNT_MANIFESTS: &str = "copied";
+pub(super) const MOUNT_MANIFESTS: &str = "copied";
 
 /// One start of one container.
 struct Update<'a> {
@@ -74,7 +74,10 @@ impl Copier for Volumes {
         };
         match scope {
             Scope::All => files.copy_with(root, data, &mut || update.container())?,
-            Scope::Mounts => update.mounts(scope)?,
+            Scope::Mounts => {
+                files.update_snapshots()?;
+                update.mounts(scope)?;
+            }
         }
         Ok(update.saved)
     }

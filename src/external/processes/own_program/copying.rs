@@ -1,16 +1,26 @@
 //! Gives a program its files before it starts.
 //!
-//! A revived node finds its copy as it left it, unless a wipe has removed its data directory. Only under `cluster compose`
+//! A revived node finds its copy as it left it, unless a wipe has removed it. Only under `cluster compose`
 //! does each start bring the bind mounts up to date.
 
 use std::{fs, io};
 
 use crate::base::task::run_blocking;
 use crate::external::processes::node::Environment;
+use crate::external::programs::files::remove_if_present;
 use crate::external::programs::{Program, Scope};
 use crate::hosts::cluster::warnings::Warning;
 
 impl Environment {
+    /// Removes the copy of a node, with the volumes among its files.
+    pub(in crate::external::processes) async fn remove_files(
+        &self,
+        position: usize,
+    ) -> io::Result<()> {
+        let root = self.root(position);
+        run_blocking(move || remove_if_present(&root)).await?
+    }
+
     pub(in crate::external::processes) async fn copy_files(
         &self,
         program: &Program,

@@ -19,6 +19,7 @@ use crate::external::processes::failure::{Cause, NodeFailure};
 use crate::external::processes::layout::{claim_port, is_unused, link_port, loopback};
 use crate::external::processes::node::{Environment, NodeProcesses, command_for};
 use crate::external::processes::recipe::{CLIENT_PORT, ProcessRecipe};
+use crate::external::programs::inherited::Heir;
 use crate::external::programs::{Part, Program, Rewritten, Text, files, home};
 use crate::hosts::cluster::warnings::Warning;
 use crate::os::sockets;
@@ -201,6 +202,7 @@ impl NodeProcesses {
     async fn undo_start(&mut self, is_fresh: bool, mark: &Path) -> io::Result<()> {
         self.kill().await;
         if is_fresh {
+            self.environment.remove_files(self.position).await?;
             tokio::fs::remove_dir_all(self.directory()).await?;
         }
         std::fs::write(mark, "")
@@ -222,18 +224,19 @@ impl NodeProcesses {
         node: &Program,
         rewritten: &Rewritten,
         port: u16,
-    ) -> Result<Command, String> {
+    ) -> Result<Command, NodeFailure> {
         let mut words = rewritten.command.iter().map(|word| self.expand(word, port));
         let program = words
             .next()
             .ok_or_else(|| format!("{} has no command", self.id))?;
         let mut command = command_for(&program, self.recipe());
         if node.files.is_some() {
+            Heir::Service.withhold_others(&mut command);
+
             let directory = files::within(&self.root(), &node.directory);
             command
                 .current_dir(&directory)
                 .env("PWD", directory)
-                .env_remove("OLDPWD")
                 .env("CONTAINER_ROOT", self.root());
             home::confine(&mut command, &self.root());
         }
@@ -255,8 +258,12 @@ impl NodeProcesses {
             )
             .env("PORT", port.to_string())
             .env("DATA_DIR", self.directory());
-        if let Some(tools) = node.files.as_ref().and_then(|it| it.tools.as_ref()) {
-            home::use_tools(&mut command, tools);
+        if let Some(files) = &node.files {
+            if let Some(tools) = &files.tools {
+                home::use_tools(&mut command, tools);
+            }
+            home::install_into_copy(&mut command, files, &self.root())
+                .map_err(|error| self.problem(format!("cannot make its directory: {error}")))?;
         }
         Ok(command)
     }

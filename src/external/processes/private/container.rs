@@ -9,24 +9,13 @@ use tokio::process::Command;
 use super::Isolated;
 use crate::base::task;
 use crate::external::namespaces::{Bind, Plan, resolve_in};
-use crate::external::processes::node::{Environment, remove_unset};
+use crate::external::processes::node::Environment;
 use crate::external::processes::own_program::with_own_directory;
+use crate::external::programs::inherited::Heir;
 use crate::external::programs::removal::remove_volumes;
 use crate::external::programs::{BorrowedVolume, Files, files, home, machine};
 use crate::model::engine::EngineError;
 use crate::model::wire::services::Entrance;
-
-/// A container does not have these variables of the user's shell.
-const SHELL_VARIABLES: [&str; 8] = [
-    "DATA_DIR",
-    "HTTPS_PROXY",
-    "https_proxy",
-    "OLDPWD",
-    "PORT",
-    "PWD",
-    "TMPDIR",
-    "XDG_RUNTIME_DIR",
-];
 
 /// The user may have removed a mounted folder while the service was stopped. Docker makes it again at each start.
 fn make_missing_origins(files: &Files, root: &Path) -> io::Result<()> {
@@ -62,8 +51,13 @@ impl Environment {
         Ok(())
     }
 
-    /// Empties the real volumes of a node. Its copies go with its data directory.
-    pub(in crate::external::processes) fn wipe_volumes(&self, position: usize) -> io::Result<()> {
+    /// Removes the copy of a node, and empties its real volumes.
+    pub(in crate::external::processes) async fn wipe_volumes(
+        &self,
+        position: usize,
+    ) -> io::Result<()> {
+        self.remove_files(position).await?;
+
         let Some(service) = self.services.get(position) else {
             return Ok(());
         };
@@ -191,9 +185,11 @@ impl Environment {
     }
 
     fn set_variables(&self, command: &mut Command, service: &Isolated) {
-        remove_unset(command, &self.spec.recipe.processes[0]);
+        Heir::Service.withhold_others(command);
         home::confine(command, Path::new("/"));
-        for name in SHELL_VARIABLES.iter().chain(&home::CACHES) {
+
+        // These name folders to which the service cannot write.
+        for name in home::CACHES.iter().chain(&["TMPDIR"]) {
             command.env_remove(name);
         }
 
