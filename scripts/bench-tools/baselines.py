@@ -20,6 +20,12 @@ MEMORY_BASELINE = "5bcc0afe"
 NODES = 3
 FEW_KEYS = 100_000
 MANY_KEYS = 1_000_000
+RECONNECTING_PUT = """
+wrk.method = "PUT"
+wrk.path = "/key/k"
+wrk.body = "1"
+wrk.headers["Connection"] = "close"
+"""
 
 
 def release_build(commit: str) -> str:
@@ -45,6 +51,19 @@ def put(options: argparse.Namespace) -> None:
         rate = partial(put_rate, options, is_durable)
         found = kit.pairs(partial(rate, kit.CLUSTER), partial(rate, baseline), options.pairs)
         kit.compare("baseline-put", f"PUT/s {what}", found, 1.0, commit)
+
+    # The node asks the kernel for the user of each connection.
+    rate = partial(reconnecting_rate, options)
+    found = kit.pairs(partial(rate, kit.CLUSTER), partial(rate, baseline), options.pairs)
+    kit.compare("baseline-put", "PUT/s with a new connection for each request", found, 0.9, commit)
+
+
+def reconnecting_rate(options: argparse.Namespace, program: str) -> Any:
+    up = kit.Up(NODES, program=(program,))
+    try:
+        return kit.wrk_script(up.settle(), RECONNECTING_PUT, {}, options.seconds, 32)
+    finally:
+        up.end()
 
 
 def put_rate(options: argparse.Namespace, is_durable: bool, program: str) -> Any:
