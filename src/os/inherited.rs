@@ -82,7 +82,7 @@ pub(crate) fn close_descriptors(Named(named): &Named) {
     }
 }
 
-fn is_inherited(descriptor: RawFd) -> bool {
+pub(super) fn is_inherited(descriptor: RawFd) -> bool {
     let flags = fcntl(descriptor, FcntlArg::F_GETFD).map(FdFlag::from_bits_truncate);
     flags.is_ok_and(|flags| !flags.contains(FdFlag::FD_CLOEXEC))
 }

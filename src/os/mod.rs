@@ -7,6 +7,7 @@
 //! | `process` | child processes that never outlive this one, and their output |
 //! | `signals` | recognizes `nohup`, and the signals of a terminal's keys |
 //! | `signal_names` | Docker's names and numbers of signals |
+//! | `descriptors` | writes to the descriptor that a path such as `/dev/stdout` names |
 //! | `inherited` | closes the descriptors that a caller has left open |
 //! | `platform` | chooses between the mechanisms of Linux and the portable ones |
 //! | `desktop_files` | recognizes files such as `.DS_Store` |
@@ -14,6 +15,7 @@
 //! | `checksum` | adds the contents of a file to a checksum |
 
 pub(crate) mod checksum;
+pub(crate) mod descriptors;
 pub(crate) mod desktop_files;
 pub(crate) mod inherited;
 mod platform;

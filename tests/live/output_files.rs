@@ -152,6 +152,108 @@ fn pipe_and_descriptor_get_the_contents() {
 }
 
 #[test]
+fn standard_output_gets_only_the_file_and_keeps_its_old_lines() {
+    let desk = Desk::new();
+    desk.run("cluster chaos --sim --raft --for 1s --seed 1 --history history.jsonl");
+    desk.run("ln -s /dev/stdout link && ln -s link other-link");
+
+    for (command, first, last) in [
+        ("save /dev/stdout", "<!doctype html>", ">"),
+        ("save other-link --json", "<!doctype html>", ">"),
+        ("save /dev/fd/3 3>&1", "<!doctype html>", ">"),
+        ("export /dev/fd/1 --json", "{\"key\"", "x\"}"),
+        (
+            "sim --raft --seeds 1 --for 1s --junit /dev/stdout",
+            "<?xml",
+            ">",
+        ),
+        (
+            "chaos --sim --raft --for 1s --seed 1 --history /dev/stdout",
+            "{",
+            "}",
+        ),
+        (
+            "check history.jsonl --html /dev/stdout",
+            "<!doctype html>",
+            ">",
+        ),
+        (
+            "up --html /dev/stdout -- echo hello",
+            "<!doctype html>",
+            ">",
+        ),
+    ] {
+        desk.run(&format!(
+            "echo old >log; {{ cluster {command}; }} >>log 2>notes"
+        ));
+        let log = desk.read("log").to_lowercase();
+
+        assert!(log.starts_with(&format!("old\n{first}")), "{command}");
+        assert!(log.trim_end().ends_with(last), "{command}");
+        assert!(log.matches("<?xml").count() <= 1, "{command}");
+        assert_ne!(desk.read("notes"), "", "{command}");
+    }
+}
+
+#[test]
+fn other_descriptor_keeps_its_offset_and_leaves_the_result_on_standard_output() {
+    let desk = Desk::new();
+    desk.run("cluster export keys.jsonl");
+    let expected = format!("begin\n{}end\n", desk.read("keys.jsonl"));
+
+    for (name, number) in [("/dev/fd/7", 7), ("/dev/stderr", 2)] {
+        let commands = format!("echo begin >&{number}; cluster export {name}; echo end >&{number}");
+        let result = desk.run(&format!("{{ {commands}; }} {number}>log"));
+
+        assert_has(&result, "exported 4 keys");
+        assert!(desk.read("log") == expected, "{name}");
+    }
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "it needs /proc")]
+fn descriptor_in_proc_keeps_its_old_lines() {
+    let desk = Desk::new();
+
+    for process in ["self", "thread-self", "$$"] {
+        desk.run(&format!(
+            "echo old >log; exec 3>>log; cluster export /proc/{process}/fd/3"
+        ));
+        assert!(desk.read("log").starts_with("old\n{\"key\""), "{process}");
+    }
+}
+
+#[test]
+fn output_that_cannot_be_written_is_refused_with_its_reason() {
+    let desk = Desk::new();
+    desk.run("echo old >log; ln -s missing/run.md dangling.md; ln -s loop.md loop.md");
+
+    for (command, reason) in [
+        ("save /dev/fd/3 3<log", "only for reading"),
+        ("export /dev/stdin <log", "only for reading"),
+        // The program itself uses these numbers.
+        ("save /dev/fd/3 3>&-", "descriptor 3 is not open"),
+        ("export /dev/fd/4 4>&-", "descriptor 4 is not open"),
+        (
+            "sim --seed 1 --html /dev/fd/9 9>&-",
+            "descriptor 9 is not open",
+        ),
+        (
+            "sim --seeds 1 --resume /dev/fd/3 3>>log",
+            "name a regular file",
+        ),
+        ("save dangling.md", "No such file or directory"),
+        ("save loop.md", "symbolic links"),
+    ] {
+        let output = desk.shell(&format!("cluster {command}"));
+
+        assert_eq!(output.status.code(), Some(2), "{command}");
+        assert_has(&String::from_utf8_lossy(&output.stderr), reason);
+        assert_eq!(desk.read("log"), "old\n");
+    }
+}
+
+#[test]
 fn junit_file_keeps_its_early_error() {
     let desk = Desk::new();
     let earlier = "<testsuite name='earlier'/>";

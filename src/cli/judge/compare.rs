@@ -16,7 +16,9 @@ use crate::base::types::Mode;
 use crate::cli::shared::args::duration;
 use crate::cli::shared::command_line::{CommandLine, format_duration};
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
-use crate::cli::shared::{CliError, GlobalArgs, out, report, slow_build, temporary_cluster};
+use crate::cli::shared::{
+    CliError, GlobalArgs, out, output_file, report, slow_build, temporary_cluster,
+};
 use crate::client::control::ControlClient;
 use crate::external::launch::Nodes;
 use crate::front::views::compare::{Comparison, page_with, text_with};
@@ -103,6 +105,10 @@ pub(crate) async fn run(args: &Compare, global: &GlobalArgs) -> Result<(), CliEr
         let message = "a multi-leader cluster cannot be simulated: the simulator runs only the modes with one leader";
         return Err(CliError::usage(message).hint("leave --sim out"));
     }
+    if let Some(file) = &args.html {
+        output_file::reserve_descriptor(file)?;
+    }
+
     let stop = StopSignal::from_shutdown(ShutdownSignal::new()?);
     let mut all = Comparison {
         pairs: Vec::new(),

@@ -101,8 +101,8 @@ pub(crate) async fn run(args: &Save, global: &GlobalArgs) -> Result<(), CliError
     };
 
     // Ctrl-C would leave a draft behind, so the command finishes. A pipe may block for ever.
-    let is_pipe_or_device = args.file.exists() && !args.file.is_file();
-    let _ignored_signals = (!is_pipe_or_device).then(ShutdownSignal::new).transpose()?;
+    let is_stream = output_file::is_stream(&args.file);
+    let _ignored_signals = (!is_stream).then(ShutdownSignal::new).transpose()?;
     output_file::write(&args.file, &content)?;
 
     if format == Format::MisnamedPage {

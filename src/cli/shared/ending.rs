@@ -196,8 +196,8 @@ fn begin(file: &Path, suite: &str, files: &Files) -> Result<(), CliError> {
     files.check_one(Output::JUNIT, file)?;
     output_file::check_writable(Some(&file.to_owned()))?;
 
-    // A pipe may be opened only once, and keeps no earlier result.
-    if file.exists() && !file.is_file() {
+    // The final result could not replace the early one there.
+    if output_file::is_stream(file) {
         return Ok(());
     }
     write_early_error(file, suite, UNFINISHED)
@@ -225,7 +225,7 @@ pub(crate) fn refuse(name: &str, words: &[OsString], message: &str) {
         _ => word.to_str()?.strip_prefix("--junit=").map(Path::new),
     });
     let is_junit = |text: String| text.is_empty() || text.contains("<testsuite");
-    for file in files {
+    for file in files.filter(|file| !output_file::is_stream(file)) {
         let is_new = !file.exists() && file.extension().is_some_and(|it| it == "xml");
         if is_new || file.is_file() && std::fs::read_to_string(file).is_ok_and(is_junit) {
             // The wrong command line is the error to report.

@@ -11,7 +11,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use crate::cli::shared::subject_args::SubjectArgs;
-use crate::cli::shared::{CliError, out, up_option};
+use crate::cli::shared::{CliError, out, output_file, up_option};
 
 /// An earlier output has its mark within so many bytes.
 const MARKED_BYTES: u64 = 64 << 10;
@@ -178,7 +178,7 @@ impl Files {
         self.outputs.extend(named);
     }
 
-    /// Fails if an output would replace an input, and warns of a misleading name.
+    /// Fails if an output would replace an input, warns of a misleading name, and reserves the descriptors.
     pub(super) fn check(&self) -> Result<(), CliError> {
         let mut outputs = self.outputs.iter();
         outputs.try_for_each(|(output, file)| self.check_one(*output, file))
@@ -187,7 +187,7 @@ impl Files {
     pub(super) fn check_one(&self, output: Output, file: &Path) -> Result<(), CliError> {
         if !self.is_input(output, file) {
             output.warn_if_misnamed(file);
-            return Ok(());
+            return output_file::reserve_descriptor(file);
         }
 
         let Output {
@@ -204,6 +204,11 @@ impl Files {
         }
         if self.inputs.iter().any(|input| is_same(input, file)) {
             return true;
+        }
+
+        // The shell has opened the file behind a descriptor for our output, as in `>> log`.
+        if output_file::is_stream(file) {
+            return false;
         }
 
         let is_named = self.words.iter().any(|word| is_same(word, file));

@@ -3,9 +3,9 @@
 //! The contents go to a draft in the same directory, and a rename then puts the draft in the place of the file. A
 //! symbolic link stays, and the file behind it is replaced. There are two exceptions:
 //!
-//! - A pipe or a device has no old contents, and gets the bytes at once.
-//! - A file is overwritten in place if a rename is impossible, or would lose its owner, its other hard links, its ACL
-//!   or the descriptor that names it. The contents then wait in memory until they are complete.
+//! - A stream gets the bytes at once. That is a pipe, a device, or a name for a descriptor such as `/dev/stdout`.
+//! - A file is overwritten in place if a rename is impossible, or would lose its owner, its other hard links or its
+//!   ACL. The contents then wait in memory until they are complete.
 
 use std::fs::{self, File, Metadata, OpenOptions};
 use std::io::{self, ErrorKind, IsTerminal, Write};
@@ -16,13 +16,11 @@ use tempfile::NamedTempFile;
 
 use crate::base::debug_log::OrLog;
 use crate::cli::shared::{CliError, shutdown_signal};
+use crate::os::descriptors::{self, Descriptor, Destination, directory_of};
 
 /// The mode of a new file, before the umask.
 pub(crate) const SHARED: u32 = 0o666;
 pub(crate) const PRIVATE: u32 = 0o600;
-
-/// Linux follows at most this many symbolic links in one path.
-const MAX_LINKS: usize = 40;
 
 /// Linux lists at most so many bytes of the names of extended attributes.
 const MAX_ATTRIBUTE_NAMES: usize = 64 << 10;
@@ -34,7 +32,11 @@ pub(crate) fn write(file: &Path, text: &str) -> Result<(), CliError> {
         output.finish()
     });
 
-    written.map_err(|error| CliError::system(&cannot_write(file), &error))
+    match written {
+        // As with any output, a reader such as `head` may leave early.
+        Err(error) if error.kind() == ErrorKind::BrokenPipe && is_standard_output(file) => Ok(()),
+        written => written.map_err(|error| CliError::system(&cannot_write(file), &error)),
+    }
 }
 
 /// Overwrites an existing file. This needs no space on the disk if `text` is no longer than the old contents.
@@ -55,25 +57,59 @@ pub(crate) fn write_new(file: &Path, text: &str) -> io::Result<()> {
     written
 }
 
-/// Fails if a file cannot be written, so that the user learns it before a long run and not after it.
+/// Fails if a file cannot be written, so that the user learns it before a long run and not after it. Includes
+/// [`reserve_descriptor`].
 pub(crate) fn check_writable(file: Option<&PathBuf>) -> Result<(), CliError> {
     let Some(file) = file else { return Ok(()) };
 
-    let mut options = OpenOptions::new();
-    let opened = match fs::metadata(file) {
-        // The contents must survive if the run is interrupted.
-        Ok(found) if found.is_file() || found.is_dir() => options.append(true).open(file),
-        // A pipe may be opened only once, for the output itself.
-        Ok(_) => return Ok(()),
-        Err(_) => {
-            let target = follow_links(file).unwrap_or_else(|| file.clone());
-            let created = options.write(true).create_new(true).open(&target);
-            created.inspect(|_| fs::remove_file(&target).or_log("remove a probe"))
-        }
-    };
+    let checked = Destination::of(file).and_then(|destination| match destination {
+        Destination::Path(target) => probe(&target),
+        Destination::Descriptor(descriptor) => descriptor.reserve(),
+    });
+    checked.map_err(|error| usage_error(file, &error))
+}
 
-    let usage_error = |error| CliError::usage(format!("{}: {error}", cannot_write(file)));
-    opened.map(drop).map_err(usage_error)
+/// If `file` names a descriptor, fails unless that takes output. If it is standard output, all that the command prints
+/// from now on goes to standard error. So call this before the first print.
+pub(crate) fn reserve_descriptor(file: &Path) -> Result<(), CliError> {
+    let Some(descriptor) = Descriptor::behind(file) else {
+        return Ok(());
+    };
+    descriptor
+        .reserve()
+        .map_err(|error| usage_error(file, &error))
+}
+
+fn probe(target: &Path) -> io::Result<()> {
+    match fs::metadata(target) {
+        // The contents must survive if the run is interrupted.
+        Ok(found) if found.is_file() || found.is_dir() => {
+            OpenOptions::new().append(true).open(target).map(drop)
+        }
+        // A pipe may be opened only once, for the output itself.
+        Ok(_) => Ok(()),
+        Err(_) => {
+            File::create_new(target)?;
+            fs::remove_file(target).or_log("remove a probe");
+            Ok(())
+        }
+    }
+}
+
+fn usage_error(file: &Path, error: &io::Error) -> CliError {
+    CliError::usage(format!("{}: {error}", cannot_write(file)))
+}
+
+/// Whether a write adds to `file`, and replaces nothing. A command must write such a file only once.
+pub(crate) fn is_stream(file: &Path) -> bool {
+    Descriptor::behind(file).is_some() || (file.exists() && !file.is_file())
+}
+
+pub(crate) fn is_standard_output(file: &Path) -> bool {
+    matches!(
+        Descriptor::behind(file),
+        Some(Descriptor::Own(descriptors::STDOUT))
+    )
 }
 
 pub(crate) fn cannot_write(file: &Path) -> String {
@@ -98,11 +134,17 @@ impl OutputFile {
     pub(crate) fn open(path: &Path, new_mode: u32) -> io::Result<OutputFile> {
         shutdown_signal::survive_file_size_limit();
 
+        let target = match Destination::of(path)? {
+            Destination::Path(target) => target,
+            Destination::Descriptor(descriptor) => {
+                return descriptor.open().map(OutputFile::Stream);
+            }
+        };
+
         // A rename would also replace a file that the user may not write, so the system checks that here.
         let file = match open_existing(path) {
             Ok(file) => file,
             Err(error) if error.kind() == ErrorKind::NotFound => {
-                let target = follow_links(path).ok_or(error)?;
                 let draft = draft_beside(&target, new_mode)?;
                 return Ok(OutputFile::Beside { draft, target });
             }
@@ -116,7 +158,6 @@ impl OutputFile {
 
         let can_be_replaced = old.nlink() == 1 && !has_attributes(&file);
         if can_be_replaced
-            && let Some(target) = follow_links(path)
             && let Ok(draft) = draft_like(&target, &old)
             && can_stand_for(draft.as_file(), &old)
         {
@@ -148,7 +189,7 @@ impl OutputFile {
 impl Write for OutputFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match self {
-            OutputFile::Stream(file) => file.write(bytes),
+            OutputFile::Stream(file) => descriptors::write(file, bytes),
             OutputFile::Beside { draft, .. } => draft.as_file_mut().write(bytes),
             OutputFile::InPlace { contents, .. } => contents.write(bytes),
         }
@@ -171,32 +212,6 @@ fn can_stand_for(draft: &File, old: &Metadata) -> bool {
     let is_on_same_device = draft.metadata().is_ok_and(|new| new.dev() == old.dev());
 
     is_on_same_device && !has_attributes(draft)
-}
-
-/// Returns the path behind all symbolic links, which need not exist. Returns `None` if a descriptor is on the way, as
-/// with `/dev/stdout`: its holder would go on writing to the old file.
-fn follow_links(path: &Path) -> Option<PathBuf> {
-    let mut path = path.to_owned();
-
-    for _ in 0..MAX_LINKS {
-        let directory = directory_of(&path).canonicalize().ok()?;
-        if directory.starts_with("/proc") || directory == Path::new("/dev/fd") {
-            return None;
-        }
-
-        match fs::read_link(&path) {
-            Ok(next) => path = directory.join(next),
-            Err(_) => return Some(path),
-        }
-    }
-    None
-}
-
-fn directory_of(file: &Path) -> &Path {
-    let parent = file
-        .parent()
-        .filter(|parent| !parent.as_os_str().is_empty());
-    parent.unwrap_or(Path::new("."))
 }
 
 /// Returns whether the file has an ACL, or extended attributes of its user.

@@ -93,6 +93,14 @@ impl<'a> SearchFile<'a> {
         seeds: &Range<u64>,
         tally: &mut Tally,
     ) -> Result<SearchFile<'a>, CliError> {
+        if output_file::is_stream(path) {
+            let message = format!(
+                "--resume reads its file and replaces it, which is impossible with {}",
+                path.display()
+            );
+            return Err(CliError::usage(message).hint("name a regular file: --resume search.json"));
+        }
+
         let mut earlier = Vec::new();
         if path.exists() {
             let saved = read_search(path, config, seeds)?;
