@@ -6,7 +6,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use crate::base::value::Key;
 use crate::client::data::{DataClient, RequestError, encode_key, send, text, unavailable};
 use crate::model::wire::data::Consistency;
-use crate::model::wire::dump::{Entry, EntryPage};
+use crate::model::wire::dump::{COMPARE_HEADER, Entry, EntryPage};
 
 impl DataClient {
     /// Returns the page that follows the one whose `next` is `after`.
@@ -17,16 +17,25 @@ impl DataClient {
         after: Option<&str>,
         consistency: Consistency,
     ) -> Result<EntryPage, RequestError> {
-        let encode = |text| encode_key(&Key::new(text));
-        let mut path = format!("/keys?values=yes&prefix={}", encode(prefix));
+        let mut path = listing_path(prefix, consistency) + "&values=yes";
         if let Some(after) = after {
-            path += &format!("&after={}", encode(after));
-        }
-        if consistency != Consistency::Local {
-            path += &format!("&consistency={}", consistency.as_str());
+            path += &format!("&after={}", encode_key(&Key::new(after)));
         }
 
         answer(self.request(Method::GET, url, &path)).await
+    }
+
+    /// Returns a page with at most one key, in which the built-in node at `url` says whose writes it lacks.
+    pub(crate) async fn compare(
+        &self,
+        url: &str,
+        prefix: &str,
+        consistency: Consistency,
+    ) -> Result<EntryPage<IgnoredAny>, RequestError> {
+        let path = listing_path(prefix, consistency) + "&limit=1";
+        let request = self.request(Method::GET, url, &path);
+
+        answer(request.header(COMPARE_HEADER, "yes")).await
     }
 
     /// Fails unless the built-in node at `url` leads, and has applied all that earlier leaders left in its log.
@@ -49,6 +58,14 @@ impl DataClient {
         let request = self.request(Method::PUT, url, "/keys").json(entries);
         answer::<IgnoredAny>(request).await.map(drop)
     }
+}
+
+fn listing_path(prefix: &str, consistency: Consistency) -> String {
+    let mut path = format!("/keys?prefix={}", encode_key(&Key::new(prefix)));
+    if consistency != Consistency::Local {
+        path += &format!("&consistency={}", consistency.as_str());
+    }
+    path
 }
 
 async fn answer<T: DeserializeOwned>(request: RequestBuilder) -> Result<T, RequestError> {

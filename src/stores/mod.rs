@@ -18,6 +18,7 @@ use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::client::data::{RequestError, WriteOptions, WriteOutcome};
 use crate::model::wire::data::{Consistency, NodeStatus};
+use crate::model::wire::omission::Omission;
 use crate::model::wire::store::ClientCapabilities;
 
 /// The value of a key and its version; `None` if the key does not exist.
@@ -258,6 +259,8 @@ pub(crate) struct Scan {
     pub(crate) keys_only: bool,
     /// Whether the keys must include every acknowledged write, if the store can ensure that.
     pub(crate) is_latest: bool,
+    /// Whether to fill [`Page::omitted`].
+    pub(crate) with_omissions: bool,
 }
 
 /// Some keys. The client chooses how many, so that a page takes a few MiB at most.
@@ -266,6 +269,10 @@ pub(crate) struct Page {
     pub(crate) entries: Vec<RawEntry>,
     /// `None` on the last page.
     pub(crate) next: Option<String>,
+    /// Pages that differ in this text do not belong together.
+    pub(crate) run: Option<String>,
+    /// What this page has found, and no earlier one.
+    pub(crate) omitted: Vec<Omission>,
 }
 
 /// A key and its value as the store holds them.

@@ -235,6 +235,8 @@ impl StoreClient for SitesClient {
             Ok(Page {
                 entries: page.entries.iter().map(entry).collect(),
                 next: page.next,
+                run: page.run,
+                omitted: Vec::new(),
             })
         })
     }

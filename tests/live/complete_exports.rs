@@ -1,12 +1,16 @@
 //! An export is complete or fails, and a read does not trust a leader that has not applied its log.
 
+use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 
 use predicates::prelude::*;
 use predicates::str::contains;
 
 use crate::faults::{leader, status_of};
-use crate::support::{PATIENT, Up, ask, await_that};
+use crate::support::{
+    BINARY, Home, PATIENT, Up, ask, assert_has, await_that, clean, cluster_in, free_urls, node,
+};
 
 const ONE_KEY: &str = "{\"key\":\"a\",\"value\":1}\n";
 
@@ -127,35 +131,150 @@ fn leader_of_a_site_without_its_disk_exports_nothing() {
     assert_fails_and_keeps(own_copy, &file, "replaces no earlier export");
 }
 
-#[test]
-fn export_of_one_site_warns_until_the_replicas_converge() {
-    let up = Up::steady(&["--nodes", "2", "--leaders", "2"]);
-    up.says(&["isolate", "node-1"]);
-    up.says(&["put", "a", "1", "--to", "node-1"]);
-    up.says(&["put", "b", "2", "--to", "node-2"]);
-
-    let partial = up.run(&["export"]).assert().success();
-    partial.stderr(contains("can lack").and(contains("exported 1 key")));
-
-    up.says(&["heal"]);
-    up.says(&["wait", "equal", PATIENT]);
-
-    let complete = up.run(&["export"]).assert().success();
-    complete.stderr("exported 2 keys\n");
-
-    up.says(&["kill", "node-2"]);
-    let unconfirmed = up.run(&["export", "-q"]).assert().success();
-    unconfirmed.stderr(contains("can lack"));
+fn peers_of(up: &Up, nodes: usize) -> String {
+    Vec::from_iter((1..=nodes).map(|n| up.url(n))).join(",")
 }
 
 #[test]
-fn export_without_raft_names_the_nodes_that_may_have_other_writes() {
-    let up = Up::steady(&[]);
-    up.says(&["put", "a", "1"]);
-    up.says(&["kill", "node-3"]);
+fn export_of_one_site_fails_until_it_has_the_writes_of_the_other() {
+    let up = Up::steady(&["--nodes", "2", "--leaders", "2", "--conflicts", "siblings"]);
+    let file = good_export(&up);
+    up.says(&["wait", "equal", PATIENT]);
 
-    let export = up.run(&["export"]).assert().success().stdout(ONE_KEY);
-    export.stderr(contains("do not follow it").and(contains("node-3")));
+    // Both sites have the same number of keys.
+    up.says(&["isolate", "node-1"]);
+    up.says(&["put", "b", "1", "--to", "node-1"]);
+    up.says(&["put", "b", "2", "--to", "node-2"]);
+
+    let why = "lacks acknowledged writes that are on node-";
+    std::thread::scope(|scope| {
+        scope.spawn(|| assert_fails_and_keeps(up.run(&["export"]), &file, why));
+        scope.spawn(|| {
+            assert_fails_and_keeps(up.run(&["export", "--peers", &up.url(1)]), &file, why)
+        });
+        scope.spawn(|| up.run(&["export"]).assert().code(1).stdout(""));
+        scope.spawn(|| assert_has(&up.says(&["export", "--from", "node-2"]), r#""value":2"#));
+        scope.spawn(|| assert_has(&up.says(&["export", "--from", "leader"]), r#""key":"b""#));
+    });
+    assert_eq!(up.says(&["export", "--prefix", "a"]), ONE_KEY.trim());
+
+    up.says(&["heal"]);
+    up.says(&["wait", "equal", PATIENT]);
+    let complete = up.run(&["export", "--peers", &peers_of(&up, 2)]).assert();
+    complete
+        .success()
+        .stdout(contains("siblings"))
+        .stderr("exported 2 keys\n");
+}
+
+#[test]
+fn dead_site_stops_an_export_only_if_it_has_other_writes() {
+    let up = Up::steady(&["--nodes", "3", "--leaders", "3"]);
+    let file = good_export(&up);
+    up.says(&["wait", "equal", PATIENT]);
+
+    up.says(&["kill", "node-3"]);
+    up.run(&["export"]).assert().success().stdout(ONE_KEY);
+
+    up.says(&["isolate", "node-2"]);
+    up.says(&["delete", "a", "--to", "node-2"]);
+    up.says(&["kill", "node-2"]);
+    assert_fails_and_keeps(up.run(&["export"]), &file, "that are on node-2");
+}
+
+#[test]
+fn leader_without_the_writes_of_a_dead_leader_exports_nothing() {
+    let up = Up::stopped(&[]);
+    let file = good_export(&up);
+    up.play("time step --until equal; kill node-3");
+    up.run(&["export"])
+        .assert()
+        .success()
+        .stderr("exported 1 key\n");
+
+    up.play("revive node-3; isolate node-1; put b 2 --to node-1; kill node-1");
+    up.play("time step --until leader");
+
+    let why = "node-2 lacks acknowledged writes that are on node-1";
+    assert_fails_and_keeps(up.run(&["export"]), &file, why);
+    for from in ["leader", "node-2"] {
+        up.run(&["export", "--from", from])
+            .arg(&file)
+            .assert()
+            .success();
+    }
+}
+
+#[test]
+fn neither_leader_of_a_split_brain_exports_its_half() {
+    let up = Up::stopped(&[]);
+    let file = good_export(&up);
+    up.play("time step --until equal; isolate node-1; time step 10s");
+    up.play("put b 1 --to node-1; put c 2 --to node-2");
+
+    let why = "lacks acknowledged writes";
+    assert_fails_and_keeps(up.run(&["export"]), &file, why);
+    assert_fails_and_keeps(up.run(&["export", "--peers", &up.url(1)]), &file, why);
+}
+
+#[test]
+fn separate_node_that_does_not_answer_may_have_other_writes() {
+    let (home, urls) = (Home::new(), free_urls(2));
+    let _leader = node(home.path(), &urls, 1, &[]);
+    let follower = node(home.path(), &urls, 2, &[]);
+    let peers = urls.join(",");
+    let run = |words: &[&str]| {
+        let mut command = cluster_in(home.path(), words);
+        command.args(["--peers", &peers]).assert()
+    };
+    run(&["put", "a", "1", "--retry", "--timeout", "50s"]).success();
+
+    run(&["wait", "equal", PATIENT]).success();
+    run(&["export"]).success().stdout(ONE_KEY);
+
+    drop(follower);
+    run(&["export"]).code(1).stderr(contains("does not answer"));
+}
+
+#[test]
+fn export_never_spans_an_undo() {
+    let up = Up::stopped(&["--nodes", "1"]);
+
+    // Two of these fill a page, which is more than a pipe holds. So the export waits for its reader after each page.
+    for key in ["a", "b", "c", "d"] {
+        up.put_at(1, key, &format!("\"{}\"", "x".repeat(600_000)));
+    }
+
+    let peers = up.url(1);
+    for flags in [&[][..], &["--peers", &peers], &["--from", "node-1"]] {
+        up.play("put e 1");
+        let mut command = Command::new(BINARY);
+        clean(&mut command, up.home.path());
+        command.arg("export").args(flags);
+        let mut export = command
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
+
+        let mut keys = BufReader::new(export.stdout.take().unwrap());
+        assert!(!keys.fill_buf().unwrap().is_empty());
+        up.play("time back");
+
+        let mut lines = String::new();
+        keys.read_to_string(&mut lines).unwrap();
+        let ended = export.wait_with_output().unwrap();
+        assert_eq!((ended.status.code(), lines.lines().count()), (Some(1), 2));
+        assert_has(
+            &String::from_utf8_lossy(&ended.stderr),
+            "the export stopped",
+        );
+    }
+}
+
+#[test]
+fn page_needs_a_level_that_its_node_offers() {
+    let up = Up::steady(&[]);
 
     let answer_of = |node, level| {
         let path = format!("/keys?consistency={level}");

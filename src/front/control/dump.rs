@@ -72,6 +72,7 @@ async fn read(
         cursor,
         keys_only: false,
         is_latest: true,
+        with_omissions: true,
     };
     let page = client.scan(node, &scan).await?;
     if let Some(large) = page
@@ -85,6 +86,9 @@ async fn read(
         entries: page.entries.into_iter().map(from_raw).collect(),
         next: page.next,
         max_value: None,
+        run: page.run,
+        lacks_writes_of: None,
+        omitted: page.omitted,
     };
     Ok(json(StatusCode::OK, &page))
 }

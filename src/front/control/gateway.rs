@@ -159,9 +159,8 @@ impl Call {
     async fn keys(&self, prefix: &Key) -> Result<Vec<Key>, RequestError> {
         let mut scan = Scan {
             prefix: prefix.as_str().into(),
-            cursor: None,
             keys_only: true,
-            is_latest: false,
+            ..Scan::default()
         };
         let mut keys = Vec::new();
         loop {

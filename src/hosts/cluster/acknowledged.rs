@@ -177,6 +177,8 @@ struct Tracker {
     nodes: usize,
     /// The disks that were lost before their nodes ran in this process.
     lost_disks: BTreeMap<NodeId, LostDisk>,
+    /// A random id of the run. `None` if this process runs only one node of its cluster.
+    run: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -215,6 +217,15 @@ impl SavedTracker {
 impl AcknowledgedEntries {
     pub(super) fn follow_time(&self, time: &ClusterTime) {
         self.0.lock().recent.time = time.clone();
+    }
+
+    /// Records that this process runs all nodes, and gives their run a new id.
+    pub(crate) fn begin_run(&self) {
+        self.0.lock().run = Some(getrandom::u64().unwrap_or_default());
+    }
+
+    pub(crate) fn run(&self) -> Option<u64> {
+        self.0.lock().run
     }
 
     pub fn save(&self) -> SavedTracker {
@@ -357,6 +368,15 @@ impl AcknowledgedEntries {
     pub fn missing(&self) -> Option<MissingWrites> {
         let state = self.0.lock();
         state.held_beyond(|first| state.held_upto(first, |log| log.is_running))
+    }
+
+    /// Returns the nodes that hold acknowledged writes which `node` lacks; `None` if other processes run them.
+    pub(crate) fn holders_beyond(&self, node: &NodeId) -> Option<Vec<NodeId>> {
+        let state = self.0.lock();
+        let own_log = state.run.and(state.logs.get(node))?;
+
+        let missing = state.held_beyond(|first| held_upto(&own_log.history, own_log.last, first));
+        Some(missing.unwrap_or_default().nodes)
     }
 
     /// Returns the acknowledged writes that some disks lack, unless each leader of this mode must have them.

@@ -51,10 +51,13 @@ impl ClusterCore {
     ) -> Arc<ClusterCore> {
         net.time().record_into(recorder.clone());
 
+        let events = EventLog::new(recorder.clone());
+        events.acknowledged().begin_run();
+
         Arc::new(ClusterCore {
             name: name.to_owned(),
             host,
-            events: Arc::new(EventLog::new(recorder.clone())),
+            events: Arc::new(events),
             net,
             recorder,
             fault_registry: FaultRegistry::default(),

@@ -22,7 +22,7 @@ use crate::base::value::{Key, Value};
 use crate::hosts::sites::link::{HEARTBEAT_PATH, REPLICATE_PATH};
 use crate::hosts::sites::node::{Node, role};
 use crate::hosts::sites::node_id;
-use crate::hosts::tasks::http::listing::Listing;
+use crate::hosts::tasks::http::listing::{Listing, NodeFacts};
 use crate::hosts::tasks::http::{
     access, body, client_faults, consistency, invalid_key_response, key, note_client, query,
     response, triggers,
@@ -135,7 +135,7 @@ async fn answer(node: &Node, request: Request, client: &ClientConnection) -> Res
         Method::OPTIONS => preflight(),
         Method::GET | Method::HEAD if path == "/status" => status(node, &request),
         Method::GET | Method::HEAD if path == "/openapi.json" => response::openapi(),
-        Method::GET | Method::HEAD if path == "/keys" => keys(node, &request),
+        Method::GET | Method::HEAD if path == "/keys" => keys(node, request).await,
         Method::GET | Method::HEAD | Method::PUT | Method::DELETE if path.starts_with("/key/") => {
             match key::decode(path) {
                 Ok(key) => {
@@ -174,12 +174,12 @@ fn status(node: &Node, request: &Request) -> Response {
     response::json(StatusCode::OK, &status)
 }
 
-fn keys(node: &Node, request: &Request) -> Response {
-    let listing = match Listing::parse(request) {
+async fn keys(node: &Node, request: Request) -> Response {
+    let listing = match Listing::parse(&request) {
         Ok(listing) => listing,
         Err(why) => return response::error(StatusCode::BAD_REQUEST, why),
     };
-    if !["local", "eventual"].contains(&&*consistency(request)) {
+    if !["local", "eventual"].contains(&&*consistency(&request)) {
         let why = "with several leaders, a node can list only its own keys";
         return response::failed(
             StatusCode::NOT_IMPLEMENTED,
@@ -188,6 +188,11 @@ fn keys(node: &Node, request: &Request) -> Response {
             why,
         );
     }
+
+    let states = node.cluster.states.lock().clone().into_iter();
+    let disks = states.map(|(id, state)| (id, state.lock().replica.saved().clone()));
+    let own_register = |key: &Key| node.state().replica.saved().get(key).cloned();
+    let lacks_writes_of = listing.await_other_sites(disks, own_register).await;
 
     let first = match &listing.after {
         Some(after) if *after >= listing.prefix => Bound::Excluded(after),
@@ -203,7 +208,12 @@ fn keys(node: &Node, request: &Request) -> Response {
         let values: Vec<Value> = register.values().cloned().collect();
         Some((key, siblings::as_one_value(&values)?))
     });
-    listing.respond(entries, node.cluster.options.max_value)
+    let facts = NodeFacts {
+        max_value: node.cluster.options.max_value,
+        run: Some(format!("{:x}", state.replica.start())),
+        lacks_writes_of,
+    };
+    listing.respond(entries, facts)
 }
 
 /// A request for a key. It is recorded when it is answered, or dropped because the client has left.

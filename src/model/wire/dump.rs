@@ -1,13 +1,23 @@
 //! Keys with their values, as `export` writes them on lines and as `/keys` carries them in pages.
 
+use std::time::Duration;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::base::text::{cut, format_number};
+use crate::base::types::NodeId;
 use crate::base::value::{MAX_KEY, MAX_VALUE, Value};
+use crate::model::wire::omission::Omission;
 use crate::model::wire::siblings::FULL_VALUES_PER_KEY;
+
+/// Asks a built-in node for the field `lacksWritesOf` of a page.
+pub(crate) const COMPARE_HEADER: &str = "x-cluster-compare";
+
+/// How long an export waits for its node to receive the writes of the others.
+pub(crate) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The longest entry as JSON, in bytes. It bounds the memory of `export` and `import`.
 pub(crate) const MAX_ENTRY_BYTES: usize = max_entry_bytes(FULL_VALUES_PER_KEY * MAX_VALUE);
@@ -53,6 +63,17 @@ pub(crate) struct EntryPage<E = Entry> {
     /// The largest value that a built-in node accepts, in bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) max_value: Option<usize>,
+    /// An opaque text. If it differs between two pages of the same query, they do not belong together, for example
+    /// because of `time back`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) run: Option<String>,
+    /// The nodes, also dead ones, that hold acknowledged writes which this node lacks. Present only if the request has
+    /// the header `X-Cluster-Compare`, and all nodes run in one process.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) lacks_writes_of: Option<Vec<NodeId>>,
+    /// The data of an external store that the entries cannot hold. Each page reports only its own part.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) omitted: Vec<Omission>,
 }
 
 /// Names a key in a message.

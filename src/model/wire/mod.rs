@@ -12,6 +12,7 @@ pub(crate) mod load;
 pub(crate) mod log;
 pub mod lost;
 pub mod messages;
+pub(crate) mod omission;
 pub(crate) mod outcome;
 pub(crate) mod pace;
 pub mod peer;

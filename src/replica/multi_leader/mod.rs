@@ -13,6 +13,7 @@
 //! - Roles decide only who takes writes and who sends to whom. The data is safe with any number of leaders.
 //! - Tombstones and the counters of former disks stay for ever.
 
+mod backlog;
 mod context;
 mod ledger;
 mod register;
@@ -21,8 +22,9 @@ mod replica;
 mod tests;
 mod topology;
 
+pub(crate) use backlog::Backlog;
 pub(crate) use context::{Context, MAX_CONTEXT};
 pub(crate) use ledger::{Ledger, LostVersion, Outcome, Reason};
-pub(crate) use register::{Registers, Version};
+pub(crate) use register::{Register, Registers, Version};
 pub(crate) use replica::{Envelope, Refusal, Replica, ReplicaConfig, Save, Stamp};
 pub(crate) use topology::{Conflicts, MAX_NODES, Topology};

@@ -246,6 +246,11 @@ impl Replica {
         self.leader == Some(self.config.node)
     }
 
+    /// Tells this start of the node from all others.
+    pub(crate) fn start(&self) -> u64 {
+        self.start
+    }
+
     pub(crate) fn saved(&self) -> &Registers {
         &self.saved
     }

@@ -4,8 +4,9 @@ use std::process::Command;
 
 use predicates::prelude::*;
 use predicates::str::contains;
+use serde_json::{Value, json};
 
-use crate::support::{Up, curl};
+use crate::support::{Home, Up, assert_has_all, cluster_in, curl};
 
 const LINES: &str = r#"{"key":"empty","value":""}
 {"key":"image","valueBase64":"iVBORwD/"}
@@ -58,6 +59,85 @@ fn bytes_survive_from_redis_to_etcd() {
     for method in ["GET", "PUT"] {
         assert!(curl(&["-X", method, &url]).contains("unauthorized"));
     }
+}
+
+/// Runs a shell script with the variables of a new engine. Returns what an export then omits, and its result as text.
+fn omitted_after(engine: &str, script: &str) -> (Value, String) {
+    let home = Home::new();
+    let script = format!(
+        "set -e; cluster put a 1; cluster export --json plain.jsonl >plain.json; {script}
+         cluster export --json >keys.jsonl 2>result.json; cluster export keys.jsonl >result.txt"
+    );
+    let words = [
+        "up", "--engine", engine, "--nodes", "1", "--", "sh", "-c", &script,
+    ];
+    let mut up = cluster_in(home.path(), &words);
+    up.current_dir(home.path()).assert().success();
+
+    let read = |name| std::fs::read_to_string(home.path().join(name)).unwrap();
+    let omitted = |name| serde_json::from_str::<Value>(&read(name)).unwrap()["omitted"].take();
+    assert_eq!(omitted("plain.json"), json!([]));
+    (omitted("result.json"), read("result.txt"))
+}
+
+#[test]
+fn export_of_redis_names_other_databases_types_and_expiries() {
+    let fill = "for n = 1, 3000 do redis.call('SET', n, 1, 'EX', 9999) end";
+    let script = format!(
+        "run() {{ redis-cli -u \"$REDIS_URL\" \"$@\"; }}; run EVAL \"{fill}\" 0; run LPUSH queue job; run -n 3 SET b 2"
+    );
+    let (omitted, text) = omitted_after("redis", &script);
+
+    let expected = json!([
+        {"kind": "database", "name": "3", "keys": 1},
+        {"kind": "type", "name": "list", "keys": 1},
+        {"kind": "expiry", "keys": 3000},
+    ]);
+    assert_eq!(omitted, expected);
+    assert_has_all(
+        &text,
+        &[
+            "exported 3,001 keys",
+            "database 3",
+            "type list",
+            "expiry of 3,000 keys",
+        ],
+    );
+}
+
+#[test]
+fn export_of_postgres_names_other_databases_and_tables() {
+    let script =
+        "psql -X \"$DATABASE_URL\" -c 'create database shop' -c 'create table users (id int)'";
+    let (omitted, text) = omitted_after("postgres", script);
+
+    let expected = json!([
+        {"kind": "database", "name": "shop"},
+        {"kind": "table", "name": "public.users"},
+    ]);
+    assert_eq!(omitted, expected);
+    assert_has_all(&text, &["database shop", "table public.users"]);
+}
+
+#[test]
+fn export_of_etcd_names_leases() {
+    let script = "etcdctl put b 2 --lease $(etcdctl lease grant 9999 | cut -d' ' -f2)";
+    let (omitted, text) = omitted_after("etcd", script);
+
+    assert_eq!(omitted, json!([{"kind": "lease", "keys": 1}]));
+    assert_has_all(&text, &["exported 2 keys", "lease"]);
+}
+
+#[test]
+fn export_of_redis_fails_while_a_node_may_have_other_writes() {
+    let up = Up::start(&["--engine", "redis", "--nodes", "2"]);
+    up.says(&["put", "a", "1"]);
+    assert_eq!(up.says(&["export"]).lines().count(), 1);
+
+    up.says(&["kill", "follower"]);
+    let refused = up.run(&["export"]).assert().code(1).stdout("");
+    refused.stderr(contains("does not answer"));
+    assert_eq!(up.says(&["export", "--from", "leader"]).lines().count(), 1);
 }
 
 #[test]

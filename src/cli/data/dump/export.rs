@@ -1,10 +1,9 @@
 //! `export`: writes the keys of a cluster as JSON lines.
 //!
-//! An export of etcd needs a quorum, and fails if its revision is compacted. In Redis, a value that is not a string is an
-//! error.
+//! An export of etcd needs a quorum, and fails if its revision is compacted.
 
 use std::fs;
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -12,9 +11,11 @@ use clap_complete::engine::ArgValueCandidates;
 use serde_json::json;
 
 use super::export_source::{Source, incomplete};
+use super::omissions::Omissions;
 use super::{Cluster, is_standard_stream, progress_of};
 use crate::base::error_code::ErrorCode;
 use crate::base::text::{format_count, safe_json};
+use crate::base::types::NodeId;
 use crate::base::value::Key;
 use crate::cli::shared::output_file::OutputFile;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
@@ -22,6 +23,8 @@ use crate::cli::shared::target::Peers;
 use crate::cli::shared::{CliError, GlobalArgs, candidates, out, output_file};
 use crate::client::data::encode_key;
 use crate::model::wire::dump::{Entry, MAX_ENTRY_BYTES, too_large};
+
+const STDOUT: &str = "/dev/stdout";
 
 /// A file with one of these extensions promises something other than JSON lines.
 const OTHER_FORMATS: &[&str] = &[
@@ -58,9 +61,9 @@ const OTHER_FORMATS: &[&str] = &[
 
 /// Export all keys and values as JSON lines
 ///
-/// Use `cluster import` to load the output into any other cluster. With --raft or etcd, the export contains every write
-/// that was acknowledged before it started. In other modes, it contains all keys on the leader, which may be missing
-/// writes. The command fails if it cannot provide this guarantee.
+/// Use `cluster import` to load the output into any other cluster. The export contains every write that was acknowledged
+/// before it started, and that the cluster has not lost. The command fails if it cannot provide this guarantee, unless
+/// you pass --from. Its result names the data that the format cannot hold, such as other tables or expiry times.
 ///
 /// For a point-in-time snapshot, stop writing to the cluster first. This is not necessary with etcd.
 #[derive(Args)]
@@ -80,7 +83,7 @@ pub(crate) struct Export {
     /// Export only keys with this prefix
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     prefix: Option<String>,
-    /// Export from this replica, even if it is stale: a node name, follower or random
+    /// Export from this replica, even if it lacks writes: a node name, leader, follower or random
     #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(candidates::one_node))]
     from: Option<String>,
     // These flags exist only for their error: the usual hint would just drop them.
@@ -98,50 +101,79 @@ pub(crate) async fn run(args: &Export, global: &GlobalArgs) -> Result<(), CliErr
         return Err(error.hint("for a file that `cluster import` reads: cluster export keys.jsonl"));
     }
 
-    let file = Some(&args.file)
-        .filter(|file| !is_standard_stream(file) && *file != Path::new("/dev/stdout"));
-    output_file::check_writable(file)?;
+    let file = if is_standard_stream(&args.file) {
+        PathBuf::from(STDOUT)
+    } else {
+        args.file.clone()
+    };
+    output_file::check_writable(Some(&file))?;
     let prefix = args.prefix.as_deref().unwrap_or_default();
     check_prefix(prefix)?;
 
     let cluster = Cluster::find(global, &args.peers).await?;
-    let mut source = Source::choose(&cluster, args.from.as_deref(), prefix).await?;
-
-    let Some(file) = file else {
-        let mut stdout = io::stdout();
-        let is_terminal = stdout.is_terminal();
-        let count = copy(
-            &mut source,
-            &mut stdout,
-            is_terminal,
-            CliError::from,
-            global,
-        )
-        .await?;
-        source.warn_of_other_nodes().await?;
-        if !global.json {
-            out::note(global, &exported(count));
-        }
-        return Ok(());
-    };
-
-    if source.is_unready && fs::metadata(file).is_ok_and(|old| old.is_file() && old.len() > 0) {
-        let message = format!(
-            "{} was not written: such a copy replaces no earlier export",
-            file.display()
-        );
-        return Err(CliError::new(ErrorCode::Incomplete, message).hint("name a new file"));
+    let source = Source::choose(&cluster, args.from.as_deref(), prefix).await;
+    let mut source = source.map_err(|error| not_written(error, &file))?;
+    if source.is_unready {
+        refuse_to_replace(&file)?;
     }
 
-    let count = save(&mut source, file, global).await?;
-    note_format(file, global);
-    source.warn_of_other_nodes().await?;
+    let copied = save(&mut source, &file, global).await?;
+    note_format(&file, global);
+    print_result(&copied, &args.file, &source.node.id, global)
+}
 
-    let node = &source.node.id;
-    let json =
-        json!({"exported": count, "file": file.to_string_lossy(), "node": node, "format": "jsonl"});
-    let text = format!("{} to {}  ({node})", exported(count), file.display());
-    out::print_result(global, &json, &text)
+/// What the pages of an export have held.
+#[derive(Default)]
+struct Copied {
+    keys: usize,
+    omissions: Omissions,
+}
+
+fn refuse_to_replace(file: &Path) -> Result<(), CliError> {
+    if output_file::is_stream(file) || !fs::metadata(file).is_ok_and(|old| old.len() > 0) {
+        return Ok(());
+    }
+
+    let error = CliError::new(
+        ErrorCode::Incomplete,
+        "such a copy replaces no earlier export",
+    );
+    Err(not_written(error, file).hint("name a new file"))
+}
+
+fn not_written(error: CliError, file: &Path) -> CliError {
+    if output_file::is_stream(file) {
+        return error;
+    }
+    error.context(&format!("{} was not written", file.display()))
+}
+
+fn print_result(
+    copied: &Copied,
+    file: &Path,
+    node: &NodeId,
+    global: &GlobalArgs,
+) -> Result<(), CliError> {
+    if global.json {
+        return out::print_json(&json!({
+            "exported": copied.keys,
+            "file": file.to_string_lossy(),
+            "node": node,
+            "format": "jsonl",
+            "omitted": copied.omissions.list(),
+        }));
+    }
+
+    let count = exported(copied.keys);
+    let omitted = copied.omissions.lines();
+    if is_standard_stream(file) || output_file::is_standard_output(file) {
+        out::note(global, &count);
+        omitted.iter().for_each(|line| out::warn(line));
+        return Ok(());
+    }
+
+    let first_line = format!("{count} to {}  ({node})", file.display());
+    out::print(&[vec![first_line], omitted].concat().join("\n  "))
 }
 
 /// Refuses a prefix that fits into no request. Other stores have longer keys than the built-in one.
@@ -179,13 +211,17 @@ async fn save(
     source: &mut Source<'_>,
     file: &Path,
     global: &GlobalArgs,
-) -> Result<usize, CliError> {
-    let failed = |error: io::Error| CliError::system(&output_file::cannot_write(file), &error);
+) -> Result<Copied, CliError> {
+    let failed = |error: io::Error| {
+        if output_file::is_standard_output(file) {
+            return CliError::from(error);
+        }
+        CliError::system(&output_file::cannot_write(file), &error)
+    };
 
     let mut output = OutputFile::open(file, output_file::PRIVATE).map_err(failed)?;
-    let is_terminal = output.is_terminal();
     if output.is_stream() {
-        return copy(source, &mut output, is_terminal, failed, global).await;
+        return copy(source, &mut output, failed, global).await;
     }
 
     let mut signal = ShutdownSignal::new()?;
@@ -194,47 +230,44 @@ async fn save(
             signal.wait().await;
         }
     };
-    let count = tokio::select! {
-        count = copy(source, &mut output, is_terminal, failed, global) => count,
+    let copied = tokio::select! {
+        copied = copy(source, &mut output, failed, global) => copied,
         () = interrupted => Err(CliError::new(ErrorCode::Interrupted, "interrupted").with_exit(130)),
     };
-    let count =
-        count.map_err(|error| error.context(&format!("{} was not written", file.display())))?;
+    let copied = copied.map_err(|error| not_written(error, file))?;
 
     output.finish().map_err(failed)?;
-    Ok(count)
+    Ok(copied)
 }
 
-/// Writes all pages to `output`, and returns the number of keys. `failed` explains an error of `output`.
+/// Writes all pages to `output`. `failed` explains an error of `output`.
 async fn copy(
     source: &mut Source<'_>,
-    output: &mut impl Write,
-    is_terminal: bool,
+    output: &mut OutputFile,
     failed: impl Fn(io::Error) -> CliError,
     global: &GlobalArgs,
-) -> Result<usize, CliError> {
+) -> Result<Copied, CliError> {
     let progress = progress_of(global);
     let mut after: Option<String> = None;
-    let mut count = 0;
+    let mut copied = Copied::default();
 
     loop {
         let page = source.page(after.as_deref()).await?;
-        count += page.entries.len();
+        copied.keys += page.entries.len();
+        copied.omissions.add(page.omitted);
 
         let lines = to_lines(page.entries)?;
-        if is_terminal {
-            for line in lines.lines() {
-                writeln!(output, "{}", safe_json(line)).map_err(&failed)?;
-            }
+        if output.is_terminal() {
+            let escaped = String::from_iter(lines.lines().map(|line| safe_json(line) + "\n"));
+            output.write_all(escaped.as_bytes()).map_err(&failed)?;
         } else {
             output.write_all(lines.as_bytes()).map_err(&failed)?;
-            progress.show(|| format!("{} so far", exported(count)));
+            progress.show(|| format!("{} so far", exported(copied.keys)));
         }
 
         after = page.next;
         if after.is_none() {
-            output.flush().map_err(&failed)?;
-            return Ok(count);
+            return Ok(copied);
         }
     }
 }

@@ -3,24 +3,25 @@
 //! The keys of a leader alone prove nothing: a new leader has not applied its log yet, and one that is cut off does not know
 //! of later writes. So each page asks for the strongest read of the mode, and the node refuses it until it can keep that
 //! promise. With Raft, any later leader can go on with the next page. In the other modes, two nodes may have different
-//! keys, so all pages come from one node.
+//! keys, so all pages come from one node, and `gap` first compares that node with the others.
+//!
+//! Each page names its run. An undo begins another one, whose keys must not join those of the earlier pages.
 
-use std::collections::BTreeMap;
-
+use serde::de::IgnoredAny;
 use tokio::time::{Instant, sleep};
 
+use super::gap::Gap;
 use super::{Cluster, LEADER_TIMEOUT, POLL_INTERVAL, REQUEST_TIMEOUT, reason};
 use crate::base::error_code::ErrorCode;
-use crate::base::text::join;
-use crate::base::types::{Mode, NodeId};
-use crate::cli::data::leader_finder::{self, NodeAnswers};
+use crate::base::types::Mode;
+use crate::cli::data::leader_finder;
 use crate::cli::shared::target::NODE_TIMEOUT;
 use crate::cli::shared::{CliError, out, target};
 use crate::client::data::{DataClient, RequestError};
 use crate::model::faults::target::Target;
 use crate::model::wire::control::NodeAddress;
-use crate::model::wire::data::{Consistency, NodeStatus};
-use crate::model::wire::dump::EntryPage;
+use crate::model::wire::data::Consistency;
+use crate::model::wire::dump::{CATCH_UP_TIMEOUT, EntryPage};
 use crate::model::wire::time::TimePace;
 
 pub(super) struct Source<'a> {
@@ -29,14 +30,14 @@ pub(super) struct Source<'a> {
     pub(super) node: NodeAddress,
     consistency: Consistency,
     prefix: &'a str,
+    /// The run of the pages so far, if they name one.
+    run: Option<String>,
     /// Whether the node of `--from` is still catching up, for example after a restart or the loss of its disk.
     pub(super) is_unready: bool,
-    /// With several leaders, whether a replica differed or did not answer when the export began.
-    may_have_diverged: bool,
 }
 
 impl<'a> Source<'a> {
-    /// Chooses the node that `from` names, or the leader.
+    /// Chooses the node that `from` names, or else a leader that has all acknowledged writes.
     pub(super) async fn choose(
         cluster: &'a Cluster<'a>,
         from: Option<&str>,
@@ -53,75 +54,128 @@ impl<'a> Source<'a> {
             node,
             consistency: Consistency::Local,
             prefix,
+            run: None,
             is_unready: false,
-            may_have_diverged: false,
         };
 
-        let fuller_node = source.await_keys_of_other_sites().await?;
         if own_copy.is_some() {
-            source.is_unready = fuller_node.is_some() || !source.await_applied_log().await;
+            source.is_unready = !source.await_applied_log().await || source.is_empty_site().await?;
             source.warn_of_own_copy();
-        } else if let Some(other) = fuller_node {
-            return Err(incomplete(format!(
-                "{other} has more keys than {}",
-                source.node.id
-            )));
-        } else if cluster.store_client.is_none() {
-            source.consistency = source.strongest_read().await?;
+            return Ok(source);
         }
 
-        if cluster.has_sites && own_copy.is_none() {
-            source.may_have_diverged = !source.has_converged().await?;
+        if cluster.store_client().is_none() {
+            source.consistency = source.strongest_read().await?;
+        }
+        match source.await_all_writes().await? {
+            Some(gap) if from.is_none() => return Err(incomplete(gap.to_string())),
+            Some(gap) => {
+                source.is_unready = source.is_empty_site().await?;
+                out::warn(&format!("warning: {gap}"));
+            }
+            None => {}
         }
         Ok(source)
     }
 
-    /// Equal numbers of keys prove nothing during a partition, so this compares the data.
-    async fn has_converged(&self) -> Result<bool, CliError> {
-        let answers = self.count_keys().await?;
-        if answers.len() < self.cluster.nodes.len() {
+    /// Returns the gap that remains after a moment.
+    async fn await_all_writes(&mut self) -> Result<Option<Gap>, CliError> {
+        if self.has_linearizable_pages() {
+            return Ok(None);
+        }
+
+        let deadline = Instant::now() + CATCH_UP_TIMEOUT;
+        while let Some(gap) = self.find_gap().await? {
+            let is_stopped = self.cluster.time.state().await.pace == TimePace::Stopped;
+            if is_stopped || Instant::now() >= deadline {
+                let is_refuted = gap.is_suspected() && self.are_all_equal().await?;
+                return Ok((!is_refuted).then_some(gap));
+            }
+
+            sleep(POLL_INTERVAL).await;
+            self.node = self.cluster.leader().await?;
+        }
+        Ok(None)
+    }
+
+    async fn find_gap(&mut self) -> Result<Option<Gap>, CliError> {
+        if let Some(page) = self.ask_own_node().await? {
+            self.run = page.run;
+            if let Some(holders) = page.lacks_writes_of {
+                return Ok(Gap::of_holders(&self.node.id, holders));
+            }
+        }
+
+        let status = target::status(self.cluster.global, self.cluster.peers).await?;
+        let store = self.cluster.store.as_ref();
+        Ok(Gap::of_status(&self.node.id, &status, store))
+    }
+
+    /// Asks a built-in node whose writes it lacks, once it is ready to lead. Returns `None` for another store.
+    async fn ask_own_node(&mut self) -> Result<Option<EntryPage<IgnoredAny>>, CliError> {
+        if self.cluster.store.is_some() && !self.cluster.has_sites {
+            return Ok(None);
+        }
+
+        let deadline = Instant::now() + LEADER_TIMEOUT;
+        loop {
+            let url = self.own_url()?;
+            let may_change_node = self.consistency == Consistency::Leader;
+
+            match self
+                .client
+                .compare(&url, self.prefix, self.consistency)
+                .await
+            {
+                Ok(page) => return Ok(Some(page)),
+                Err(_) if may_change_node && Instant::now() < deadline => {}
+                Err(error) => return Err(self.failure(error)),
+            }
+            self.find_next_leader().await?;
+        }
+    }
+
+    /// The commands reach the nodes of sites through the gateway, which passes no comparison on.
+    fn own_url(&self) -> Result<String, CliError> {
+        if !self.cluster.has_sites {
+            return Ok(self.node.url.clone());
+        }
+
+        let nodes = target::find_running(self.cluster.global)?.state.nodes;
+        let own = nodes.iter().find(|node| node.id == self.node.id);
+        Ok(own.unwrap_or(&self.node).url.clone())
+    }
+
+    /// Whether all nodes of an external store answer, and hold the same data.
+    async fn are_all_equal(&self) -> Result<bool, CliError> {
+        if self.cluster.store.is_none() {
             return Ok(false);
         }
 
         let running = target::find_running(self.cluster.global)?;
+        let status = running.status().await?;
         let is_equal = running.control.has_equal_data().await;
-        Ok(matches!(is_equal, Ok(Some(true))))
+        Ok(status.up == status.total && matches!(is_equal, Ok(Some(true))))
     }
 
-    /// With several leaders, a node leads its site even before it has copied any keys. Waits until it has as many as the
-    /// other nodes have now, and returns a node that still has more.
-    async fn await_keys_of_other_sites(&self) -> Result<Option<NodeId>, CliError> {
+    /// With several leaders, a node that has lost its disk leads its site before it has copied any keys.
+    async fn is_empty_site(&self) -> Result<bool, CliError> {
         if !self.cluster.has_sites {
-            return Ok(None);
+            return Ok(false);
         }
 
-        let deadline = Instant::now() + NODE_TIMEOUT;
-        let mut wanted = u64::MAX;
-        loop {
-            let counts = self.count_keys().await?;
-            let most = counts.iter().max_by_key(|(_, count)| **count);
-            let (Some(own), Some((fullest, most))) = (counts.get(&self.node.id), most) else {
-                return Ok(None);
-            };
+        // The first page reports a node that does not answer.
+        let url = self.own_url()?;
+        let Ok(page) = self
+            .client
+            .compare(&url, self.prefix, self.consistency)
+            .await
+        else {
+            return Ok(false);
+        };
 
-            wanted = wanted.min(*most);
-            if *own >= wanted {
-                return Ok(None);
-            }
-            if Instant::now() >= deadline {
-                return Ok(Some(fullest.clone()));
-            }
-            sleep(POLL_INTERVAL).await;
-        }
-    }
-
-    async fn count_keys(&self) -> Result<BTreeMap<NodeId, u64>, CliError> {
-        let status = target::status(self.cluster.global, self.cluster.peers).await?;
-        let answers = status.nodes.into_iter().filter_map(|row| row.answer);
-
-        Ok(answers
-            .map(|answer| (answer.node_id, answer.total_keys))
-            .collect())
+        let lacks_writes = page.lacks_writes_of.is_none_or(|nodes| !nodes.is_empty());
+        Ok(lacks_writes && page.entries.is_empty())
     }
 
     /// Waits until the node has applied the log that it has now, and returns whether it did. A node that has just started
@@ -180,13 +234,32 @@ impl<'a> Source<'a> {
         })
     }
 
+    fn has_linearizable_pages(&self) -> bool {
+        let Some(store) = &self.cluster.store else {
+            return self.consistency == Consistency::Linearizable;
+        };
+
+        // The pages of a user's program consist of local reads, whatever else it offers.
+        let reads = store.client().map(|client| &client.reads);
+        store.programs.is_none()
+            && reads.is_some_and(|reads| reads.contains(&Consistency::Linearizable))
+    }
+
     /// Returns the page that follows the one whose `next` is `after`.
     pub(super) async fn page(&mut self, after: Option<&str>) -> Result<EntryPage, CliError> {
-        let may_change_node = match self.consistency {
-            Consistency::Linearizable => true,
-            Consistency::Leader => after.is_none(),
-            Consistency::Local => false,
-        };
+        let page = self.read_page(after).await?;
+
+        if self.run.is_some() && page.run != self.run {
+            let why = "the cluster has gone back in time, or its node has started again";
+            let error = CliError::new(ErrorCode::Incomplete, format!("the export stopped: {why}"));
+            return Err(error.hint("retry the export"));
+        }
+        self.run.clone_from(&page.run);
+        Ok(page)
+    }
+
+    async fn read_page(&mut self, after: Option<&str>) -> Result<EntryPage, CliError> {
+        let is_linearizable = self.consistency == Consistency::Linearizable;
         let deadline = Instant::now() + LEADER_TIMEOUT;
 
         loop {
@@ -194,60 +267,27 @@ impl<'a> Source<'a> {
             let page = self
                 .client
                 .entries(url, self.prefix, after, self.consistency);
-            let page = if self.consistency == Consistency::Linearizable {
+            let page = if is_linearizable {
                 self.cluster.time.explain(page).await
             } else {
                 page.await
             };
             match page {
                 Ok(page) => return Ok(page),
-                Err(_) if may_change_node && Instant::now() < deadline => {}
+                Err(_) if is_linearizable && Instant::now() < deadline => {}
                 Err(error) => return Err(self.failure(error)),
             }
-
-            self.cluster
-                .time
-                .check("no leader is ready for the export")
-                .await?;
-            sleep(POLL_INTERVAL).await;
-            self.node = self.cluster.leader().await?;
+            self.find_next_leader().await?;
         }
     }
 
-    /// Names the nodes that may have acknowledged writes which the export lacks. With Raft, there are none.
-    pub(super) async fn warn_of_other_nodes(&self) -> Result<(), CliError> {
-        if self.may_have_diverged {
-            out::warn(&format!(
-                "warning: some replicas differ or do not respond, so the export of {} can lack acknowledged writes; \
-                 heal all faults, and repeat it after `cluster wait equal`",
-                self.node.id
-            ));
-        }
+    async fn find_next_leader(&mut self) -> Result<(), CliError> {
+        let time = &self.cluster.time;
+        time.check("no leader is ready for the export").await?;
 
-        if self.consistency != Consistency::Leader {
-            return Ok(());
-        }
-
-        let answers = NodeAnswers::query(&self.cluster.nodes, NODE_TIMEOUT).await?;
-        let followers = answers.responding.iter();
-        let followers = followers.filter(|(_, status)| self.is_followed_by(status.as_ref()));
-        let followers: Vec<&NodeId> = followers.map(|(node, _)| &node.id).collect();
-
-        let mut others: Vec<&NodeId> = self.cluster.nodes.iter().map(|node| &node.id).collect();
-        others.retain(|id| **id != self.node.id && !followers.contains(id));
-        if !others.is_empty() {
-            let note = format!(
-                "note: the export has the keys of {}; in this mode, it can lack acknowledged writes of the nodes that do not follow it: {}",
-                self.node.id,
-                join(others, ", ")
-            );
-            out::note(self.cluster.global, &note);
-        }
+        sleep(POLL_INTERVAL).await;
+        self.node = self.cluster.leader().await?;
         Ok(())
-    }
-
-    fn is_followed_by(&self, status: Option<&NodeStatus>) -> bool {
-        status.is_some_and(|status| status.leader_id.as_ref() == Some(&self.node.id))
     }
 
     fn failure(&self, error: RequestError) -> CliError {

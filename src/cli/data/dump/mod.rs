@@ -3,8 +3,10 @@
 pub(crate) mod export;
 mod export_source;
 mod flaw;
+mod gap;
 pub(crate) mod import;
 mod lines;
+mod omissions;
 
 use std::path::Path;
 use std::time::Duration;
@@ -20,7 +22,7 @@ use crate::cli::shared::time_watch::TimeWatch;
 use crate::cli::shared::{CliError, GlobalArgs, target};
 use crate::client::data::RequestError;
 use crate::model::wire::control::NodeAddress;
-use crate::model::wire::store::ClientCapabilities;
+use crate::model::wire::store::{ClientCapabilities, StoreInfo};
 use crate::model::wire::subject::Subject;
 
 fn progress_of(global: &GlobalArgs) -> ProgressLine<'_> {
@@ -42,7 +44,7 @@ struct Cluster<'a> {
     peers: &'a Peers,
     nodes: Vec<NodeAddress>,
     /// `None` for the built-in store.
-    store_client: Option<ClientCapabilities>,
+    store: Option<StoreInfo>,
     has_sites: bool,
     time: TimeWatch<'a>,
 }
@@ -56,12 +58,11 @@ impl<'a> Cluster<'a> {
             (target::nodes(global, peers).await?, None)
         };
         let has_sites = Subject::of(store.as_ref()).has_sites();
-        let store_client = store.and_then(|store| store.capabilities.client);
         Ok(Cluster {
             global,
             peers,
             nodes,
-            store_client,
+            store,
             has_sites,
             time: TimeWatch::new(global, peers),
         })
@@ -78,7 +79,7 @@ impl<'a> Cluster<'a> {
             }
             // The endpoints of an attached cluster need not include its leader.
             if let (Some(client), Some((node, status))) =
-                (&self.store_client, answers.most_complete())
+                (self.store_client(), answers.most_complete())
                 && (!client.leaders
                     || (client.forwards_writes
                         && status.leader_id.is_some_and(|leader| !self.has(&leader))))
@@ -98,6 +99,10 @@ impl<'a> Cluster<'a> {
         let message = format!("{lack} within {}", humantime::format_duration(patience));
         Err(CliError::new(ErrorCode::NoLeader, message)
             .hint(target::remedy(self.global, self.peers).await))
+    }
+
+    fn store_client(&self) -> Option<&ClientCapabilities> {
+        self.store.as_ref()?.client()
     }
 
     fn has(&self, id: &NodeId) -> bool {

@@ -116,5 +116,6 @@ pub(super) const SCHEMAS: &[Schema] = &[
     schema!("check", "the result of `check --json`"),
     schema!("sim", "the result of `sim --json`"),
     schema!("compare", "the result of `compare --json`"),
+    schema!("export-result", "the result of `export --json`"),
     schema!("error", "an error of any command with --json"),
 ];

@@ -66,6 +66,8 @@ pub(super) struct KeyValue {
     pub(super) value: Vec<u8>,
     #[serde(deserialize_with = "number")]
     pub(super) mod_revision: u64,
+    /// The id of its lease, if it has one.
+    pub(super) lease: Option<String>,
 }
 
 #[derive(Deserialize)]

@@ -3,7 +3,7 @@
 //! [`local`] serves the members that `cluster` has started, and [`remote()`] those of a cluster that it attaches to. An
 //! attached endpoint may come to lead to another member or cluster, so each status checks who has answered.
 //!
-//! Three local members take about 370 MiB of disk space. Leases are neither shown nor exported.
+//! Three local members take about 370 MiB of disk space. An export only counts the keys that have a lease.
 
 mod connection;
 mod endpoint;

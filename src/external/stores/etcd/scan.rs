@@ -14,6 +14,7 @@ use super::connection::{Call, Connection, MAX_ANSWER_BYTES};
 use super::failure::{Failure, Refusal};
 use super::json::{KeyValue, Range};
 use super::key_range::KeyRange;
+use crate::model::wire::omission::{Omission, OmissionKind};
 use crate::stores::{Page, RawEntry, Scan};
 
 /// etcd limits an answer only by its number of keys. That number follows the sizes seen, to reach this size.
@@ -164,20 +165,35 @@ pub(super) async fn page(
         return Err(Failure::Refused(Refusal::Denied, why.to_owned()));
     }
 
+    let mut omitted = Vec::from_iter(unreadable_keys(&ranges, scan));
     for range in &ranges {
         let found = next_keys(connection, range, &mut cursor, scan).await?;
         if found.keys.is_empty() {
             continue;
         }
 
+        let leased = found.keys.iter().filter(|key| key.lease.is_some());
+        omitted.extend(Omission::new(OmissionKind::Lease).of_keys(leased.count()));
+
         let is_last = found.is_used_up && ranges.last() == Some(range);
         let entry = |KeyValue { key, value, .. }| RawEntry { key, value };
         return Ok(Page {
             entries: found.keys.into_iter().map(entry).collect(),
             next: if is_last { None } else { Some(cursor.text()) },
+            run: None,
+            omitted,
         });
     }
-    Ok(Page::default())
+    Ok(Page {
+        omitted,
+        ..Page::default()
+    })
+}
+
+/// The first page says if its `ranges` lack a part of the prefix.
+fn unreadable_keys(ranges: &[KeyRange], scan: &Scan) -> Option<Omission> {
+    let is_partial = scan.cursor.is_none() && ranges != [KeyRange::prefix(&scan.prefix)];
+    is_partial.then(|| Omission::new(OmissionKind::Unreadable))
 }
 
 fn unread_ranges(readable: &[KeyRange], scan: &Scan, cursor: &Cursor) -> Vec<KeyRange> {

@@ -11,6 +11,7 @@ pub(super) mod contents;
 mod dump;
 mod kv;
 mod messages;
+mod omissions;
 pub(crate) mod protocol;
 mod schema;
 mod start;
@@ -319,6 +320,8 @@ impl StoreClient for PostgresClient {
             Ok(Page {
                 next: rows.last().and_then(|row| row[0].clone()),
                 entries: rows.into_iter().filter_map(entry_of).collect(),
+                run: None,
+                omitted: omissions::find(&self.node(id)?.server, scan).await?,
             })
         })
     }

@@ -15,6 +15,7 @@ use tokio::time::timeout;
 
 use crate::base::sync::Mutex;
 use crate::client::data::RequestError;
+use crate::external::stores::redis::command::command;
 use crate::external::stores::redis::resp::{self, Head};
 
 const MAX_IDLE: usize = 32;
@@ -49,6 +50,16 @@ impl Pool {
         commands: [Cmd; N],
     ) -> Result<[Reply; N], RequestError> {
         self.send_all(&commands).await.map(into_array)
+    }
+
+    /// Sends the command `name` for each key, in one round trip.
+    pub(super) async fn send_for_each(
+        &self,
+        name: &str,
+        keys: &[Vec<u8>],
+    ) -> Result<Vec<Reply>, RequestError> {
+        let commands = Vec::from_iter(keys.iter().map(|key| command(name, key)));
+        self.send_all(&commands).await
     }
 
     pub(crate) async fn take(&self) -> Result<Connection, RequestError> {

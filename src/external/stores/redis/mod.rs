@@ -10,6 +10,7 @@ mod connection;
 pub(super) mod contents;
 mod digest;
 mod keyspace;
+mod omissions;
 mod probe;
 pub(crate) mod protocol;
 mod reply;

@@ -1,4 +1,4 @@
-//! Lists the keys of one server, page by page.
+//! Lists the keys of one server, page by page. A page with values leaves out the keys that hold no string.
 //!
 //! A new process orders its keys differently, so the cursor of an old one would skip some. Our cursor is therefore
 //! `RUN-CURSOR`: the server's `run_id`, and the cursor of `SCAN`.
@@ -7,7 +7,8 @@ use redis::{FromRedisValue, Value as Reply};
 
 use super::command::command;
 use super::connection::Pool;
-use super::reply::{SCAN_BOUNDARY, parse, parse_for_key};
+use super::omissions;
+use super::reply::{SCAN_BOUNDARY, error_code, parse};
 use crate::client::data::RequestError;
 use crate::stores::{Page, RawEntry, Scan};
 
@@ -32,8 +33,21 @@ pub(super) async fn page(server: &Pool, scan: &Scan) -> Result<Page, RequestErro
     let values: Vec<Option<Vec<u8>>> = if scan.keys_only {
         vec![Some(Vec::new()); keys.len()]
     } else {
-        for_each_key(server, "GET", &keys).await?
+        for_each_string(server, "GET", &keys).await?
     };
+
+    let mut page = Page::default();
+    let mut skipped = Vec::new();
+    for (key, value) in keys.into_iter().zip(values) {
+        // A key without a value has another type, or was deleted in the meantime.
+        match value {
+            Some(value) => page.entries.push(RawEntry { key, value }),
+            None => skipped.push(key),
+        }
+    }
+    if scan.with_omissions {
+        page.omitted = omissions::find(server, scan, &page.entries, &skipped).await?;
+    }
 
     if run != run_id(server).await? {
         return Err(RequestError::Unavailable(
@@ -41,13 +55,6 @@ pub(super) async fn page(server: &Pool, scan: &Scan) -> Result<Page, RequestErro
         ));
     }
 
-    let mut page = Page::default();
-    for (key, value) in keys.into_iter().zip(values) {
-        // A key without a value was deleted in the meantime.
-        if let Some(value) = value {
-            page.entries.push(RawEntry { key, value });
-        }
-    }
     if next_cursor != SCAN_BOUNDARY {
         page.next = Some(format!("{run}-{next_cursor}"));
     }
@@ -74,8 +81,8 @@ async fn keys_that_fit(server: &Pool, scan: &Scan, cursor: &str) -> Result<Batch
             return Ok(batch);
         }
 
-        let lengths: Vec<usize> = for_each_key(server, "STRLEN", &batch.keys).await?;
-        let pages = lengths.iter().sum::<usize>().div_ceil(PAGE_BYTES);
+        let lengths: Vec<Option<usize>> = for_each_string(server, "STRLEN", &batch.keys).await?;
+        let pages = lengths.iter().flatten().sum::<usize>().div_ceil(PAGE_BYTES);
         if pages <= 1 {
             return Ok(batch);
         }
@@ -83,18 +90,18 @@ async fn keys_that_fit(server: &Pool, scan: &Scan, cursor: &str) -> Result<Batch
     }
 }
 
-/// Sends the command `name` for each key, in one round trip.
-async fn for_each_key<T: FromRedisValue>(
+/// Sends the command `name` for each key. A key that is missing or holds no string gives `None`.
+async fn for_each_string<T: FromRedisValue>(
     server: &Pool,
     name: &str,
     keys: &[Vec<u8>],
-) -> Result<Vec<T>, RequestError> {
-    let commands: Vec<_> = keys.iter().map(|key| command(name, key)).collect();
-    let replies: Vec<Reply> = server.send_all(&commands).await?;
-    let pairs = replies.into_iter().zip(keys);
-    pairs
-        .map(|(reply, key)| parse_for_key(reply, key))
-        .collect()
+) -> Result<Vec<Option<T>>, RequestError> {
+    let replies = server.send_for_each(name, keys).await?;
+    let unless_other_type = |reply: Reply| match error_code(&reply) {
+        Some("WRONGTYPE") => Ok(None),
+        _ => parse(reply),
+    };
+    replies.into_iter().map(unless_other_type).collect()
 }
 
 /// Returns the glob for `prefix`, in which no byte of the prefix is a wildcard.

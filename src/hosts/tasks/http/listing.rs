@@ -1,14 +1,21 @@
 //! `GET /keys`: the node's keys in pages, ordered by their bytes.
 //!
 //! With `consistency`, the node refuses a page that may lack acknowledged writes. `export` relies on that.
+//! A leader cannot know of the writes behind a partition, but the process that runs all nodes can. So a request with
+//! [`COMPARE_HEADER`] also gets the nodes that hold such writes.
+
+use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::Request;
 use axum::response::Response;
 use http::StatusCode;
 use serde::Serialize;
+use tokio::time::{Instant, sleep};
 
 use crate::base::query;
 use crate::base::server::ClientConnection;
+use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::hosts::tasks::http::operation::Operation;
 use crate::hosts::tasks::http::reads::{self, INVALID_CONSISTENCY, Read, consistency};
@@ -16,12 +23,15 @@ use crate::hosts::tasks::http::writes::reject_unless_leader;
 use crate::hosts::tasks::http::{Service, key, response};
 use crate::hosts::tasks::view::ReadView;
 use crate::model::wire::data::Consistency;
-use crate::model::wire::dump::EntryPage;
+use crate::model::wire::dump::{CATCH_UP_TIMEOUT, COMPARE_HEADER, EntryPage};
+use crate::replica::multi_leader::{Backlog, Register, Registers};
 
 const DEFAULT_LIMIT: usize = 1000;
 const MAX_LIMIT: usize = 10_000;
 /// A page ends with the entry that reaches this size.
 const PAGE_BYTES: usize = 1 << 20;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -38,6 +48,14 @@ pub(crate) struct Listing {
     pub(crate) after: Option<Key>,
     limit: usize,
     with_values: bool,
+    compares: bool,
+}
+
+/// What a node says about itself in a page. [`EntryPage`] describes the fields.
+pub(crate) struct NodeFacts {
+    pub(crate) max_value: usize,
+    pub(crate) run: Option<String>,
+    pub(crate) lacks_writes_of: Option<Vec<NodeId>>,
 }
 
 impl Listing {
@@ -62,14 +80,41 @@ impl Listing {
                 Some("yes") => true,
                 Some(_) => return Err("Invalid values: it is yes or no"),
             },
+            compares: request.headers().contains_key(COMPARE_HEADER),
         })
+    }
+
+    /// Gives a multi-leader node a moment to receive what all `disks` hold now. Returns the nodes whose writes it still
+    /// lacks; `None` if the request does not ask for that, or no disk is known.
+    pub(crate) async fn await_other_sites(
+        &self,
+        disks: impl ExactSizeIterator<Item = (NodeId, Registers)>,
+        own_register: impl Fn(&Key) -> Option<Arc<Register>>,
+    ) -> Option<Vec<NodeId>> {
+        if !self.compares || disks.len() == 0 {
+            return None;
+        }
+
+        let mut backlog = Backlog::new(own_register);
+        for (holder, disk) in disks {
+            backlog.add(&holder, &disk, &self.prefix);
+        }
+
+        let deadline = Instant::now() + CATCH_UP_TIMEOUT;
+        loop {
+            let holders = backlog.holders();
+            if holders.is_empty() || Instant::now() >= deadline {
+                return Some(holders);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
     }
 
     /// Returns the first page of the `matching` keys.
     pub(crate) fn respond<'a>(
         &self,
         mut matching: impl Iterator<Item = (&'a Key, Value)>,
-        max_value: usize,
+        facts: NodeFacts,
     ) -> Response {
         let (mut entries, mut bytes) = (Vec::new(), 0);
         while entries.len() < self.limit
@@ -84,7 +129,10 @@ impl Listing {
         let page = EntryPage {
             next: last.map(|entry| entry.key.as_str().to_owned()),
             entries,
-            max_value: Some(max_value),
+            max_value: Some(facts.max_value),
+            run: facts.run,
+            lacks_writes_of: facts.lacks_writes_of,
+            omitted: Vec::new(),
         };
         response::json(StatusCode::OK, &page)
     }
@@ -114,15 +162,36 @@ pub(super) async fn keys(
             INVALID_CONSISTENCY,
         )),
     };
-    refusal.unwrap_or_else(|| page(service, &listing))
+    refusal.unwrap_or_else(|| own_page(service, &listing))
 }
 
+/// Returns a linearizable page. Any node of the same run can go on with the next one.
 pub(super) fn page(service: &Service, listing: &Listing) -> Response {
+    let run = service.context.acknowledged.run();
+    page_of_run(service, listing, run.map(|run| format!("{run:x}")))
+}
+
+/// Returns a page of this node's replica. After the loss of its disk, the node cannot go on with the next one.
+fn own_page(service: &Service, listing: &Listing) -> Response {
+    let run = service.context.acknowledged.run().unwrap_or_default();
+    let incarnation = service.view.read(|view| view.status.incarnation);
+
+    page_of_run(service, listing, Some(format!("{run:x}-{incarnation:x}")))
+}
+
+fn page_of_run(service: &Service, listing: &Listing, run: Option<String>) -> Response {
+    let holders = || service.context.acknowledged.holders_beyond(&service.id);
+    let facts = NodeFacts {
+        max_value: service.context.max_value,
+        run,
+        lacks_writes_of: listing.compares.then(holders).flatten(),
+    };
+
     // The copy shares its memory with the store, and the node goes on writing meanwhile.
     let store = service.view.read(|view| view.store.read_view());
     let matching = store.with_prefix(&listing.prefix, listing.after.as_ref());
     let entries = matching.map(|(key, slot)| (key, slot.value.clone()));
-    listing.respond(entries, service.context.max_value)
+    listing.respond(entries, facts)
 }
 
 fn reject_unless_complete_leader(service: &Service, prefix: &Key) -> Option<Response> {

@@ -61,7 +61,7 @@ impl Sink {
     pub(super) async fn of(cluster: &Cluster<'_>) -> Result<Sink, CliError> {
         let patience = cluster.time.patience(REQUEST_TIMEOUT).await;
         let client = || target::data_client(patience);
-        if cluster.store_client.is_some() {
+        if cluster.store_client().is_some() {
             return Ok(Sink::Gateway(Gateway {
                 client: client()?,
                 request_keys: Cell::new(FIRST_REQUEST_KEYS),
