@@ -232,6 +232,9 @@ fn separate_node_that_does_not_answer_may_have_other_writes() {
     run(&["wait", "equal", PATIENT]).success();
     run(&["export"]).success().stdout(ONE_KEY);
 
+    let one_peer = cluster_in(home.path(), &["export", "--peers", &urls[0]]).assert();
+    one_peer.code(1).stderr(contains("does not list all nodes"));
+
     drop(follower);
     run(&["export"]).code(1).stderr(contains("does not answer"));
 }

@@ -65,7 +65,7 @@ fn bytes_survive_from_redis_to_etcd() {
 fn omitted_after(engine: &str, script: &str) -> (Value, String) {
     let home = Home::new();
     let script = format!(
-        "set -e; cluster put a 1; cluster export --json plain.jsonl >plain.json; {script}
+        "set -eu; : ${{CLUSTER_URLS:?}}; cluster put a 1; cluster export --json plain.jsonl >plain.json; {script}
          cluster export --json >keys.jsonl 2>result.json; cluster export keys.jsonl >result.txt"
     );
     let words = [
@@ -84,7 +84,7 @@ fn omitted_after(engine: &str, script: &str) -> (Value, String) {
 fn export_of_redis_names_other_databases_types_and_expiries() {
     let fill = "for n = 1, 3000 do redis.call('SET', n, 1, 'EX', 9999) end";
     let script = format!(
-        "run() {{ redis-cli -u \"$REDIS_URL\" \"$@\"; }}; run EVAL \"{fill}\" 0; run LPUSH queue job; run -n 3 SET b 2"
+        "run() {{ redis-cli -u \"$CLUSTER_URLS\" \"$@\"; }}; run EVAL \"{fill}\" 0; run LPUSH queue job; run -n 3 SET b 2"
     );
     let (omitted, text) = omitted_after("redis", &script);
 
@@ -108,7 +108,7 @@ fn export_of_redis_names_other_databases_types_and_expiries() {
 #[test]
 fn export_of_postgres_names_other_databases_and_tables() {
     let script =
-        "psql -X \"$DATABASE_URL\" -c 'create database shop' -c 'create table users (id int)'";
+        "psql -X \"$CLUSTER_URLS\" -c 'create database shop' -c 'create table users (id int)'";
     let (omitted, text) = omitted_after("postgres", script);
 
     let expected = json!([
@@ -121,7 +121,8 @@ fn export_of_postgres_names_other_databases_and_tables() {
 
 #[test]
 fn export_of_etcd_names_leases() {
-    let script = "etcdctl put b 2 --lease $(etcdctl lease grant 9999 | cut -d' ' -f2)";
+    let script = "run() { etcdctl --endpoints \"$CLUSTER_URLS\" \"$@\"; }
+        run put b 2 --lease $(run lease grant 9999 | cut -d' ' -f2)";
     let (omitted, text) = omitted_after("etcd", script);
 
     assert_eq!(omitted, json!([{"kind": "lease", "keys": 1}]));

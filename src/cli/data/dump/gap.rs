@@ -20,6 +20,8 @@ pub(super) struct Gap {
 enum Evidence {
     /// These nodes are known to hold writes that the source lacks.
     HeldBy(Vec<NodeId>),
+    /// The source knows more members than the command.
+    UnlistedMembers,
     Silent(NodeId),
     AlsoLeads(NodeId),
     DoesNotFollow(NodeId),
@@ -41,9 +43,10 @@ impl Gap {
         store: Option<&StoreInfo>,
     ) -> Option<Gap> {
         let own_row = status.nodes.iter().find(|row| row.id == *source);
-        let mut others = status.members().filter(|row| row.id != *source);
+        let mut others = status.nodes.iter().filter(|row| row.id != *source);
 
         let evidence = match own_row.and_then(|row| row.answer.as_ref()) {
+            Some(own) if count_members(own) > status.nodes.len() => Evidence::UnlistedMembers,
             Some(own) => others.find_map(|other| compare(own, other, store))?,
             None => Evidence::Silent(source.clone()),
         };
@@ -55,6 +58,11 @@ impl Gap {
     pub(super) fn is_suspected(&self) -> bool {
         !matches!(self.evidence, Evidence::HeldBy(_))
     }
+}
+
+fn count_members(node: &NodeStatus) -> usize {
+    let detail = node.detail.as_ref();
+    detail.map_or(0, |detail| detail.members.len())
 }
 
 fn compare(own: &NodeStatus, row: &NodeRow, store: Option<&StoreInfo>) -> Option<Evidence> {
@@ -89,6 +97,7 @@ impl fmt::Display for Gap {
                     "{source} lacks acknowledged writes that are on {holders}"
                 );
             }
+            Evidence::UnlistedMembers => "--peers does not list all nodes".to_owned(),
             Evidence::Silent(node) => format!("{node} does not answer"),
             Evidence::AlsoLeads(node) => format!("{node} also leads"),
             Evidence::DoesNotFollow(node) => format!("{node} does not follow it"),
