@@ -211,6 +211,8 @@ async fn go_forward(
     check_are_undone(&timeline, count)?;
 
     journal.begin_replay(ReplayDirection::Forward)?;
+    // An export must not join the pages from before and after the replay.
+    shared.host.core().events.acknowledged().begin_run();
     drop(turn);
 
     let start = timeline.done().len();

@@ -51,7 +51,7 @@ pub(super) struct Shared {
     pub(super) connections: Connections,
     pub(super) access: AccessControl,
     pub(super) losses: Mutex<Losses>,
-    /// The last state of each node, also of a dead one, for the recording. A wiped node has none.
+    /// The last state of each node, also of a dead one, for the recording and for `export`. A wiped node has none.
     pub(super) states: Mutex<BTreeMap<NodeId, Arc<Mutex<State>>>>,
     /// No fault changes this clock.
     pub(super) true_clock: Clock,
@@ -102,10 +102,8 @@ impl Node {
 
     /// Starts the tasks. Without a `log`, the saved state of the replica is the disk.
     pub(super) fn start(self: &Arc<Self>, log: Option<LogFile>) {
-        if self.core.recorder.is_some() {
-            let mut states = self.cluster.states.lock();
-            states.insert(self.id.clone(), self.state.clone());
-        }
+        let state = self.state.clone();
+        self.cluster.states.lock().insert(self.id.clone(), state);
 
         task::spawn_in(&self.tasks, self.clone().save_changes(log));
         let node = self.clone();

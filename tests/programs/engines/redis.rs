@@ -144,9 +144,8 @@ fn scan_takes_a_prefix_as_text_and_refuses_other_types_by_name() {
     assert_eq!(up.says(&["export"]).lines().count(), 3001);
     redis_cli(&up, 1, &["LPUSH", "queue", "job"]);
     assert_eq!(up.says(&["keys", "q"]), "queue");
-    for command in [["get", "queue"].as_slice(), &["export"]] {
-        assert!(error_of(&up, command).1.contains("\"queue\" holds a list"));
-    }
+    let (_, error) = error_of(&up, &["get", "queue"]);
+    assert!(error.contains("\"queue\" holds a list"));
 }
 
 #[test]

@@ -236,7 +236,9 @@ async fn shrink_and_save(
     };
 
     // The file exists from here on, even if the user ends the command. The second call reports what goes wrong.
-    let _ = save(&schedule);
+    if !output_file::is_stream(&file) {
+        let _ = save(&schedule);
+    }
     let mut found = hunt.shrink(schedule, run).await;
     let written = save(&found.schedule);
 
