@@ -28,8 +28,8 @@ def server(*settings: str) -> Iterator[str]:
     """Yields the URL of a server's own port, so that no proxy stands before it."""
     up = Up(1, "--engine", "postgres", *(f"--set={setting}" for setting in settings))
     try:
-        port = sql(up.state["nodes"][0]["url"], "show port")
-        yield f"postgresql://postgres@127.0.0.1:{port}/postgres"
+        url = up.state["nodes"][0]["url"]
+        yield f"{url.split('@')[0]}@127.0.0.1:{sql(url, 'show port')}/postgres"
     finally:
         up.end()
 
@@ -110,7 +110,7 @@ def pgbench_with(options: Namespace, setting: str) -> None:
     with server(setting) as direct:
         subprocess.run(["pgbench", "-iq", "-s", "16", direct], check=True, stderr=subprocess.DEVNULL)
         proxy = Up(None, "--server", direct)
-        front = f"postgresql://postgres@{proxy.state['nodes'][0]['url'].split('/')[2]}/postgres"
+        front = f"{direct.split('@')[0]}@{proxy.state['nodes'][0]['url'].split('/')[2]}/postgres"
         for clients in (1, 16):
             found = pairs(partial(rate, front, clients), partial(rate, direct, clients), options.pairs)
             spread = f"{found['ratios'][0]:.2f}–{found['ratios'][-1]:.2f}"

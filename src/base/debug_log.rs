@@ -20,7 +20,7 @@ use tracing::{Level, debug};
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
 
-use super::secrets::{Secrets, is_secret_variable};
+use super::secrets::Secrets;
 use super::text::clean;
 
 const VARIABLE: &str = "CLUSTER_LOG";
@@ -36,7 +36,7 @@ pub(crate) fn start() {
     if !is_wanted {
         return;
     }
-    SECRETS.get_or_init(secrets_of_environment);
+    SECRETS.get_or_init(Secrets::of_shell);
 
     // Libraries such as hyper would log the headers of requests.
     let only_this_crate = Targets::new().with_target("cluster", Level::DEBUG);
@@ -97,16 +97,6 @@ impl<T, E: Display> OrLog for Result<T, E> {
             debug!(target: "cluster", %place, "cannot {step}: {error:#}");
         }
     }
-}
-
-fn secrets_of_environment() -> Secrets {
-    let mut secrets = Secrets::default();
-    for (name, value) in std::env::vars_os() {
-        if is_secret_variable(&name.to_string_lossy()) {
-            secrets.add(&value.to_string_lossy(), &[]);
-        }
-    }
-    secrets
 }
 
 /// The subscriber gives it each event whole, in one call of `write`.

@@ -12,6 +12,7 @@
 //! | `error_code` | the codes of errors |
 //! | `shell` | builds the commands that hints suggest, and quotes them |
 //! | `secrets` | masks passwords |
+//! | `spelling` | finds a text in which some characters are escaped |
 //! | `waiting` | says what a slow command waits for |
 //! | `notes` | prints notes, or holds them for an error in JSON |
 //! | `query` | reads query strings |
@@ -45,6 +46,7 @@ pub(crate) mod rules;
 pub(crate) mod secrets;
 pub mod server;
 pub(crate) mod shell;
+mod spelling;
 pub(crate) mod sync;
 pub mod task;
 pub(crate) mod template;

@@ -5,6 +5,14 @@
 //!
 //! To mask a password such as `test` everywhere would spoil the text, and give the password away. So the more a password
 //! looks like a word, the fewer places count: see [`Reach`].
+//!
+//! The secrets of the shell and of all nodes that this process has started are [`hidden`] from every recording.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, LazyLock};
+
+use super::spelling;
+use super::sync::Mutex;
 
 const MASK: &str = "***";
 /// A shorter password may be a part of an ordinary word.
@@ -14,10 +22,14 @@ const LONGEST_WORD: usize = 15;
 /// A shorter piece of a password is masked only in the place of a password.
 const DISTINCT_PIECE: usize = 4;
 /// Long words that people choose as the password of a test server, and that also occur in ordinary output.
-const COMMON_WORDS: [&str; 9] = [
+const COMMON_WORDS: [&str; 13] = [
+    "candidate",
     "connection",
     "database",
     "development",
+    "election",
+    "follower",
+    "heartbeat",
     "integration",
     "localhost",
     "password",
@@ -30,6 +42,19 @@ const PASSWORD_NAMES: [&str; 5] = ["password", "passwd", "pass", "psw", "pwd"];
 const CUT_AFTER: [&str; 5] = ["..", "…", "[", "'..", "\".."];
 const CUT_BEFORE: [&str; 3] = ["..", "…", "chars]"];
 
+static HIDDEN: LazyLock<Mutex<Hidden>> = LazyLock::new(|| {
+    Mutex::new(Hidden {
+        secrets: Secrets::of_shell().into(),
+        visible: BTreeSet::new(),
+    })
+});
+
+struct Hidden {
+    secrets: Arc<Secrets>,
+    /// Words that are printed anyway.
+    visible: BTreeSet<String>,
+}
+
 #[derive(Clone, Default)]
 pub(crate) struct Secrets(Vec<Secret>);
 
@@ -39,14 +64,71 @@ struct Secret {
     reach: Reach,
 }
 
-/// Where a secret is masked.
-#[derive(Clone, Copy, PartialEq)]
+/// Where a secret is masked, from the fewest places to the most.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Reach {
     /// Only in the place of a password: in a URL, or after a name such as `password`.
     Place,
     /// Also where it stands alone.
     Word,
     Anywhere,
+}
+
+/// Returns the secrets that this process knows.
+pub(crate) fn hidden() -> Arc<Secrets> {
+    HIDDEN.lock().secrets.clone()
+}
+
+/// Adds `secrets` to the [`hidden`] ones. If one source finds that a secret is an ordinary word, that counts.
+pub(crate) fn hide(secrets: &Secrets) {
+    let mut hidden = HIDDEN.lock();
+
+    for Secret { text, reach } in &secrets.0 {
+        let is_visible = hidden.visible.contains(text);
+        let reach = if is_visible { Reach::Place } else { *reach };
+
+        let all = &mut Arc::make_mut(&mut hidden.secrets).0;
+        match all.iter_mut().find(|known| known.text == *text) {
+            Some(known) => known.reach = known.reach.min(reach),
+            None => all.push(Secret {
+                text: text.clone(),
+                reach,
+            }),
+        }
+    }
+}
+
+/// Says that `word` is printed anyway. The name of a service is often its password too.
+pub(crate) fn keep_visible(word: &str) {
+    let mut hidden = HIDDEN.lock();
+    hidden.visible.insert(word.to_owned());
+
+    let all = &mut Arc::make_mut(&mut hidden.secrets).0;
+    for secret in all.iter_mut().filter(|secret| secret.text == word) {
+        secret.reach = Reach::Place;
+    }
+}
+
+/// Returns what stands before the `@` in the address of `url`.
+fn account_of(url: &str) -> Option<&str> {
+    let (_, rest) = url.split_once("://")?;
+    let address = rest.split(['/', '?']).next()?;
+
+    Some(address.rsplit_once('@')?.0)
+}
+
+pub(crate) fn password_of(url: &str) -> Option<&str> {
+    Some(account_of(url)?.split_once(':')?.1)
+}
+
+/// Adds `password` to a URL that has a user, but no password.
+pub(crate) fn with_password(url: &str, password: Option<&str>) -> String {
+    match account_of(url).zip(password) {
+        Some((user, password)) if !user.contains(':') => {
+            url.replacen(&format!("{user}@"), &format!("{user}:{password}@"), 1)
+        }
+        _ => url.to_owned(),
+    }
 }
 
 /// Leaves out `PWD` and `OLDPWD`, which are directories.
@@ -61,6 +143,12 @@ pub(crate) fn is_password_name(name: &str) -> bool {
 pub(crate) fn is_secret_variable(name: &str) -> bool {
     let last_word = name.rsplit('_').next().unwrap_or(name).to_ascii_uppercase();
     is_password_name(name) || ["SECRET", "TOKEN", "KEY", "APIKEY"].contains(&last_word.as_str())
+}
+
+/// Whether the value of this variable is printed anyway, as the name of a user or of a database is.
+pub(crate) fn is_public_name(name: &str) -> bool {
+    let endings = ["USER", "NAME", "DATABASE", "DB"];
+    endings.iter().any(|ending| name.ends_with(ending))
 }
 
 pub(crate) fn is_secret_name(name: &str) -> bool {
@@ -96,6 +184,28 @@ impl std::fmt::Debug for Secrets {
 }
 
 impl Secrets {
+    /// Returns the values of the variables of this process whose names are those of secrets.
+    pub(super) fn of_shell() -> Secrets {
+        let mut secrets = Secrets::default();
+        for (name, value) in std::env::vars_os() {
+            if is_secret_variable(&name.to_string_lossy()) {
+                secrets.add(&value.to_string_lossy(), &[]);
+            }
+        }
+        secrets
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// A quick test, for a `text` that may also be JSON. If it is false, the text has the beginning of no secret.
+    pub(crate) fn may_be_in(&self, text: &str) -> bool {
+        let has_sign = |secret: &Secret| text.contains(secret.sign());
+
+        text.contains('%') || self.0.iter().any(has_sign)
+    }
+
     /// `public` has words that are printed anyway, such as the name of the user or the database.
     pub(crate) fn add(&mut self, text: &str, public: &[&str]) {
         let is_letters =
@@ -139,11 +249,15 @@ impl Secrets {
         let mut position = before.len();
         while let Some(next) = whole[position..].chars().next() {
             let (before, rest) = whole.split_at(position);
+            let is_cut = CUT_BEFORE.iter().any(|mark| before.ends_with(mark));
+            let may_be_escape = "%+\\".contains(next);
+
             // One secret may contain another.
             let longest = self
                 .0
                 .iter()
-                .filter_map(|it| it.length_at(before, rest))
+                .filter(|secret| is_cut || may_be_escape || secret.text.starts_with(next))
+                .filter_map(|secret| secret.length_at(before, rest, is_cut))
                 .max();
             masked += longest.map_or(&rest[..next.len_utf8()], |_| MASK);
             position += longest.unwrap_or(next.len_utf8());
@@ -153,21 +267,26 @@ impl Secrets {
 }
 
 impl Secret {
-    /// Returns how many bytes at the start of `rest` are this secret, or a piece of it.
-    fn length_at(&self, before: &str, rest: &str) -> Option<usize> {
-        let is_cut = CUT_BEFORE.iter().any(|mark| before.ends_with(mark));
+    /// Returns its first letters or digits, which JSON does not escape.
+    fn sign(&self) -> &str {
+        let is_other = |c: char| !c.is_ascii_alphanumeric();
+        let run = self.text.split(is_other).find(|run| !run.is_empty());
+        let run = run.unwrap_or_default();
+
+        &run[..run.len().min(DISTINCT_PIECE)]
+    }
+
+    /// Returns how many bytes at the start of `rest` are this secret, or a piece of it. If `before` ends with the mark
+    /// of a cut, the piece may begin anywhere.
+    fn length_at(&self, before: &str, rest: &str, is_cut: bool) -> Option<usize> {
         let starts = self
             .text
             .char_indices()
             .take(if is_cut { usize::MAX } else { 1 });
         let lengths = starts.filter_map(|(start, _)| {
-            let same = self.text[start..]
-                .chars()
-                .zip(rest.chars())
-                .take_while(|(a, b)| a == b);
-            let length: usize = same.map(|(c, _)| c.len_utf8()).sum();
-            (length > 0 && self.is_shown(before, start..start + length, &rest[length..]))
-                .then_some(length)
+            let (length, after) = spelling::strip_common_prefix(&self.text[start..], rest);
+            (length > 0 && self.is_shown(before, start..start + length, after))
+                .then_some(rest.len() - after.len())
         });
         lengths.max()
     }
@@ -185,12 +304,16 @@ impl Secret {
         if is_in_place && (is_cut || after.is_empty() || has_end && ends_word) {
             return true;
         }
-        let starts_word = piece.start > 0 || !continues_word(before.chars().rev());
+        let starts_word = piece.start > 0
+            || spelling::ends_with_escape(before)
+            || !continues_word(before.chars().rev());
         match self.reach {
             Reach::Place => false,
             Reach::Anywhere if piece.len() == self.text.len() => true,
             Reach::Anywhere if piece.len() >= DISTINCT_LENGTH && (is_cut || has_end) => true,
             _ if piece.len() < DISTINCT_PIECE.min(self.text.len()) => false,
+            // We cut at a fixed length, and so at any place of a word.
+            Reach::Anywhere if after.starts_with('…') => true,
             _ => starts_word && (is_cut || has_end && ends_word),
         }
     }

@@ -9,9 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::base::error_code::ErrorCode;
-use crate::base::secrets::{Secrets, mask_passwords};
+use crate::base::secrets::{self, Secrets, is_password_name, mask_passwords, password_of};
 use crate::external::processes::{self, EngineSpec};
 use crate::external::servers::{Environment, Names, Servers};
+use crate::external::stores::known;
 use crate::hosts::cluster::boot::BootExtras;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::{ClusterOptions, StartError};
@@ -95,18 +96,41 @@ impl Launch {
     pub(crate) fn variables(&self, nodes: &[NodeAddress]) -> Vec<(String, String)> {
         match self.servers() {
             Some(servers) => servers.variables(nodes),
-            None => self
-                .environment
-                .rewritten_for(&self.variables, &nodes[0].url),
+            None => self.variables_for(&nodes[0].url),
         }
+    }
+
+    /// Returns the variables for our node at `url`, in the user's form.
+    pub(crate) fn variables_for(&self, url: &str) -> Vec<(String, String)> {
+        let mut variables = self.environment.rewritten_for(&self.variables, url);
+        variables.extend(known::password_variable(url));
+
+        self.fill_in_password(variables, url)
+    }
+
+    /// A variable of `--env` with a name such as `DB_PASSWORD` gets the password of `url`, in place of an address.
+    fn fill_in_password(
+        &self,
+        mut variables: Vec<(String, String)>,
+        url: &str,
+    ) -> Vec<(String, String)> {
+        for (name, value) in &mut variables {
+            if let Some(password) = password_of(url)
+                && is_password_name(name)
+                && self.variables.contains(name)
+            {
+                password.clone_into(value);
+            }
+        }
+        variables
     }
 
     /// Returns the variables of `--env` for our node at `url`, without the user's driver and parameters.
     pub(crate) fn plain_variables(&self, url: &str) -> Vec<(String, String)> {
-        Names::group(&self.variables)
-            .iter()
-            .flat_map(|names| names.leading_to(url))
-            .collect()
+        let groups = Names::group(&self.variables);
+        let variables = groups.iter().flat_map(|names| names.leading_to(url));
+
+        self.fill_in_password(variables.collect(), url)
     }
 
     fn secrets(&self) -> &Secrets {
@@ -114,8 +138,9 @@ impl Launch {
             .map_or(&self.environment.secrets, |servers| &servers.secrets)
     }
 
-    /// Returns `text` without the secrets of the user's servers and variables.
+    /// Returns `text` without the secrets of the user's servers and variables, and those of our nodes.
     pub(crate) fn mask(&self, text: &str) -> String {
+        let text = &secrets::hidden().mask_known("", text);
         match self.servers() {
             Some(_) => self.secrets().mask(text),
             None => mask_passwords(&self.secrets().mask_known("", text)),
@@ -136,6 +161,10 @@ impl Launch {
 
     /// `notify` gets what the user should know of a boot that has succeeded.
     pub(crate) async fn boot(self, notify: fn(String)) -> Result<Arc<dyn NodeHost>, StartError> {
+        // The launch of a scenario has not read the variables of the shell.
+        secrets::hide(&Environment::read(&[])?.secrets);
+        secrets::hide(self.secrets());
+
         let (options, foreign) = (self.options, |what, hint| {
             StartError::failed(ErrorCode::ForeignDisk, what, hint)
         });

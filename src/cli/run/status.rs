@@ -6,6 +6,7 @@ use clap::Args;
 use serde::Serialize;
 
 use crate::base::rules::MissingRules;
+use crate::base::secrets::with_password;
 use crate::base::text::format_duration;
 use crate::base::types::{Election, Role};
 use crate::cli::shared::command_line::{CommandLine, add_cluster_name};
@@ -15,7 +16,7 @@ use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::client::cluster_status;
 use crate::front::views::pace::pace_notice;
 use crate::front::views::{entries, faults, table};
-use crate::model::wire::control::ClusterStatus;
+use crate::model::wire::control::{ClusterStatus, password_of_nodes};
 use crate::model::wire::entries::LogTails;
 use crate::model::wire::pace::WithTime;
 use crate::model::wire::store::StoreInfo;
@@ -62,6 +63,9 @@ struct WithRules<T> {
 pub(crate) async fn run(args: &Status, global: &GlobalArgs) -> Result<(), CliError> {
     let store = store(global, &args.peers).await?;
     let mut status = target::status(global, &args.peers).await?;
+    if args.peers.peers.is_empty() {
+        add_password(&mut status, global);
+    }
     let store = store.as_ref();
     let time = TimeWatch::new(global, &args.peers).state().await;
     let tails = match find_quietly(global).filter(|_| args.entries) {
@@ -109,6 +113,17 @@ pub(crate) async fn run(args: &Status, global: &GlobalArgs) -> Result<(), CliErr
         text = format!("{text}\n\n{}", entries::tables(&tails.logs, out::width()));
     }
     out::print_coloured(&text)
+}
+
+/// The control API leaves the password out of the URLs, and users copy them from here.
+fn add_password(status: &mut ClusterStatus, global: &GlobalArgs) {
+    let Some(running) = find_quietly(global) else {
+        return;
+    };
+
+    for row in &mut status.nodes {
+        row.url = with_password(&row.url, password_of_nodes(&running.state.nodes));
+    }
 }
 
 /// Names the load that the board or the page has started, because it outlives them.

@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 use crate::base::debug_log::OrLog;
 use crate::base::event::event_text::Lang;
 use crate::base::notes;
+use crate::base::secrets::{password_of, with_password};
 use crate::cli::run::up_log::UpLog;
 use crate::cli::run::{background_log, stop};
 use crate::cli::shared::boot_errors::CONTROL_SERVER;
@@ -269,7 +270,7 @@ fn banner(global: &GlobalArgs, cluster: &dyn NodeHost, state: &StateFile) -> Str
         directory => format!("data in {directory}"),
     };
     let mut head = format!("cluster {}: {nodes}, {mode}; {data}\n", info.name);
-    for node in &info.nodes {
+    for node in &state.nodes {
         head.push_str(&format!("\n  {}", addresses(node, store.as_ref())));
     }
     if let Some(store) = store.as_ref().filter(|it| it.subject().has_sites()) {
@@ -311,6 +312,7 @@ pub(crate) fn addresses(node: &NodeAddress, store: Option<&StoreInfo>) -> String
         .into_iter()
         .flatten();
     further.fold(node.url.clone(), |line, (name, url)| {
+        let url = with_password(url, password_of(&node.url));
         format!("{line}  {name}: {url}")
     })
 }

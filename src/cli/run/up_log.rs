@@ -6,6 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::base::event::Event;
+use crate::base::secrets::with_password;
 use crate::cli::run::up::WithControl;
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::client::registry::StateFile;
@@ -13,6 +15,7 @@ use crate::front::views::lines::EventFormatter;
 use crate::front::views::log_lines::LogStyle;
 use crate::hosts::cluster::events::EventLog;
 use crate::hosts::cluster::host::NodeHost;
+use crate::model::wire::control::{EventRecord, password_of_nodes};
 use crate::model::wire::log::{LogPosition, gathering_time};
 
 /// The most events that are read at once.
@@ -97,6 +100,15 @@ impl<'a> UpLog<'a> {
         }
     }
 
+    /// A program takes the addresses of the nodes from these events.
+    fn print_json(&self, mut record: EventRecord) -> Result<(), CliError> {
+        if let Event::Listening { url } = &mut record.event {
+            *url = with_password(url, password_of_nodes(&self.state.nodes));
+        }
+
+        out::print_json(&WithControl::new(&record, self.state))
+    }
+
     fn print_events(&mut self) -> Result<(), CliError> {
         loop {
             let page = self.log.after(self.printed.events, PAGE);
@@ -107,7 +119,7 @@ impl<'a> UpLog<'a> {
 
             for record in &page {
                 let Format::Chapter(formatter) = &mut self.format else {
-                    out::print_json(&WithControl::new(record, self.state))?;
+                    self.print_json(record.clone())?;
                     continue;
                 };
                 if let Some(line) = formatter.format(record) {

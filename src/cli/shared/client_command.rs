@@ -14,6 +14,7 @@ use tokio::process::Command;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
+use crate::base::secrets::{password_of, with_password};
 use crate::cli::shared::notices::notify;
 use crate::cli::shared::{CliError, out};
 use crate::client::control::ControlClient;
@@ -248,11 +249,11 @@ fn set_variables(
 }
 
 fn environment(state: &StateFile, store: Option<&StoreInfo>) -> Vec<(String, OsString)> {
-    let mut urls: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    let mut urls: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for node in &state.nodes {
         urls.entry("CLUSTER_URLS".to_owned())
             .or_default()
-            .push(&node.url);
+            .push(node.url.clone());
         for (name, url) in store
             .and_then(|store| store.addresses.get(&node.id))
             .into_iter()
@@ -263,7 +264,7 @@ fn environment(state: &StateFile, store: Option<&StoreInfo>) -> Vec<(String, OsS
                 .replace(|c: char| !c.is_ascii_alphanumeric(), "_");
             urls.entry(format!("CLUSTER_{name}_URLS"))
                 .or_default()
-                .push(url);
+                .push(with_password(url, password_of(&node.url)));
         }
     }
     let texts = [
@@ -277,7 +278,14 @@ fn environment(state: &StateFile, store: Option<&StoreInfo>) -> Vec<(String, OsS
     let urls = urls
         .into_iter()
         .map(|(name, urls)| (name, urls.join(",").into()));
-    texts.chain(urls).chain(path_with_this_program()).collect()
+    let password = state
+        .nodes
+        .first()
+        .and_then(|node| known::password_variable(&node.url));
+    let password = password.map(|(name, password)| (name, password.into()));
+
+    let all = texts.chain(urls).chain(password);
+    all.chain(path_with_this_program()).collect()
 }
 
 /// Lets the command call `cluster`, also after `cargo run`.

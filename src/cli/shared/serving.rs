@@ -7,6 +7,7 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use crate::base::secrets::with_password;
 use crate::base::server::reachable;
 use crate::base::task;
 use crate::cli::shared::out;
@@ -19,6 +20,7 @@ use crate::hosts::cluster::access::AccessRules;
 use crate::hosts::cluster::boot::random_seed;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::sockets::ReservedPort;
+use crate::model::wire::control::NodeAddress;
 use crate::trials::harness::temporary_cluster::{PresentHost, TemporaryCluster};
 
 /// The port and the token of a control server. The clusters of a lesson share one, so that an open page reaches them all.
@@ -70,7 +72,7 @@ impl TemporaryCluster {
             token: port.token.clone(),
             nonce: info.nonce,
             started_at: info.started_at,
-            nodes: info.nodes,
+            nodes: nodes_with_password(&*cluster),
             log,
         };
         let control = ControlClient::new(&state.control, &state.token)
@@ -118,6 +120,15 @@ impl TemporaryCluster {
     }
 }
 
+/// Only our user can read a state file, so its URLs are complete.
+fn nodes_with_password(cluster: &dyn NodeHost) -> Vec<NodeAddress> {
+    let mut nodes = cluster.info().nodes;
+    for node in &mut nodes {
+        node.url = with_password(&node.url, cluster.password());
+    }
+    nodes
+}
+
 /// Writes the state file, with the current nodes.
 pub(crate) fn publish(
     name_lock: &StateFileLock,
@@ -125,7 +136,7 @@ pub(crate) fn publish(
     cluster: &dyn NodeHost,
 ) -> Result<(), RegistryError> {
     let mut state = state.clone();
-    state.nodes = cluster.info().nodes;
+    state.nodes = nodes_with_password(cluster);
 
     let engine = cluster.store().map(|store| store.engine);
     let may_replay = cluster.core().net.journal().may_replay();

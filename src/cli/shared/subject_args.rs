@@ -139,6 +139,7 @@ pub(crate) struct SubjectArgs {
     /// in separate variables, specify both: --env DB_HOST --env DB_PORT.
     ///
     /// With --engine or --exec, no existing server is used, and the variable is set to the address of the first node.
+    /// With PostgreSQL, a variable such as DB_PASSWORD is set to its password.
     #[arg(long = "env", value_name = "NAME")]
     pub(super) variables: Vec<String>,
     /// Read environment variables for --env and for your command from this file, such as .env

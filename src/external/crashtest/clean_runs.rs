@@ -16,6 +16,7 @@ use super::server_set::ServerSet;
 use super::servers::ServerPool;
 use super::trace::Trace;
 use super::tracer::traced_run;
+use crate::external::points::login;
 use crate::external::points::run::RunError;
 use crate::external::stores::contents::Counter;
 
@@ -65,10 +66,15 @@ pub(super) async fn read_clean(runner: CommandRunner<'_, '_>) -> Result<State, R
 pub(super) async fn successful_run(runner: CommandRunner<'_, '_>) -> Result<Trace, RunError> {
     let (trace, failure) = traced_run(runner).await?;
 
-    match failure {
-        Some(failure) => Err(failed_without_faults(&failure, runner.pool.setup)),
-        None => Ok(trace),
+    let requests = trace.steps.iter().map(|step| &step.logged);
+
+    if let Some(failure) = failure {
+        let error = failed_without_faults(&failure, runner.pool.setup);
+        return Err(login::explain(error, requests));
     }
+
+    login::check(requests)?;
+    Ok(trace)
 }
 
 async fn clean_run(runner: CommandRunner<'_, '_>) -> Result<CleanRun, RunError> {

@@ -63,7 +63,8 @@ impl ServerSet {
         for node in &self.clusters[position].state.nodes {
             let url = LoopbackUrl::parse(&node.url).ok_or_else(|| not_on_loopback(&node.id))?;
             if subject.has_contents {
-                database = known::contents(subject.protocol, url.address).await?;
+                let password = self.clusters[position].host().password();
+                database = known::contents(subject.protocol, url.address, password).await?;
             }
 
             // The URL leads to the proxy of the cluster. A database knows the server's own port.

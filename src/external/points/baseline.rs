@@ -116,7 +116,9 @@ impl Runner<'_> {
 
         loop {
             let error_or_interruption = match self.run(None, limit).await {
-                Ok(Some(run)) if run.ending.is_success() => return Ok(Some(run)),
+                Ok(Some(run)) if run.ending.is_success() => {
+                    return self.data().check_success(&run).map(|()| Some(run));
+                }
                 Ok(Some(run)) => Err(self.data().failure_without_faults(&run, earlier_successes)),
                 other => other,
             };

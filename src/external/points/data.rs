@@ -2,6 +2,7 @@
 
 use crate::base::error_code::ErrorCode;
 use crate::external::launch::{Launch, Nodes};
+use crate::external::points::login;
 use crate::external::points::run::{Run, RunError, indented};
 use crate::external::points::traffic::has_turns;
 
@@ -70,6 +71,19 @@ impl RunData {
             }
             RunData::Fresh => "first make it pass on a healthy cluster: cluster up … -- COMMAND",
         };
-        RunError::failed(ErrorCode::CommandFailed, what, hint)
+        let error = RunError::failed(ErrorCode::CommandFailed, what, hint);
+
+        match self {
+            RunData::Fresh => login::explain(error, &failed.requests),
+            RunData::Shared => error,
+        }
+    }
+
+    /// Fails if a run without faults has succeeded without the use of our server.
+    pub(super) fn check_success(self, run: &Run) -> Result<(), RunError> {
+        match self {
+            RunData::Fresh => login::check(&run.requests),
+            RunData::Shared => Ok(()),
+        }
     }
 }

@@ -5,7 +5,8 @@
 //! 2. The requests of the baseline give the [`point`]s. [`selection`] chooses among them, in the order of [`priority`].
 //! 3. The [`schedule`] tries those within the budget. For each, [`attempt`] repeats the run until the fault hits the
 //!    right request.
-//! 4. [`errors`] finds in the output of a failed run the line that states its error.
+//! 4. [`errors`] finds in the output of a failed run the line that states its error, and [`login`] explains a wrong
+//!    password.
 //!
 //! [`data`] says whether a run starts with fresh data, or with what the last one left. [`further_runs`] limits the
 //! runs without faults that confirm a failure.
@@ -16,6 +17,7 @@ pub(crate) mod command;
 pub(crate) mod data;
 pub(crate) mod errors;
 pub(crate) mod further_runs;
+pub(crate) mod login;
 pub(crate) mod point;
 mod priority;
 pub(crate) mod run;

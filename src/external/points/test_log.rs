@@ -100,5 +100,6 @@ fn make_statement(logged: &mut LoggedRequest, transaction: u64) {
             Effect::None
         },
         undone: u64::from(method == "ROLLBACK"),
+        refuses_password: false,
     };
 }

@@ -21,13 +21,14 @@ use std::collections::BTreeSet;
 
 use crate::base::error_code::ErrorCode;
 use crate::external::launch::Launch;
+use crate::external::points::login;
 use crate::external::points::run::RunError;
 use crate::external::points::schedule::{Budget, Progress};
 use crate::external::servers::written::is_url_of_libpq;
 use crate::model::wire::control::NodeAddress;
 
 /// Shows what the forms look like before a server runs. No command gets it.
-const SAMPLE_URL: &str = "postgresql://postgres@127.0.0.1:1/postgres";
+const SAMPLE_URL: &str = "postgresql://postgres:password@127.0.0.1:1/postgres";
 /// The error of lib/pq. Its programs give no other sign.
 const NEEDS_TLS: &str = "SSL is not enabled";
 const NO_TLS: &str = "sslmode=disable";
@@ -161,9 +162,7 @@ impl UrlForms {
         for launch in launches {
             forms.has_postgres = true;
             let plain = launch.plain_variables(SAMPLE_URL);
-            let users = launch
-                .environment
-                .rewritten_for(&launch.variables, SAMPLE_URL);
+            let users = launch.variables_for(SAMPLE_URL);
             own_forms.extend(users.into_iter().filter(|variable| {
                 launch.variables.contains(&variable.0) && !plain.contains(variable)
             }));
@@ -209,6 +208,10 @@ impl UrlForms {
         budget: Budget,
         progress: &dyn Progress,
     ) -> Result<(), RunError> {
+        let error = match self.has_postgres {
+            true => login::explain_output(error),
+            false => error,
+        };
         let RunError::Failed { code, message, .. } = &error else {
             return Err(error);
         };

@@ -283,7 +283,31 @@ async fn start_nodes(environment: &Environment, nodes: &mut Nodes<'_>) -> Result
             await_step(nodes, Step::Answer).await?;
         }
     }
+    close_open_postgres(environment).await?;
     nodes[0].set_up().await
+}
+
+/// Makes the PostgreSQL servers in a directory of 0.7.0 ask for the password.
+async fn close_open_postgres(environment: &Environment) -> Result<(), String> {
+    let Environment { spec, layout, .. } = environment;
+    let is_postgres = matches!(spec.recipe.client, Some(Client::Postgres {}));
+    let is_open = |position| postgres::access::has_trust_rule(&environment.directory(position));
+
+    let Some(password) = &layout.password else {
+        return Ok(());
+    };
+    if !is_postgres || !spec.uses_password() || !(0..layout.nodes.len()).any(is_open) {
+        return Ok(());
+    }
+
+    let endpoints = endpoints(environment, Side::Private);
+    let closing = postgres::access::require_password(&endpoints, password);
+    let why = match tokio::time::timeout(spec.recipe.timers.start, closing).await {
+        Ok(Ok(())) => return Ok(()),
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => "it did not accept a write in time".to_owned(),
+    };
+    Err(format!("cannot set the password of PostgreSQL: {why}"))
 }
 
 /// Waits until all nodes have taken `step`. Those that have go on opening fronts, which the others may need.
@@ -344,16 +368,11 @@ async fn client(
         output,
         ..
     } = environment;
-    let endpoints: Vec<Endpoint> = layout
-        .nodes
-        .iter()
-        .zip(1..)
-        .map(|(ports, number)| endpoint(number, ports, dial))
-        .collect();
+    let endpoints = endpoints(environment, dial);
     match kind {
         Client::Etcd {} => etcd::local(&endpoints),
         Client::Redis {} => redis::connect(&endpoints),
-        Client::Postgres {} => Ok(postgres::connect(&endpoints)),
+        Client::Postgres {} => Ok(postgres::connect(&endpoints, layout.password.as_deref())),
         Client::Chapter { raft } => Ok(Arc::new(routes_client(environment, dial, *raft)?)),
         Client::Routes { .. } => unreachable!("loading the recipe has replaced it"),
         Client::Program(client) => {
@@ -422,6 +441,11 @@ pub(super) fn routes_client(
     };
     let nodes = environment.layout.nodes.iter().enumerate().map(node);
     Ok(RoutesClient::new(spec.routes.clone(), nodes.collect(), is_raft)?.speaking(spec.lang))
+}
+
+fn endpoints(environment: &Environment, dial: Side) -> Vec<Endpoint> {
+    let numbered = environment.layout.nodes.iter().zip(1..);
+    Vec::from_iter(numbered.map(|(ports, number)| endpoint(number, ports, dial)))
 }
 
 fn endpoint(number: usize, ports: &NodePorts, dial: Side) -> Endpoint {

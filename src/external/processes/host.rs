@@ -557,6 +557,10 @@ impl NodeHost for ProcessHost {
         Some(self)
     }
 
+    fn password(&self) -> Option<&str> {
+        self.environment.layout.password.as_deref()
+    }
+
     fn keep_data<'a>(
         &'a self,
         _caller: &'a Caller,

@@ -17,7 +17,7 @@ use crate::external::processes::own_program::further_port;
 use crate::external::processes::programs::{check_reach, temporary_directory};
 use crate::external::processes::recipe::CLIENT_PORT;
 use crate::external::processes::template::{NodePorts, PortPair};
-use crate::external::processes::{EngineSpec, stored_range};
+use crate::external::processes::{EngineSpec, password, stored_range};
 use crate::hosts::cluster::boot::{random_seed, reserve_port};
 use crate::hosts::cluster::sockets::ReservedPort;
 use crate::hosts::cluster::{BootError, ClusterOptions, StartError};
@@ -48,6 +48,7 @@ struct Manifest {
 pub(super) struct Layout {
     pub(super) root: PathBuf,
     pub(super) nodes: Vec<NodePorts>,
+    pub(super) password: Option<String>,
     /// A process must bind its private port itself. Other clusters skip a port whose UDP twin is taken.
     claims: Vec<UdpSocket>,
     /// The range that the user has named for the ports of a new data directory.
@@ -266,6 +267,7 @@ impl Layout {
         let mut layout = Layout {
             _lock: lock(&root)?,
             nodes: stored_ports(&root, spec, wanted)?,
+            password: None,
             claims: Vec::new(),
             preferred_ports: None,
             closed_port: 0,
@@ -286,6 +288,7 @@ impl Layout {
             }
             let mut fronts = layout.reserve_stored(spec, options.port)?;
             layout.add_ports_of_containers(spec, &mut fronts)?;
+            layout.add_password(spec)?;
             return Ok((layout, fronts));
         }
 
@@ -305,7 +308,17 @@ impl Layout {
         };
         let manifest = serde_json::to_vec_pretty(&manifest).expect("names and numbers are JSON");
         fs::write(layout.root.join(MANIFEST), manifest).map_err(unusable(&layout.root))?;
+        layout.add_password(spec)?;
         Ok((layout, fronts))
+    }
+
+    /// This must follow the manifest, without which a directory with files counts as someone else's.
+    fn add_password(&mut self, spec: &EngineSpec) -> Result<(), StartError> {
+        if spec.own_programs.is_none() {
+            let password = password::of_directory(&self.root, spec.uses_password());
+            self.password = password.map_err(unusable(&self.root))?;
+        }
+        Ok(())
     }
 
     fn add_node(

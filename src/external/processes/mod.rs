@@ -16,12 +16,14 @@ mod host;
 pub(crate) mod layout;
 mod node;
 mod own_program;
+mod password;
 mod preview;
 mod private;
 mod programs;
 pub(crate) mod recipe;
 #[cfg(test)]
 mod schema;
+mod secrets;
 mod services;
 mod slot;
 mod spec;

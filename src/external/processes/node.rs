@@ -19,6 +19,7 @@ use tokio::process::{ChildStdin, Command};
 use tokio::sync::watch;
 use tracing::debug;
 
+use crate::base::secrets::keep_visible;
 use crate::base::task::join_few;
 use crate::base::text::{clean, cut};
 use crate::base::types::NodeId;
@@ -29,6 +30,7 @@ use crate::external::processes::own_program::is_further_port;
 use crate::external::processes::private::{PortSearch, Private};
 use crate::external::processes::programs::{create_directory, create_file};
 use crate::external::processes::recipe::{CLIENT_PORT, ProcessRecipe, SETTINGS};
+use crate::external::processes::secrets;
 use crate::external::processes::services::Services;
 use crate::external::processes::startup::{Boot, Progress, Step, listens};
 use crate::external::programs::Program;
@@ -145,9 +147,15 @@ impl Environment {
     }
 
     pub(super) fn fill(&self, position: usize, template: &str) -> String {
+        let Layout {
+            root,
+            nodes,
+            password,
+            ..
+        } = &self.layout;
         let variables = self
             .spec
-            .variables(&self.layout.root, &self.layout.nodes, position);
+            .variables(root, nodes, position, password.as_deref());
         variables
             .fill(template)
             .expect("loading the recipe has checked its templates")
@@ -204,6 +212,7 @@ impl NodeProcesses {
         reserved: ReservedFronts,
     ) -> std::io::Result<NodeProcesses> {
         let id = environment.spec.id(position);
+        keep_visible(id.as_str());
         let mut fronts = BTreeMap::new();
         for (name, port) in reserved {
             let backend = loopback(environment.layout.nodes[position][&name].private);
@@ -398,6 +407,9 @@ impl NodeProcesses {
             ..
         } = &*self.environment;
         debug!(node = %self.id, process = %recipe.name, "a node starts a process");
+        let program = self.environment.program(self.position);
+        secrets::hide_those_of(&command, program.as_deref());
+
         let _starting = proxy.starting();
         let mut process = guardian.spawn_server(command, *user)?;
         let input = process.stdin.take();

@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::{PermissionsExt, fchown, lchown};
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt, fchown, lchown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -159,9 +159,14 @@ pub(super) fn create_directory(path: &Path, user: Option<User>) -> io::Result<()
     }
 }
 
-/// Creates a file for `user`. It follows no link that this user may have left at `path`.
+/// Creates a file that only `user` can read, because it may hold a password. It follows no link that this user may have left at `path`.
 pub(super) fn create_file(path: &Path, text: &str, user: Option<User>) -> io::Result<()> {
-    let mut file = fs::File::create_new(path)?;
+    let mut options = fs::File::options();
+    let mut file = options
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path)?;
     file.write_all(text.as_bytes())?;
     fchown(&file, user.map(|user| user.uid), user.map(|user| user.gid))
 }

@@ -23,6 +23,9 @@ use crate::model::wire::triggers::Protocol;
 /// is that of the recipe. `{{nodes}}` is the number of nodes, `{{others}}` is one less, and `{{majority}}` is the
 /// number of nodes that form a majority. `lists` defines more variables. Two opening braces always begin a variable.
 /// The empty variable `{{}}` gives the text `{{`.
+///
+/// `{{password}}` is a random password, which a data directory keeps. `{{scram-verifier}}` is the form in which
+/// PostgreSQL stores it. Neither may be in a command, whose arguments other users can read.
 #[derive(Debug, Clone, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[cfg_attr(test, schemars(title = "The recipe of an engine"))]
@@ -41,7 +44,8 @@ pub(crate) struct Recipe {
     #[serde(default = "tcp")]
     pub(super) scheme: String,
     /// The URL that `up` prints for a port, if `scheme` is not enough. `{{address}}` is the host and the port, as in `{
-    /// client = "postgresql://postgres@{{address}}/postgres" }`.
+    /// client = "postgresql://postgres@{{address}}/postgres" }`. If the recipe uses `{{password}}`, a URL with a user
+    /// gets that password.
     #[serde(default)]
     pub(super) urls: BTreeMap<String, String>,
     /// The number of nodes, if the recipe works only with this number.
@@ -191,7 +195,8 @@ pub(super) enum Client {
     Etcd {},
     /// The built-in client for Redis with Sentinel. The recipe needs a port with the name `sentinel`.
     Redis {},
-    /// The built-in client for PostgreSQL.
+    /// The built-in client for PostgreSQL. It logs in as `postgres`, by the method `trust` or `password`. If the recipe
+    /// uses `{{password}}`, each start replaces `trust` in `data/pg_hba.conf` by that password.
     Postgres {},
     /// The HTTP API that your own node offers by default.
     Chapter {
@@ -355,6 +360,11 @@ impl Recipe {
         self.processes.iter().flat_map(|process| &process.ports)
     }
 
+    /// Returns the templates of all processes that do not become arguments.
+    pub(super) fn texts(&self) -> impl Iterator<Item = &String> {
+        self.processes.iter().flat_map(ProcessRecipe::texts)
+    }
+
     /// PostgreSQL's protocol is read only if this names it. Otherwise it goes by turns, by which older sweeps have
     /// numbered their points.
     pub(crate) fn protocol(&self) -> Protocol {
@@ -466,18 +476,19 @@ impl ProcessRecipe {
         Ok(())
     }
 
-    pub(super) fn templates(&self) -> impl Iterator<Item = &String> {
+    /// Returns the templates that other users can read in the list of processes.
+    pub(super) fn arguments(&self) -> impl Iterator<Item = &String> {
+        self.command.iter().chain(&self.prepare)
+    }
+
+    /// Returns all other templates.
+    fn texts(&self) -> impl Iterator<Item = &String> {
         let ready = self
             .ready
             .iter()
             .flat_map(|ready| ready.expect.iter().chain([&ready.send]));
         let texts = self.env.values().chain(self.files.values());
-        self.command
-            .iter()
-            .chain(&self.prepare)
-            .chain(texts)
-            .chain(&self.creates)
-            .chain(ready)
+        texts.chain(&self.creates).chain(ready)
     }
 }
 

@@ -101,7 +101,7 @@ impl EngineSpec {
 
     /// If this is the built-in recipe of a database with contents, reduces it to one server that only its users write to.
     pub(crate) fn make_plain_database(&mut self) -> Option<()> {
-        known::recipe(&self.recipe.name).filter(|text| *text == self.text)?;
+        known::is_built_in(&self.recipe.name, &self.text).then_some(())?;
         let settings = known::plain_database(&self.recipe.name)?;
         for setting in settings {
             self.set(setting).expect("the recipe takes any setting");
@@ -146,39 +146,50 @@ impl EngineSpec {
             .map(|line| cut(line.trim(), 200))
     }
 
-    /// Fills in every template for the second of two nodes, which no list leaves empty.
     fn check_templates(&self) -> Result<(), String> {
+        let recipe = &self.recipe;
+        recipe
+            .urls
+            .keys()
+            .try_for_each(|port| recipe.url(port, "").map(drop))?;
+
+        let client = match &recipe.client {
+            Some(Client::Program(program)) => program.command.as_slice(),
+            _ => &[],
+        };
+        let arguments = recipe.processes.iter().flat_map(ProcessRecipe::arguments);
+        self.try_templates(arguments.chain(client).chain(&recipe.setup), None)?;
+
+        self.try_templates(recipe.texts(), Some(""))
+    }
+
+    /// Whether the recipe has `{{password}}` or `{{scram-verifier}}`. Its templates have no other error.
+    pub(super) fn uses_password(&self) -> bool {
+        self.try_templates(self.recipe.texts(), None).is_err()
+    }
+
+    /// Fills in `templates` for the second of two nodes, which no list leaves empty.
+    fn try_templates<'a>(
+        &self,
+        mut templates: impl Iterator<Item = &'a String>,
+        password: Option<&str>,
+    ) -> Result<(), String> {
         let ports: NodePorts = self
             .recipe
             .ports()
             .map(|name| (name.clone(), PortPair::default()))
             .collect();
         let nodes = [ports.clone(), ports];
-        let variables = self.variables(Path::new(""), &nodes, 1);
-        let client = match &self.recipe.client {
-            Some(Client::Program(program)) => program.command.as_slice(),
-            _ => &[],
-        };
-        let templates = self
-            .recipe
-            .processes
-            .iter()
-            .flat_map(|process| process.templates());
-        let recipe = &self.recipe;
-        recipe
-            .urls
-            .keys()
-            .try_for_each(|port| recipe.url(port, "").map(drop))?;
+        let variables = self.variables(Path::new(""), &nodes, 1, password);
+
         // A list of an older recipe may have the name of the settings.
-        let has_lines = recipe.processes.iter().any(|it| it.setting_line.is_some());
+        let mut processes = self.recipe.processes.iter();
+        let has_lines = processes.any(|process| process.setting_line.is_some());
         let fill = |template: &String| match has_lines {
             true => variables.fill(&template.replace(SETTINGS, "")),
             false => variables.fill(template),
         };
-        templates
-            .chain(client)
-            .chain(&recipe.setup)
-            .try_for_each(|template| fill(template).map(drop))
+        templates.try_for_each(|template| fill(template).map(drop))
     }
 
     pub(super) fn variables<'a>(
@@ -186,6 +197,7 @@ impl EngineSpec {
         root: &'a Path,
         nodes: &'a [NodePorts],
         position: usize,
+        password: Option<&'a str>,
     ) -> Variables<'a> {
         Variables {
             recipe: &self.recipe,
@@ -193,6 +205,7 @@ impl EngineSpec {
             root,
             nodes,
             position,
+            password,
         }
     }
 

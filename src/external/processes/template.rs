@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::template::fill;
 use crate::base::types::NodeId;
 use crate::external::processes::recipe::{List, Recipe, Selection};
+use crate::external::stores::postgres::access::scram_verifier;
 
 /// The process listens on the private port, and everyone else connects to the front port of the proxy.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
@@ -28,6 +29,8 @@ pub(super) struct Variables<'a> {
     pub(super) root: &'a Path,
     pub(super) nodes: &'a [NodePorts],
     pub(super) position: usize,
+    /// `None` where the text becomes an argument of a program.
+    pub(super) password: Option<&'a str>,
 }
 
 impl Variables<'_> {
@@ -68,7 +71,17 @@ impl Variables<'_> {
             "majority" => (self.nodes.len() / 2 + 1).to_string(),
             "dir" => self.root.join(id.as_str()).display().to_string(),
             "recipe-dir" => self.recipe_directory.display().to_string(),
+            "password" => self.password(name)?.to_owned(),
+            "scram-verifier" => scram_verifier(self.password(name)?),
             _ => port.ok_or_else(|| self.unknown(name))?.to_string(),
+        })
+    }
+
+    fn password(&self, name: &str) -> Result<&str, String> {
+        self.password.ok_or_else(|| {
+            format!(
+                "other users can read the arguments of a program, so pass {{{{{name}}}}} in `env` or `files`"
+            )
         })
     }
 
@@ -80,7 +93,7 @@ impl Variables<'_> {
         let lists = self.recipe.lists.keys().map(|list| format!(", {list}"));
         let own: String = ports.chain(lists).collect();
         format!(
-            "unknown variable {name:?} (variables: id, number, nodes, others, majority, dir, recipe-dir{own})"
+            "unknown variable {name:?} (variables: id, number, nodes, others, majority, dir, recipe-dir, password, scram-verifier{own})"
         )
     }
 }

@@ -4,9 +4,19 @@ use std::net::SocketAddr;
 
 use super::contents::{Contents, ContentsResult};
 use super::{postgres, redis};
+use crate::base::secrets::password_of;
 use crate::model::wire::triggers::Protocol;
 
 pub(crate) const BUILT_IN: [&str; 5] = ["etcd", "redis", "valkey", "postgres", "patroni"];
+
+/// The CRC-32 of the recipe `postgres` of 0.7.0, which has no password. Users have copies of it.
+const POSTGRES_WITHOUT_PASSWORD: u32 = 0xfa25_5982;
+
+/// Whether `text` is the built-in recipe with this name, or an unchanged copy of an earlier one.
+pub(crate) fn is_built_in(name: &str, text: &str) -> bool {
+    recipe(name).is_some_and(|recipe| recipe == text)
+        || crc32fast::hash(text.as_bytes()) == POSTGRES_WITHOUT_PASSWORD
+}
 
 pub(crate) fn recipe(name: &str) -> Option<String> {
     let redis = include_str!("redis/recipe.toml");
@@ -41,12 +51,23 @@ pub(crate) fn plain_database(recipe: &str) -> Option<&'static [&'static str]> {
 pub(crate) async fn contents(
     protocol: Protocol,
     front: SocketAddr,
+    password: Option<&str>,
 ) -> ContentsResult<Option<Box<dyn Contents>>> {
     Ok(match protocol {
-        Protocol::Postgres => Some(Box::new(postgres::contents::Postgres::open(front).await?)),
+        Protocol::Postgres => Some(Box::new(
+            postgres::contents::Postgres::open(front, password).await?,
+        )),
         Protocol::Redis => Some(Box::new(redis::contents::Redis::open(front).await?)),
         Protocol::Http1 | Protocol::Http2 | Protocol::Tls | Protocol::Tcp => None,
     })
+}
+
+/// Returns the variable in which clients of the server at `url` look for its password, with that password.
+pub(crate) fn password_variable(url: &str) -> Option<(String, String)> {
+    let password = password_of(url).filter(|_| url.starts_with("postgres"))?;
+    let password = percent_encoding::percent_decode_str(password).decode_utf8_lossy();
+
+    Some(("PGPASSWORD".to_owned(), password.into_owned()))
 }
 
 /// Returns the variables with which a client would not go to the address that it gets.

@@ -166,6 +166,12 @@ pub(crate) trait NodeHost: Send + Sync + 'static {
         None
     }
 
+    /// Returns the password that we have given to the store. The URLs of this host lack it, because they enter
+    /// recordings, and routes that need no token.
+    fn password(&self) -> Option<&str> {
+        None
+    }
+
     fn subject(&self) -> Subject {
         Subject::of(self.store().as_ref())
     }

@@ -8,6 +8,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use serde::Serialize;
 
 use crate::base::memory::{arc_block, block, list_block};
+use crate::base::secrets;
 use crate::base::text::cut;
 use crate::base::types::{NodeId, Time};
 use crate::model::faults::MessageClass;
@@ -151,7 +152,9 @@ impl HttpRecord {
     pub(super) fn label(&self) -> Option<String> {
         match self.part {
             HttpPart::Request if self.exchange.class != Some(MessageClass::Heartbeats) => {
-                let path = self.exchange.target.split('?').next()?;
+                // A secret may have several segments.
+                let target = masked(&self.exchange.target);
+                let path = target.split('?').next()?;
                 let name = path.rsplit('/').find(|segment| !segment.is_empty())?;
                 Some(cut(name, MAX_LABEL_CHARS))
             }
@@ -178,6 +181,16 @@ impl HttpRecord {
             fate: self.fate,
             label: self.label(),
         }
+    }
+}
+
+fn masked(text: &str) -> String {
+    let secrets = secrets::hidden();
+
+    if secrets.may_be_in(text) {
+        secrets.mask_known("", text)
+    } else {
+        text.to_owned()
     }
 }
 
@@ -223,14 +236,14 @@ impl Recorder {
             from,
             to,
             method: request.exchange.method.clone(),
-            path: request.exchange.target.clone(),
-            body: request.body.to_string(),
+            path: masked(&request.exchange.target),
+            body: masked(&request.body.to_string()),
             status: response.and_then(|response| match response.part {
                 HttpPart::Response(status) => status,
                 _ => None,
             }),
             response: response
-                .map(|response| response.body.to_string())
+                .map(|response| masked(&response.body.to_string()))
                 .unwrap_or_default(),
             was_dropped: request.fate == DeliveryStatus::Dropped,
         }

@@ -20,7 +20,8 @@
 //!   In Rust, [`Record`] reads a line and [`State`] adds the lines up.
 //!
 //! This file defines [`Recording`] and [`Recorder`]. Their methods are in the file of each job: `views.rs`,
-//! `events.rs`, `collection.rs` and `inputs.rs` write, and `records.rs` reads. `lines.rs` has the format.
+//! `events.rs`, `collection.rs` and `inputs.rs` write, and `records.rs` reads. `lines.rs` has the format, and
+//! `masking.rs` keeps secrets out of it.
 //!
 //! # Space
 //!
@@ -51,6 +52,7 @@ mod french;
 pub(crate) mod http_messages;
 mod inputs;
 mod lines;
+mod masking;
 mod message_in_flight;
 pub(crate) mod message_list;
 pub(crate) mod message_text;

@@ -5,6 +5,7 @@ use crate::base::event::event_text::Lang;
 use crate::base::types::Time;
 use crate::model::recording::fields::Typed;
 use crate::model::recording::lines::{FORMAT, NewContent, line};
+use crate::model::recording::masking::mask;
 use crate::model::recording::node_view::micros;
 use crate::model::recording::tape::Excerpt;
 use crate::model::recording::traffic::{AnyMessage, Batches, PortOperation};
@@ -49,7 +50,7 @@ impl Records {
             lines.extend(line(at, &NewContent::Traffic(&record)));
             lines.push(b'\n');
         }
-        lines
+        mask(lines)
     }
 }
 
@@ -117,7 +118,7 @@ impl Recording {
         };
         let mut line = serde_json::to_vec(&header).expect("headers are always JSON");
         line.push(b'\n');
-        line
+        mask(line)
     }
 
     /// Returns the records from the last full state before `at` on.

@@ -5,6 +5,7 @@ use serde::Serialize;
 use crate::base::types::NodeId;
 use crate::model::recording::Header;
 use crate::model::recording::fields::{MessageFields, OperationFields, Typed};
+use crate::model::recording::masking::mask;
 use crate::model::wire::messages::DeliveryStatus;
 use crate::replica::protocol::MessageKind;
 
@@ -191,10 +192,13 @@ pub fn append(recording: &mut String, records: &[RunRecord]) {
 }
 
 pub(crate) fn append_lines(recording: &mut String, records: &[impl Serialize]) {
+    let mut lines = Vec::new();
     for record in records {
-        recording.push_str(&serde_json::to_string(record).expect("records are always JSON"));
-        recording.push('\n');
+        serde_json::to_writer(&mut lines, record).expect("records are always JSON");
+        lines.push(b'\n');
     }
+
+    recording.push_str(&String::from_utf8_lossy(&mask(lines)));
 }
 
 /// Returns the time 0 of a recording, in milliseconds since 1970. 0: its time is virtual.

@@ -127,6 +127,11 @@ pub struct NodeAddress {
     pub url: String,
 }
 
+/// Returns the password in the URLs of `nodes`. Only those of a state file have one.
+pub(crate) fn password_of_nodes(nodes: &[NodeAddress]) -> Option<&str> {
+    crate::base::secrets::password_of(&nodes.first()?.url)
+}
+
 /// The answer to `GET /api/status`, which `cluster status --json` also prints.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

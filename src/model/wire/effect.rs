@@ -95,6 +95,8 @@ pub(crate) struct SqlEffect {
     pub(crate) on_rows: Effect,
     /// A rollback to a savepoint undoes so many of the earlier requests of its connection.
     pub(crate) undone: u64,
+    /// The request was a login with a wrong password, or with none.
+    pub(crate) refuses_password: bool,
 }
 
 impl Answer {

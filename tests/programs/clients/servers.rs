@@ -21,10 +21,8 @@ impl Server {
         let up = "up --engine postgres --port 0 --control-port 0 --detach --json";
         let (nodes, _) = run(&owner, &Vec::from_iter(up.split(' ')), 0);
         let admin = json(&nodes)[0]["url"].as_str().unwrap().to_owned();
-        let url = admin.replace(
-            "postgres@",
-            &format!("app:{}@", PASSWORD.replace('/', "%2F")),
-        );
+        let (_, place) = admin.split_once('@').unwrap();
+        let url = format!("postgresql://app:{}@{place}", PASSWORD.replace('/', "%2F"));
         let server = Server {
             owner,
             home: Home::new(),

@@ -1,4 +1,4 @@
-//! Connections to one PostgreSQL server, as the user `postgres` without a password.
+//! Connections to one PostgreSQL server, as the user `postgres`.
 //!
 //! This file owns the sockets, because an outcome depends on whether a statement has left, which the usual libraries do
 //! not tell. Values travel as parameters, never as SQL.
@@ -27,6 +27,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_MESSAGE_BYTES: usize = 1 << 30;
 /// The body of an Authentication message that asks for no password.
 const AUTHENTICATION_OK: [u8; 4] = [0; 4];
+/// The same for the method `password`. `access` says why our servers use it.
+const AUTHENTICATION_CLEARTEXT: [u8; 4] = [0, 0, 0, 3];
 
 const SETTINGS: &[(&str, &str)] = &[
     ("user", "postgres"),
@@ -71,8 +73,24 @@ impl From<Failure> for RequestError {
     }
 }
 
-pub(super) struct Pool {
+/// Where a server listens, and the password of its user `postgres`.
+#[derive(Clone)]
+pub(super) struct Server {
     address: String,
+    pub(super) password: Option<String>,
+}
+
+impl Server {
+    pub(super) fn at(address: &str, password: Option<&str>) -> Server {
+        Server {
+            address: address.to_owned(),
+            password: password.map(str::to_owned),
+        }
+    }
+}
+
+pub(super) struct Pool {
+    server: Server,
     /// The first message of each connection.
     startup: Vec<u8>,
     /// The longest unused come first.
@@ -88,19 +106,19 @@ struct Idle {
 struct Connection(BufReader<TcpStream>);
 
 impl Pool {
-    pub(super) fn new(address: String) -> Pool {
+    pub(super) fn new(server: Server) -> Pool {
         Pool {
-            address,
+            server,
             startup: messages::startup(SETTINGS),
             idle: Mutex::default(),
         }
     }
 
-    pub(super) fn of_database(address: String, name: &str) -> Pool {
+    pub(super) fn of_database(server: Server, name: &str) -> Pool {
         let settings = [SETTINGS, FIXED_SETTINGS, &[("database", name)]].concat();
         Pool {
             startup: messages::startup(&settings),
-            ..Pool::new(address)
+            ..Pool::new(server)
         }
     }
 
@@ -157,14 +175,14 @@ impl Pool {
     }
 
     async fn connect(&self) -> io::Result<Connection> {
-        let opening = Connection::open(&self.address, &self.startup);
+        let opening = Connection::open(&self.server, &self.startup);
         timeout(CONNECT_TIMEOUT, opening).await?
     }
 }
 
 impl Connection {
-    async fn open(address: &str, startup: &[u8]) -> io::Result<Connection> {
-        let mut stream = TcpStream::connect(address).await?;
+    async fn open(server: &Server, startup: &[u8]) -> io::Result<Connection> {
+        let mut stream = TcpStream::connect(&server.address).await?;
         stream.set_nodelay(true)?;
         stream.write_all(startup).await?;
 
@@ -177,11 +195,23 @@ impl Connection {
                     return Err(io::Error::other(field(&body, error_field::MESSAGE)));
                 }
                 server::AUTHENTICATION if body != AUTHENTICATION_OK => {
-                    let why = "the server must trust the user postgres from 127.0.0.1";
-                    return Err(io::Error::other(why));
+                    connection.log_in(&body, server).await?;
                 }
                 _ => {}
             }
+        }
+    }
+
+    /// Answers the `request` of the server for a password.
+    async fn log_in(&mut self, request: &[u8], server: &Server) -> io::Result<()> {
+        match &server.password {
+            Some(password) if request == AUTHENTICATION_CLEARTEXT => {
+                self.0.write_all(&messages::password(password)).await
+            }
+            _ => Err(io::Error::other(
+                "cluster cannot log in as postgres: pg_hba.conf needs the method `password` \
+                 and a recipe with {{password}}, or else the method `trust`",
+            )),
         }
     }
 

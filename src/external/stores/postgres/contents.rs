@@ -16,7 +16,7 @@ use super::catalog::{
     OTHER_SESSIONS, OWN_DATABASE, POLL_INTERVAL, await_sessions, databases, finds_rows, rows, run,
     text,
 };
-use super::connection::Pool;
+use super::connection::{Pool, Server};
 use super::messages::TRUE;
 use super::schema::{self, Fact, Schema};
 use super::start::{Start, shared_objects};
@@ -104,6 +104,7 @@ const SCHEMA_FINGERPRINT: &str = "select count(*), max(xmin::text::bigint), \
 /// `end_sessions` work.
 pub(crate) struct Postgres {
     address: SocketAddr,
+    server: Server,
     /// Connects to [`OWN_DATABASE`], which exists once `start` is set.
     own: Pool,
     start: OnceCell<Start>,
@@ -118,8 +119,11 @@ struct Queried {
 
 impl Postgres {
     /// Waits until the server behind the proxy's port `front` answers, and asks for its own port.
-    pub(crate) async fn open(front: SocketAddr) -> ContentsResult<Postgres> {
-        let pool = Pool::new(front.to_string());
+    pub(crate) async fn open(
+        front: SocketAddr,
+        password: Option<&str>,
+    ) -> ContentsResult<Postgres> {
+        let pool = Pool::new(Server::at(&front.to_string(), password));
         let began = Instant::now();
         let port = loop {
             match text(&pool, "show port").await {
@@ -129,15 +133,17 @@ impl Postgres {
         };
 
         let address = SocketAddr::new(front.ip(), port.parse().unwrap_or(front.port()));
+        let server = Server::at(&address.to_string(), password);
         Ok(Postgres {
             address,
-            own: Pool::of_database(address.to_string(), OWN_DATABASE),
+            own: Pool::of_database(server.clone(), OWN_DATABASE),
+            server,
             start: OnceCell::new(),
         })
     }
 
     fn pool(&self, database: &str) -> Pool {
-        Pool::of_database(self.address.to_string(), database)
+        Pool::of_database(self.server.clone(), database)
     }
 
     async fn query_databases(&self, wanted: Wanted<'_>) -> ContentsResult<Queried> {
@@ -178,7 +184,7 @@ impl Contents for Postgres {
 
     fn restore<'a>(&'a self, _: &'a Saved) -> LocalBoxFuture<'a, ContentsResult<()>> {
         boxed_local(async move {
-            let keep = || Start::keep(self.address, &self.own);
+            let keep = || Start::keep(self.server.clone(), &self.own);
             let start = self.start.get_or_try_init(keep).await?;
             start.restore(&self.own).await
         })
@@ -270,7 +276,11 @@ impl Contents for Postgres {
         boxed_local(async move {
             let start = self.start.get().expect("a restore comes first");
             let (dump, Queried { mut tables, facts }) = tokio::try_join!(
-                dump::run(&start.programs, self.address),
+                dump::run(
+                    &start.programs,
+                    self.address,
+                    self.server.password.as_deref()
+                ),
                 self.query_databases(wanted)
             )?;
 

@@ -66,8 +66,15 @@ pub(super) struct Object<'a> {
 }
 
 /// `programs` is the directory of the server, whose version the dump must have.
-pub(super) async fn run(programs: &Path, server: SocketAddr) -> ContentsResult<String> {
-    let why = match command(programs, server).output().await {
+pub(super) async fn run(
+    programs: &Path,
+    server: SocketAddr,
+    password: Option<&str>,
+) -> ContentsResult<String> {
+    let mut command = command(programs, server);
+    command.envs(password.map(|password| ("PGPASSWORD", password)));
+
+    let why = match command.output().await {
         Ok(output) if output.status.success() => {
             return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
         }

@@ -10,6 +10,7 @@ pub(super) const LENGTH_BYTES: usize = 4;
 const MAX_FIELD_CHARACTERS: usize = 200;
 
 const VERSION_3_0: [u8; 4] = [0, 3, 0, 0];
+const PASSWORD_MESSAGE: u8 = b'p';
 /// The empty name of a statement or a portal, which the next one replaces.
 const UNNAMED: &[u8] = b"\0";
 /// A list of types or formats without entries. The server then infers the types, and uses text.
@@ -31,6 +32,10 @@ pub(super) fn startup(settings: &[(&str, &str)]) -> Vec<u8> {
     body.push(0);
 
     with_length(&body)
+}
+
+pub(super) fn password(password: &str) -> Vec<u8> {
+    message(PASSWORD_MESSAGE, &[password.as_bytes(), b"\0"].concat())
 }
 
 /// Returns the messages that run one statement in autocommit.

@@ -4,7 +4,9 @@
 //! stays empty. As in Redis, the version of a key is a hash of its value.
 //!
 //! `kv` has the SQL of this client, and `connection` sends it. `contents` serves crash tests, and `protocol` the proxy.
+//! `access` keeps other users out.
 
+pub(crate) mod access;
 mod catalog;
 mod connection;
 pub(super) mod contents;
@@ -20,7 +22,7 @@ mod tables;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use self::connection::{Failure, Pool};
+use self::connection::{Failure, Pool, Server};
 use self::kv::Write;
 use self::messages::{Row, TRUE};
 use crate::base::task::{BoxFuture, boxed};
@@ -41,11 +43,11 @@ const READ_ONLY: &str = "25006";
 const NO_TABLE: &str = "42P01";
 
 /// Returns a client of nodes that have the port `client`. It connects at the first request.
-pub(crate) fn connect(endpoints: &[Endpoint]) -> Arc<dyn StoreClient> {
+pub(crate) fn connect(endpoints: &[Endpoint], password: Option<&str>) -> Arc<dyn StoreClient> {
     let node = |endpoint: &Endpoint| Node {
         id: endpoint.id.clone(),
         advertised: endpoint.advertised["client"].clone(),
-        server: Pool::new(endpoint.dial["client"].clone()),
+        server: Pool::new(Server::at(&endpoint.dial["client"], password)),
     };
     Arc::new(PostgresClient(endpoints.iter().map(node).collect()))
 }

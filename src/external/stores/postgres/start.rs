@@ -3,11 +3,10 @@
 //! The first restore renames each database to `cluster_start_N`. From then on, a restore drops the databases of the
 //! last run, and copies the renamed ones under their old names.
 
-use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use super::catalog::{Database, OWN_DATABASE, await_sessions, databases, run, text};
-use super::connection::Pool;
+use super::connection::{Pool, Server};
 use super::messages::TRUE;
 use crate::external::stores::contents::ContentsResult;
 
@@ -33,8 +32,8 @@ pub(super) struct Start {
 
 impl Start {
     /// Creates the database of the pool `own`, and renames those of the user.
-    pub(super) async fn keep(server: SocketAddr, own: &Pool) -> ContentsResult<Start> {
-        let first = Pool::of_database(server.to_string(), "template1");
+    pub(super) async fn keep(server: Server, own: &Pool) -> ContentsResult<Start> {
+        let first = Pool::of_database(server, "template1");
         let strategy = copy_strategy(&first).await?;
         let create = format!("create database {OWN_DATABASE} template template0 {strategy}");
         run(&first, &create).await?;

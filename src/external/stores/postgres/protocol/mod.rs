@@ -24,10 +24,12 @@ use crate::model::wire::effect::{Access, Answer, Effect, Shown, SqlEffect};
 use crate::model::wire::triggers::{ClientRequest, Likeness, Protocol, Sql};
 use declining::Declining;
 use session::{Ended, Outcome, Request, first_code};
+pub(crate) use statement::CONNECT;
 use transaction::Change;
 
 /// The SQLSTATE with which `pg_hba.conf` refuses a connection, among others one without encryption.
 pub(crate) const NOT_AUTHORIZED: &str = "28000";
+const INVALID_PASSWORD: &str = "28P01";
 
 /// Whether the proxy reads PostgreSQL's protocol on a front, and what it does about encryption.
 #[derive(Debug, Clone, Default)]
@@ -114,6 +116,8 @@ fn access(request: &Request) -> Access {
 }
 
 pub(crate) fn answer<T>(ended: Ended<T>) -> Answer {
+    let refuses_password =
+        matches!(&ended.outcome, Outcome::Failed(code) if code == INVALID_PASSWORD);
     let answer = match ended.outcome {
         Outcome::Committed => Answer::applied(Shown::TookEffect),
         Outcome::Autocommitted => Answer::applied(Shown::Autocommitted),
@@ -134,6 +138,7 @@ pub(crate) fn answer<T>(ended: Ended<T>) -> Answer {
             Change::Certain => Effect::Certain,
         },
         undone: ended.undone,
+        refuses_password,
     };
     Answer { effect, ..answer }
 }

@@ -1,0 +1,73 @@
+//! Recognizes that a command has not logged in to a PostgreSQL server of ours, and says how to give it the password.
+//!
+//! The proxy sees the logins of the command under test. A helper such as `--before` connects directly, so only its
+//! output tells.
+
+use crate::base::error_code::ErrorCode;
+use crate::external::points::run::RunError;
+use crate::external::stores::postgres::protocol::CONNECT;
+use crate::hosts::cluster::requests::LoggedRequest;
+
+const HINT: &str = "a login failed: our PostgreSQL has a random password for the user postgres. Take it from the URL \
+    or from PGPASSWORD, or name your variable for it: --env DB_PASSWORD. Another user needs a password of its own: \
+    CREATE ROLE app LOGIN PASSWORD '…'";
+
+/// What the server, libpq, node-postgres, JDBC, Npgsql and pg8000 print, in lower case.
+const FAILURES: [&str; 6] = [
+    "password authentication failed",
+    "empty password returned by client",
+    "no password supplied",
+    "password must be a string",
+    "no password has been provided",
+    "but no password was",
+];
+
+/// Adds the hint to an error that quotes a failed login.
+pub(super) fn explain_output(error: RunError) -> RunError {
+    let message = error.to_string().to_lowercase();
+
+    match FAILURES.iter().any(|failure| message.contains(failure)) {
+        true => with_hint(error),
+        false => error,
+    }
+}
+
+/// Adds the hint to the `error` of a run without faults, if a login is among its `requests` and has failed.
+pub(crate) fn explain<'a>(
+    error: RunError,
+    requests: impl IntoIterator<Item = &'a LoggedRequest>,
+) -> RunError {
+    match requests.into_iter().any(has_failed) {
+        true => with_hint(error),
+        false => error,
+    }
+}
+
+/// Fails if a command has succeeded although all its logins failed. Its faults could show nothing.
+pub(crate) fn check<'a>(
+    requests: impl IntoIterator<Item = &'a LoggedRequest>,
+) -> Result<(), RunError> {
+    let logins = Vec::from_iter(requests.into_iter().filter(|logged| is_login(logged)));
+    if logins.is_empty() || !logins.into_iter().all(has_failed) {
+        return Ok(());
+    }
+
+    let message = "the command exited 0, but never logged in to PostgreSQL".to_owned();
+    Err(RunError::failed(ErrorCode::CommandFailed, message, HINT))
+}
+
+fn is_login(logged: &LoggedRequest) -> bool {
+    logged.request.sql.is_some() && logged.request.method == CONNECT
+}
+
+/// A client without a password leaves when the server asks for one, and so gets no answer.
+fn has_failed(logged: &LoggedRequest) -> bool {
+    is_login(logged) && (logged.effect.refuses_password || logged.answered_at.is_none())
+}
+
+fn with_hint(mut error: RunError) -> RunError {
+    if let RunError::Failed { hint, .. } = &mut error {
+        *hint = Some(HINT.to_owned());
+    }
+    error
+}

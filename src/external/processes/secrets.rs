@@ -1,0 +1,97 @@
+//! Finds the secrets that a node gets in its variables and its arguments, so that no recording shows them.
+
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+
+use percent_encoding::percent_decode_str;
+use tokio::process::Command;
+
+use crate::base::secrets::{
+    self, Secrets, is_public_name, is_secret_name, is_secret_variable, password_of,
+};
+use crate::external::programs::{Isolation, Program};
+
+/// `command` starts a process of the node. In a private network, only `program` says what runs there.
+pub(super) fn hide_those_of(command: &Command, program: Option<&Program>) {
+    let text = |text: &OsStr| text.to_string_lossy().into_owned();
+    let command = command.as_std();
+
+    let mut words = Vec::from_iter(command.get_args().map(text));
+    let mut variables = BTreeMap::new();
+    for (name, value) in command.get_envs() {
+        variables.extend(value.map(|value| (text(name), text(value))));
+    }
+    if let Some(Isolation { command, env, .. }) = program.and_then(Program::isolation) {
+        words.extend(command.iter().cloned());
+        variables.extend(env.clone());
+    }
+
+    secrets::hide(&find(&variables, words));
+}
+
+fn find(variables: &BTreeMap<String, String>, mut words: Vec<String>) -> Secrets {
+    let values_of = |is_wanted: fn(&str) -> bool| {
+        let wanted = variables.iter().filter(move |(name, _)| is_wanted(name));
+        wanted.map(|(_, value)| value.as_str())
+    };
+    let public = Vec::from_iter(values_of(is_public_name));
+
+    let mut values = Vec::from_iter(values_of(is_secret_name).map(str::to_owned));
+    // Any value may be a list of addresses, or a connection string.
+    let parts = variables
+        .values()
+        .flat_map(|value| value.split([',', ';', '&', '?']));
+    words.extend(parts.map(str::to_owned));
+    values.extend(secret_arguments(&words));
+
+    let mut found = Secrets::default();
+    for value in values {
+        found.add(&value, &public);
+    }
+    found
+}
+
+/// Finds the values in `API_TOKEN=value`, `--password value` and `://user:value@`, also in the script of a shell.
+fn secret_arguments(words: &[String]) -> Vec<String> {
+    let is_secret = |name: &str| is_secret_variable(&name.replace('-', "_"));
+    let split = |word: &String| shlex::split(word).unwrap_or_else(|| vec![word.clone()]);
+    let words = Vec::from_iter(words.iter().flat_map(split));
+
+    let mut values = Vec::new();
+    for (position, word) in words.iter().enumerate() {
+        let value = match word.split_once('=') {
+            Some((name, value)) => is_secret(name).then_some(value),
+            None if word.starts_with("--") && is_secret(word) => {
+                let next = words.get(position + 1).map(String::as_str);
+                next.filter(|next| !next.starts_with('-'))
+            }
+            None => None,
+        };
+        values.extend(value.map(|value| value.trim_end_matches(';').to_owned()));
+
+        let in_url = password_of(word).map(percent_decode_str);
+        values.extend(in_url.map(|password| password.decode_utf8_lossy().into_owned()));
+    }
+    values
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn assignments_and_options_have_secrets() {
+        let script =
+            "export API_TOKEN=a1; DB_PASSWORD='b 2' node --api-key=c3 --keys 9 --token --quiet";
+        let words = [
+            "-c",
+            script,
+            "--requirepass",
+            "d4",
+            "--db=pg://app:e%2F5@db/shop",
+        ]
+        .map(str::to_owned);
+
+        assert_eq!(secret_arguments(&words), ["a1", "b 2", "c3", "d4", "e/5"]);
+    }
+}
