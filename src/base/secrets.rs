@@ -14,7 +14,7 @@ use std::sync::{Arc, LazyLock};
 use super::spelling;
 use super::sync::Mutex;
 
-const MASK: &str = "***";
+pub(crate) const MASK: &str = "***";
 /// A shorter password may be a part of an ordinary word.
 const DISTINCT_LENGTH: usize = 8;
 /// More letters in a row are hardly a word.

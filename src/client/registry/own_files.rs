@@ -7,7 +7,7 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-const OF_CLUSTER: [&str; 8] = [
+const OF_CLUSTER: [&str; 9] = [
     "nodes.json",
     "nodes.part",
     "acknowledged.json",
@@ -15,6 +15,7 @@ const OF_CLUSTER: [&str; 8] = [
     "sites.json",
     "sites.json.new",
     "engine.json",
+    "engine.password",
     ".is-set-up",
 ];
 

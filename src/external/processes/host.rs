@@ -585,7 +585,11 @@ impl NodeHost for ProcessHost {
 
 impl ProcessControl for ProcessHost {
     fn output_after(&self, seq: u64, limit: usize) -> Vec<OutputLine> {
-        self.environment.output.after(seq, limit)
+        let mut lines = self.environment.output.after(seq, limit);
+        for line in &mut lines {
+            self.environment.mask_password(&mut line.text);
+        }
+        lines
     }
 
     fn warnings(&self) -> Vec<Warning> {

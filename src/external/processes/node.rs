@@ -19,7 +19,7 @@ use tokio::process::{ChildStdin, Command};
 use tokio::sync::watch;
 use tracing::debug;
 
-use crate::base::secrets::keep_visible;
+use crate::base::secrets::{MASK, keep_visible};
 use crate::base::task::join_few;
 use crate::base::text::{clean, cut};
 use crate::base::types::NodeId;
@@ -78,6 +78,13 @@ impl Environment {
                 all.insert(place, warning);
             }
         });
+    }
+
+    /// Routes that need no token show the output of the nodes, and a server logs each statement that fails.
+    pub(super) fn mask_password(&self, output: &mut String) {
+        if let Some(password) = &self.layout.password {
+            *output = output.replace(password, MASK);
+        }
     }
 
     fn front(
@@ -524,6 +531,9 @@ impl NodeProcesses {
             .output
             .last_lines(&self.id, &recipe.name, MAX_USAGE_LINES)
             .await;
+        for line in &mut lines {
+            self.environment.mask_password(line);
+        }
 
         // Node.js and Java print an error above its stack, and Node.js its fields below that.
         let is_frame =

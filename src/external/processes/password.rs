@@ -14,7 +14,7 @@ use std::sync::OnceLock;
 use crate::base::secrets::{self, Secrets};
 use crate::external::processes::programs::create_file;
 
-const FILE: &str = "password";
+const FILE: &str = "engine.password";
 
 static OF_NEW_DIRECTORIES: OnceLock<String> = OnceLock::new();
 

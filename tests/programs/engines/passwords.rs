@@ -93,6 +93,10 @@ fn only_the_urls_for_the_user_have_the_password() {
 
     let state = up.state();
     let control = state["control"].as_str().unwrap();
+    psql(&url, &format!("mistake '{password}'"));
+    await_that("the server's log", || {
+        get(&format!("{control}/api/output")).contains("mistake")
+    });
     for route in "info status store log output recording?follow=no".split(' ') {
         let answer = get(&format!("{control}/api/{route}"));
         assert!(!answer.contains(password), "{route}: {answer}");
@@ -104,6 +108,29 @@ fn only_the_urls_for_the_user_have_the_password() {
         let arguments = std::fs::read(format!("/proc/{process}/cmdline")).unwrap_or_default();
         assert!(!String::from_utf8_lossy(&arguments).contains(password));
     }
+}
+
+#[test]
+fn stopped_cluster_keeps_its_password_until_it_is_removed() {
+    let home = Home::new();
+    let run = |words: &str| {
+        let output = cluster_in(home.path(), &Vec::from_iter(words.split(' '))).unwrap();
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    };
+    let url_in = |text: String| {
+        let mut words = text.split_whitespace();
+        words.find(|word| word.contains('@')).unwrap().to_owned()
+    };
+
+    let url = url_in(run("up -d --engine=postgres --port=0 --control-port=0"));
+    let data = select(&url, "show data_directory");
+    run("stop");
+    assert_eq!(url_in(run("start")), url);
+    assert_needs_password(&url);
+
+    run("down");
+    let root = Path::new(&data).ancestors().nth(2).unwrap();
+    assert!(!root.exists(), "{data}");
 }
 
 #[test]
@@ -128,7 +155,7 @@ fn directory_of_an_old_recipe_gets_a_password_and_keeps_it() {
     }
 
     assert!(urls.iter().all(|url| *url == urls[0]), "{urls:?}");
-    let file = data.join("password").metadata().unwrap();
+    let file = data.join("engine.password").metadata().unwrap();
     assert_eq!(file.permissions().mode() & 0o777, 0o600);
 }
 
