@@ -8,7 +8,8 @@
 //!
 //! The secrets of the shell and of all nodes that this process has started are [`hidden`] from every recording.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
 use std::sync::{Arc, LazyLock};
 
 use super::spelling;
@@ -186,11 +187,23 @@ impl std::fmt::Debug for Secrets {
 impl Secrets {
     /// Returns the values of the variables of this process whose names are those of secrets.
     pub(super) fn of_shell() -> Secrets {
+        let text = |text: OsString| text.to_string_lossy().into_owned();
+        let variables = std::env::vars_os().map(|(name, value)| (text(name), text(value)));
+
+        Secrets::of_variables(&variables.collect(), is_secret_variable)
+    }
+
+    /// Returns the values of those `variables` for whose names `is_secret` holds.
+    pub(crate) fn of_variables(
+        variables: &BTreeMap<String, String>,
+        is_secret: fn(&str) -> bool,
+    ) -> Secrets {
+        let public = variables.iter().filter(|(name, _)| is_public_name(name));
+        let public = Vec::from_iter(public.map(|(_, value)| value.as_str()));
+
         let mut secrets = Secrets::default();
-        for (name, value) in std::env::vars_os() {
-            if is_secret_variable(&name.to_string_lossy()) {
-                secrets.add(&value.to_string_lossy(), &[]);
-            }
+        for (_, value) in variables.iter().filter(|(name, _)| is_secret(name)) {
+            secrets.add(value, &public);
         }
         secrets
     }

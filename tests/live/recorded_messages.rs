@@ -325,3 +325,35 @@ fn delayed_copy_between_sites_waits_and_is_lost_with_its_sender() {
     assert_eq!(lesson.end_of(copy)["fate"], "lost");
     assert_eq!(lesson.recorded("Kill")["waiting"], json!([]));
 }
+
+#[test]
+fn saved_files_mask_a_secret_of_the_shell_and_a_script_still_replays_it() {
+    // It is longer than the recorded part of a key or a value.
+    const TOKEN: &str = "Zq81Lm7Xw92Rt-Jk38Vb61Ty05Qs-Hd47Pc20Ne93Ua";
+    let home = Home::new();
+    let run = |words: &str| {
+        let mut command = cluster_in(home.path(), &Vec::from_iter(words.split(' ')));
+        command.current_dir(home.path());
+        command.envs([("API_TOKEN", TOKEN), ("DB_PASSWORD", "follower")]);
+        String::from_utf8(command.unwrap().stdout).unwrap()
+    };
+    let saved = |name: &str| {
+        run(&format!("save {name}"));
+        std::fs::read_to_string(home.path().join(name)).unwrap()
+    };
+
+    run("up -d --port=0 --control-port=0 --time=stopped --seed=1");
+    run("time step --until leader");
+    run(&format!("put {TOKEN} x{TOKEN}"));
+    run("time step --until equal");
+    let files = ["run.html", "run.mmd", "run.sh"].map(saved);
+    let stored = run(&format!("get {TOKEN}"));
+    run("down");
+
+    let [page, diagram, script] = files;
+    for text in [&page, &diagram] {
+        assert!(text.contains("x***") && !text.contains("Zq81"));
+    }
+    assert!(page.contains(r#""role":"follower""#));
+    assert!(script.contains(TOKEN) && stored.contains(TOKEN));
+}

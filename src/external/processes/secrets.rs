@@ -6,9 +6,7 @@ use std::ffi::OsStr;
 use percent_encoding::percent_decode_str;
 use tokio::process::Command;
 
-use crate::base::secrets::{
-    self, Secrets, is_public_name, is_secret_name, is_secret_variable, password_of,
-};
+use crate::base::secrets::{self, Secrets, is_secret_name, is_secret_variable, password_of};
 use crate::external::programs::{Isolation, Program};
 
 /// `command` starts a process of the node. In a private network, only `program` says what runs there.
@@ -26,29 +24,16 @@ pub(super) fn hide_those_of(command: &Command, program: Option<&Program>) {
         variables.extend(env.clone());
     }
 
-    secrets::hide(&find(&variables, words));
-}
-
-fn find(variables: &BTreeMap<String, String>, mut words: Vec<String>) -> Secrets {
-    let values_of = |is_wanted: fn(&str) -> bool| {
-        let wanted = variables.iter().filter(move |(name, _)| is_wanted(name));
-        wanted.map(|(_, value)| value.as_str())
-    };
-    let public = Vec::from_iter(values_of(is_public_name));
-
-    let mut values = Vec::from_iter(values_of(is_secret_name).map(str::to_owned));
     // Any value may be a list of addresses, or a connection string.
-    let parts = variables
-        .values()
-        .flat_map(|value| value.split([',', ';', '&', '?']));
-    words.extend(parts.map(str::to_owned));
-    values.extend(secret_arguments(&words));
-
-    let mut found = Secrets::default();
-    for value in values {
-        found.add(&value, &public);
+    for value in variables.values() {
+        words.extend(value.split([',', ';', '&', '?']).map(str::to_owned));
     }
-    found
+
+    let mut found = Secrets::of_variables(&variables, is_secret_name);
+    for value in secret_arguments(&words) {
+        found.add(&value, &[]);
+    }
+    secrets::hide(&found);
 }
 
 /// Finds the values in `API_TOKEN=value`, `--password value` and `://user:value@`, also in the script of a shell.

@@ -97,8 +97,9 @@ fn only_the_urls_for_the_user_have_the_password() {
     await_that("the server's log", || {
         get(&format!("{control}/api/output")).contains("mistake")
     });
-    for route in "info status store log output recording?follow=no".split(' ') {
+    for route in "info status store log?follow=no output recording?follow=no".split(' ') {
         let answer = get(&format!("{control}/api/{route}"));
+        assert!(!answer.is_empty(), "{route}");
         assert!(!answer.contains(password), "{route}: {answer}");
     }
 
