@@ -327,7 +327,7 @@ fn delayed_copy_between_sites_waits_and_is_lost_with_its_sender() {
 }
 
 #[test]
-fn saved_files_mask_a_secret_of_the_shell_and_a_script_still_replays_it() {
+fn saved_files_mask_a_secret_of_the_shell_and_a_script_keeps_it() {
     // It is longer than the recorded part of a key or a value.
     const TOKEN: &str = "Zq81Lm7Xw92Rt-Jk38Vb61Ty05Qs-Hd47Pc20Ne93Ua";
     let home = Home::new();
@@ -351,9 +351,8 @@ fn saved_files_mask_a_secret_of_the_shell_and_a_script_still_replays_it() {
     run("down");
 
     let [page, diagram, script] = files;
-    for text in [&page, &diagram] {
-        assert!(text.contains("x***") && !text.contains("Zq81"));
-    }
+    assert!(page.contains("x***") && !page.contains("Zq81"));
+    assert!(diagram.contains("PUT") && !diagram.contains("Zq81"));
     assert!(page.contains(r#""role":"follower""#));
     assert!(script.contains(TOKEN) && stored.contains(TOKEN));
 }
