@@ -103,7 +103,8 @@ impl Launch {
     /// Returns the variables for our node at `url`, in the user's form.
     pub(crate) fn variables_for(&self, url: &str) -> Vec<(String, String)> {
         let mut variables = self.environment.rewritten_for(&self.variables, url);
-        variables.extend(known::password_variable(url));
+        let password = known::password_variable(url);
+        variables.extend(password.filter(|(name, _)| !self.environment.kept.contains(name)));
 
         self.fill_in_password(variables, url)
     }

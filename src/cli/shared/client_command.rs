@@ -240,7 +240,13 @@ fn set_variables(
             .iter()
             .flat_map(|launch| launch.environment.added_with(&replaced)),
     );
-    command.envs(environment(state, store));
+
+    let mut of_cluster = environment(state, store);
+    if let Some(launch) = launch {
+        of_cluster.retain(|(name, _)| !launch.environment.kept.contains(name));
+    }
+    command.envs(of_cluster);
+
     let Some(launch) = launch else { return };
     for name in known::other_ways(launch.protocol()) {
         command.env_remove(name);

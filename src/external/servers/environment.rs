@@ -18,12 +18,11 @@ use std::path::PathBuf;
 use super::parts::Parts;
 use super::rewriting::Rewrite;
 use super::{Guard, url, written};
-use crate::base::secrets::{Secrets, is_password_name, is_secret_name, is_secret_variable};
+use crate::base::secrets::{
+    Secrets, is_password_name, is_public_name, is_secret_name, is_secret_variable,
+};
 use crate::external::programs::env_file;
 use crate::hosts::cluster::StartError;
-
-/// The value of a variable whose name has one of these endings is printed anyway.
-const PUBLIC_ENDINGS: [&str; 4] = ["USER", "NAME", "DATABASE", "DB"];
 
 /// Values by the names of their variables.
 type Values = BTreeMap<String, String>;
@@ -178,10 +177,6 @@ fn add_passwords_of_urls(secrets: &mut Secrets, text: &str, public: &[&str]) {
             secrets.add(&spelling, &public_here);
         }
     }
-}
-
-fn is_public_name(name: &str) -> bool {
-    PUBLIC_ENDINGS.iter().any(|ending| name.ends_with(ending))
 }
 
 /// Finds the passwords in `localhost:6379,password=…`, and in Go's `user:…@tcp(localhost)/shop`.
