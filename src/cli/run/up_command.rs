@@ -14,6 +14,7 @@ use crate::cli::shared::temporary_cluster::{claim_unique_name, reserve_control_p
 use crate::cli::shared::up_args::Up;
 use crate::cli::shared::{CliError, GlobalArgs, kept_data, out, output_file};
 use crate::client::registry;
+use crate::external::points::login;
 use crate::front::page;
 use crate::front::views::log_lines::LogStyle;
 use crate::hosts::cluster::host::NodeHost;
@@ -92,6 +93,10 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
 
 /// The log ends with the cluster, so this is the last moment at which a CI job can get it.
 fn explain_failure(up: &Up, cluster: &dyn NodeHost, global: &GlobalArgs) {
+    if let Some(hint) = login::hint_from_log(cluster) {
+        out::warn(hint);
+    }
+
     if global.verbose {
         out::warn("the command failed; this is the log of its cluster:");
         print_log(cluster);

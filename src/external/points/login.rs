@@ -1,26 +1,38 @@
 //! Recognizes that a command has not logged in to a PostgreSQL server of ours, and says how to give it the password.
 //!
 //! The proxy sees the logins of the command under test. A helper such as `--before` connects directly, so only its
-//! output tells.
+//! output tells. Under `up` and `chaos`, the proxy reads no requests, and the log of the server tells.
 
 use crate::base::error_code::ErrorCode;
 use crate::external::points::run::RunError;
 use crate::external::stores::postgres::protocol::CONNECT;
+use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::requests::LoggedRequest;
 
 const HINT: &str = "a login failed: our PostgreSQL has a random password for the user postgres. Take it from the URL \
     or from PGPASSWORD, or name your variable for it: --env DB_PASSWORD. Another user needs a password of its own: \
     CREATE ROLE app LOGIN PASSWORD '…'";
 
+const SERVER_REFUSES: &str = "password authentication failed";
+
 /// What the server, libpq, node-postgres, JDBC, Npgsql and pg8000 print, in lower case.
 const FAILURES: [&str; 6] = [
-    "password authentication failed",
+    SERVER_REFUSES,
     "empty password returned by client",
     "no password supplied",
     "password must be a string",
     "no password has been provided",
     "but no password was",
 ];
+
+/// Returns the hint, if a server of `host` has logged a failed login.
+pub(crate) fn hint_from_log(host: &dyn NodeHost) -> Option<&'static str> {
+    host.password()?;
+
+    let lines = host.process_control()?.output_after(0, usize::MAX);
+    let has_refused = lines.iter().any(|line| line.text.contains(SERVER_REFUSES));
+    has_refused.then_some(HINT)
+}
 
 /// Adds the hint to an error that quotes a failed login.
 pub(super) fn explain_output(error: RunError) -> RunError {

@@ -261,3 +261,16 @@ fn recipe_cannot_pass_the_password_as_an_argument() {
     let refused = cluster_in(Home::new().path(), &["engines", &recipe]).assert();
     refused.failure().stderr(contains("in `env` or `files`"));
 }
+
+#[test]
+fn up_explains_the_failed_login_of_a_kept_password() {
+    let home = Home::new();
+    let script = "psql -w -U postgres && exit 0; until cluster logs | grep -q authentication; do :; done; exit 7";
+    let flags = "up --engine postgres --env PGHOST --env PGPORT --keep-env PGPASSWORD -- sh -c";
+
+    let mut up = cluster_in(home.path(), &Vec::from_iter(flags.split(' ')));
+    let ended = up.arg(script).env("PGPASSWORD", "mine").assert().code(7);
+
+    let errors = String::from_utf8_lossy(&ended.get_output().stderr);
+    assert_has(&errors, "--env DB_PASSWORD");
+}

@@ -22,6 +22,7 @@ use crate::cli::shared::time_watch::require_running;
 use crate::cli::shared::{CliError, GlobalArgs, out, replay_wait, temporary_cluster};
 use crate::client::control::ControlClient;
 use crate::external::launch::Launch;
+use crate::external::points::login;
 use crate::hosts::cluster::boot::random_seed;
 use crate::model::wire::pace::NO_VERDICT;
 use crate::model::wire::subject::Subject;
@@ -69,6 +70,9 @@ impl LiveChaos<'_> {
 
                 // The temporary cluster must stop after an error too.
                 let result = self.play(&cluster, planned, prefix, &interrupted).await;
+                if let Some(hint) = login::hint_from_log(booted.host()) {
+                    out::warn(hint);
+                }
                 booted.stop().await;
                 result?
             }
