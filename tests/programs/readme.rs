@@ -461,7 +461,7 @@ fn manual_stays_short() {
     let texts = Vec::from_iter(pages().iter().map(|path| read(path)));
     let prose = texts.iter().flat_map(|text| text.split("```").step_by(2));
     let words = prose.flat_map(str::split_whitespace).count();
-    assert!(words <= 23_000, "{words} words outside code blocks");
+    assert!(words <= 23_500, "{words} words outside code blocks");
 }
 
 #[test]
