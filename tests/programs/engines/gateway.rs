@@ -1,6 +1,6 @@
-//! Conditional writes to an engine, through the control server.
+//! HTTP requests to an engine: conditional writes through the control server, and those of web pages.
 
-use crate::support::{Up, ask_with};
+use crate::support::{Up, ask_with, assert_has, raw};
 
 #[test]
 fn if_match_takes_a_star_and_a_list() {
@@ -34,4 +34,21 @@ fn if_match_takes_a_star_and_a_list() {
         up.says(&["down"]);
         up.ended();
     }
+}
+
+#[test]
+fn etcd_shows_no_key_to_a_foreign_page() {
+    let mut up = Up::start(&["--engine", "etcd", "--nodes", "1"]);
+    let url = up.url(1);
+
+    let origin = "Origin: https://site.test\r\n";
+    let (status, head, _) = ask_with(&url, "POST", "/v3/kv/range", origin, br#"{"key":"aw=="}"#);
+    assert_eq!(status, 200);
+    assert!(!head.contains("access-control-allow-origin"), "{head}");
+
+    let rebound = b"POST /v3/kv/range HTTP/1.1\r\nHost: site.test\r\nConnection: close\r\n\r\n";
+    assert_has(&raw(&url, rebound), " 421 ");
+
+    up.says(&["down"]);
+    up.ended();
 }
