@@ -309,8 +309,8 @@ fn sentence(lang: Lang, event: &Event) -> String {
             let word = quote(origin);
             say!(
                 lang,
-                "refuses a foreign origin; if it is yours, start with --allow-origin {word}",
-                "refuse une origine étrangère ; si c'est la vôtre, démarrez avec --allow-origin {word}"
+                "refuses a foreign origin; if it is yours, the cluster needs --allow-origin {word}",
+                "refuse une origine étrangère ; si c'est la vôtre, le cluster a besoin de --allow-origin {word}"
             )
         }
         Event::PeerRejected { peer, why } => {

@@ -41,7 +41,7 @@ pub(crate) const ROLES_HINT: &str = "or write a role: leader, follower, random";
 /// Nodes without a state file, started with `cluster node`.
 #[derive(Args, Clone, Default)]
 pub(crate) struct Peers {
-    /// Comma-separated URLs of nodes started with `cluster node`
+    /// Comma-separated URLs of nodes started with `cluster node`, or by another user
     #[arg(long, value_name = "URL,…", value_delimiter = ',')]
     pub(crate) peers: Vec<String>,
 }

@@ -56,14 +56,16 @@ impl Refusal {
     pub(crate) fn hint(&self) -> String {
         match self {
             Refusal::OtherUser => {
-                "its owner can start it with --allow-other-users; for a cluster of your own, on free ports: \
-                cluster up --port-fallback"
+                "its owner can pass --allow-other-users to `cluster up` or `cluster node`; \
+                for a cluster of your own, on free ports: cluster up --port-fallback"
                     .to_owned()
             }
             Refusal::ForeignOrigin(origin) | Refusal::ForeignHost(origin) => {
                 let origin = origin.as_ref().map_or("ORIGIN".into(), Origin::to_string);
                 let origin = quote(&origin);
-                format!("use localhost, or start the cluster with --allow-origin {origin}")
+                format!(
+                    "use localhost, or pass --allow-origin {origin} to `cluster up` or `cluster node`"
+                )
             }
         }
     }

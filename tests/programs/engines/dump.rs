@@ -106,6 +106,18 @@ fn export_of_redis_names_other_databases_types_and_expiries() {
 }
 
 #[test]
+fn export_that_omits_everything_leaves_the_old_file() {
+    let script = "cluster delete a; redis-cli -u \"$CLUSTER_URLS\" HSET user name Ann
+        if cluster export plain.jsonl; then exit 1; fi; test -s plain.jsonl";
+    let (omitted, _) = omitted_after("redis", script);
+
+    assert_eq!(
+        omitted,
+        json!([{"kind": "type", "name": "hash", "keys": 1}])
+    );
+}
+
+#[test]
 fn export_of_postgres_names_other_databases_and_tables() {
     let script =
         "psql -X \"$CLUSTER_URLS\" -c 'create database shop' -c 'create table users (id int)'";

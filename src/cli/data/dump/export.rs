@@ -114,7 +114,7 @@ pub(crate) async fn run(args: &Export, global: &GlobalArgs) -> Result<(), CliErr
     let source = Source::choose(&cluster, args.from.as_deref(), prefix).await;
     let mut source = source.map_err(|error| not_written(error, &file))?;
     if source.is_unready {
-        refuse_to_replace(&file)?;
+        refuse_to_replace(&file, "such a copy replaces no earlier export")?;
     }
 
     let copied = save(&mut source, &file, global).await?;
@@ -129,15 +129,12 @@ struct Copied {
     omissions: Omissions,
 }
 
-fn refuse_to_replace(file: &Path) -> Result<(), CliError> {
+fn refuse_to_replace(file: &Path, why: &str) -> Result<(), CliError> {
     if output_file::is_stream(file) || !fs::metadata(file).is_ok_and(|old| old.len() > 0) {
         return Ok(());
     }
 
-    let error = CliError::new(
-        ErrorCode::Incomplete,
-        "such a copy replaces no earlier export",
-    );
+    let error = CliError::new(ErrorCode::Incomplete, why);
     Err(not_written(error, file).hint("name a new file"))
 }
 
@@ -235,6 +232,12 @@ async fn save(
         () = interrupted => Err(CliError::new(ErrorCode::Interrupted, "interrupted").with_exit(130)),
     };
     let copied = copied.map_err(|error| not_written(error, file))?;
+
+    let omitted = copied.omissions.lines();
+    if copied.keys == 0 && !omitted.is_empty() {
+        let why = format!("the export is empty; {}", omitted.join("; "));
+        refuse_to_replace(file, &why)?;
+    }
 
     output.finish().map_err(failed)?;
     Ok(copied)

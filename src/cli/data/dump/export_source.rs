@@ -24,6 +24,9 @@ use crate::model::wire::data::Consistency;
 use crate::model::wire::dump::{CATCH_UP_TIMEOUT, EntryPage};
 use crate::model::wire::time::TimePace;
 
+const CLOSE_GAP: &str = "heal the faults and revive the dead nodes first; or export each replica to a file of its own, \
+    with --from NODE";
+
 pub(super) struct Source<'a> {
     cluster: &'a Cluster<'a>,
     client: DataClient,
@@ -68,7 +71,9 @@ impl<'a> Source<'a> {
             source.consistency = source.strongest_read().await?;
         }
         match source.await_all_writes().await? {
-            Some(gap) if from.is_none() => return Err(incomplete(gap.to_string())),
+            Some(gap) if from.is_none() => {
+                return Err(incomplete(gap.to_string()).hint(CLOSE_GAP).see_status());
+            }
             Some(gap) => {
                 source.is_unready = source.is_empty_site().await?;
                 out::warn(&format!("warning: {gap}"));
