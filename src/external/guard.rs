@@ -4,7 +4,8 @@
 //!
 //! - A second address of a server that we replace leads to the new server too.
 //! - Each other address of a database or a broker leads to a port of ours, and a connection to it stops the command.
-//! - If a variable or the command line still names a replaced server after that, nothing runs.
+//! - If a variable or the command line still names a replaced server after that, nothing runs. Its Unix socket counts
+//!   too, and so does a variable with just its port.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -12,9 +13,10 @@ use std::ffi::OsString;
 use crate::base::text::join;
 use crate::external::launch::Launch;
 use crate::external::servers::rewriting::{NewForm, Rewrite};
+use crate::external::servers::unrelated::is_unrelated;
 use crate::external::servers::ways::Way;
 use crate::external::servers::written::Written;
-use crate::external::servers::{Environment, Guard, Names};
+use crate::external::servers::{Environment, Guard, Names, Remedy};
 use crate::hosts::cluster::StartError;
 
 /// No host has this name (RFC 2606).
@@ -24,8 +26,13 @@ const NOWHERE: &str = "cluster.invalid";
 /// Linux gives out.
 const SAMPLE_URL: &str = "tcp://127.0.0.1:65535";
 
-/// An outer cluster has set the variables with this prefix, and the command gets those of the new one.
-const OWN_PREFIX: &str = "CLUSTER_";
+/// An outer cluster may have set these, and the command always gets those of the new one.
+const OWN_VARIABLES: [&str; 4] = [
+    "CLUSTER_CONTROL_URL",
+    "CLUSTER_NAME",
+    "CLUSTER_TOKEN",
+    "CLUSTER_URLS",
+];
 
 impl Launch {
     /// Changes the variables that a client of all `launches` gets. `words` are those of the user's commands.
@@ -52,6 +59,11 @@ impl Launch {
         let mut fixed = original.added.clone();
         fixed.retain(|name, _| original.kept.contains(name));
 
+        let mut guard = Guard::default();
+        if launches[0].servers().is_some() {
+            guard.remedy = Remedy::FurtherProxy;
+        }
+
         let mut redirection = Redirection {
             replaced: replaced_addresses(&launches, &original),
             kept: kept_variables(launches[0]),
@@ -60,9 +72,9 @@ impl Launch {
             named,
             notify,
             seen: Vec::new(),
-            unclear: Vec::new(),
+            notices: Notices::default(),
             fixed,
-            guard: Guard::default(),
+            guard,
         };
         redirection.refuse_command(words)?;
         for way in Way::all(&original) {
@@ -76,9 +88,7 @@ impl Launch {
 fn kept_variables(launch: &Launch) -> Vec<String> {
     let environment = &launch.environment;
     let mut kept = environment.kept.clone();
-
-    let names = environment.own.keys();
-    kept.extend(names.filter(|name| name.starts_with(OWN_PREFIX)).cloned());
+    kept.extend(OWN_VARIABLES.map(str::to_owned));
 
     // The user has chosen to run the command on these servers.
     if let Some(servers) = launch.servers() {
@@ -115,6 +125,50 @@ fn replaced_addresses(launches: &[&mut Launch], original: &Environment) -> Vec<R
     replaced
 }
 
+/// The variables that the user should hear about. Each kind gets one notice, however many variables it has.
+#[derive(Default)]
+struct Notices {
+    /// The user may have set one for this very command, for example to copy a schema from the real server.
+    changed_in_shell: Vec<String>,
+    without_port: Vec<String>,
+    with_other_database: Vec<String>,
+    without_account: Vec<String>,
+    /// Their addresses may lead to anything.
+    unclear: Vec<String>,
+}
+
+impl Notices {
+    fn send(&self, notify: fn(String)) {
+        let listed = |names: &[String]| (!names.is_empty()).then(|| names.join(", "));
+
+        if let Some(names) = listed(&self.changed_in_shell) {
+            notify(format!(
+                "your shell names the replaced server in {names} too, so the command gets the new server there; to pass one of your own, add --keep-env NAME"
+            ));
+        }
+        if let Some(names) = listed(&self.without_port) {
+            notify(format!(
+                "the server in {names} has no port, so we cannot see whether the command connects there; the command gets {NOWHERE} instead. To pass a value unchanged, add --keep-env NAME"
+            ));
+        }
+        if let Some(names) = listed(&self.with_other_database) {
+            notify(format!(
+                "the new server lacks the database in {names}; if the command uses that database, let --before create it"
+            ));
+        }
+        if let Some(names) = listed(&self.without_account) {
+            notify(format!(
+                "{names} lead to the new server too; it lacks your user and your database, so let --before create them if the command needs them"
+            ));
+        }
+        if let Some(names) = listed(&self.unclear) {
+            notify(format!(
+                "the command gets the addresses in {names} unchanged, because we cannot tell what is behind them; if it writes there, it changes your data. To hide this warning, add --keep-env for each"
+            ));
+        }
+    }
+}
+
 /// Decides where each address of the environment leads, one [`Way`] after the other.
 struct Redirection<'a> {
     launches: Vec<&'a mut Launch>,
@@ -126,8 +180,7 @@ struct Redirection<'a> {
     replaced: Vec<ReplacedAddress>,
     /// The variables of the ways so far.
     seen: Vec<String>,
-    /// The variables whose addresses may lead to anything.
-    unclear: Vec<String>,
+    notices: Notices,
     /// The values that the command gets in place of the user's.
     fixed: BTreeMap<String, String>,
     guard: Guard,
@@ -138,6 +191,11 @@ impl Redirection<'_> {
         let original = self.original;
         let mut names = Vec::from_iter(way.names().each().into_iter().map(str::to_owned));
         let is_chosen = self.is_chosen(&names);
+
+        // To keep one half of a pair keeps the other too.
+        if names.iter().any(|name| self.kept.contains(name)) {
+            self.kept.extend(names.clone());
+        }
 
         // With only PGDATABASE, neither variable of the pair is set.
         let is_set = |name: &String| original.get(name).is_some();
@@ -156,7 +214,7 @@ impl Redirection<'_> {
 
         let stores = self.addresses_of_stores(&way);
         if is_unclear && stores.is_empty() {
-            self.unclear.extend(names.first().cloned());
+            self.notices.unclear.extend(names.first().cloned());
         }
 
         let has_no_store = stores.is_empty() && !is_without_port;
@@ -165,10 +223,11 @@ impl Redirection<'_> {
         }
 
         if is_without_port {
-            self.lead_nowhere(&names);
+            self.fixed.insert(names[0].clone(), NOWHERE.to_owned());
+            self.notices.without_port.extend(names);
         } else if let Some(position) = self.common_server(&stores) {
             if !is_in_file {
-                self.announce_change_in_shell(&names);
+                self.notices.changed_in_shell.extend(names.clone());
             }
             self.lead_to_new_server(way, stores, &names, position);
         } else {
@@ -206,24 +265,6 @@ impl Redirection<'_> {
         servers.all(|other| other == Some(first)).then_some(first)
     }
 
-    /// The user may have set the variable for this very command, for example to copy a schema from the real server.
-    fn announce_change_in_shell(&self, names: &[String]) {
-        (self.notify)(format!(
-            "your shell names the replaced server in {} too, so the command gets the new server there; to pass your own, add --keep-env {}",
-            names.join(" and "),
-            names[0]
-        ));
-    }
-
-    fn lead_nowhere(&mut self, names: &[String]) {
-        let listed = names.join(" and ");
-        (self.notify)(format!(
-            "{listed} names a server but no port, so we cannot see whether the command connects there; the command gets {NOWHERE} instead. To pass the value unchanged, add --keep-env {}",
-            names[0]
-        ));
-        self.fixed.insert(listed, NOWHERE.to_owned());
-    }
-
     /// Makes `way` a second address of the server at `position` in `replaced`.
     fn lead_to_new_server(
         &mut self,
@@ -255,16 +296,11 @@ impl Redirection<'_> {
         self.launches[launch].environment.second_ways.push(rewrite);
     }
 
-    fn warn_of_missing_database(&self, keeps_database: bool, names: &[String]) {
-        let listed = names.join(" and ");
+    fn warn_of_missing_database(&mut self, keeps_database: bool, names: &[String]) {
         if keeps_database {
-            (self.notify)(format!(
-                "{listed} leads to the new server too, but names another database; if the command uses that database, let --before create it"
-            ));
+            self.notices.with_other_database.extend_from_slice(names);
         } else if names.len() == 2 && names[0] != "PGHOST" {
-            (self.notify)(format!(
-                "{listed} lead to the new server too; it lacks your user and your database, so let --before create them if the command needs them"
-            ));
+            self.notices.without_account.extend_from_slice(names);
         }
     }
 
@@ -274,7 +310,7 @@ impl Redirection<'_> {
         stores: Vec<Written>,
         names: Vec<String>,
     ) -> Result<(), StartError> {
-        let port = self.guard.listen(names);
+        let port = self.guard.listen(way.clone(), names, stores.clone());
         let port = port.map_err(|error| StartError::system("cannot open a port", &error))?;
 
         let rewrite = Rewrite {
@@ -288,24 +324,18 @@ impl Redirection<'_> {
     }
 
     fn finish(mut self) -> Result<Guard, StartError> {
-        if !self.unclear.is_empty() {
-            (self.notify)(format!(
-                "the command gets the addresses in {} unchanged, because we cannot tell what is behind them; if it writes there, it changes your data. To hide this warning, add --keep-env for each",
-                self.unclear.join(", ")
-            ));
-        }
-
         let environment = &mut self.launches[0].environment;
         environment.fixed = std::mem::take(&mut self.fixed);
         environment.guard = self.guard.clone();
 
         self.refuse_remaining_addresses()?;
+        self.notices.send(self.notify);
         Ok(self.guard)
     }
 
     fn mentions_replaced_server(&self, text: &str) -> bool {
-        let mut all = self.replaced.iter();
-        all.any(|replaced| replaced.address.is_mentioned_in(text))
+        let mut all = self.replaced.iter().map(|replaced| &replaced.address);
+        all.any(|address| address.is_mentioned_in(text) || address.has_socket_in(text))
     }
 
     /// The user's shell expands `-- psql $DATABASE_URL` before we can change that variable.
@@ -328,18 +358,33 @@ impl Redirection<'_> {
 
     /// Checks the values that the command will get.
     fn refuse_remaining_addresses(&self) -> Result<(), StartError> {
-        let mut values = self.values_of_command();
-        values.retain(|name, value| {
-            !self.kept.contains(name) && self.mentions_replaced_server(value)
-        });
-
-        let Some(name) = values.keys().next() else {
-            return Ok(());
+        let values = self.values_of_command();
+        let texts = Vec::from_iter(values.values().map(String::as_str));
+        let is_port = |value: &str| {
+            let mut all = self.replaced.iter();
+            all.any(|replaced| replaced.address.has_port(value, &texts))
         };
+
+        let mut names = Vec::new();
+        for (name, value) in &values {
+            let is_exempt = self.kept.contains(name) || is_unrelated(name, value);
+            if !is_exempt && (is_port(value) || self.mentions_replaced_server(value)) {
+                names.push(name.as_str());
+            }
+        }
+        if names.is_empty() {
+            return Ok(());
+        }
+
         Err(StartError::invalid(
-            format!("{name} names your own server in a form that we cannot point to the new one"),
             format!(
-                "unset {name}, or write its address as a URL; or, if the command may write to your server, add --keep-env {name}"
+                "your own server is in {}, in a form that we cannot point to the new one",
+                names.join(" and ")
+            ),
+            format!(
+                "unset {}, or write the address as a URL with host and port; or, if the value means something else or the command may write to your server, add --keep-env {}",
+                names.join(" "),
+                names.join(" --keep-env ")
             ),
         ))
     }

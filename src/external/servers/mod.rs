@@ -10,7 +10,8 @@
 //!
 //! `external/guard.rs` keeps the command away from the user's other servers, and from those that we replace. [`ways`]
 //! finds the variables that lead to them, and [`rewriting`] changes the addresses that [`written`] finds in their values.
-//! They then lead to a new server, or to [`guard_ports`].
+//! They then lead to a new server, or to [`guard_ports`]. [`unix_sockets`] recognizes the other way into a local server,
+//! and [`unrelated`] the variables that only look like an address.
 
 mod address;
 pub(crate) mod bypasses;
@@ -25,6 +26,8 @@ pub(super) mod rewriting;
 mod server;
 #[cfg(test)]
 mod tests;
+mod unix_sockets;
+pub(super) mod unrelated;
 mod url;
 mod variables;
 pub(super) mod ways;
@@ -37,7 +40,7 @@ use crate::hosts::cluster::StartError;
 use crate::model::wire::control::NodeAddress;
 use address::Address;
 pub(crate) use environment::Environment;
-pub(crate) use guard_ports::Guard;
+pub(crate) use guard_ports::{Guard, Remedy};
 pub(crate) use names::Names;
 use parts::Parts;
 use server::Server;

@@ -12,14 +12,15 @@ use std::os::unix::fs::FileTypeExt;
 use super::keywords::{DATABASE_KEYS, USER_KEYS};
 use super::parts::is_ip_address;
 use super::protocols::{self, UNKNOWN, family};
+use super::unrelated::is_unrelated;
 use super::written::{self, Endpoint, Form, Written};
 use super::{Environment, Names, names};
 use crate::base::secrets::is_password_name;
 
 /// These protocols never lead to a store.
-const NO_STORES: [&str; 17] = [
-    "file", "ftp", "gs", "imap", "ldap", "ldaps", "s3", "sftp", "smtp", "smtps", "socks4",
-    "socks5", "socks5h", "sqlite", "sqlite3", "ssh", "udp",
+const NO_STORES: [&str; 20] = [
+    "file", "ftp", "git", "gs", "imap", "ldap", "ldaps", "s3", "sftp", "smtp", "smtps", "socks",
+    "socks4", "socks4a", "socks5", "socks5h", "sqlite", "sqlite3", "ssh", "udp",
 ];
 /// These protocols may lead to anything.
 const GENERAL: [&str; 6] = [UNKNOWN, "http", "https", "grpc", "ws", "wss"];
@@ -37,7 +38,7 @@ const STORE_WORDS: [&str; 10] = [
     "sql",
 ];
 /// A variable whose name ends in one of these words holds free text.
-const TEXT_WORDS: [&str; 5] = ["KEY", "NAME", "PREFIX", "SECRET", "TOKEN"];
+const TEXT_WORDS: [&str; 7] = ["IMAGE", "KEY", "NAME", "PREFIX", "SECRET", "TAG", "TOKEN"];
 
 /// One variable, or a pair, with all addresses that it holds.
 #[derive(Clone)]
@@ -106,7 +107,9 @@ impl Way {
 
     /// Returns a way for each pair of `environment`, and then one for each of its variables.
     pub(in crate::external) fn all(environment: &Environment) -> Vec<Way> {
-        let variables: Vec<&String> = environment.names().collect();
+        let mut variables: Vec<&String> = environment.names().collect();
+        variables.retain(|name| !is_unrelated(name, &environment.get(name).unwrap_or_default()));
+
         let pairs = variables
             .iter()
             .filter_map(|name| pair_at(name, &variables, environment));
@@ -207,6 +210,11 @@ fn addresses_of_variable(name: &str, value: &str) -> Vec<Written> {
     // `shop:2024` may be a password or a prefix.
     if holds_free_text(name) {
         addresses.retain(|address| address.form != Form::Bare);
+    }
+
+    // `--host=db --port=5432` are options of some program, which would refuse the keys that we add.
+    if value.starts_with('-') {
+        addresses.retain(|address| !matches!(address.form, Form::Keywords(_)));
     }
     addresses
 }

@@ -146,22 +146,31 @@ fn each_spelling_of_the_replaced_server_in_the_shell_leads_to_the_new_one() {
         ("REDIS_URL", "redis://127.0.0.1:{1}"),
         ("DIRECT", "valkey://me:pw@localhost:{1}/2"),
         ("NODE", "[::1]:{1}"),
+        ("CLUSTER_REDIS_URL", "redis://127.0.0.1:{1}"),
+        ("CLUSTER_URLS", "redis://127.0.0.1:{1}"),
         ("JOBS_HOST", "localhost"),
         ("JOBS_PORT", "{1}"),
     ]);
     let script = format!(
-        r#"echo "$DIRECT $NODE $JOBS_HOST:$JOBS_PORT ${{REDIS_URL##*:}}" >>seen; {WRITE} || {WRITE}"#
+        r#"echo "$CLUSTER_REDIS_URL $DIRECT $NODE $JOBS_HOST:$JOBS_PORT ${{REDIS_URL##*:}}" >>seen; {WRITE} || {WRITE}"#
     );
 
     // The verdict of `chaos` depends on its faults, so only the variables count.
     for (flags, _) in ALL_COMMANDS {
         let (_, text) = project.run_to_end(flags, &script);
-        assert_has(&text, "--keep-env DIRECT");
+        assert_has(
+            &text,
+            "in JOBS_HOST, JOBS_PORT, CLUSTER_REDIS_URL, DIRECT, NODE too",
+        );
+        assert_eq!(text.matches("your shell names").count(), 1, "{text}");
 
         for line in project.read("seen").lines() {
             let port = line.rsplit(' ').next().unwrap();
             let new = format!("127.0.0.1:{port}");
-            assert_eq!(line, format!("valkey://{new}/2 {new} {new} {port}"));
+            assert_eq!(
+                line,
+                format!("redis://{new} valkey://{new}/2 {new} {new} {port}")
+            );
         }
         std::fs::remove_file(project.home.path().join("seen")).unwrap();
     }
@@ -239,6 +248,121 @@ fn address_that_cannot_be_redirected_is_refused_before_anything_runs() {
     assert_has(&project.run(REDIS, "touch ran", 2), "--keep-env OPTIONS");
 
     assert!(!project.home.path().join("ran").exists());
+}
+
+#[test]
+fn port_of_the_replaced_server_is_refused_under_any_name() {
+    let project = with_shell(&[
+        ("REDIS_URL", "redis://localhost:{1}"),
+        ("STORE_ADDRESS", "127.0.0.1"),
+        ("STORE_TCP", "{1}"),
+        ("CONFIG", r#"{"host":"localhost","port":{1}}"#),
+        ("OPTIONS", "--host=localhost --port={1}"),
+    ]);
+
+    let keep = "--keep-env CONFIG --keep-env OPTIONS --keep-env STORE_TCP";
+    for (flags, _) in ALL_COMMANDS {
+        assert_has(&project.run(flags, WRITE, 2), keep);
+    }
+    project.run(&format!("{REDIS} {keep}"), WRITE, 0);
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn unix_socket_of_the_replaced_server_is_refused() {
+    let mut project = with_shell(&[("REDIS_URL", "redis://localhost:{1}")]);
+    let path = |name: &str| project.home.path().join(name).display().to_string();
+    let (own, link, other) = (path("kv"), path("link"), path("other"));
+
+    // This process holds both the port and the socket. The other socket is a file that no process holds.
+    let _socket = std::os::unix::net::UnixListener::bind(&own).unwrap();
+    drop(std::os::unix::net::UnixListener::bind(&other).unwrap());
+    std::os::unix::fs::symlink(&own, &link).unwrap();
+
+    project.shell.push(("AGENT", other));
+    project.run(REDIS, WRITE, 0);
+    let script = format!("redis-cli -s {own} incr a");
+    assert_has(&project.run(REDIS, &script, 2), "the command line has");
+
+    project.shell.push(("KV_SOCKET", own));
+    project
+        .shell
+        .push(("KV_URL", format!("unix://{link}?db=1")));
+    let text = project.run(REDIS, WRITE, 2);
+    assert_has(&text, "add --keep-env KV_SOCKET --keep-env KV_URL");
+}
+
+#[test]
+fn ordinary_variables_and_unknown_forms_stay_as_they_are() {
+    let variables = [
+        ("CFG", r#"{"host":"db.example","port":5432,"user":"a"}"#),
+        ("OTHER_CFG", r#"{"host":"db.example","port":{1}}"#),
+        ("CACHE_OPTIONS", "{ttl:3600}"),
+        ("DB_PORTS", "5432:5432"),
+        ("DB_IMAGE", "mssql/server:2019-latest"),
+        ("UVICORN_OPTIONS", "--host=0.0.0.0 --port=8000"),
+        ("LS_COLORS", "rs=0:di=01;34:*.db=00;90:"),
+        ("DISPLAY", "localhost:{1}.0"),
+        ("SSH_CONNECTION", "192.0.2.1 {1} 127.0.0.1 22"),
+        ("SSH_AGENT_PID", "{1}"),
+        ("DOCKER_HOST", "tcp://localhost:2375"),
+        ("http_proxy", "http://localhost:9200"),
+        ("NO_PROXY", "localhost,127.0.0.1:{1},db:5432"),
+        ("PS1", r"\u@\h:\w\$ "),
+        ("GITHUB_RUN_NUMBER", "{1}"),
+        ("GITHUB_REF", "refs/pull/{1}/merge"),
+        ("ACTIONS_CACHE_URL", "https://cache.example/a/"),
+        (
+            "CI_COMMIT_MESSAGE",
+            "Use redis://localhost:{1}\n\nNot postgres://db/shop.",
+        ),
+        ("KUBERNETES_PORT", "tcp://192.0.2.1:443"),
+        ("KUBERNETES_SERVICE_HOST", "192.0.2.1"),
+        ("KUBERNETES_SERVICE_PORT", "443"),
+    ];
+    let mut project = with_shell(&variables);
+    let url = project.fill("redis://localhost:{1}");
+    project.shell.push(("REDIS_URL", url));
+
+    // A shell would change PS1, so `env` runs without one.
+    let words = Vec::from_iter("up --engine redis --env REDIS_URL -- env".split(' '));
+    let mut command = cluster_in(project.home.path(), &words);
+    let output = command.envs(project.shell.clone()).output().unwrap();
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+
+    for (name, value) in variables {
+        assert_has(&text, &format!("{name}={}\n", project.fill(value)));
+    }
+    assert!(!text.contains("notice:"), "{text}");
+}
+
+#[test]
+fn hint_fits_the_command_and_names_all_variables_of_the_server() {
+    let proxied = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("redis://{}", proxied.local_addr().unwrap());
+    let project = with_shell(&[
+        ("JOBS", "redis://localhost:{2}"),
+        ("MAILS", "redis://127.0.0.1:{2}/1"),
+        ("OTHER", &url),
+    ]);
+    let script = format!(r#"{WRITE}; redis-cli -u "$JOBS" set a 1; redis-cli -u "$MAILS" set a 1"#);
+
+    for (flags, exit) in ALL_COMMANDS {
+        let text = project.run(flags, &script, exit);
+        assert_has(
+            &text,
+            "with test data, and add --keep-env JOBS --keep-env MAILS\n",
+        );
+        assert_eq!(
+            text.contains("add --engine redis --env JOBS;"),
+            flags == REDIS,
+            "{text}"
+        );
+    }
+    project.run(&format!("{REDIS} --engine redis --env JOBS"), &script, 0);
+
+    let text = project.run("up --env OTHER", r#"redis-cli -u "$JOBS" ping"#, 1);
+    assert_has(&text, "add --env JOBS --env MAILS;");
 }
 
 #[test]

@@ -38,6 +38,7 @@ use crate::external::crashtest::{self, Setup};
 use crate::external::launch::Launch;
 use crate::external::points::schedule::Progress;
 use crate::external::points::urls::UrlForms;
+use crate::external::servers::Remedy;
 
 /// Kill a migration or a worker at its commits, and compare the data
 ///
@@ -174,7 +175,10 @@ async fn crashtest(
     let helpers = [&args.before, &args.state, &args.check];
     let mut words = args.command.clone();
     words.extend(helpers.into_iter().flatten().map(OsString::from));
-    let guard = Launch::guard(launches.collect(), &words, notify)?;
+    let mut guard = Launch::guard(launches.collect(), &words, notify)?;
+    if takes_further_engine(args, &subjects) {
+        guard.remedy = Remedy::FurtherEngine;
+    }
 
     // This only checks the command, so that a wrong one fails before any server starts.
     ClientCommand::new(&args.command)?;
@@ -209,6 +213,20 @@ async fn crashtest(
     };
     ending.report(report.summary());
     Ok(())
+}
+
+/// Only `--engine` can be repeated, and then each needs its own `--env`.
+fn takes_further_engine(args: &Crashtest, subjects: &[UsedStore]) -> bool {
+    let are_engines = args
+        .subjects
+        .0
+        .iter()
+        .all(|flags| flags.store.engine.is_some());
+    let have_variables = subjects
+        .iter()
+        .all(|subject| !subject.launch.variables.is_empty());
+
+    args.up.is_none() && are_engines && have_variables
 }
 
 fn name_network(ending: &Ending<'_>, subjects: &[UsedStore]) {

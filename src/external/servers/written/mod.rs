@@ -116,6 +116,12 @@ impl Written {
         };
         self.endpoints.iter().map(server).collect()
     }
+
+    pub(super) fn local_ports(&self) -> Vec<u16> {
+        let servers = self.servers().into_iter();
+        let local = servers.filter(|(host, _)| host == LOCALHOST);
+        local.filter_map(|(_, port)| port).collect()
+    }
 }
 
 /// Whether `key`, in the user's spelling, is one of the normalized `keys`.

@@ -3,7 +3,7 @@
 //! The value may be one address, a list, or other text with addresses in it, such as JSON. [`find`] tries the forms
 //! from the most specific to the least, because a URL also contains a bare `HOST:PORT`.
 
-use super::{Endpoint, Form, SQL_SERVER, Written};
+use super::{Endpoint, Form, LOCALHOST, SQL_SERVER, Written};
 use crate::external::servers::keywords::{ConnectionString, DATABASE_KEYS, HOST_KEYS};
 use crate::external::servers::parts::is_ip_address;
 use crate::external::servers::protocols::{self, UNKNOWN, family, is_scheme_char};
@@ -49,6 +49,12 @@ fn parse_keywords(text: &str) -> Option<Written> {
         return None;
     }
 
+    // `fix: host=db` begins with a word, not with a driver of PHP.
+    let is_sentence = !string.prefix.is_empty() && text[string.prefix.len()..].starts_with(' ');
+    if is_sentence && !protocols::is_known(&address.protocol) {
+        return None;
+    }
+
     if is_for_sql_server(&address) {
         address.protocol = SQL_SERVER.to_owned();
     }
@@ -81,7 +87,7 @@ pub(in crate::external::servers) fn find_urls(text: &str) -> Vec<Written> {
         let end = starts.get(index + 1).copied().unwrap_or(text.len());
 
         // A URL that is the whole value may have spaces and quotes in its password.
-        let is_whole_value = start == 0 && end == text.len();
+        let is_whole_value = start == 0 && end == text.len() && !has_text_after_hosts(text);
         let url = if is_whole_value {
             text
         } else {
@@ -96,13 +102,23 @@ pub(in crate::external::servers) fn find_urls(text: &str) -> Vec<Written> {
     urls
 }
 
+/// Recognizes `redis://localhost:6379 --verbose`.
+fn has_text_after_hosts(text: &str) -> bool {
+    let (_, rest) = text.split_once("://").unwrap_or_default();
+    let after_userinfo = rest.rsplit('@').next().unwrap_or(rest);
+    let (hosts, _) = split_hosts(after_userinfo);
+
+    hosts.contains(char::is_whitespace)
+}
+
 /// Returns the URL at the start of `text`, without the punctuation of a list or of JSON.
 fn without_following_text(text: &str) -> &str {
-    let url = text
-        .split([' ', '\n', '"', '\''])
-        .next()
-        .unwrap_or_default();
-    url.trim_end_matches([',', ';', ')'])
+    let ends_url = |c: char| c.is_whitespace() || "\"'`".contains(c);
+    let url = text.split(ends_url).next().unwrap_or_default();
+
+    // The bracket of `redis://[::1]` belongs to the URL.
+    let has_brackets = url.contains('[');
+    url.trim_end_matches(|c: char| ".,;)}>\\".contains(c) || (c == ']' && !has_brackets))
 }
 
 pub(in crate::external::servers) fn parse_url(url: &str) -> Option<Written> {
@@ -253,8 +269,43 @@ fn bare_address_around(text: &str, colon: usize) -> Option<Written> {
     } else {
         before.trim_end_matches(is_host_char).len()
     };
-    Some(Written {
-        span: start..colon + 1 + digits.len(),
-        ..Written::bare(&before[start..], Some(port), UNKNOWN)
+    let span = start..colon + 1 + digits.len();
+    let host = &before[start..];
+
+    is_host(host, &text[..start], &text[span.end..]).then(|| Written {
+        span,
+        ..Written::bare(host, Some(port), UNKNOWN)
     })
+}
+
+/// Whether `word`, which stands before a colon and a number, is a host. `before` and `after` are the text around them.
+fn is_host(word: &str, before: &str, after: &str) -> bool {
+    // Go takes `:6379` for this machine. In `{"port":6379}`, the quote ends a key.
+    if word.is_empty() {
+        return match before.chars().next_back() {
+            Some(quote @ ('"' | '\'')) => after.starts_with(quote),
+            Some(_) => before.ends_with(['=', ',', ' ']) && !before.contains('{'),
+            None => true,
+        };
+    }
+
+    if word == LOCALHOST || is_ip_address(word.trim_matches(['[', ']'])) {
+        return true;
+    }
+
+    // `5432:5432` maps a port, and `ids[0]:5432` has an index.
+    let is_name = word.contains(char::is_alphabetic) && !word.starts_with('[');
+    let is_image = before.ends_with('/') && !before.ends_with("//") && !before.ends_with("\\/");
+    is_name && !is_image && !is_key(word, before)
+}
+
+/// Recognizes `db.port:5432` and `{timeout:5432}`.
+fn is_key(word: &str, before: &str) -> bool {
+    let last_part = word.rsplit(['.', '_', '-']).next().unwrap_or(word);
+    let is_port = last_part.eq_ignore_ascii_case("port");
+
+    let is_quoted = before.matches(['"', '\'']).count() % 2 == 1;
+    let is_in_list = before.rfind('[') > before.rfind(']');
+    let begins_member = before.starts_with('{') && before.trim_end().ends_with(['{', ',']);
+    is_port || (begins_member && !is_quoted && !is_in_list)
 }

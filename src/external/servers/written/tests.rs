@@ -13,6 +13,20 @@ dbname=shop | localhost:5432
 app:4711@tcp(db)/shop | db:3306
 a:9092,b:9093 | a:9092 b:9093
 postgres:15 | none
+:6379 | localhost:6379
+{"addr":":6379"} | localhost:6379
+{"host":"db","port":5432,"user":"a"} | none
+{"port" :5432} | none
+{\"port\":5432} | none
+{ttl:3600, nodes:[a:6379,b:6379]} | a:6379 b:6379
+{\"url\":\"redis://a:7\"} | a:7
+{urls: [redis://a:7]} | a:7
+redis://a:7 --verbose | a:7
+host:db,port:5432 | none
+5432:5432 | none
+see redis://a:7. | a:7
+fix: host=a port=7 | none
+mssql/server:2019-latest | none
 --database=shop | none
 redis://[::ffff:127.0.0.1],localhost. | localhost:6379 localhost:6379
 Data Source=shop.db | none"#;
@@ -89,6 +103,10 @@ redis-cli -p6379 | yes
 to=redis%3A%2F%2Flocalhost%3A6379 | yes
 redis://localhost:6380 | no
 redis://cache:6379 | no
+{"host":"db.example","port":6379} | no
+[{"host":"db.example","port":7},{"port":6379}] | yes
+redis-cli -h $HOST -p 6379 | yes
+--host=localhost --port=6379 | yes
 localhost 16379 | no
 6379 | no"#;
 
