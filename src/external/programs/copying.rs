@@ -10,7 +10,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
 use super::Program;
-use super::files::{Entry, Files, OutputPath, within};
+use super::files::{Entry, Files, OutputPath, draft, within};
 use super::mounts::{Owner, RealMount, is_empty};
 use crate::base::waiting::explain_wait;
 use crate::external::namespaces::resolve_in;
@@ -56,7 +56,8 @@ impl Files {
     }
 
     fn write_copy(&self, root: &Path, data: &Path, mut update: Option<Update>) -> io::Result<()> {
-        self.update_snapshots()?;
+        self.update_snapshots(root)?;
+        self.remove_links_above_shared(root)?;
 
         let predates_copies = data.exists() && !root.exists();
         let full_volumes = self.full_volumes(root);
@@ -88,6 +89,23 @@ impl Files {
         self.redirect_former_links(root)?;
         fs::create_dir_all(data)?;
         self.make_outputs(root, data, predates_copies)
+    }
+
+    /// Earlier versions have linked all of `~/.gem`, where only one folder is shared now.
+    fn remove_links_above_shared(&self, root: &Path) -> io::Result<()> {
+        for (path, entry) in self.entries() {
+            let place = within(root, path);
+            if let Entry::Link(origin) = entry
+                && self.snapshot_of(origin).is_some()
+                && let Some(above) = place.parent()
+                && fs::read_link(above).is_ok_and(|target| origin.parent() == Some(&target))
+            {
+                fs::remove_file(above)?;
+                fs::create_dir(above)?;
+                self.place(path, entry, &place, root, root)?;
+            }
+        }
+        Ok(())
     }
 
     /// Earlier versions have linked the user's own directories, and a volume keeps such a link.
@@ -129,7 +147,7 @@ impl Files {
     /// Copies into another folder first, so that an interrupted copy does not count as data.
     fn fill(&self, volume: &RealMount) -> io::Result<()> {
         let parent = volume.origin.parent().unwrap_or(&volume.origin);
-        let draft = tempfile::tempdir_in(parent)?;
+        let draft = draft().tempdir_in(parent)?;
 
         for (path, entry) in self.entries_in(&volume.target) {
             if self.real_mount_of(path) == Some(volume) {

@@ -24,6 +24,9 @@ use super::machine;
 use super::mounts::{Mount, RealMount, Tmpfs};
 use super::origin::Origin;
 
+const DRAFT_PREFIX: &str = ".cluster-draft-";
+const DRAFT_LETTERS: usize = 12;
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Entry {
     Directory,
@@ -89,6 +92,8 @@ pub(crate) struct Files {
     pub(crate) has_older_container: bool,
     /// The user's directories of dependencies to which a link of the copy leads.
     pub(crate) shared_directories: BTreeSet<PathBuf>,
+    /// The node may search the folders above its copy for `node_modules`.
+    pub(crate) may_run_node: bool,
     /// The node has the copy as its root directory.
     is_root: bool,
     /// The directories of the machine that such a node sees at their own paths.
@@ -98,6 +103,20 @@ pub(crate) struct Files {
 /// Returns where the copy at `root` has a path of the container.
 pub(crate) fn within(root: &Path, path: &Path) -> PathBuf {
     root.join(path.strip_prefix("/").unwrap_or(path))
+}
+
+/// Returns a builder for a file or a folder that gets its real name once it is whole.
+pub(crate) fn draft() -> tempfile::Builder<'static, 'static> {
+    let mut builder = tempfile::Builder::new();
+    builder.prefix(DRAFT_PREFIX).rand_bytes(DRAFT_LETTERS);
+    builder
+}
+
+/// Whether a [`draft`] can have this name.
+pub(crate) fn is_draft_name(name: &str) -> bool {
+    name.strip_prefix(DRAFT_PREFIX).is_some_and(|letters| {
+        letters.len() == DRAFT_LETTERS && letters.bytes().all(|byte| byte.is_ascii_alphanumeric())
+    })
 }
 
 /// Removes a directory of a node. As root of its namespace, a node can fill one that the user may not enter.

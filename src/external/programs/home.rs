@@ -39,6 +39,16 @@ const TOOLS: [(&str, &str); 19] = [
     ("UV_PYTHON_INSTALL_DIR", ".local/share/uv/python"),
     ("VOLTA_HOME", ".volta"),
 ];
+/// The variable that names a folder, its default in the user's home directory, and the credentials in it.
+const CREDENTIALS: [(&str, &str, &str); 7] = [
+    ("CARGO_HOME", ".cargo", "credentials"),
+    ("CARGO_HOME", ".cargo", "credentials.toml"),
+    ("GEM_HOME", ".gem", "credentials"),
+    ("XDG_DATA_HOME", ".local/share", "gem/credentials"),
+    ("XDG_DATA_HOME", ".local/share", "keyrings"),
+    ("XDG_DATA_HOME", ".local/share", "kwalletd"),
+    ("XDG_DATA_HOME", ".local/share", "uv/credentials"),
+];
 /// A tool must be able to write into these.
 pub(crate) const CACHES: [&str; 3] = ["GOCACHE", "NPM_CONFIG_CACHE", "UV_CACHE_DIR"];
 
@@ -53,6 +63,30 @@ pub(super) fn installations() -> impl Iterator<Item = PathBuf> {
     tools.map(move |(name, default)| {
         std::env::var_os(name).map_or(home.join(default), PathBuf::from)
     })
+}
+
+/// Returns the credentials that lie among the user's tools, also by the paths to which links lead.
+pub(super) fn credentials() -> Vec<PathBuf> {
+    let home = std::env::home_dir().unwrap_or_default();
+    let mut paths = Vec::new();
+
+    for (variable, default, name) in CREDENTIALS {
+        let chosen = std::env::var_os(variable).map(PathBuf::from);
+        let folders = chosen.into_iter().chain([home.join(default)]);
+
+        for path in folders.map(|folder| folder.join(name)) {
+            if let Ok(real) = path.canonicalize() {
+                let real_folder = path.parent().and_then(|folder| folder.canonicalize().ok());
+                paths.extend(
+                    real_folder
+                        .zip(path.file_name())
+                        .map(|(folder, name)| folder.join(name)),
+                );
+                paths.extend([path, real]);
+            }
+        }
+    }
+    paths
 }
 
 /// Puts what a build has installed into `tools` before the user's own programs and packages.

@@ -4,6 +4,8 @@
 //! The node sees the system's directories and the user's tools at their usual paths, read-only. Where the copy has such
 //! a directory too, as with `WORKDIR /usr/src/app`, the two are merged: the directory is that of the copy, and each
 //! entry of the machine appears in it. So whatever the node can write stays in its copy.
+//!
+//! A directory of tools that has credentials is merged in the same way, without those.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -31,6 +33,8 @@ const SEARCH_PATHS: [&str; 7] = [
     "GEM_HOME",
 ];
 
+static CREDENTIALS: LazyLock<Vec<PathBuf>> = LazyLock::new(home::credentials);
+
 pub(crate) fn is_system(path: &Path) -> bool {
     SYSTEM.iter().any(|root| path.starts_with(root))
 }
@@ -56,7 +60,7 @@ pub(crate) fn show(files: &Files, root: &Path, program: &str) -> io::Result<Vec<
     for path in tools(files, program) {
         let is_shown = is_system(&path) || shown.iter().any(|outer| path.starts_with(outer));
         if path.exists() && !files.contains(&path) && !is_shown {
-            add(&path, root, &mut shown)?;
+            add_tools(&path, files, root, &mut shown)?;
         }
     }
 
@@ -117,6 +121,41 @@ fn installation_of<'a>(path: &'a Path, files: &Files) -> &'a Path {
     }
 }
 
+/// Shows a directory of the user's tools, apart from the credentials in it.
+fn add_tools(path: &Path, files: &Files, root: &Path, shown: &mut Vec<PathBuf>) -> io::Result<()> {
+    if !holds_credentials(path) {
+        return add(path, root, shown);
+    }
+
+    let place = within(root, path);
+    if is_behind_link(&place, root)
+        || place.is_file()
+        || CREDENTIALS.iter().any(|secret| secret == path)
+    {
+        return Ok(());
+    }
+    fs::create_dir_all(place)?;
+
+    for entry in fs::read_dir(path).into_iter().flatten().flatten() {
+        let inner = entry.path();
+        if holds_credentials(&inner) {
+            add_tools(&inner, files, root, shown)?;
+        } else if !shown.contains(&inner) {
+            merge(&inner, files, root, shown)?;
+        }
+    }
+    Ok(())
+}
+
+fn holds_credentials(path: &Path) -> bool {
+    CREDENTIALS.iter().any(|secret| secret.starts_with(path))
+}
+
+fn is_behind_link(place: &Path, root: &Path) -> bool {
+    let mut parts_in_copy = place.ancestors().take_while(|part| *part != root);
+    parts_in_copy.any(Path::is_symlink)
+}
+
 /// Shows a system directory. If the copy has it too, this shows each entry of it that the copy lacks.
 fn merge(path: &Path, files: &Files, root: &Path, shown: &mut Vec<PathBuf>) -> io::Result<()> {
     if files.is_directory(path) {
@@ -141,8 +180,7 @@ fn add(path: &Path, root: &Path, shown: &mut Vec<PathBuf>) -> io::Result<()> {
     let place = within(root, path);
 
     // A mount would follow a link, and so leave the copy.
-    let mut parts_in_copy = place.ancestors().take_while(|part| *part != root);
-    if parts_in_copy.any(Path::is_symlink) {
+    if is_behind_link(&place, root) {
         return Ok(());
     }
 

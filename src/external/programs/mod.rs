@@ -5,7 +5,8 @@
 //! network: [`Rewritten`] for the shared one, or [`Isolation`] for a private one.
 //!
 //! `files`, `copying` and `removal` copy the files of a program, and remove those copies. `snapshots` has
-//! the dependencies that nodes share. `inherited` and `home` choose what a program gets of the user's shell and home.
+//! the dependencies that nodes share, and `outer_modules` leads Node.js to them.
+//! `inherited` and `home` choose what a program gets of the user's shell and home.
 //! `env_file` and `variables` read files of variables, for a Compose project and for `--env-file`.
 
 mod build_lines;
@@ -21,6 +22,7 @@ pub(crate) mod links;
 pub(crate) mod machine;
 pub(crate) mod mounts;
 mod origin;
+pub(crate) mod outer_modules;
 mod program;
 pub(crate) mod removal;
 mod rewritten;

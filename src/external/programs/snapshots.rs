@@ -33,36 +33,47 @@ impl Files {
     pub(super) fn snapshot_of(&self, origin: &Path) -> Option<PathBuf> {
         let own_folder = self.own_folder.as_ref()?;
         let is_users = self.shared_directories.contains(origin) && !origin.starts_with(own_folder);
-        if self.is_root() || !is_users {
+        if self.is_root() || !is_users || origin.file_name().is_none() {
             return None;
         }
 
-        let key = crc32fast::hash(origin.as_os_str().as_encoded_bytes());
-        let folder = own_folder.join(SNAPSHOTS);
-
-        // Node.js finds the siblings of a package only in a directory called `node_modules`.
-        Some(folder.join(format!("{key:08x}")).join(origin.file_name()?))
+        Some(place_of_snapshot(origin, own_folder))
     }
 
-    /// Brings each snapshot up to date to which the copy has a link.
-    pub(crate) fn update_snapshots(&self) -> io::Result<()> {
+    /// Brings each snapshot up to date that the node with the copy at `root` may use.
+    pub(crate) fn update_snapshots(&self, root: &Path) -> io::Result<()> {
         let targets = self.entries().filter_map(|(_, entry)| match entry {
             Entry::Link(target) => Some(target),
             _ => None,
         });
 
         for origin in BTreeSet::from_iter(targets) {
-            let Some(snapshot) = self.snapshot_of(origin) else {
-                continue;
-            };
-
-            let copy = format!("the copy of {}", origin.display());
-            explain_wait(&copy, || update(origin, &snapshot)).map_err(|error| {
-                io::Error::other(format!("{copy} in {}: {error}", snapshot.display()))
-            })?;
+            if let Some(own_folder) = &self.own_folder
+                && self.snapshot_of(origin).is_some()
+            {
+                update_snapshot(origin, own_folder)?;
+            }
         }
-        Ok(())
+        self.shadow_outer_modules(root)
     }
+}
+
+fn place_of_snapshot(origin: &Path, own_folder: &Path) -> PathBuf {
+    let key = crc32fast::hash(origin.as_os_str().as_encoded_bytes());
+    let folder = own_folder.join(SNAPSHOTS).join(format!("{key:08x}"));
+
+    // Node.js finds the siblings of a package only in a directory called `node_modules`.
+    folder.join(origin.file_name().unwrap_or_default())
+}
+
+/// Returns where the snapshot of `origin` lies.
+pub(super) fn update_snapshot(origin: &Path, own_folder: &Path) -> io::Result<PathBuf> {
+    let snapshot = place_of_snapshot(origin, own_folder);
+    let copy = format!("the copy of {}", origin.display());
+
+    explain_wait(&copy, || update(origin, &snapshot))
+        .map_err(|error| io::Error::other(format!("{copy} in {}: {error}", snapshot.display())))?;
+    Ok(snapshot)
 }
 
 fn update(origin: &Path, snapshot: &Path) -> io::Result<()> {
@@ -164,7 +175,7 @@ impl Snapshot {
 }
 
 /// A directory that we may not read counts as empty.
-fn names_in(directory: &Path) -> BTreeSet<OsString> {
+pub(super) fn names_in(directory: &Path) -> BTreeSet<OsString> {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     entries.map(|entry| entry.file_name()).collect()
 }
@@ -197,7 +208,7 @@ fn update_file(origin: &Path, original: &Metadata, place: &Path) -> io::Result<(
     File::open(place)?.set_modified(modified)
 }
 
-fn update_link(target: &Path, place: &Path) -> io::Result<()> {
+pub(super) fn update_link(target: &Path, place: &Path) -> io::Result<()> {
     if fs::read_link(place).is_ok_and(|present| present == target) {
         return Ok(());
     }

@@ -76,7 +76,7 @@ fn node_cannot_change_the_dependencies_that_nodes_share() {
     let files = [
         ("../node_modules/dep/index.js", "/node_modules/dep/index.js"),
         ("../workspace/index.js", "/node_modules/linked/index.js"),
-        ("../.gem/gem.rb", "/root/.gem/gem.rb"),
+        ("../.gem/ruby/gem.rb", "/root/.gem/ruby/gem.rb"),
         ("../tool", "/app/venv/bin/tool"),
         ("lib/code.js", "/app/lib/code.js"),
         ("lib/mounted.js", "/lib2/mounted.js"),
@@ -110,8 +110,102 @@ fn node_cannot_change_the_dependencies_that_nodes_share() {
     }
 }
 
+#[test]
+fn node_js_finds_only_copies_of_the_packages_above_it() {
+    let project = Project::new(Network::Shared);
+    write_dockerfile(&project, "", "node change.js > found");
+    project.write(".dockerignore", "node_modules/ignored");
+    project.define(&[project.service("a", "", "")]);
+
+    // The last one is required by a package that lies in a snapshot.
+    let packages = [
+        "node_modules/copied",
+        "node_modules/ignored",
+        "node_modules/@scope/near",
+        "../node_modules/@scope/far",
+        "../node_modules/indirect",
+    ];
+    let code_of = |package| format!("exports.name = '{package}'; exports.require = require;");
+    for package in packages {
+        project.write(&format!("{package}/index.js"), &code_of(package));
+    }
+    project.write(
+        "change.js",
+        "const fs = require('fs');
+        const change = (require, name) => {
+            console.log(require(name).name);
+            fs.chmodSync(require.resolve(name), 0o644);
+            fs.appendFileSync(require.resolve(name), '// changed');
+        };
+        for (const name of ['copied', 'ignored', '@scope/near', '@scope/far']) change(require, name);
+        change(require('ignored').require, 'indirect');",
+    );
+
+    project.up("");
+
+    let found = project.get("a", "/app/found");
+    assert_eq!(Vec::from_iter(found.lines()), packages);
+
+    for package in packages {
+        assert_eq!(
+            project.read(&format!("{package}/index.js")),
+            code_of(package)
+        );
+    }
+}
+
+#[test]
+fn node_gets_the_gems_of_the_user_without_their_credentials() {
+    let project = Project::new(Network::Shared);
+    project.define(&[project.service("a", "", "")]);
+    project.write("Gemfile", "");
+
+    let folders = [".gem", ".local/share/gem"];
+    for folder in folders {
+        project.write(&format!("../{folder}/ruby/gem.rb"), "gem");
+        project.write(&format!("../{folder}/credentials"), "secret");
+    }
+    project.up("");
+
+    for folder in folders {
+        assert_eq!(
+            project.get("a", &format!("/root/{folder}/ruby/gem.rb")),
+            "gem"
+        );
+    }
+    let copies = project.snapshot(".cluster-build/dependencies");
+    assert!(copies.keys().all(|path| !path.ends_with("credentials")));
+}
+
 mod private_networks {
     use super::*;
+
+    #[test]
+    #[ignore = "needs user namespaces"]
+    fn service_sees_the_tools_of_the_user_without_their_credentials() {
+        let project = Project::new(Network::Private);
+        project.define(&[project.service("a", "", "")]);
+
+        let tools = [
+            ".gem/ruby/gem.rb",
+            ".local/lib/module",
+            ".local/share/tool/data",
+        ];
+        let secrets = [
+            ".gem/credentials",
+            ".local/share/gem/credentials",
+            ".local/share/keyrings/login.keyring",
+        ];
+        for file in tools.iter().chain(&secrets) {
+            project.write(&format!("../{file}"), "text");
+        }
+        project.up("");
+
+        let home = project.path("..").canonicalize().unwrap();
+        let read = |file| project.get("a", home.join(file).to_str().unwrap());
+        assert_eq!(tools.map(read), ["text"; 3]);
+        assert_eq!(secrets.map(read), ["absent"; 3]);
+    }
 
     #[test]
     #[ignore = "needs user namespaces"]

@@ -27,10 +27,10 @@ use crate::external::compose::layers::{BuildContext, Omissions};
 use crate::external::compose::runs::RESULTS;
 use crate::external::compose::service::Build;
 use crate::external::compose::{Project, dockerfile};
-use crate::external::programs::Files;
 use crate::external::programs::files::remove_all;
 use crate::external::programs::home::{confine, use_tools};
 use crate::external::programs::inherited::Heir;
+use crate::external::programs::{Files, outer_modules};
 use crate::hosts::cluster::StartError;
 
 pub(crate) const OUTDATED: &str =
@@ -162,6 +162,7 @@ pub(super) fn build(build: &mut Build, project: &Project, cause: &str) -> Result
             build.shown_file,
             quote_path(folder.strip_prefix(&project.directory).unwrap_or(&folder))
         ));
+        shadow_modules_of_user(&context, project)?;
         rebuild(build, &context, &folder, &sources)
     };
 
@@ -172,6 +173,17 @@ pub(super) fn build(build: &mut Build, project: &Project, cause: &str) -> Result
         return Err(failed_build(describe_failure(build, status)));
     }
     Ok(())
+}
+
+/// The copy lies in the project, so Node.js would find the user's packages, or the outdated links of the last start.
+fn shadow_modules_of_user(context: &Files, project: &Project) -> io::Result<()> {
+    let mut paths = context.entries().map(|(path, _)| path);
+    if !paths.any(|path| path.ends_with("package.json")) {
+        return Ok(());
+    }
+
+    let own_folder = project.directory.join(RESULTS);
+    outer_modules::shadow(&own_folder, &own_folder)
 }
 
 fn describe_failure(build: &Build, status: ExitStatus) -> String {

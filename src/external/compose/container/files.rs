@@ -19,10 +19,11 @@ use crate::external::programs::files::within;
 use crate::external::programs::{BuildLines, Entry};
 
 const TOOL_VERSIONS: &str = ".tool-versions";
-/// What is installed in the user's home directory, and has no variable that leads a tool there.
+/// What is installed in the user's home directory, and has no variable that leads a tool there. The folders above
+/// the gems have the user's credentials.
 const HOME_PACKAGES: [(&str, &[&str]); 3] = [
-    (".gem", &RUBY_SIGNS),
-    (".local/share/gem", &RUBY_SIGNS),
+    (".gem/ruby", &RUBY_SIGNS),
+    (".local/share/gem/ruby", &RUBY_SIGNS),
     ("Library/Python", &PYTHON_SIGNS),
 ];
 
@@ -167,7 +168,8 @@ impl Container {
         project: &Project,
     ) {
         let build = service.build.as_ref();
-        if self.may_use(&NODE_SIGNS, project) {
+        self.files.may_run_node = self.may_use(&NODE_SIGNS, project);
+        if self.files.may_run_node {
             self.link_outer_modules(&self.place_of_modules(build, project));
         }
 

@@ -75,7 +75,7 @@ impl Copier for Volumes {
         match scope {
             Scope::All => files.copy_with(root, data, &mut || update.container())?,
             Scope::Mounts => {
-                files.update_snapshots()?;
+                files.update_snapshots(root)?;
                 update.mounts(scope)?;
             }
         }
