@@ -60,7 +60,6 @@ pub struct Expected {
 impl Expected {
     /// Returns whether the command succeeds.
     pub fn run(&mut self, folder: &Folder, command: &Command) -> bool {
-        let had_container = Vec::from_iter(self.engine.containers.keys().copied());
         let succeeds = match command.verb {
             Verb::Up => self.up(folder, command),
             Verb::Start => self.start(folder, command),
@@ -80,8 +79,8 @@ impl Expected {
         if command.verb == Verb::Down {
             self.stop_all(Difference::DownStopsAllServices);
         }
-        if command.has(Flag::Volumes) {
-            self.remove_earlier_anonymous_volumes(folder, command, &had_container);
+        if command.verb == Verb::Down && command.has(Flag::Volumes) {
+            self.remove_earlier_anonymous_volumes(folder, command);
         }
         succeeds
     }
@@ -288,17 +287,8 @@ impl Expected {
     }
 
     /// Docker leaves them to `docker volume prune`, which we lack.
-    fn remove_earlier_anonymous_volumes(
-        &mut self,
-        folder: &Folder,
-        command: &Command,
-        had_container: &[Name],
-    ) {
-        let mut services = folder.selected(&command.services);
-        if command.verb == Verb::Rm {
-            let containers = &self.engine.containers;
-            services.retain(|name| had_container.contains(name) && !containers.contains_key(name));
-        }
+    fn remove_earlier_anonymous_volumes(&mut self, folder: &Folder, command: &Command) {
+        let services = folder.selected(&command.services);
 
         let is_theirs = |volume: &Storage| matches!(volume, Storage::Anonymous { service, .. } if services.contains(service));
         self.remove_unused(is_theirs, Difference::EarlierAnonymousVolumesAreRemovedToo);

@@ -102,8 +102,10 @@ pub(crate) struct Plan {
     /// For each service that the command concerns. All others stay as they are.
     pub(crate) actions: BTreeMap<String, Action>,
     pub(crate) removed_volumes: Names,
-    /// The services that lose all their anonymous volumes, also those of their earlier containers.
+    /// The services that lose the anonymous volumes of their present containers.
     pub(crate) removed_anonymous_volumes: Names,
+    /// The services that lose those of their earlier containers.
+    pub(crate) removed_dangling_volumes: Names,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -222,6 +224,7 @@ fn plan_down(file: &File, records: &Records, volumes: bool, remove_orphans: bool
     if volumes {
         plan.removed_volumes.clone_from(&file.volumes);
         plan.removed_anonymous_volumes = file.services.keys().cloned().collect();
+        plan.removed_dangling_volumes = file.services.keys().cloned().collect();
     }
 
     for (name, record) in records {

@@ -105,6 +105,65 @@ fn files_of_the_user_among_ours_outlive_down_with_volumes() {
 }
 
 #[test]
+fn folders_of_the_user_inside_ours_are_saved_and_named() {
+    let places = [
+        ".directory",
+        ".tmp-backup",
+        ".tmpbackup",
+        "anonymous/.old",
+        "anonymous/a",
+        "copied/mine",
+        "dangling/notes",
+        "hidden/data",
+        "rebuilt",
+        "volumes/.orders.bak",
+        "waiting/.earlier",
+        "waiting/a/saved",
+        "waiting/a@2",
+    ];
+
+    for command in ["compose down", "compose down -v", "compose up -d"] {
+        let project = project_with_small_image(Network::Shared);
+        project.define(&[project.service("a", "", "")]);
+        project.up("");
+        project.run("down");
+        for place in places {
+            project.write(&format!("{FOLDER}/{place}/value"), place);
+        }
+
+        let said = project.run(command);
+
+        for place in places {
+            assert_has(&said, place.rsplit('/').next().unwrap());
+        }
+        assert_eq!(values_in(&project, "kept/+unlisted"), places);
+    }
+}
+
+#[test]
+fn backup_with_the_name_of_a_volume_outlives_down_with_volumes() {
+    let project = project_with_small_image(Network::Shared);
+    project.define(&[project.service("a", "first:/data /spare", "")]);
+    project.up("");
+    project.put("a", "/data/value", "named");
+    project.put("a", "/spare/value", "anonymous");
+    project.run("compose down");
+
+    let places = [
+        "anonymous/a@%2Fspare.old",
+        "dangling/a@%2Fspare.bak",
+        "volumes/first@monday",
+    ];
+    for place in places {
+        project.write(&format!("{FOLDER}/{place}/value"), place);
+    }
+    project.run("compose down -v");
+
+    assert_eq!(values_in(&project, ""), places);
+    assert_eq!(values_in(&project, "kept/+unlisted"), places);
+}
+
+#[test]
 fn list_from_a_backup_removes_no_later_volume() {
     let project = project_with_small_image(Network::Shared);
     let list = format!("{FOLDER}/containers.json");
@@ -168,14 +227,39 @@ fn check_anonymous_volumes(network: Network) {
     project.up("");
     project.put("b", "/data/value", "5");
     project.run("compose rm -sfv b");
-    assert_eq!(values_in(&project, ""), ["named"]);
+    assert_eq!(values_in(&project, "dangling"), expected);
+    assert_eq!(values_in(&project, "").len(), expected.len() + 1);
+
+    project.up("");
+    project.put("b", "/data/value", "of a stopped project");
+    project.run("down");
+    project.run("compose rm -fv b");
+    assert_eq!(values_in(&project, "dangling"), expected);
+    assert_eq!(values_in(&project, "").len(), expected.len() + 1);
 
     project.up("");
     assert_eq!(project.get("b", "/data/named/value"), "named");
     project.put("b", "/data/value", "6");
     project.run("compose down");
-    project.run("compose down -v");
+
+    let said = project.run("compose down -v");
+    assert_has(&said, "removed: the dangling volume of b at /data (");
+    assert_has(&said, "dangling/b@%2Fspare@4)");
     assert!(!project.path(FOLDER).exists());
+}
+
+#[test]
+fn rm_with_volumes_spares_a_volume_that_only_an_earlier_container_had() {
+    let project = project_with_small_image(Network::Shared);
+    project.define(&[project.service("a", "/spare", "")]);
+    project.up("");
+    project.put("a", "/spare/value", "1");
+    project.define(&[project.service("a", "", "")]);
+    project.up("");
+
+    project.run("compose rm -sfv a");
+
+    assert_eq!(values_in(&project, "dangling"), ["1"]);
 }
 
 #[test]

@@ -228,8 +228,7 @@ impl Project {
             return Ok(false);
         }
 
-        self.remove_containers(running, &plan.services(&[Action::Remove]))
-            .await?;
+        self.remove_containers(running, plan).await?;
         self.located
             .volumes
             .note_done(state, plan, Some(&reading.spec))?;

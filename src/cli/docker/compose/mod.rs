@@ -26,7 +26,7 @@
 //! - `stop` sends SIGTERM to the main process and to its children, whatever `stop_signal` says.
 //! - A volume is created with the first container that mounts it. An external volume starts empty, even if the project
 //!   has a volume of that name.
-//! - `down -v` and `rm -v` also remove the anonymous volumes that the earlier containers of their services have left.
+//! - `down -v` also removes the anonymous volumes that the earlier containers of its services have left.
 //! - While its container or a successor exists, an anonymous mount that the user removes and restores gets its data
 //!   back. A new anonymous volume never takes over the data of a named volume or a bind mount that had the same target.
 //! - `up -d` waits up to 30 s for the published ports to open.
@@ -236,7 +236,7 @@ struct Rm {
     /// Do not ask for confirmation
     #[arg(short, long)]
     force: bool,
-    /// Also remove the anonymous volumes of these services
+    /// Also remove the anonymous volumes that these services have now
     #[arg(short, long)]
     volumes: bool,
     /// Remove only these services

@@ -60,7 +60,7 @@ impl Project {
         confirm(args, &names)?;
 
         if let Some(running) = running {
-            self.remove_containers(running, &removed).await?;
+            self.remove_containers(running, &plan).await?;
             self.located.volumes.note_done(&state, &plan, None)?;
         } else {
             self.end(Grace::default()).await?;
@@ -112,18 +112,21 @@ impl Project {
         Ok(())
     }
 
-    /// Stops these services, and lets their cluster remove their containers. Their anonymous volumes stay.
+    /// Stops the services that `plan` removes, and lets their cluster remove their containers.
     pub(super) async fn remove_containers(
         &self,
         running: &RunningProject,
-        names: &Names,
+        plan: &Plan,
     ) -> Result<(), CliError> {
+        let names = &plan.services(&[Action::Remove]);
         let active = running.ids_of(&(names & &running.active()));
         if !active.is_empty() {
             down::stop_services(&running.cluster, &active, None).await?;
         }
 
-        self.located.volumes.detach_from_cluster(names)?;
+        // The cluster removes each anonymous volume that a container still has.
+        let spared = names - &plan.removed_anonymous_volumes;
+        self.located.volumes.detach_from_cluster(&spared)?;
         running.replace(names, ReplacementKind::Remove).await?;
         Ok(())
     }

@@ -15,6 +15,7 @@ use super::folders::Folders;
 use super::places::Use;
 use super::records::List;
 use crate::external::compose::building;
+use crate::external::programs::files::draft;
 use crate::external::programs::mounts::is_empty;
 use crate::external::programs::{Files, Program, Source};
 
@@ -79,7 +80,7 @@ impl Volumes {
             return Ok(());
         }
 
-        let draft = tempfile::tempdir_in(&self.folder)?;
+        let draft = draft().tempdir_in(&self.folder)?;
         building::copy_tree(&folder, draft.path())?;
         move_folder(draft.path(), &self.place_for_dangling(&folder))?;
         move_folder(&folder, &data.join(place))?;

@@ -33,7 +33,7 @@ use crate::external::processes::EngineSpec;
 use crate::external::processes::layout::{
     forget_ports, mark_as_own, stored_engine, stored_network,
 };
-use crate::external::programs::files::remove_if_present;
+use crate::external::programs::files::{draft, remove_if_present};
 use crate::external::programs::mounts::is_empty;
 use crate::external::programs::{Program, Source};
 use crate::hosts::cluster::StartError;
@@ -226,6 +226,7 @@ impl Volumes {
 
         // With the list, the next command would take what a mount covers for the data of that mount.
         self.choose_folders(&lent, list);
+        self.record_mounted_folders(&uses, list)?;
         self.forget_removed_copies(&uses, list)?;
         self.make_owed_copies(&lent, list)?;
         self.hide_below_mounts(&lent, list)?;
@@ -401,7 +402,7 @@ impl Volumes {
             }
 
             // An interrupted copy must not count as data.
-            let draft = tempfile::tempdir_in(&self.folder)?;
+            let draft = draft().tempdir_in(&self.folder)?;
             building::copy_tree(&self.folder.join(common), draft.path())?;
             move_folder(draft.path(), &self.folder.join(own))?;
         }

@@ -4,7 +4,7 @@
 //! anonymous/cache@%2Fdata ──▶ dangling/cache@%2Fdata, or dangling/cache@%2Fdata@2 after a second `down`
 //! ```
 //!
-//! Only `-v` removes such a volume.
+//! Only `down -v` removes such a volume.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};

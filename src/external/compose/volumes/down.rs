@@ -7,11 +7,12 @@
 
 use std::{fs, io};
 
-use super::inventory::Remains;
+use super::inventory::{Remains, parts_of};
+use super::mounted::MOUNTED;
 use super::places::{Use, uses};
 use super::records::{List, State};
-use super::unlisted::is_draft;
-use super::{ANONYMOUS, DANGLING, OWN_ENTRIES, Volumes};
+use super::unlisted::is_disposable;
+use super::{ANONYMOUS, DANGLING, OWN_FILES, OWN_FOLDERS, Volumes, anonymous_folder};
 use crate::external::compose::plan::{Command, File, Names, Plan, Records};
 use crate::external::processes::EngineSpec;
 use crate::external::programs::Program;
@@ -19,7 +20,6 @@ use crate::external::programs::files::remove_if_present;
 use crate::external::programs::mounts::is_empty;
 use crate::external::programs::removal::{StoredVolume, remove_volumes};
 use crate::hosts::cluster::StartError;
-use crate::os::desktop_files::is_desktop_file;
 
 /// What the file allows a command to remove.
 #[derive(Default)]
@@ -57,10 +57,11 @@ impl Teardown<'_> {
         let gone = self.services_without(&records);
 
         self.save_written_copies(&gone, &list)?;
+        self.release_anonymous_volumes(&gone, &list)?;
         self.remove_containers(&gone, &mut list)?;
-        self.release_anonymous_volumes(&gone)?;
         self.write_records(records, &mut list)?;
 
+        self.remove_dangling_volumes()?;
         self.remove_named_volumes()?;
         self.remove_unchanged_copies()?;
 
@@ -124,14 +125,31 @@ impl Teardown<'_> {
 
     /// Moves the anonymous volumes of the services that are `gone` to `dangling`, unless the plan removes them.
     ///
-    /// May remove: `anonymous/SERVICE@…` and `dangling/SERVICE@…` of the services that the plan names, which only `-v`
-    /// does.
+    /// May remove: each `anonymous/SERVICE@…` that `list` names for a service that the plan names, which only `-v` does.
     ///
-    /// Follows the first two steps, which bring these volumes to their folders.
-    fn release_anonymous_volumes(&self, gone: &Names) -> io::Result<()> {
+    /// Follows the first two steps, which bring these volumes to their folders. Precedes the removal of the containers,
+    /// which takes their entries out of `list`.
+    fn release_anonymous_volumes(&self, gone: &Names, list: &List) -> io::Result<()> {
         let named = &self.plan.removed_anonymous_volumes;
-        self.volumes.remove_anonymous_volumes(named, self.say)?;
+        self.volumes
+            .remove_anonymous_volumes(named, list, self.say)?;
         self.volumes.detach_anonymous_volumes(gone)
+    }
+
+    /// May remove: each recorded `dangling/SERVICE@…` of the services that the plan names, which only `down -v` does.
+    ///
+    /// Follows the step that moves volumes there.
+    fn remove_dangling_volumes(&self) -> io::Result<()> {
+        let named = &self.plan.removed_dangling_volumes;
+        let found = self.volumes.anonymous_volumes(DANGLING, named);
+        let mut volumes = self.volumes.save_unrecorded(found)?;
+
+        for volume in &mut volumes {
+            let [service, target] = parts_of(&volume.folder);
+            let folder = self.volumes.shown(&volume.folder);
+            volume.description = format!("the dangling volume of {service} at {target} ({folder})");
+        }
+        remove_with_folders(&volumes, self.say)
     }
 
     /// Stores the `records` of the containers that stay. Without any, the list also forgets the copies and the Compose
@@ -150,15 +168,15 @@ impl Teardown<'_> {
             .write_records(self.state, self.plan, records, list)
     }
 
-    /// May remove: `volumes/NAME` and each `volumes/NAME@…` of the volumes that the plan names, which only `down -v`
-    /// does. With any of those go the volumes of version 0.3 that have no name yet, if the file has their service.
+    /// May remove: `volumes/NAME` and each recorded `volumes/NAME@…` of the volumes that the plan names, which only
+    /// `down -v` does. With any of those go the volumes of version 0.3 that have no name yet, if the file has their service.
     ///
     /// Follows the first step, because the folder of a lent volume does not have its data.
     fn remove_named_volumes(&self) -> io::Result<()> {
         let names = &self.plan.removed_volumes;
         let volumes = self.volumes.stored_volumes(names, &self.state.file)?;
 
-        remove_with_folders(&volumes, self.say)
+        remove_with_folders(&self.volumes.save_unrecorded(volumes)?, self.say)
     }
 
     /// May remove: each `kept/copy@SERVICE@SOURCE` that has nothing but the user's files, even if its container stays.
@@ -175,14 +193,19 @@ impl Teardown<'_> {
     /// Comes last, because only the other steps show whether a container, a volume or kept data is left.
     fn remove_project_folder(&self) -> io::Result<()> {
         let folder = &self.volumes.folder;
-        for name in OWN_ENTRIES {
+        self.volumes.save_leftovers()?;
+
+        // Without its list, the data directory would be unusable, so that directory goes first.
+        for name in OWN_FOLDERS.iter().chain(&OWN_FILES) {
             remove_if_present(&folder.join(name))?;
+        }
+        if self.volumes.folders_in(DANGLING).is_empty() {
+            remove_if_present(&folder.join(MOUNTED))?;
         }
 
         for entry in fs::read_dir(folder)? {
             let path = entry?.path();
-            let is_desktop_file = path.file_name().is_some_and(is_desktop_file);
-            if is_desktop_file || is_draft(&path) || is_empty(&path) {
+            if is_disposable(&path) || is_empty(&path) {
                 remove_if_present(&path)?;
             }
         }
@@ -248,15 +271,22 @@ impl Volumes {
         Ok(())
     }
 
+    /// Removes only the volumes that the present containers of `services` mount.
     pub(super) fn remove_anonymous_volumes(
         &self,
         services: &Names,
+        list: &List,
         say: &dyn Fn(&str),
     ) -> io::Result<()> {
-        for kind in [ANONYMOUS, DANGLING] {
-            remove_with_folders(&self.anonymous_volumes(kind, services), say)?;
-        }
-        Ok(())
+        let is_mounted = |volume: &StoredVolume| {
+            let [service] = parts_of(&volume.folder);
+            let mut targets = list.anonymous.get(&service).into_iter().flatten();
+            targets.any(|target| volume.folder.ends_with(anonymous_folder(&service, target)))
+        };
+
+        let mut volumes = self.anonymous_volumes(ANONYMOUS, services);
+        volumes.retain(is_mounted);
+        remove_with_folders(&volumes, say)
     }
 }
 

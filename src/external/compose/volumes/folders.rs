@@ -58,7 +58,7 @@ impl Volumes {
         Folders::at(self.waiting_folder(service).join("node"))
     }
 
-    fn waiting_folder(&self, service: &str) -> PathBuf {
+    pub(super) fn waiting_folder(&self, service: &str) -> PathBuf {
         self.folder.join(WAITING).join(encoded(service))
     }
 

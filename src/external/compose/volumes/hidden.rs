@@ -20,7 +20,7 @@ use percent_encoding::percent_decode;
 use super::containers::{move_contents, move_folder};
 use super::places::{Use, uses};
 use super::records::List;
-use super::{DATA, Volumes, encoded};
+use super::{ANONYMOUS, DATA, KEPT, NAMED, Volumes, encoded};
 use crate::external::compose::State;
 use crate::external::processes::EngineSpec;
 use crate::external::programs::Source;
@@ -169,6 +169,17 @@ fn tmpfs_in<'a>(used: &Use<'a>) -> Vec<&'a Path> {
         }
     }
     found
+}
+
+/// Whether an entry of `hidden` stands for a path that a mount can cover.
+pub(super) fn is_hidden_name(name: &OsStr) -> bool {
+    let path = decoded(name);
+    let has_depth = |kind, least| path.starts_with(kind) && path.iter().count() >= least;
+
+    let is_in_volume = [NAMED, ANONYMOUS, KEPT]
+        .into_iter()
+        .any(|kind| has_depth(kind, 3));
+    (is_in_volume || has_depth(DATA, 2)) && path.iter().all(|part| part != "..")
 }
 
 fn decoded(name: &OsStr) -> PathBuf {

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use crc32fast::Hasher;
 use serde::{Deserialize, Serialize};
 
+use crate::external::programs::files::draft;
 use crate::external::programs::{Entry, Files};
 use crate::os::checksum;
 
@@ -47,7 +48,7 @@ impl Manifest {
         let folder = file.parent().unwrap_or(file);
         fs::create_dir_all(folder)?;
 
-        let mut draft = tempfile::NamedTempFile::new_in(folder)?;
+        let mut draft = draft().tempfile_in(folder)?;
         draft.write_all(&serde_json::to_vec(self)?)?;
         draft.persist(file)?;
         Ok(())

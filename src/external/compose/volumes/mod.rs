@@ -4,7 +4,7 @@
 //! .cluster-build/projects/shop/
 //!     volumes/orders          the volume `orders`; `down -v` removes this folder, if its file mounts it
 //!     anonymous/node1@%2Fdata the anonymous volume of node1 at /data
-//!     dangling/…              the anonymous volumes of removed containers; `-v` removes them
+//!     dangling/…              the anonymous volumes of removed containers; `down -v` removes them
 //!     kept/…                  external volumes, data in place of a bind mount, and unlisted files; no command removes it
 //!     data/                   the files of the containers
 //!     copied/…                the manifest of each copy of a bind mount
@@ -22,7 +22,8 @@
 //! `folders` and `names` say where a container and a volume lie, and `places` where a service has its mounts. `copies`
 //! keeps what a service writes to a bind mount, and `hidden` what a mount covers. `migration`, with `former` and
 //! `external`, opens the data of earlier versions. `updates`, with `manifest`, brings the user's changes into a container,
-//! and `anonymous` follows a changed `VOLUME` line. `dangling` and `unlisted` save what a removal must not take with it.
+//! and `anonymous` follows a changed `VOLUME` line. `dangling` and `unlisted` save what a removal must not take with it,
+//! and `mounted` records what it may.
 
 mod anonymous;
 mod containers;
@@ -37,6 +38,7 @@ mod images;
 mod inventory;
 mod manifest;
 mod migration;
+mod mounted;
 mod names;
 mod places;
 mod real;
@@ -61,15 +63,17 @@ const NAMED: &str = "volumes";
 const ANONYMOUS: &str = "anonymous";
 const DANGLING: &str = "dangling";
 const KEPT: &str = "kept";
-/// What we make in the folder of a project, apart from `kept` and `dangling`. Without its list, the data directory would
-/// be unusable, so a removal begins with that directory.
-const OWN_ENTRIES: [&str; 12] = [
+/// The folders that we make in that of a project, apart from `kept` and `dangling`.
+const OWN_FOLDERS: [&str; 6] = [
     DATA,
     NAMED,
     ANONYMOUS,
     folders::WAITING,
     hidden::HIDDEN,
     updates::MOUNT_MANIFESTS,
+];
+/// The files that we make there, apart from the record of `mounted`.
+const OWN_FILES: [&str; 6] = [
     former::FORMER_LIST,
     migration::REBUILT,
     names::NAMES,

@@ -219,12 +219,16 @@ impl Volumes {
         let mut uses = uses(services);
         uses.retain(|used| renewed.contains(used.service));
         self.remove_deleted_files(&uses, &mut list)?;
+        self.record_mounted_folders(&uses, &list)?;
+
+        let emptied = &plan.removed_anonymous_volumes;
+        self.remove_anonymous_volumes(emptied, &list, &|_| ())?;
+        self.detach_anonymous_volumes(emptied)?;
 
         // The cluster removes only the containers that it has.
         let mut waiting = plan.services(&[Action::Remove]);
         waiting.retain(|name| !list.services.contains(name));
         self.remove_containers(&waiting, &mut list)?;
-        self.remove_anonymous_volumes(&plan.removed_anonymous_volumes, &|_| ())?;
 
         for name in renewed {
             let record = state.file.services[&name].record();

@@ -9,17 +9,21 @@
 //!
 //! A list from a backup explains nothing either. So while volumes are lent, a second file has the checksum of their places.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use super::containers::move_folder;
 use super::folders::WAITING;
+use super::hidden::{HIDDEN, is_hidden_name};
 use super::inventory::parts_of;
+use super::mounted::MOUNTED;
 use super::records::List;
-use super::{DANGLING, KEPT, OWN_ENTRIES, Volumes, free_place};
+use super::updates::{MOUNT_MANIFESTS, is_manifest_name};
+use super::{ANONYMOUS, DANGLING, KEPT, NAMED, OWN_FILES, OWN_FOLDERS, Volumes, free_place};
 use crate::base::text::join;
-use crate::external::programs::files::remove_all;
+use crate::external::programs::files::{is_draft_name, remove_all};
 use crate::os::desktop_files::is_desktop_file;
 
 /// No volume can have this name, because a name has its `+` encoded.
@@ -52,25 +56,60 @@ impl Volumes {
         Ok(())
     }
 
-    /// Saves each waiting container that `list` does not know, and each entry of our folder that we have not made.
+    /// Saves each waiting container that `list` does not know, and each entry of our folders that we have not made.
     pub(super) fn save_unlisted_beside_data(&self, list: &List) -> io::Result<()> {
+        self.save_others_in(&self.folder, is_own_entry)?;
+        self.save_unlisted_waiting(list)?;
+
+        let save_others = |kind: &str, is_own: fn(&Path) -> bool| {
+            self.save_others_in(&self.folder.join(kind), is_own)
+        };
+        save_others(NAMED, |path| !name_of(path).starts_with('.'))?;
+        save_others(ANONYMOUS, is_anonymous_volume)?;
+        save_others(DANGLING, is_anonymous_volume)?;
+        save_others(HIDDEN, |path| path.file_name().is_some_and(is_hidden_name))?;
+        save_others(MOUNT_MANIFESTS, |path| {
+            path.is_file() && is_manifest_name(&name_of(path))
+        })
+    }
+
+    fn save_unlisted_waiting(&self, list: &List) -> io::Result<()> {
+        self.save_others_in(&self.folder.join(WAITING), |folder| {
+            let [service] = parts_of(folder);
+            let is_listed = list.services.contains(&service) || list.image_of(&service).is_some();
+            is_listed && folder == self.waiting_folder(&service)
+        })?;
+
         for folder in self.folders_in(WAITING) {
             let [service] = parts_of(&folder);
-            if !list.services.contains(&service) && list.image_of(&service).is_none() {
-                self.save_unlisted(&folder)?;
-            }
-        }
-
-        for path in entries_of(&self.folder) {
-            let mut own = OWN_ENTRIES.iter().chain(&[KEPT, DANGLING]);
-            if !own.any(|name| path.ends_with(name)) && !is_draft(&path) {
-                self.save_unlisted(&path)?;
-            }
+            let container = self.waiting(&service);
+            self.save_others_in(&folder, |path| {
+                path == container.root || path == container.directory
+            })?;
         }
         Ok(())
     }
 
-    fn save_unlisted(&self, path: &Path) -> io::Result<()> {
+    /// Saves what is left in the folders that must be empty once the project has no container and no volume.
+    pub(super) fn save_leftovers(&self) -> io::Result<()> {
+        for kind in [NAMED, ANONYMOUS, WAITING, HIDDEN] {
+            self.save_others_in(&self.folder.join(kind), |_| false)?;
+        }
+        Ok(())
+    }
+
+    fn save_others_in(&self, folder: &Path, is_own: impl Fn(&Path) -> bool) -> io::Result<()> {
+        // A removal takes only the link, and its target may lie on another disk.
+        if folder.is_symlink() && folder != self.folder {
+            return Ok(());
+        }
+
+        let mut others = entries_of(folder);
+        others.retain(|path| !is_own(path));
+        others.iter().try_for_each(|path| self.save_unlisted(path))
+    }
+
+    pub(super) fn save_unlisted(&self, path: &Path) -> io::Result<()> {
         if has_only_folders(path) {
             return remove_all(path);
         }
@@ -103,16 +142,39 @@ fn checksum_of_places(list: &List) -> u32 {
 
 fn entries_of(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-    let own = entries.filter(|entry| !is_desktop_file(&entry.file_name()));
 
-    let mut paths = Vec::from_iter(own.map(|entry| entry.path()));
+    let mut paths = Vec::from_iter(entries.map(|entry| entry.path()));
+    paths.retain(|path| !is_disposable(path));
     paths.sort();
     paths
 }
 
+fn name_of(path: &Path) -> Cow<'_, str> {
+    path.file_name().unwrap_or_default().to_string_lossy()
+}
+
+fn is_own_entry(path: &Path) -> bool {
+    let name = name_of(path);
+    if path.is_file() {
+        return is_own_file_name(&name);
+    }
+
+    let mut folders = OWN_FOLDERS.iter().chain(&[KEPT, DANGLING]);
+    folders.any(|own| name == *own)
+}
+
+fn is_own_file_name(name: &str) -> bool {
+    OWN_FILES.contains(&name) || name == MOUNTED
+}
+
+fn is_anonymous_volume(path: &Path) -> bool {
+    let [_, target] = parts_of(path);
+    target.starts_with('/') && !name_of(path).starts_with('.')
+}
+
 /// Such a file has the ports of the nodes, or says how one of them starts.
 fn is_file_of_cluster(path: &Path) -> bool {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let name = name_of(path);
     let ending = name.split_once('.').map_or("", |(_, ending)| ending);
 
     let is_mark = ["plan", "running"].contains(&ending) || ending.starts_with("binds");
@@ -120,14 +182,14 @@ fn is_file_of_cluster(path: &Path) -> bool {
     path.is_file() && (is_of_node || name == "engine.json" || name == ".is-set-up")
 }
 
-/// Whether an interrupted command has left this copy of a list or of a volume.
-pub(super) fn is_draft(path: &Path) -> bool {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let is_of_list = name
-        .strip_suffix(".new")
-        .is_some_and(|stem| OWN_ENTRIES.contains(&format!("{stem}.json").as_str()));
+/// Whether a file manager has made `path`, or an interrupted command has left it as the copy of a list or of a volume.
+pub(super) fn is_disposable(path: &Path) -> bool {
+    let name = name_of(path);
+    let stem = name.strip_suffix(".new");
+    let is_of_list = stem.is_some_and(|stem| is_own_file_name(&format!("{stem}.json")));
+    let is_of_desktop = path.file_name().is_some_and(is_desktop_file);
 
-    is_of_list || name.starts_with(".tmp")
+    is_draft_name(&name) || (is_of_list || is_of_desktop) && !path.is_dir()
 }
 
 /// A folder that we may not read counts as full.

@@ -97,6 +97,13 @@ impl Volumes {
     }
 }
 
+/// Whether [`Volumes::manifest_of`] can return a file with this name.
+pub(super) fn is_manifest_name(name: &str) -> bool {
+    name.split_once('@').is_some_and(|(_, checksum)| {
+        checksum.len() == 8 && checksum.bytes().all(|byte| byte.is_ascii_hexdigit())
+    })
+}
+
 impl Update<'_> {
     fn container(&mut self) -> io::Result<()> {
         let file = self.root.join(IMAGE_MANIFEST);
