@@ -169,7 +169,8 @@ impl Teardown<'_> {
     }
 
     /// May remove: `volumes/NAME` and each recorded `volumes/NAME@…` of the volumes that the plan names, which only
-    /// `down -v` does. With any of those go the volumes of version 0.3 that have no name yet, if the file has their service.
+    /// `down -v` does. With any of those go the volumes of version 0.3 that have no name yet, if the file has their
+    /// service.
     ///
     /// Follows the first step, because the folder of a lent volume does not have its data.
     fn remove_named_volumes(&self) -> io::Result<()> {

@@ -131,7 +131,7 @@ impl Volumes {
         let entries = fs::read_dir(self.folder.join(kind)).into_iter().flatten();
         let mut folders = Vec::from_iter(entries.flatten().map(|entry| entry.path()));
 
-        // Such a name is that of an interrupted copy or of the user, because the name of a volume has its first dot encoded.
+        // The name of a volume has its first dot encoded, so these are drafts, or files of the user.
         folders.retain(|folder| !name_of(folder).starts_with(b"."));
         folders.sort();
         folders
