@@ -7,7 +7,7 @@ use crate::hosts::cluster::origin::AllowedOrigin;
 
 #[derive(Args)]
 pub(crate) struct AccessArgs {
-    /// Also serve web pages of this origin, such as https://example.org, and requests to its host name
+    /// Also serve web pages of this origin, such as `https://example.org`, and requests to its host name
     ///
     /// By default, the nodes serve only pages on localhost. '*' admits every site. null admits local files, but also
     /// every site that uses a sandboxed frame. Repeat the option for several origins.
