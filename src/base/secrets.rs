@@ -39,6 +39,12 @@ const COMMON_WORDS: [&str; 13] = [
     "unittest",
 ];
 const PASSWORD_NAMES: [&str; 5] = ["password", "passwd", "pass", "psw", "pwd"];
+/// Any word of a name that ends with one of these marks a secret, as in `SECRET_KEY_BASE` and `PGPASSWORD_OLD`.
+const SECRET_WORDS: [&str; 5] = ["SECRET", "PASSWORD", "PASSWD", "PASSPHRASE", "TOKEN"];
+/// With one of these as its last word, a variable only says something about a secret, as `TOKEN_TTL` does.
+const DESCRIBING_WORDS: &str = "ALGORITHM AUDIENCE BACKEND COUNT DAYS DIR DIRECTORY ENABLED ENDPOINT EXPIRATION \
+    EXPIRES EXPIRY FIELD FILE HEADER HOST HOURS ISSUER LENGTH LIFETIME LIMIT METHOD MINUTES MODE MS NAME PATH POLICY \
+    PORT PREFIX PROVIDER REQUIRED SCOPE SECONDS SIZE TIMEOUT TTL TYPE URI URL USER USERNAME VERSION";
 /// What test runners put in place of the text that they leave out. unittest writes `[12 chars]`, and Node.js `'...`.
 const CUT_AFTER: [&str; 5] = ["..", "…", "[", "'..", "\".."];
 const CUT_BEFORE: [&str; 3] = ["..", "…", "chars]"];
@@ -118,6 +124,10 @@ fn account_of(url: &str) -> Option<&str> {
     Some(address.rsplit_once('@')?.0)
 }
 
+pub(crate) fn user_of(url: &str) -> Option<&str> {
+    account_of(url)?.split(':').next()
+}
+
 pub(crate) fn password_of(url: &str) -> Option<&str> {
     Some(account_of(url)?.split_once(':')?.1)
 }
@@ -142,8 +152,24 @@ pub(crate) fn is_password_name(name: &str) -> bool {
 
 /// Stricter than [`is_secret_name`], because a shell has many other variables with such words, such as `KEYTIMEOUT`.
 pub(crate) fn is_secret_variable(name: &str) -> bool {
-    let last_word = name.rsplit('_').next().unwrap_or(name).to_ascii_uppercase();
-    is_password_name(name) || ["SECRET", "TOKEN", "KEY", "APIKEY"].contains(&last_word.as_str())
+    // A number tells two of a kind apart, as in `API_KEY_2`.
+    let stem = name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '_');
+    let upper = stem.to_ascii_uppercase();
+    let last_word = upper.rsplit('_').next().unwrap_or_default();
+
+    let is_secret_word = |word: &str| SECRET_WORDS.iter().any(|secret| word.ends_with(secret));
+    let has_secret_word = upper.split('_').any(is_secret_word);
+    let describes_secret = DESCRIBING_WORDS.split(' ').any(|word| word == last_word);
+
+    is_password_name(stem)
+        || ["KEY", "APIKEY"].contains(&last_word)
+        || has_secret_word && !describes_secret
+}
+
+/// Whether only the word `KEY` makes `name` that of a secret. It may as well be the key of a store, as in `SORT_KEY`.
+fn is_mere_key_name(name: &str) -> bool {
+    let lower = name.to_ascii_lowercase();
+    lower.contains("key") && !is_secret_name(&lower.replace("key", ""))
 }
 
 /// Whether the value of this variable is printed anyway, as the name of a user or of a database is.
@@ -202,8 +228,8 @@ impl Secrets {
         let public = Vec::from_iter(public.map(|(_, value)| value.as_str()));
 
         let mut secrets = Secrets::default();
-        for (_, value) in variables.iter().filter(|(name, _)| is_secret(name)) {
-            secrets.add(value, &public);
+        for (name, value) in variables.iter().filter(|(name, _)| is_secret(name)) {
+            secrets.add_variable(name, value, &public);
         }
         secrets
     }
@@ -219,19 +245,27 @@ impl Secrets {
         text.contains('%') || self.0.iter().any(has_sign)
     }
 
+    /// Like [`Secrets::add`], for the `value` of the variable or the option `name`.
+    pub(crate) fn add_variable(&mut self, name: &str, value: &str, public: &[&str]) {
+        if is_mere_key_name(name) && is_plain_word(value) {
+            self.add(value, &[value]);
+        } else {
+            self.add(value, public);
+        }
+    }
+
     /// `public` has words that are printed anyway, such as the name of the user or the database.
     pub(crate) fn add(&mut self, text: &str, public: &[&str]) {
-        let is_letters =
-            text.chars().all(char::is_alphabetic) && !text.chars().skip(1).any(char::is_uppercase);
+        let is_word = is_plain_word(text);
         let is_number = text.len() <= 5 && text.chars().all(|c| c.is_ascii_digit());
         let is_short = text.len() < DISTINCT_LENGTH;
-        let reach = if is_letters && is_short
+        let reach = if is_word && is_short
             || is_number
             || public.contains(&text)
             || COMMON_WORDS.contains(&text)
         {
             Reach::Place
-        } else if is_short || is_letters && text.len() <= LONGEST_WORD {
+        } else if is_short || is_word {
             Reach::Word
         } else {
             Reach::Anywhere
@@ -330,6 +364,12 @@ impl Secret {
             _ => starts_word && (is_cut || has_end && ends_word),
         }
     }
+}
+
+fn is_plain_word(text: &str) -> bool {
+    text.len() <= LONGEST_WORD
+        && text.chars().all(char::is_alphabetic)
+        && !text.chars().skip(1).any(char::is_uppercase)
 }
 
 /// Whether the characters next to a word make it a longer one, as in `pytest`, `test_pay` and `test.py`.
@@ -522,6 +562,36 @@ mod tests {
         assert_masks(
             "first-line-of-a-key\nsecond-line-of-a-key",
             &[("second-line-of-a-key", "***")],
+        );
+    }
+
+    #[test]
+    fn any_word_of_a_name_marks_a_secret_unless_the_last_one_describes_it() {
+        let secret = "SECRET_KEY_BASE DB_PASSWORD_2 DB_PASS2 PGPASSWORD_OLD TOKEN_GITHUB API_KEY_2 NPM_AUTHTOKEN";
+        for name in secret.split(' ') {
+            assert!(is_secret_variable(name), "{name}");
+        }
+
+        let other =
+            "DB_PASSWORD_FILE TOKEN_TTL TOKEN_URL_2 PASSWORD_STORE_DIR KEYTIMEOUT MAX_TOKENS PWD _";
+        for name in other.split(' ') {
+            assert!(!is_secret_variable(name), "{name}");
+        }
+    }
+
+    #[test]
+    fn plain_word_in_a_key_variable_is_masked_only_after_such_a_name() {
+        let variables = [
+            ("SORT_KEY", "greeting"),
+            ("API_KEY", "k3y-4711"),
+            ("SECRET_KEY", "swordfish"),
+        ];
+        let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let secrets = Secrets::of_variables(&variables.into(), is_secret_variable);
+
+        assert_eq!(
+            secrets.mask("/key/greeting api_key=greeting k3y-4711 swordfish"),
+            "/key/greeting api_key=*** *** ***"
         );
     }
 

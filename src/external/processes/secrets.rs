@@ -30,34 +30,31 @@ pub(super) fn hide_those_of(command: &Command, program: Option<&Program>) {
     }
 
     let mut found = Secrets::of_variables(&variables, is_secret_name);
-    for value in secret_arguments(&words) {
-        found.add(&value, &[]);
-    }
+    add_secret_arguments(&mut found, &words);
     secrets::hide(&found);
 }
 
-/// Finds the values in `API_TOKEN=value`, `--password value` and `://user:value@`, also in the script of a shell.
-fn secret_arguments(words: &[String]) -> Vec<String> {
-    let is_secret = |name: &str| is_secret_variable(&name.replace('-', "_"));
+/// Adds the values in `API_TOKEN=value`, `--password value` and `://user:value@`, also in the script of a shell.
+fn add_secret_arguments(found: &mut Secrets, words: &[String]) {
     let split = |word: &String| shlex::split(word).unwrap_or_else(|| vec![word.clone()]);
     let words = Vec::from_iter(words.iter().flat_map(split));
 
-    let mut values = Vec::new();
     for (position, word) in words.iter().enumerate() {
-        let value = match word.split_once('=') {
-            Some((name, value)) => is_secret(name).then_some(value),
-            None if word.starts_with("--") && is_secret(word) => {
-                let next = words.get(position + 1).map(String::as_str);
-                next.filter(|next| !next.starts_with('-'))
-            }
-            None => None,
-        };
-        values.extend(value.map(|value| value.trim_end_matches(';').to_owned()));
+        let next = words
+            .get(position + 1)
+            .filter(|next| !next.starts_with('-'));
+        let option = next.filter(|_| word.starts_with("--"));
+        let option = option.map(|value| (word.as_str(), value.as_str()));
 
-        let in_url = password_of(word).map(percent_decode_str);
-        values.extend(in_url.map(|password| password.decode_utf8_lossy().into_owned()));
+        if let Some((name, value)) = word.split_once('=').or(option)
+            && is_secret_variable(&name.replace('-', "_"))
+        {
+            found.add_variable(name, value.trim_end_matches(';'), &[]);
+        }
+        if let Some(password) = password_of(word) {
+            found.add(&percent_decode_str(password).decode_utf8_lossy(), &[]);
+        }
     }
-    values
 }
 
 #[cfg(test)]
@@ -66,8 +63,7 @@ mod tests {
 
     #[test]
     fn assignments_and_options_have_secrets() {
-        let script =
-            "export API_TOKEN=a1; DB_PASSWORD='b 2' node --api-key=c3 --keys 9 --token --quiet";
+        let script = "export API_TOKEN=a1; DB_PASSWORD='b 2' node --api-key=c3 --keys 9 --token --quiet --sort-key greeting";
         let words = [
             "-c",
             script,
@@ -77,6 +73,12 @@ mod tests {
         ]
         .map(str::to_owned);
 
-        assert_eq!(secret_arguments(&words), ["a1", "b 2", "c3", "d4", "e/5"]);
+        let mut found = Secrets::default();
+        add_secret_arguments(&mut found, &words);
+
+        assert_eq!(
+            found.mask("a1, b 2, c3, d4, e/5, --quiet, greeting"),
+            "***, ***, ***, ***, ***, --quiet, greeting"
+        );
     }
 }

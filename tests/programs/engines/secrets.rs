@@ -26,6 +26,8 @@ def gossip():
     messages = {
         f"/hook/{token}": "",
         f"/query?t={quote(token, safe='')}": json.dumps({"p": password}),
+        "/base": os.environ.get("SECRET_KEY_BASE", ""),
+        "/greeting": "",
         "/long": "x" * 2042 + password,
     }
     while True:
@@ -84,7 +86,8 @@ fn assert_page_is_masked(flags: &[&str], shell: &[(&str, &str)]) {
     run(&["down"]);
 
     assert_has(&page, "/query?t=***");
-    for piece in ["Zq81", "7Xw92Rt", "Jk38"] {
+    assert_has(&page, "POST /greeting");
+    for piece in ["Zq81", "7Xw92Rt", "Jk38", "Hn57"] {
         assert!(!page.contains(piece), "{piece}");
     }
 }
@@ -92,7 +95,12 @@ fn assert_page_is_masked(flags: &[&str], shell: &[(&str, &str)]) {
 #[test]
 fn page_has_no_secret_of_the_shell_or_of_the_command() {
     let flags = ["--exec", "DB_PASSWORD=Jk38Vb61Ty05Qs python3 node.py"];
-    assert_page_is_masked(&flags, &[("API_TOKEN", "Zq81Lm/7Xw92Rt")]);
+    let shell = [
+        ("API_TOKEN", "Zq81Lm/7Xw92Rt"),
+        ("SECRET_KEY_BASE", "Hn57Pc20Wd"),
+        ("SORT_KEY", "greeting"),
+    ];
+    assert_page_is_masked(&flags, &shell);
 }
 
 #[test]
