@@ -109,7 +109,7 @@ fn prefers_plain(value: &str) -> bool {
     let is_refused = !is_url_of_libpq(address) || query.contains("schema=");
     let mut parameters = query.split('&');
     let has_only_defaults =
-        parameters.all(|parameter| ["", "=", "schema=public", NO_TLS].contains(&parameter));
+        parameters.all(|parameter| ["", "schema=public", NO_TLS].contains(&parameter));
 
     is_refused && has_only_defaults && !is_keywords
 }

@@ -36,15 +36,20 @@ pub(super) fn of_directory(root: &Path, is_needed: bool) -> io::Result<Option<St
 
 /// URLs and the files of recipes get the password without escapes.
 fn checked(stored: &str) -> io::Result<String> {
-    if stored.is_empty() || !stored.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
-        let why = format!("its file `{FILE}` must hold only ASCII letters and digits");
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'=';
+    if stored.is_empty() || !stored.bytes().all(is_allowed) {
+        let why = format!("its file `{FILE}` must hold only ASCII letters, digits and `=`");
         return Err(io::Error::other(why));
     }
     Ok(stored.to_owned())
 }
 
+/// The `=` makes libpq refuse `postgresql+asyncpg://…`, which it would otherwise take for the name of a database on the
+/// user's default server. Its error quotes the text up to the `=`, so the part after it is long enough alone.
 fn create(path: &Path) -> io::Result<String> {
-    let random = format!("{:016x}{:08x}", getrandom::u64()?, getrandom::u32()?);
+    let prefix = getrandom::u32()? as u16;
+    let rest = format!("{:016x}{:08x}", getrandom::u64()?, getrandom::u32()?);
+    let random = format!("{prefix:04x}={rest}");
     let password = OF_NEW_DIRECTORIES.get_or_init(|| random);
 
     create_file(path, password, None)?;

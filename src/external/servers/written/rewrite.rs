@@ -23,10 +23,8 @@ const INDIRECT_SCHEMES: [&str; 3] = ["srv", "socket", "unix"];
 const TLS_PREFIXES: [&str; 5] = ["ssl", "tls", "requiressl", "channelbinding", "gssenc"];
 
 /// libpq reads a text with `=` as a list of settings. So with this password, it refuses `postgresql+asyncpg://…` before
-/// it connects anywhere. It is for a server that asks for no password.
+/// it connects anywhere. It is for a server without a password: the random ones have a `=` themselves.
 const UNUSED_PASSWORD: &str = "not=used";
-/// Does the same for a URL that needs its own password. Parsers of URLs skip a parameter without a value.
-const EMPTY_PARAMETER: &str = "?=";
 
 /// The spelling of the keys that we add to an address.
 struct KeyNames {
@@ -106,11 +104,9 @@ impl Written {
         address.set_account(target);
 
         let text = address.text(target);
-        if !address.misleads_libpq(&text) {
+        let needs_own_password = target.userinfo.contains(':');
+        if needs_own_password || !address.misleads_libpq(&text) {
             return text;
-        }
-        if target.userinfo.contains(':') {
-            return text + EMPTY_PARAMETER;
         }
 
         let user = address.userinfo.split(':').next().unwrap_or_default();
@@ -190,7 +186,10 @@ impl Written {
             self.set(&USER_KEYS, self.key_names().user, user);
         }
         if !password.is_empty() {
-            self.set(&["password"], self.key_names().password, password);
+            // Without its `jdbc:`, the URL is one of libpq, which refuses a second `=` in a parameter.
+            let equals = if self.is_keywords() { "=" } else { "%3D" };
+            let password = password.replace('=', equals);
+            self.set(&["password"], self.key_names().password, &password);
         }
     }
 

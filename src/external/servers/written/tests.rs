@@ -41,7 +41,7 @@ pgsql:host=db;dbname=shop | pgsql:host=127.0.0.1;dbname=d;port=9;user=u";
 
 const WITH_PASSWORD: &str = "
 postgres://app:pw@db/shop | postgres://u:new@127.0.0.1:9/d
-postgresql+asyncpg://app:pw@db/shop | postgresql+asyncpg://u:new@127.0.0.1:9/d?=
+postgresql+asyncpg://app:pw@db/shop | postgresql+asyncpg://u:new@127.0.0.1:9/d
 jdbc:postgresql://db/shop?password=pw | jdbc:postgresql://127.0.0.1:9/d?user=u&password=new
 host=db password=pw | host=127.0.0.1 port=9 dbname=d user=u password=new
 Server=db;Pwd=pw | Server=127.0.0.1;Port=9;Database=d;Username=u;Password=new";
