@@ -9,7 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::base::error_code::ErrorCode;
-use crate::base::secrets::{self, Secrets, is_password_name, mask_passwords, password_of};
+use crate::base::secrets::{self, Secrets, mask_passwords};
+use crate::external::account::AccountPart;
 use crate::external::processes::{self, EngineSpec};
 use crate::external::servers::{Environment, Names, Servers};
 use crate::external::stores::known;
@@ -104,23 +105,47 @@ impl Launch {
     pub(crate) fn variables_for(&self, url: &str) -> Vec<(String, String)> {
         let mut variables = self.environment.rewritten_for(&self.variables, url);
         let password = known::password_variable(url);
-        variables.extend(password.filter(|(name, _)| !self.environment.kept.contains(name)));
+        variables.extend(password.filter(|(name, _)| !self.keeps(name)));
 
-        self.fill_in_password(variables, url)
+        self.fill_in_account(variables, url)
     }
 
-    /// A variable of `--env` with a name such as `DB_PASSWORD` gets the password of `url`, in place of an address.
-    fn fill_in_password(
+    /// Whether the command gets the user's own value of a variable. A kept address needs its password.
+    pub(crate) fn keeps(&self, name: &str) -> bool {
+        let kept = &self.environment.kept;
+        let is_set = self.environment.get(name).is_some();
+        let needs_it = |address: &String| {
+            let url = self.environment.get(address).unwrap_or_default();
+            known::ADDRESS_VARIABLES.contains(&address.as_str())
+                || is_set && known::lacks_password(&url)
+        };
+
+        kept.iter().any(|kept| kept == name)
+            || name == known::PASSWORD_VARIABLE && kept.iter().any(needs_it)
+    }
+
+    /// Returns the variables of `--env` that get an address.
+    pub(crate) fn address_variables(&self) -> Vec<String> {
+        let mut names = self.variables.clone();
+        names.retain(|name| self.account_part(name).is_none());
+        names
+    }
+
+    fn account_part(&self, name: &str) -> Option<AccountPart> {
+        AccountPart::of_variable(name, self.environment.get(name).as_deref())
+    }
+
+    /// A variable of `--env` with a name such as `DB_USER` gets that part of `url`, in place of an address.
+    fn fill_in_account(
         &self,
         mut variables: Vec<(String, String)>,
         url: &str,
     ) -> Vec<(String, String)> {
         for (name, value) in &mut variables {
-            if let Some(password) = password_of(url)
-                && is_password_name(name)
-                && self.variables.contains(name)
+            if self.variables.contains(name)
+                && let Some(part) = self.account_part(name)
             {
-                password.clone_into(value);
+                part.in_url(url).clone_into(value);
             }
         }
         variables
@@ -131,7 +156,7 @@ impl Launch {
         let groups = Names::group(&self.variables);
         let variables = groups.iter().flat_map(|names| names.leading_to(url));
 
-        self.fill_in_password(variables.collect(), url)
+        self.fill_in_account(variables.collect(), url)
     }
 
     fn secrets(&self) -> &Secrets {

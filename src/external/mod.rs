@@ -14,6 +14,7 @@
 //! | `compose` | reads and builds Compose projects |
 //! | `guard` | keeps a command away from the user's servers that are not under test |
 //! | `launch` | what a new cluster runs; boots it on one of the hosts |
+//! | `account` | the variables that get the user, the password or the database of our server |
 //! | `servers` | a user's servers, and the variables that lead to them |
 //! | `processes` | runs other stores and a user's programs as processes, or attaches to them |
 //! | `monitor` | watches an engine: roles from probes, operations, lost writes |
@@ -22,6 +23,7 @@
 //! | `stores` | one folder for each outside store: its client, its contents, its protocol and its recipe |
 //! | `namespaces` | a private network and root directory for a program |
 
+mod account;
 pub(crate) mod compose;
 pub(crate) mod crashtest;
 pub(crate) mod grade;

@@ -156,12 +156,13 @@ pub(crate) fn client_of_all<'a>(
             .flat_map(|(subject, state)| urls.variables(role, &subject.launch, &state.nodes));
         let replaced = Vec::from_iter(replaced);
         command.envs(subjects[0].launch.environment.added_with(&replaced));
-        command.envs(environment(&states[0], None));
-        for name in subjects
-            .iter()
-            .flat_map(|it| known::other_ways(it.protocol))
-        {
-            command.env_remove(name);
+
+        let mut of_cluster = environment(&states[0], None);
+        of_cluster.retain(|(name, _)| !subjects[0].launch.keeps(name));
+        command.envs(of_cluster);
+
+        for subject in subjects {
+            remove_other_ways(&mut command, &subject.launch);
         }
         command.envs(replaced);
         command
@@ -243,15 +244,21 @@ fn set_variables(
 
     let mut of_cluster = environment(state, store);
     if let Some(launch) = launch {
-        of_cluster.retain(|(name, _)| !launch.environment.kept.contains(name));
+        of_cluster.retain(|(name, _)| !launch.keeps(name));
     }
     command.envs(of_cluster);
 
     let Some(launch) = launch else { return };
-    for name in known::other_ways(launch.protocol()) {
-        command.env_remove(name);
-    }
+    remove_other_ways(command, launch);
     command.envs(replaced);
+}
+
+fn remove_other_ways(command: &mut Command, launch: &Launch) {
+    for name in known::other_ways(launch.protocol()) {
+        if !launch.keeps(name) {
+            command.env_remove(name);
+        }
+    }
 }
 
 fn environment(state: &StateFile, store: Option<&StoreInfo>) -> Vec<(String, OsString)> {

@@ -49,7 +49,9 @@ pub(crate) fn repeat_notices(log: &str) {
 
 /// Names the user's servers before anything reaches them, because a local port may be a tunnel.
 pub(crate) fn announce_servers(launch: &Launch, effect: &str) {
-    match (launch.servers(), Names::group(&launch.variables).as_slice()) {
+    let addresses = launch.address_variables();
+
+    match (launch.servers(), Names::group(&addresses).as_slice()) {
         (Some(servers), _) => {
             for name in servers.names() {
                 warn(&format!("target: {name}; {effect}"));
@@ -57,7 +59,7 @@ pub(crate) fn announce_servers(launch: &Launch, effect: &str) {
         }
         (None, [_, _, ..]) => warn(&format!(
             "{} all lead to node-1; for a variable that names another server, use --keep-env instead: the command still gets it, but that server gets no faults",
-            launch.variables.join(" and ")
+            addresses.join(" and ")
         )),
         (None, _) => {}
     }

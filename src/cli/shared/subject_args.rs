@@ -139,7 +139,7 @@ pub(crate) struct SubjectArgs {
     /// in separate variables, specify both: --env DB_HOST --env DB_PORT.
     ///
     /// With --engine or --exec, no existing server is used, and the variable is set to the address of the first node.
-    /// With PostgreSQL, a variable such as DB_PASSWORD is set to its password.
+    /// Variables such as DB_USER, DB_PASSWORD and DB_NAME are set to its user, its password and its database.
     #[arg(long = "env", value_name = "NAME")]
     pub(super) variables: Vec<String>,
     /// Read environment variables for --env and for your command from this file, such as .env
@@ -155,7 +155,7 @@ pub(crate) struct SubjectArgs {
     ///
     /// Otherwise, a second address of a server that --env replaces leads to the new server too, and a connection to
     /// another database or broker in your shell or in --env-file stops the command. With this option, the command may
-    /// write to that server.
+    /// write to that server. Keeping PGHOST, PGPORT, PGHOSTADDR or PGSERVICE also keeps PGPASSWORD.
     #[arg(long = "keep-env", value_name = "NAME")]
     kept: Vec<String>,
 }

@@ -80,7 +80,9 @@ impl Args for SubjectList {
                         "Pass the server address to your command in this environment variable\n\n\
                         Each --env applies to the preceding --engine. \
                         If your command reads the host and the port from separate variables, \
-                        specify both: --env DB_HOST --env DB_PORT.",
+                        specify both: --env DB_HOST --env DB_PORT. \
+                        Variables such as DB_USER, DB_PASSWORD and DB_NAME \
+                        are set to the user, the password and the database.",
                     )
             })
             .mut_arg("urls", |arg| arg.hide(true))

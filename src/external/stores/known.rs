@@ -9,6 +9,10 @@ use crate::model::wire::triggers::Protocol;
 
 pub(crate) const BUILT_IN: [&str; 5] = ["etcd", "redis", "valkey", "postgres", "patroni"];
 
+pub(crate) const PASSWORD_VARIABLE: &str = "PGPASSWORD";
+/// These name the server to which a client sends [`PASSWORD_VARIABLE`].
+pub(crate) const ADDRESS_VARIABLES: [&str; 4] = ["PGHOST", "PGPORT", "PGHOSTADDR", "PGSERVICE"];
+
 /// The CRC-32 of the recipe `postgres` of 0.7.0, which has no password. Users have copies of it.
 const POSTGRES_WITHOUT_PASSWORD: u32 = 0xfa25_5982;
 
@@ -67,7 +71,12 @@ pub(crate) fn password_variable(url: &str) -> Option<(String, String)> {
     let password = password_of(url).filter(|_| url.starts_with("postgres"))?;
     let password = percent_encoding::percent_decode_str(password).decode_utf8_lossy();
 
-    Some(("PGPASSWORD".to_owned(), password.into_owned()))
+    Some((PASSWORD_VARIABLE.to_owned(), password.into_owned()))
+}
+
+/// Whether a client of `url` would take its password from [`PASSWORD_VARIABLE`].
+pub(crate) fn lacks_password(url: &str) -> bool {
+    url.starts_with("postgres") && url.contains("://") && password_of(url).is_none()
 }
 
 /// Returns the variables with which a client would not go to the address that it gets.
