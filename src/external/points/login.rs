@@ -10,8 +10,8 @@ use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::requests::LoggedRequest;
 
 const HINT: &str = "a login failed: our PostgreSQL has a random password for the user postgres. Take it from the URL \
-    or from PGPASSWORD, or name your variable for it: --env DB_PASSWORD. Another user needs a password of its own: \
-    CREATE ROLE app LOGIN PASSWORD '…'";
+    or from PGPASSWORD, or name your variables: --env DB_USER --env DB_PASSWORD. Do not change it: delete any ALTER ROLE \
+    postgres from your scripts and dumps. Another user needs a password of its own: CREATE ROLE app LOGIN PASSWORD '…'";
 
 const SERVER_REFUSES: &str = "password authentication failed";
 

@@ -18,6 +18,7 @@ use crate::external::processes::node::{Environment, NodeProcesses};
 use crate::external::processes::own_program::{
     ROUTES_HINT, SERVICE_HINT, START_HINT, with_private_advice,
 };
+use crate::external::processes::postgres_login;
 use crate::external::processes::private::{self, Private};
 use crate::external::processes::programs::guardian_for;
 use crate::external::processes::recipe::{CLIENT_PORT, Client};
@@ -36,7 +37,7 @@ use crate::os::process::{self, OutputLog};
 use crate::stores::{Endpoint, StoreClient, StoreClients};
 
 /// The nodes of a cluster, while its boot holds their locks.
-type Nodes<'a> = [MutexGuard<'a, NodeProcesses>];
+pub(super) type Nodes<'a> = [MutexGuard<'a, NodeProcesses>];
 
 /// Boots all nodes or none, on the network of `spec`.
 pub(super) async fn boot_once(
@@ -283,35 +284,13 @@ async fn start_nodes(environment: &Environment, nodes: &mut Nodes<'_>) -> Result
             await_step(nodes, Step::Answer).await?;
         }
     }
-    close_open_postgres(environment).await?;
-    nodes[0].set_up().await
-}
-
-/// Makes the PostgreSQL servers in a directory of 0.7.0 ask for the password.
-async fn close_open_postgres(environment: &Environment) -> Result<(), String> {
-    let Environment { spec, layout, .. } = environment;
-    let is_postgres = matches!(spec.recipe.client, Some(Client::Postgres {}));
-    let is_open = |position| postgres::access::has_trust_rule(&environment.directory(position));
-
-    let Some(password) = &layout.password else {
-        return Ok(());
-    };
-    if !is_postgres || !spec.uses_password() || !(0..layout.nodes.len()).any(is_open) {
-        return Ok(());
-    }
-
-    let endpoints = endpoints(environment, Side::Private);
-    let closing = postgres::access::require_password(&endpoints, password);
-    let why = match tokio::time::timeout(spec.recipe.timers.start, closing).await {
-        Ok(Ok(())) => return Ok(()),
-        Ok(Err(error)) => error.to_string(),
-        Err(_) => "it did not accept a write in time".to_owned(),
-    };
-    Err(format!("cannot set the password of PostgreSQL: {why}"))
+    postgres_login::close_open_servers(environment).await?;
+    nodes[0].set_up().await?;
+    postgres_login::restore_password(environment, nodes).await
 }
 
 /// Waits until all nodes have taken `step`. Those that have go on opening fronts, which the others may need.
-async fn await_step(nodes: &mut Nodes<'_>, step: Step) -> Result<(), NodeFailure> {
+pub(super) async fn await_step(nodes: &mut Nodes<'_>, step: Step) -> Result<(), NodeFailure> {
     nodes.iter_mut().for_each(|node| node.begin(step));
     let mut waiting = vec![true; nodes.len()];
     loop {
@@ -443,7 +422,7 @@ pub(super) fn routes_client(
     Ok(RoutesClient::new(spec.routes.clone(), nodes.collect(), is_raft)?.speaking(spec.lang))
 }
 
-fn endpoints(environment: &Environment, dial: Side) -> Vec<Endpoint> {
+pub(super) fn endpoints(environment: &Environment, dial: Side) -> Vec<Endpoint> {
     let numbered = environment.layout.nodes.iter().zip(1..);
     Vec::from_iter(numbered.map(|(ports, number)| endpoint(number, ports, dial)))
 }

@@ -130,7 +130,7 @@ impl NodeProcesses {
             .map_err(|error| self.problem(format!("cannot write {}: {error}", path.display())))
     }
 
-    async fn run_to_end(
+    pub(super) async fn run_to_end(
         &self,
         field: &str,
         recipe: &ProcessRecipe,

@@ -17,6 +17,7 @@ pub(crate) mod layout;
 mod node;
 mod own_program;
 mod password;
+mod postgres_login;
 mod preview;
 mod private;
 mod programs;

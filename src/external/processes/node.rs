@@ -597,11 +597,16 @@ impl NodeProcesses {
         self.forget_processes();
     }
 
-    /// Ends the node for good, and frees its ports. Its processes have `grace` to stop by themselves.
-    pub(super) async fn stop(&mut self, grace: Duration) {
+    /// Ends the processes, which have `grace` to stop by themselves.
+    pub(super) async fn end(&mut self, grace: Duration) {
         self.close_fronts().await;
         join_few(self.running.iter().map(|process| process.stop(grace))).await;
         self.forget_processes();
+    }
+
+    /// Ends the node for good, and frees its ports.
+    pub(super) async fn stop(&mut self, grace: Duration) {
+        self.end(grace).await;
         self.fronts.clear();
         self.is_stopped = true;
     }

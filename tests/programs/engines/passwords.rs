@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Output};
 
+use predicates::prelude::PredicateBooleanExt;
 use predicates::str::contains;
 use tempfile::TempDir;
 
@@ -273,4 +274,126 @@ fn up_explains_the_failed_login_of_a_kept_password() {
 
     let errors = String::from_utf8_lossy(&ended.get_output().stderr);
     assert_has(&errors, "--env DB_PASSWORD");
+}
+
+#[test]
+fn url_with_a_driver_works_without_it() {
+    let home = Home::new();
+    let script = r#"unset PGPASSWORD; case $URL in *\?*) exit 9;; esac
+        psql -Xwc '' "postgresql:${URL#*:}" && psql -Xwc '' "${JDBC#jdbc:}""#;
+    let flags = "up --engine postgres --env URL --env JDBC -- sh -c";
+
+    let mut up = cluster_in(home.path(), &Vec::from_iter(flags.split(' ')));
+    up.env("URL", "postgresql+psycopg://app@localhost/shop");
+    up.env("JDBC", "jdbc:postgresql://localhost/shop");
+    up.arg(script)
+        .assert()
+        .success()
+        .stderr(contains("again").not());
+}
+
+#[test]
+fn variables_get_the_user_and_the_database() {
+    let flags = "crashtest|--engine=postgres|--faults=crash|--env=DB_HOST|--env=DB_PORT|\
+        --env=DB_USER|--env=DB_NAME|--env=DB_PASSWORD";
+    let script = "PGPASSWORD=$DB_PASSWORD psql -Xwq -h $DB_HOST -p $DB_PORT -U $DB_USER $DB_NAME \
+        -c 'create table if not exists t ()'";
+
+    judge(flags, script)
+        .success()
+        .stderr(contains("all lead").not());
+}
+
+#[test]
+fn kept_address_keeps_its_password() {
+    let home = Home::new();
+
+    for (judge, name, value) in [
+        ("crashtest --faults=crash", "PGHOST", "127.0.0.1"),
+        ("up", "PGHOST", "127.0.0.1"),
+        ("up", "PGSERVICE", "mine"),
+        ("up", "REAL", "postgres://app@127.0.0.1:1/shop"),
+    ] {
+        let script = format!(
+            "[ \"$PGPASSWORD ${name}\" = 'mine {value}' ] && psql -Xwq $URL -c 'create table if not exists t ()'"
+        );
+        let services = home.path().join("services");
+        std::fs::write(&services, "[mine]\n").unwrap();
+
+        let flags = format!("{judge} --engine=postgres --env=URL --keep-env={name} -- sh -c");
+        let mut command = cluster_in(home.path(), &Vec::from_iter(flags.split(' ')));
+        command.envs([(name, value), ("PGPASSWORD", "mine")]);
+        command.env("PGSERVICEFILE", &services).timeout(5 * TIMEOUT);
+        command.arg(&script).assert().success();
+    }
+}
+
+const CHANGE_PASSWORD: &str = "alter role postgres password 'mine'";
+
+#[test]
+fn directory_opens_after_a_change_of_the_password() {
+    let directory = open_directory();
+    let data = directory.path().join("data");
+    let start = || Up::start(&["--engine", "postgres", "--data-dir", data.to_str().unwrap()]);
+
+    let up = start();
+    select(&up.url(1), "create unlogged table t as select 7");
+    select(&up.url(1), CHANGE_PASSWORD);
+    end(up);
+
+    let up = start();
+    assert_needs_password(&up.url(1));
+    assert_eq!(select(&up.url(1), "table t"), "7");
+}
+
+#[test]
+fn crash_test_has_a_verdict_after_before_has_changed_the_password() {
+    let flags = format!(
+        "crashtest|--engine=postgres|--env=URL|--faults=crash|--before=psql -Xq $URL -c \"{CHANGE_PASSWORD}\""
+    );
+
+    judge(
+        &flags,
+        "psql -Xwq $URL -c 'create table if not exists t ()'",
+    )
+    .success();
+}
+
+#[test]
+fn patroni_names_the_step_that_undoes_a_change_of_the_password() {
+    let directory = open_directory();
+    let data = directory.path().join("data");
+    let flags = [
+        "--engine",
+        "patroni",
+        "--nodes=1",
+        "--data-dir",
+        data.to_str().unwrap(),
+    ];
+
+    let up = Up::start(&flags);
+    up.says(&["put", "name", "Alice"]);
+    select(&up.url(1), CHANGE_PASSWORD);
+    end(up);
+
+    let home = Home::new();
+    let mut refused = cluster_in(home.path(), &["up"]);
+    refused
+        .args(flags)
+        .args(["--", "true"])
+        .timeout(5 * TIMEOUT);
+    let errors = String::from_utf8(refused.output().unwrap().stderr).unwrap();
+    let (_, step) = errors.split_once("until then: ").expect(&errors);
+    let step = step.lines().next().unwrap();
+    assert!(
+        Command::new("sh")
+            .args(["-c", step])
+            .status()
+            .unwrap()
+            .success()
+    );
+
+    let up = Up::start(&flags);
+    assert_needs_password(&up.url(1));
+    assert_eq!(up.says(&["get", "name"]).trim(), "Alice");
 }

@@ -17,13 +17,14 @@ use hmac_sha256::{HMAC, Hash};
 use tokio::time::sleep;
 
 use super::catalog::{finds_rows, run, text};
-use super::connection::{Pool, Server};
+use super::connection::{Login, Pool, Server};
+use crate::base::task::join_few;
 use crate::external::stores::contents::{ContentsError, ContentsResult};
 use crate::stores::Endpoint;
 
 /// A salt protects only passwords that can be guessed.
 const SALT: &[u8] = b"cluster";
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// A standby that lags for longer refuses all logins until it has caught up.
 const STANDBY_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -65,8 +66,7 @@ pub(crate) fn has_trust_rule(node_directory: &Path) -> bool {
 ///
 /// The rules change last, so the next start can finish what an interrupted one has begun.
 pub(crate) async fn require_password(endpoints: &[Endpoint], password: &str) -> ContentsResult<()> {
-    let server = |endpoint: &Endpoint| Server::at(&endpoint.dial["client"], Some(password));
-    let pools = Vec::from_iter(endpoints.iter().map(server).map(Pool::new));
+    let pools = pools_of(endpoints, password);
     let verifier = scram_verifier(password);
 
     set_password(find_primary(&pools).await, &verifier).await?;
@@ -78,6 +78,37 @@ pub(crate) async fn require_password(endpoints: &[Endpoint], password: &str) -> 
         await_refusal(endpoint).await?;
     }
     Ok(())
+}
+
+/// Whether the servers refuse `password`. While none has checked it yet, this waits without limit.
+pub(crate) async fn is_refused(endpoints: &[Endpoint], password: &str) -> bool {
+    let pools = pools_of(endpoints, password);
+
+    loop {
+        let logins = join_few(pools.iter().map(Pool::try_login)).await;
+
+        // A standby that lags may still have an earlier password.
+        if logins.contains(&Login::Accepted) {
+            return false;
+        }
+        if logins.contains(&Login::WrongPassword) {
+            return true;
+        }
+        if !logins.contains(&Login::TooEarly) {
+            return false;
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Returns the statement that gives `role` the password of `verifier`.
+pub(crate) fn password_statement(role: &str, verifier: &str) -> String {
+    format!("alter role {role} password '{verifier}' valid until 'infinity'")
+}
+
+fn pools_of(endpoints: &[Endpoint], password: &str) -> Vec<Pool> {
+    let server = |endpoint: &Endpoint| Server::at(&endpoint.dial["client"], Some(password));
+    Vec::from_iter(endpoints.iter().map(server).map(Pool::new))
 }
 
 async fn find_primary(pools: &[Pool]) -> &Pool {
@@ -100,7 +131,7 @@ async fn set_password(primary: &Pool, verifier: &str) -> ContentsResult<()> {
     for role in ["postgres", "replicator"] {
         let exists = format!("select 1 from pg_authid where rolname = '{role}'");
         if finds_rows(primary, &exists).await? {
-            run(primary, &format!("alter role {role} password '{verifier}'")).await?;
+            run(primary, &password_statement(role, verifier)).await?;
         }
     }
     Ok(())

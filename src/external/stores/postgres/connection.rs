@@ -30,6 +30,13 @@ const AUTHENTICATION_OK: [u8; 4] = [0; 4];
 /// The same for the method `password`. `access` says why our servers use it.
 const AUTHENTICATION_CLEARTEXT: [u8; 4] = [0, 0, 0, 3];
 
+// The SQLSTATEs of a failed login on which we act.
+const INVALID_PASSWORD: &str = "28P01";
+const CANNOT_CONNECT_NOW: &str = "57P03";
+
+const CHANGED_PASSWORD: &str = "the password of the role postgres was changed, so cluster cannot log in; \
+    leave out ALTER ROLE postgres PASSWORD, or set the password of the URL again";
+
 const SETTINGS: &[(&str, &str)] = &[
     ("user", "postgres"),
     ("application_name", "cluster"),
@@ -71,6 +78,16 @@ impl From<Failure> for RequestError {
             Failure::Other(error) => error,
         }
     }
+}
+
+/// How a server answers our login.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Login {
+    Accepted,
+    WrongPassword,
+    /// It starts or recovers, and checks no password yet.
+    TooEarly,
+    Failed,
 }
 
 /// Where a server listens, and the password of its user `postgres`.
@@ -174,9 +191,29 @@ impl Pool {
         })
     }
 
+    pub(super) async fn try_login(&self) -> Login {
+        match self.connect().await.map_err(|error| error.kind()) {
+            Ok(_) => Login::Accepted,
+            Err(io::ErrorKind::PermissionDenied) => Login::WrongPassword,
+            Err(io::ErrorKind::ResourceBusy) => Login::TooEarly,
+            Err(_) => Login::Failed,
+        }
+    }
+
     async fn connect(&self) -> io::Result<Connection> {
         let opening = Connection::open(&self.server, &self.startup);
         timeout(CONNECT_TIMEOUT, opening).await?
+    }
+}
+
+/// Reads the `body` of the error with which a server has refused a login.
+fn login_error(body: &[u8]) -> io::Error {
+    let message = field(body, error_field::MESSAGE);
+
+    match field(body, error_field::SQLSTATE).as_str() {
+        INVALID_PASSWORD => io::Error::new(io::ErrorKind::PermissionDenied, CHANGED_PASSWORD),
+        CANNOT_CONNECT_NOW => io::Error::new(io::ErrorKind::ResourceBusy, message),
+        _ => io::Error::other(message),
     }
 }
 
@@ -191,9 +228,7 @@ impl Connection {
             let (letter, body) = connection.read_message().await?;
             match letter {
                 server::READY_FOR_QUERY => return Ok(connection),
-                server::ERROR_RESPONSE => {
-                    return Err(io::Error::other(field(&body, error_field::MESSAGE)));
-                }
+                server::ERROR_RESPONSE => return Err(login_error(&body)),
                 server::AUTHENTICATION if body != AUTHENTICATION_OK => {
                     connection.log_in(&body, server).await?;
                 }
