@@ -144,8 +144,8 @@ fn find_secrets(own: &Values, added: &Values) -> Secrets {
     // 1. Whole values, by their names. A shell has many unrelated variables, so its names need the stricter test.
     let of_shell = own.iter().filter(|(name, _)| is_secret_variable(name));
     let of_files = added.iter().filter(|(name, _)| is_secret_name(name));
-    for (_, value) in of_shell.chain(of_files) {
-        secrets.add(value, &public);
+    for (name, value) in of_shell.chain(of_files) {
+        secrets.add_variable(name, value, &public);
     }
 
     // 2. The password and the secret settings of a value that is one address.
