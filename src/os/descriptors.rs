@@ -3,8 +3,8 @@
 //! On Linux, opening such a path opens the file behind it again. The new descriptor starts at offset 0, has no
 //! `O_APPEND`, and may write where the caller has allowed only reading. So this module duplicates the descriptor.
 //!
-//! A command's own lines must not mix with a file on standard output. [`duplicate`] therefore keeps standard output
-//! for the file, and points descriptor 1 to standard error. That covers each later print, and each child process.
+//! A command's own lines must not mix with a file on standard output, where any descriptor may lead, as after `3>&1`.
+//! [`duplicate`] therefore points descriptor 1 to standard error. That covers each later print, and each child process.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
@@ -99,7 +99,7 @@ impl Descriptor {
         })
     }
 
-    /// Fails unless the descriptor takes output. If it is standard output, reserves that for the file.
+    /// Fails unless the descriptor takes output. Moves the command's own lines out of the file's way.
     pub(crate) fn reserve(&self) -> io::Result<()> {
         match self {
             Descriptor::Own(number) => duplicate(*number).map(drop),
@@ -138,19 +138,16 @@ fn check_foreign(link: &Path) -> io::Result<fs::Metadata> {
 
 fn duplicate(number: RawFd) -> io::Result<File> {
     check_writable(number)?;
+
+    let stdout = reserve_stdout()?;
     if number == STDOUT {
-        return reserve_stdout();
+        return Ok(stdout);
     }
 
     // Safe code cannot own a descriptor by its number, but it can replace one that it owns.
     let file = File::open("/dev/null")?;
     dup2(number, file.as_raw_fd())?;
     fcntl(file.as_raw_fd(), FcntlArg::F_SETFD(FdFlag::FD_CLOEXEC))?;
-
-    // As after `3>&1`.
-    if is_stdout(&file.metadata()?) {
-        reserve_stdout()?;
-    }
     Ok(file)
 }
 

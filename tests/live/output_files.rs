@@ -196,18 +196,22 @@ fn standard_output_gets_only_the_file_and_keeps_its_old_lines() {
 }
 
 #[test]
-fn other_descriptor_keeps_its_offset_and_leaves_the_result_on_standard_output() {
+fn other_descriptor_keeps_its_offset_and_the_result_goes_to_standard_error() {
     let desk = Desk::new();
     desk.run("cluster export keys.jsonl");
-    let expected = format!("begin\n{}end\n", desk.read("keys.jsonl"));
+    let keys = desk.read("keys.jsonl");
 
-    for (name, number) in [("/dev/fd/7", 7), ("/dev/stderr", 2)] {
-        let commands = format!("echo begin >&{number}; cluster export {name}; echo end >&{number}");
-        let result = desk.run(&format!("{{ {commands}; }} {number}>log"));
+    let commands = "echo begin >&7; cluster export /dev/fd/7; echo end >&7";
+    assert_eq!(desk.run(&format!("{{ {commands}; }} 7>log 2>notes")), "");
+    assert!(desk.read("log") == format!("begin\n{keys}end\n"));
+    assert_has(&desk.read("notes"), "exported 4 keys");
 
-        assert_has(&result, "exported 4 keys");
-        assert!(desk.read("log") == expected, "{name}");
-    }
+    let commands = "echo begin >&2; cluster export /dev/stderr";
+    assert_eq!(desk.run(&format!("{{ {commands}; }} 2>log")), "");
+    assert!(
+        desk.read("log")
+            .starts_with(&format!("begin\n{keys}exported 4 keys"))
+    );
 }
 
 #[test]
