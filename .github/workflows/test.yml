@@ -1,5 +1,4 @@
-# Runs the two commands of the README on a new machine, all tests and linters, and the oldest Rust that the README
-# promises.
+# Runs the two commands of the README on a new machine, and all tests and linters.
 name: test
 
 on:
@@ -42,9 +41,9 @@ jobs:
     # On two cores, the script takes up to 80 minutes.
     timeout-minutes: 150
     container:
-      # The script installs the packages of Debian 12, as root. The version of Rust is fixed, because a new clippy may
-      # add warnings. The job `readme` uses the latest one.
-      image: rust:1.95-bookworm
+      # The script installs the packages of Debian 12, as root. Rust is fixed at the `rust-version` of Cargo.toml,
+      # because a new clippy may add warnings. The job `readme` uses the latest one.
+      image: rust:1.100-bookworm
       # `--init` reaps the orphans of killed nodes. `--privileged` allows the namespaces of private networks.
       # PostgreSQL keeps shared memory in /dev/shm, which has only 64 MB by default.
       options: --init --privileged --shm-size 1g
@@ -71,12 +70,3 @@ jobs:
           unshare --user --map-root-user --net --mount sh -c 'echo 0 >/proc/sys/net/ipv4/conf/all/rp_filter'
 
       - run: scripts/test
-
-  oldest-rust:
-    runs-on: ubuntu-latest
-    timeout-minutes: 30
-    steps:
-      - uses: actions/checkout@v5
-
-      - name: Check all targets
-        run: scripts/check-oldest-rust

@@ -196,7 +196,7 @@ pub fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => error
             .for_target(&cli.global, cli.command.peers())
-            .print(cli.global.json),
+            .report(cli.global.json),
     };
 
     notes::release();
@@ -211,7 +211,7 @@ fn only_parse() -> ExitCode {
     });
     match parsed {
         Err(error) if error.use_stderr() => {
-            CliError::usage(error::clap_message(&error)).print(false)
+            CliError::usage(error::clap_message(&error)).report(false)
         }
         _ => ExitCode::SUCCESS,
     }
@@ -247,7 +247,7 @@ fn refuse(error: &clap::Error) -> ExitCode {
         } else {
             error
         };
-        return error.print(true);
+        return error.report(true);
     }
     if mask_passwords(&message) != message {
         let hint = if named.is_some_and(takes_servers) {
@@ -255,13 +255,13 @@ fn refuse(error: &clap::Error) -> ExitCode {
         } else {
             "this command takes no URL of a server; see: cluster --help"
         };
-        return CliError::usage(message).hint(hint).print(false);
+        return CliError::usage(message).hint(hint).report(false);
     }
     if is_complete(error) {
         let _ = error.print();
         return ExitCode::from(2);
     }
-    usage::explain(error, root, &words).print(false)
+    usage::explain(error, root, &words).report(false)
 }
 
 fn takes_servers(command: &clap::Command) -> bool {

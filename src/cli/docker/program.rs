@@ -109,7 +109,7 @@ pub(in crate::cli) fn run_if_named_docker() -> Option<ExitCode> {
     };
     Some(match result.and_then(|()| out::deferred_error()) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(error) => error.print(false),
+        Err(error) => error.report(false),
     })
 }
 

@@ -219,11 +219,15 @@ impl CliError {
         }
     }
 
-    /// Prints the error to stderr and returns the exit code.
-    pub(crate) fn print(self, json: bool) -> ExitCode {
+    pub(crate) fn print(&self, json: bool) {
         if !self.message.is_empty() {
-            print_error(json, &self);
+            print_error(json, self);
         }
+    }
+
+    /// Prints the error to stderr and returns the exit code.
+    pub(crate) fn report(self, json: bool) -> ExitCode {
+        self.print(json);
         ExitCode::from(self.exit)
     }
 }

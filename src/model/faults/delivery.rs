@@ -538,7 +538,7 @@ impl<N: PartialEq + Clone> Rule<N> {
             MessageClass::Replicate | MessageClass::Snapshots
         );
         let link = &self.free_at[2 * (row * self.to.len() + column) + usize::from(is_bulk)];
-        let before = link.fetch_update(Ordering::Relaxed, Ordering::Relaxed, after_transfer);
+        let before = link.try_update(Ordering::Relaxed, Ordering::Relaxed, after_transfer);
         let free_at = before.unwrap_or_else(|same| same).max(now);
         Duration::from_nanos(free_at.saturating_add(transfer) - now)
     }

@@ -93,7 +93,7 @@ impl NodeRecorder {
         // A fault of the node's clock moves the deadline without a step.
         let has_changed = !self.steps.is_empty() || self.deadline != before;
         if has_changed && self.recorder.keeps_inputs() {
-            let steps = self.steps.drain(..).collect();
+            let steps = self.steps.split_off(0);
             self.recorder.add_steps(node, steps, self.deadline);
         }
     }

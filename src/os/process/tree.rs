@@ -86,10 +86,11 @@ pub(super) fn outside_group(group: u32, program: Option<u32>) -> Option<u32> {
         .split_whitespace()
         .filter_map(|word| word.parse().ok())
         .collect();
-    let (inside, outside): (Vec<_>, Vec<_>) =
-        numbers.chunks_exact(3).partition(|row| row[2] == group);
-    let has_left =
-        |row: &&[u32]| Some(row[0]) == program || inside.iter().any(|member| member[0] == row[1]);
+    let rows = numbers.as_chunks::<3>().0.iter();
+    let (inside, outside): (Vec<&[u32; 3]>, Vec<_>) = rows.partition(|row| row[2] == group);
+    let has_left = |row: &&[u32; 3]| {
+        Some(row[0]) == program || inside.iter().any(|member| member[0] == row[1])
+    };
     outside.into_iter().find(has_left).map(|row| row[0])
 }
 

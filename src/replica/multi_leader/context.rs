@@ -132,6 +132,6 @@ fn parse_run(text: &str) -> Option<Run> {
 
 /// Detects mistakes. It is no signature: a client that may write can destroy the data anyway.
 fn checksum(runs: &str, key: &Key, cluster: u64) -> u64 {
-    let bytes = runs.bytes().chain([b'~']).chain(key.as_str().bytes());
+    let bytes = runs.bytes().chain(*b"~").chain(key.as_str().bytes());
     bytes.fold(cluster, |sum, byte| mix(sum ^ u64::from(byte)))
 }

@@ -144,9 +144,9 @@ impl<'a> Search<'a> {
     /// Records and returns the first state: new nodes, and an empty wire.
     fn start(&mut self) -> ClusterState {
         let mut state = ClusterState::default();
-        for at in 0..self.bounds.nodes {
+        for (at, slot) in state.replicas[..self.bounds.nodes].iter_mut().enumerate() {
             let replica = Replica::new(at, &self.tables.node_configs);
-            state.replicas[at] = self.tables.replica(replica);
+            *slot = self.tables.replica(replica);
         }
         state.history = self.tables.history(SafetyHistory::default());
 

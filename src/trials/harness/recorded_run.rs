@@ -282,7 +282,7 @@ impl RecordedRun {
             let Completion::Ok(Some(value)) = &operation.end else {
                 return None;
             };
-            Some((operation.key, &**value)).filter(|_| operation.call == Call::Read)
+            (operation.call == Call::Read).then_some((operation.key, &**value))
         });
         let is_foreign = |read: &(usize, &str)| read.1 != "null" && !written.contains(read);
         let (key, value) = read.into_iter().find(is_foreign)?;

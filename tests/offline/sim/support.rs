@@ -39,7 +39,7 @@ pub fn trace_of(plan: &Arc<Plan>) -> (u64, usize) {
         plan,
         Some(Box::new(move |event| {
             let mut state = sink.lock().expect("no thread panics");
-            for byte in trace_lines::line(&event).bytes().chain([b'\n']) {
+            for byte in trace_lines::line(&event).bytes().chain(*b"\n") {
                 state.0 = (state.0 ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
             }
             state.1 += 1;

@@ -189,8 +189,8 @@ async fn counters_of(
             };
 
             counters.extend(words(string).first().and_then(|value| counter(None, value)));
-            for pair in words(hash).chunks_exact(2) {
-                counters.extend(counter(Some(&pair[0]), &pair[1]));
+            for [field, value] in words(hash).as_chunks().0 {
+                counters.extend(counter(Some(field), value));
             }
         }
     }
