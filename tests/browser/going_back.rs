@@ -33,12 +33,16 @@ impl Lab {
         let await_click = "timeControls.lastClick.then(() => arguments[0]())";
         self.page.script_async(await_click, serde_json::json!([]));
 
+        self.await_current_time(button);
+    }
+
+    fn await_current_time(&self, what: &str) {
         let is_current = "const summary = ({ nowUs, messages, timers }) =>
                 String([nowUs, messages.map((one) => one.number), timers.map((one) => one.leftUs)]);
             const { time } = recording.latest;
             return time !== null && summary(time) === summary(JSON.parse(arguments[0]));";
         self.page
-            .until(button, is_current, &[&self.time().to_string()]);
+            .until(what, is_current, &[&self.time().to_string()]);
     }
 
     fn step(&self, milliseconds: usize) {
@@ -125,6 +129,8 @@ fn figure_8_has_both_endings_without_a_terminal() {
     lab.page.click("button", &format!("{} cluster", last - 11));
     await_present(&lab.page, last - 11, 11);
 
+    // The list comes before the new recording, whose arrival can move the button from under the pointer.
+    lab.await_current_time("the restored run");
     lab.page.click("button", "Go back");
     await_present(&lab.page, last - 12, 12);
     lab.page
