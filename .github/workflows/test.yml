@@ -53,10 +53,10 @@ jobs:
     steps:
       - uses: actions/checkout@v5
 
-      # Debian 12 has Node 18, which is too old for the packages in scripts/page.
+      # Debian 12 has Node 18, and the tests of the page need 26.
       - uses: actions/setup-node@v6
         with:
-          node-version: 20
+          node-version: 26
 
       # The tests of Compose builds run npm with only the system's directories in PATH.
       - name: Copy Node to /usr

@@ -6,7 +6,6 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import test from "node:test";
 
-import { groupBy } from "../../src/front/page/base/lists.js";
 import { outlinePeriod } from "../../src/front/page/panels/diagram_outline.js";
 import { StaleReads } from "../../src/front/page/recording/stale.js";
 import { requestOf } from "../../src/front/page/recording/traffic.js";
@@ -66,7 +65,7 @@ function countsOf(arrows, cuts) {
   const keyOf = ({ t, from, to, type, fate }) => [cuts.filter((cut) => cut <= t).length, from, to, type, fate].join();
   const sum = (group) => group.reduce((total, { count = 1 }) => total + count, 0);
 
-  return new Map([...groupBy(arrows, keyOf)].map(([key, group]) => [key, sum(group)]));
+  return new Map([...Map.groupBy(arrows, keyOf)].map(([key, group]) => [key, sum(group)]));
 }
 
 function checkCounts(recording, outline) {

@@ -40,7 +40,7 @@ enum Language {
     /// node.py, for Python 3.9 or later
     #[value(alias = "py")]
     Python,
-    /// node.mjs, for Node.js 18 or later
+    /// node.mjs, for Node.js 26 or later
     #[value(alias = "js")]
     Javascript,
     /// routes.toml, which describes the HTTP API of an existing store

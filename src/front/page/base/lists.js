@@ -18,29 +18,11 @@ export function firstWhere(items, isAfter) {
 }
 
 /**
- * Does the work of `Map.groupBy`, which Node 20 lacks.
- * @template Item, Key
- * @param {Item[]} items
- * @param {(item: Item) => Key} keyOf
- * @returns {Map<Key, Item[]>}
- */
-export function groupBy(items, keyOf) {
-  const groups = new Map();
-
-  for (const item of items) {
-    const key = keyOf(item);
-    if (!groups.has(key)) groups.set(key, []);
-    groups.get(key).push(item);
-  }
-  return groups;
-}
-
-/**
  * Returns the first item of each group.
  * @template Item
  * @param {Item[]} items
  * @param {(item: Item) => unknown} keyOf
  */
 export function firstOfEach(items, keyOf) {
-  return [...groupBy(items, keyOf).values()].map(([first]) => first);
+  return [...Map.groupBy(items, keyOf).values()].map(([first]) => first);
 }

@@ -2,7 +2,7 @@
 // Makes the arrows of the space-time diagram of our own nodes, so that it reads like the sequence diagram of
 // `cluster save`. Each operation becomes two arrows of one client, and each arrow has the caption from the recording.
 
-import { firstWhere, groupBy } from "../base/lists.js";
+import { firstWhere } from "../base/lists.js";
 import { say } from "../base/words.js";
 import { timestampOf } from "../recording/happenings.js";
 import { StaleReads } from "../recording/stale.js";
@@ -73,7 +73,7 @@ export function clientArrows(operations, recording) {
  */
 function messagesWithEffect(messages, happenings) {
   const arrived = messages.filter(({ fate }) => fate === "arrived").sort((one, other) => one.arrives - other.arrives);
-  const byReceiver = groupBy(arrived, ({ to }) => to);
+  const byReceiver = Map.groupBy(arrived, ({ to }) => to);
 
   /** @param {string} node @param {number} t @param {(message: Message) => boolean} [isWanted] */
   const lastReceived = (node, t, isWanted = () => true) => {

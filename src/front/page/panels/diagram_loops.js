@@ -6,7 +6,7 @@
 // loop lasts from the first of the repeats to the last.
 
 import { NUMBERS } from "../base/format.js";
-import { firstWhere, groupBy } from "../base/lists.js";
+import { firstWhere } from "../base/lists.js";
 import { say } from "../base/words.js";
 
 /**
@@ -24,7 +24,7 @@ const MIN_ROUNDS = 4;
 /** Returns the groups of repeats in a stretch; none if it has no loop. @param {Row[]} stretch */
 function repeatsIn(stretch) {
   const foldable = stretch.filter(({ identity }) => identity !== undefined);
-  const groups = [...groupBy(foldable, ({ identity }) => identity).values()];
+  const groups = [...Map.groupBy(foldable, ({ identity }) => identity).values()];
 
   const hasLoop = groups.some((group) => group.length >= MIN_ROUNDS);
   return hasLoop ? groups.filter((group) => group.length > 1) : [];
@@ -48,7 +48,7 @@ function loopAround(rows, limit) {
  */
 export function findLoops(rows, cuts, end) {
   const inOrder = rows.toSorted((one, other) => one.began - other.began);
-  const stretches = groupBy(inOrder, ({ began }) => firstWhere(cuts, (cut) => cut > began));
+  const stretches = Map.groupBy(inOrder, ({ began }) => firstWhere(cuts, (cut) => cut > began));
 
   /** @type {Loop[]} */
   const loops = [];

@@ -5,7 +5,7 @@
 // What a user has stepped through is the subject of the diagram, so only messages of running time are omitted.
 
 import { NUMBERS } from "../base/format.js";
-import { firstWhere, groupBy } from "../base/lists.js";
+import { firstWhere } from "../base/lists.js";
 import { say } from "../base/words.js";
 import { isSuccessfulWrite } from "./diagram_arrows.js";
 import { noteAt } from "./diagram_notes.js";
@@ -72,7 +72,7 @@ function withoutArrows(outline, arrows) {
   const messages = outline.messages.filter((arrow) => !omitted.has(arrow));
 
   const inOrder = outline.messages.filter((arrow) => omitted.has(arrow));
-  const sections = groupBy(inOrder, ({ began }) => firstWhere(outline.landmarks, (t) => t > began));
+  const sections = Map.groupBy(inOrder, ({ began }) => firstWhere(outline.landmarks, (t) => t > began));
   const operations = new Set(arrows.map(({ operation }) => operation));
   const notes = outline.story.filter(({ operation }) => !operation || !operations.has(operation));
   const story = [...notes, ...[...sections.values()].map(omissionNote)].sort((one, other) => one.t - other.t);

@@ -4,7 +4,6 @@
 
 import { byId, html, set, setText } from "../base/dom.js";
 import { duration, plural } from "../base/format.js";
-import { groupBy } from "../base/lists.js";
 import { labelled, say } from "../base/words.js";
 import { store } from "../recording/store.js";
 
@@ -74,7 +73,7 @@ function promiseText({ cluster: { name, mode }, withoutText }) {
 
 /** Returns the latest violation of each property. The list of events has the others. @param {Violation[]} violations */
 function violationLines(violations) {
-  const ofProperties = [...groupBy(violations, ({ property }) => property).values()];
+  const ofProperties = [...Map.groupBy(violations, ({ property }) => property).values()];
 
   return ofProperties.map((all) => {
     const text = `✗ ${all[all.length - 1].sentence}`;

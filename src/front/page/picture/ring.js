@@ -2,7 +2,6 @@
 
 import { set, Size, svg } from "../base/dom.js";
 import { shortened } from "../base/format.js";
-import { groupBy } from "../base/lists.js";
 import { labelled, say } from "../base/words.js";
 import { linkFault, partsOf } from "../recording/links.js";
 import { store } from "../recording/store.js";
@@ -291,7 +290,7 @@ export class Ring {
   /** Says what the faults do to the links that they do not cut. */
   createFaultLabels(links, ids, avoided) {
     const slowed = links.filter(({ faults }) => faults.some(Boolean) && !faults.includes("cut"));
-    const byText = groupBy(slowed, ({ faults: [there, back] }) => there || back);
+    const byText = Map.groupBy(slowed, ({ faults: [there, back] }) => there || back);
 
     return [...byText].flatMap(([text, equal]) => {
       if (equal.length > MAX_EQUAL_LABELS) return this.createSharedLabel(text, equal.length);

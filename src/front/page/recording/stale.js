@@ -5,8 +5,6 @@
 // stale read under concurrent writes, and never calls a correct read stale. `front/sequence/stale.rs` has the same rule
 // for Mermaid, and `tests/page/diagram.test.mjs` compares the two.
 
-import { groupBy } from "../base/lists.js";
-
 /** @import { Recording } from "./recording.js" */
 /** @import { EntryId, Operation } from "./traffic.js" */
 
@@ -42,7 +40,7 @@ export class StaleReads {
     const writes = operations.filter(({ call, outcome }) => call !== "get" && outcome !== "refused");
 
     /** The ended writes of a key are in the order of their beginnings. */
-    this.writesByKey = groupBy(writes, ({ key }) => key);
+    this.writesByKey = Map.groupBy(writes, ({ key }) => key);
     this.lateResponses = recording.lateResponses;
     this.hasAllWrites = recording.leftOut.every((gap) => !gap.operations);
   }

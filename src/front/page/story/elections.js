@@ -1,6 +1,5 @@
 // The beats of roles: a node wins, others follow it, or a leader steps down. Every store records these as views.
 
-import { groupBy } from "../base/lists.js";
 import { say } from "../base/words.js";
 import { linkFault } from "../recording/links.js";
 import { entryAt } from "../recording/recording.js";
@@ -84,8 +83,8 @@ function planLostHeartbeats(story) {
   const leaves = (/** @type {Message} */ { from, to, sent }) => changes.some(({ node, t, before }) => node === to && t > sent && before.leader === from);
   const lost = story.messages.filter((one) => one.fate === "lost" && isHeartbeat(one) && leaves(one) && !isDroppedByHand(story, one));
 
-  for (const [leader, all] of groupBy(lost, (one) => one.from)) {
-    const flights = [...groupBy(all, (one) => one.to).values()].map(([one]) => flightOf(one, messageLabel(one), "ask"));
+  for (const [leader, all] of Map.groupBy(lost, (one) => one.from)) {
+    const flights = [...Map.groupBy(all, (one) => one.to).values()].map(([one]) => flightOf(one, messageLabel(one), "ask"));
     const text = say("The heartbeats of {leader} no longer reach {nodes}.", { leader, nodes: names(flights.map((one) => one.to)) });
 
     // The fault's own step comes first, although the cluster may record its event after the first message that it drops.

@@ -1,7 +1,7 @@
 // The beats of an election's rounds: a timeout, the requests of a candidate, and each answer.
 
 import { plural } from "../base/format.js";
-import { firstOfEach, groupBy } from "../base/lists.js";
+import { firstOfEach } from "../base/lists.js";
 import { say } from "../base/words.js";
 import { timeLeft } from "../recording/cluster_time.js";
 import { SLACK } from "../recording/times.js";
@@ -99,7 +99,7 @@ export function planRounds(story) {
   const counted = failed.filter((round) => !told.includes(round) && (round.kind === "vote" || !hasClient));
   const nextTold = (/** @type {Round} */ { requests: [{ sent }] }) =>
     Math.min(story.nextBarrier(sent), ...told.map((round) => round.requests[0].sent).filter((t) => t > sent));
-  for (const [end, untold] of groupBy(counted, nextTold)) {
+  for (const [end, untold] of Map.groupBy(counted, nextTold)) {
     story.plan(end - 1, () => tellFurtherRounds(story, untold, end - 1));
   }
 }
@@ -129,7 +129,7 @@ function aboutRound({ kind, wins }) {
 /** Sums up rounds that get no steps of their own. @param {Story} story @param {Round[]} rounds @param {number} end */
 function tellFurtherRounds(story, rounds, end) {
   const { picture, recording } = story;
-  const lastOfEach = [...groupBy(rounds, (round) => round.candidate).values()].map((own) => own[own.length - 1]);
+  const lastOfEach = [...Map.groupBy(rounds, (round) => round.candidate).values()].map((own) => own[own.length - 1]);
   const latest = lastOfEach.filter(({ candidate }) => picture.state.condition(candidate) === "candidate" || recording.spell(candidate, end)?.condition === "candidate");
   if (latest.length === 0) return;
 

@@ -7,7 +7,7 @@
 // Steps follow causes, not only the clock: the copies of one write share a step, although they left one after another.
 // But no step moves past a request or a fault. So a read sees in the picture what it saw in the cluster.
 
-import { firstWhere, groupBy } from "../base/lists.js";
+import { firstWhere } from "../base/lists.js";
 import { say } from "../base/words.js";
 import { linkFault } from "../recording/links.js";
 import { VIEW_DELAY } from "../recording/times.js";
@@ -135,7 +135,7 @@ export class Story {
     const earlier = messagesOfPeriod(this.recording, this.time.after(this.from, -LOOKBACK), this.from - 1, this.waiting);
     const copies = earlier.filter((one) => one.type === "append" || one.writes);
 
-    return groupBy(copies, (one) => `${one.from} ${one.to}`).values();
+    return Map.groupBy(copies, (one) => `${one.from} ${one.to}`).values();
   }
 
   get nodeCount() {
@@ -232,7 +232,7 @@ export class Story {
     const isLed = (/** @type {Message} */ one) => state.condition(one.from) === "leader" && state.views.get(one.to)?.leader === one.from;
     const isShown = (/** @type {Message} */ one) => one.fate === "arrived" && isHeartbeat(one) && isLed(one) && this.isOpen(one);
 
-    const byLink = groupBy(this.messages.filter((one) => one.sent > from && one.sent <= until && isShown(one)), linkOf);
+    const byLink = Map.groupBy(this.messages.filter((one) => one.sent > from && one.sent <= until && isShown(one)), linkOf);
     for (const flight of shown) byLink.delete(linkOf(flight));
 
     return [...byLink.values()].map(([heartbeat]) => flightOf(heartbeat, "", "faint"));
