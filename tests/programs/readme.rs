@@ -144,6 +144,9 @@ fn matches(shown: &str, printed: &str) -> bool {
     rest.ends_with(last)
 }
 
+/// It is hidden, because pytest would otherwise search the files of a running server for tests.
+const TEMPORARY_DIRECTORY: &str = ".tmp";
+
 /// Runs the commands of one README, in its own directory and with its own ten ports.
 struct Reader {
     home: Home,
@@ -157,7 +160,10 @@ impl Reader {
         let link = |from: &Path, to: &str| {
             std::os::unix::fs::symlink(from, home.path().join(to)).expect("a link");
         };
-        std::fs::create_dir(home.path().join("bin")).expect("a directory");
+        for name in ["bin", TEMPORARY_DIRECTORY] {
+            std::fs::create_dir(home.path().join(name)).expect("a directory");
+        }
+
         link(Path::new(BINARY), "bin/cluster");
         // `scripts/test` installs the libraries that the guides use for the Python of the system.
         link(Path::new("/usr/bin/python3"), "bin/python3");
@@ -198,6 +204,7 @@ impl Reader {
         process
             .current_dir(self.home.path())
             .env("PATH", path)
+            .env("TMPDIR", self.home.path().join(TEMPORARY_DIRECTORY))
             .args(["-euo", "pipefail", "-c", &script]);
         process
     }
