@@ -290,37 +290,8 @@ fn records(up: &Up, query: &str) -> Vec<serde_json::Value> {
 }
 
 #[test]
-fn recording_keeps_no_inputs_by_default() {
-    let up = Up::steady(&[]);
-    up.says(&["put", "name", "Alice"]);
-    assert!(records(&up, "")[0]["inputsFrom"].is_null());
-    assert!(!up.says(&["status"]).contains("every input"));
-}
-
-#[test]
-fn inputs_that_cannot_be_recorded_are_refused() {
-    for flags in [["--record", "0"], ["--leaders", "2"]] {
-        let mut up = assert_cmd::Command::new(env!("CARGO_BIN_EXE_cluster"));
-        up.args([
-            "up",
-            "--record-inputs",
-            "--port",
-            "0",
-            "--control-port",
-            "0",
-        ]);
-        let refused = up
-            .args(flags)
-            .timeout(std::time::Duration::from_secs(60))
-            .assert()
-            .code(2);
-        refused.stderr(predicates::str::contains("leave out --record-inputs"));
-    }
-}
-
-#[test]
 fn recording_shows_writes_and_kills_and_can_be_continued() {
-    let up = Up::steady(&["--record-inputs"]);
+    let up = Up::steady(&[]);
     up.says(&["put", "</script>", "<b>"]);
     up.says(&["kill", "node-3"]);
     // The recorder samples the counts of writes and the states of the nodes later than it gets the event.
@@ -341,9 +312,8 @@ fn recording_shows_writes_and_kills_and_can_be_continued() {
     };
     let all = views("");
     assert_eq!(all[0]["format"], 1);
-    assert_eq!(all[0]["inputsFrom"], 0, "all inputs are recorded");
     let status = up.says(&["status", "-v"]);
-    let layers = ["with operations for ", "messages for ", "every input for "];
+    let layers = ["with operations for ", "messages for "];
     assert!(
         layers.iter().all(|layer| status.contains(layer)),
         "{status}"

@@ -674,6 +674,21 @@ fn cluster_that_acac7868_has_stopped_starts_with_its_keys() {
 }
 
 #[test]
+fn record_with_the_flag_record_inputs_starts() {
+    let (user, _) = stopped_with_key("");
+    let path = user.0.path().join("cluster/default.stopped");
+    let mut record: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    let flags = record["options"]["flags"].as_array_mut().unwrap();
+    flags.push("--record-inputs".into());
+    fs::write(&path, record.to_string()).unwrap();
+
+    let started = user.run("start").success();
+
+    started.stderr(contains("--record-inputs").not());
+    assert_eq!(user.says("get a"), "1");
+}
+
+#[test]
 fn other_number_of_nodes_gets_a_way_to_move_the_keys() {
     let (user, _) = stopped_with_key("--data-dir data");
 

@@ -36,10 +36,9 @@ const DEFAULT_PORT: u16 = 4001;
 const LARGEST_RAFT_CLUSTER: usize = 50;
 
 /// The options that have no effect on other programs.
-pub(super) const BUILT_IN_ONLY: [&str; 18] = [
+pub(super) const BUILT_IN_ONLY: [&str; 17] = [
     "allow_origin",
     "port_fallback",
-    "record_inputs",
     "host",
     "election",
     "replication",
@@ -154,10 +153,8 @@ pub(crate) struct Up {
     /// `cluster open` and `cluster save` display the recording. `cluster status -v` shows the period that it covers.
     #[arg(long, value_name = "SIZE", default_value = "64MiB", value_parser = recording_size)]
     record: usize,
-    /// Also record every input to every node, which slows down writes
-    ///
-    /// This is supported only by the built-in store with a single leader.
-    #[arg(long)]
+    /// Has no effect. Saved scripts and the records of stopped clusters can contain it, and must still start.
+    #[arg(long, hide = true)]
     record_inputs: bool,
     /// Run in the background; return once a leader is elected
     ///
@@ -242,10 +239,7 @@ impl Up {
             Nodes::Sites(sites) => Some(sites.nodes),
             Nodes::BuiltIn | Nodes::Processes(_) | Nodes::Servers(_) => None,
         };
-        if self.record_inputs && (site_nodes.is_some() || self.record == 0) {
-            let what = "--record-inputs needs a cluster with one leader, and a --record above 0";
-            return Err(CliError::usage(what).hint("leave out --record-inputs"));
-        }
+
         Ok(Launch {
             extras: BootExtras {
                 missing_rules,
@@ -456,10 +450,7 @@ impl Up {
 
         let sentence = lang.recorded_words(launch.options.mode, launch.options.raft);
         let words = move |event: &Event| with_sign(event, &sentence(event));
-        let recorder = (self.record > 0).then(|| match self.record_inputs {
-            true => Recorder::with_inputs(self.record, words),
-            false => Recorder::new(self.record, words),
-        });
+        let recorder = (self.record > 0).then(|| Recorder::new(self.record, words));
 
         launch.options.recorder = recorder.map(|recorder| recorder.in_language(lang));
         Ok(launch)
@@ -503,6 +494,9 @@ impl Up {
             out::note(global, note);
         }
 
+        if self.record_inputs && !self.of_record {
+            out::warn("warning: --record-inputs has no effect; leave it out");
+        }
         self.logs.warn();
 
         let (nodes, last_mode) = self.nodes_and_last_mode();

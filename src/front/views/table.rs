@@ -298,14 +298,13 @@ pub(crate) fn describe_sites(store: &StoreInfo) -> String {
 
 fn recorded(reach: &RecordingReach) -> String {
     let time = |millis| roughly(Duration::from_millis(millis));
-    let mut layers = vec![
-        format!("operations for {}", time(reach.operations_ms)),
-        format!("messages for {}", time(reach.messages_ms)),
-    ];
-    let inputs = reach.inputs_ms.map(time);
-    layers.extend(inputs.map(|time| format!("every input for {time}")));
-    let (views, layers) = (time(reach.views_ms), join_names(&layers));
-    format!("\nrecorded: the last {views}, with {layers}")
+    let views = time(reach.views_ms);
+    let operations = time(reach.operations_ms);
+    let messages = time(reach.messages_ms);
+
+    format!(
+        "\nrecorded: the last {views}, with operations for {operations} and messages for {messages}"
+    )
 }
 
 struct Column {

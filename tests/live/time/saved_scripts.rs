@@ -92,6 +92,19 @@ fn assert_can_be_walked(home: &Home, printed: &str) {
 }
 
 #[test]
+fn script_with_the_flag_record_inputs_runs() {
+    let up = stopped(&[]);
+    let script = save(&up).replace("--port-fallback", "--record-inputs --port-fallback");
+    let home = Home::new();
+
+    let output = run(&home, &script, None);
+
+    assert!(output.status.success(), "{output:?}");
+    let warning = String::from_utf8_lossy(&output.stderr);
+    assert_has(&warning, "--record-inputs has no effect");
+}
+
+#[test]
 fn keys_and_values_stay_text() {
     let up = stopped(&[]);
     let long = format!("\"{}\"", "'".repeat(200_000));
