@@ -78,7 +78,7 @@ fn json_is_one_object_with_all_counts() {
         "seeds",
         "events",
         "acknowledged",
-        "leader_changes",
+        "leaderChanges",
         "elections",
         "crashes",
         "partitions",

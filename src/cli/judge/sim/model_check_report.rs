@@ -25,6 +25,7 @@ pub(super) struct ModelCheckReport<'a> {
 
 /// The JSON. [`Explored`] explains the counts.
 #[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 pub(super) struct ModelCheckSummary<'a> {
     version: &'a str,
     command: String,
