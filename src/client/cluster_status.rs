@@ -159,7 +159,6 @@ pub(crate) fn summarize_store(
     }
     let mut status = ClusterStatus {
         version: STATUS_VERSION,
-        warnings: Vec::new(),
         info,
         leader,
         term: leader_term.map(|leader_term| leader_term.term),
@@ -167,9 +166,8 @@ pub(crate) fn summarize_store(
         total: rows.len(),
         nodes: rows,
         lost,
-        faults: Vec::new(),
         last_event,
-        recording: None,
+        ..ClusterStatus::default()
     };
     let cluster = status
         .info

@@ -125,6 +125,9 @@ fn info(plan: &Plan) -> ClusterInfo {
         course: false,
         lang: "en".to_owned(),
         nodes: nodes.collect(),
+        options: None,
+        replays: None,
+        replaying: None,
     }
 }
 

@@ -17,7 +17,7 @@ use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::model::wire::control::ClusterStatus;
 use crate::model::wire::services::{ServiceRow, ServiceState};
 use crate::model::wire::time::TimeState;
-use crate::model::wire::visible::{Visible, WithStore};
+use crate::model::wire::visible::Visible;
 
 const COLUMNS: [&str; 7] = [
     "ID",
@@ -62,14 +62,6 @@ pub(super) struct OfProject {
     services: Vec<String>,
 }
 
-/// The JSON of `compose ps`.
-#[derive(Serialize)]
-struct WithServices<'a, T> {
-    #[serde(flatten)]
-    status: T,
-    services: &'a [ServiceRow],
-}
-
 impl Ps {
     fn shows(&self, row: &ServiceRow) -> bool {
         let asks_for_state = self
@@ -104,14 +96,10 @@ pub(super) async fn print_project(
     let services = cluster.services().await?;
     let store = cluster.store().await?;
     if global.json {
-        let status = WithStore {
-            object: &cluster.status().await?,
-            store: store.as_ref(),
-        };
-        return out::print_json(&WithServices {
-            status,
-            services: &services,
-        });
+        let mut status = cluster.status().await?;
+        status.store = store;
+        status.services = Some(services);
+        return out::print_json(&status);
     }
     if services.is_empty() {
         // A cluster of version 0.3 lists no services.

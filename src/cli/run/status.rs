@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use serde::Serialize;
 
-use crate::base::rules::MissingRules;
 use crate::base::secrets::with_password;
 use crate::base::text::format_duration;
 use crate::base::types::{Election, Role};
@@ -17,11 +15,9 @@ use crate::client::cluster_status;
 use crate::front::views::pace::pace_notice;
 use crate::front::views::{entries, faults, table};
 use crate::model::wire::control::{ClusterStatus, password_of_nodes};
-use crate::model::wire::entries::LogTails;
-use crate::model::wire::pace::WithTime;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::time::TimeState;
-use crate::model::wire::visible::{Visible, WithStore};
+use crate::model::wire::visible::Visible;
 
 /// Show the leader, the state of each node, faults and lost writes
 ///
@@ -44,22 +40,6 @@ pub(crate) struct Status {
     entries: bool,
 }
 
-#[derive(Serialize)]
-struct WithLogs<T> {
-    #[serde(flatten)]
-    object: T,
-    #[serde(flatten)]
-    tails: Option<LogTails>,
-}
-
-#[derive(Serialize)]
-struct WithRules<T> {
-    #[serde(flatten)]
-    object: T,
-    #[serde(skip_serializing_if = "MissingRules::is_empty")]
-    without: MissingRules,
-}
-
 pub(crate) async fn run(args: &Status, global: &GlobalArgs) -> Result<(), CliError> {
     let store = store(global, &args.peers).await?;
     let mut status = target::status(global, &args.peers).await?;
@@ -68,23 +48,18 @@ pub(crate) async fn run(args: &Status, global: &GlobalArgs) -> Result<(), CliErr
     }
     let store = store.as_ref();
     let time = TimeWatch::new(global, &args.peers).state().await;
-    let tails = match find_quietly(global).filter(|_| args.entries) {
-        Some(running) => Some(running.ask(running.control.log_tails()).await?),
-        None => None,
-    };
+    if args.entries {
+        let running = target::find_running(global)?;
+        status.logs = Some(running.ask(running.control.log_tails()).await?.logs);
+    }
 
     if global.json {
-        let object = WithStore {
-            object: &status,
-            store,
-        };
-        let object = WithTime::new(object, time);
-        let object = WithLogs { object, tails };
-        let without = match find_quietly(global).filter(|_| args.peers.peers.is_empty()) {
-            Some(running) => running.missing_rules().await,
-            None => MissingRules::default(),
-        };
-        return out::print_json(&WithRules { object, without });
+        if args.peers.peers.is_empty() {
+            status.without = target::find_running(global)?.missing_rules().await;
+        }
+        status.store = store.cloned();
+        status.set_time(time);
+        return out::print_json(&status);
     }
 
     // A lesson has stated the rule of the mode, and moves the time itself.
@@ -109,8 +84,8 @@ pub(crate) async fn run(args: &Status, global: &GlobalArgs) -> Result<(), CliErr
     if args.links {
         text = format!("{text}\n\n{}", faults::links(&status, out::width()));
     }
-    if let Some(tails) = tails {
-        text = format!("{text}\n\n{}", entries::tables(&tails.logs, out::width()));
+    if let Some(logs) = &status.logs {
+        text = format!("{text}\n\n{}", entries::tables(logs, out::width()));
     }
     out::print_coloured(&text)
 }

@@ -19,7 +19,8 @@ use crate::model::faults::target::Target;
 use crate::model::wire::control::ClusterStatus;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
-use crate::model::wire::visible::{Visible, WithStore};
+use crate::model::wire::time::TimeState;
+use crate::model::wire::visible::Visible;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::condition::{
     Condition, NO_ROLES, NOT_COMPARED, NodeCondition, POLL_INTERVAL, default_timeout, is_called,
@@ -114,7 +115,7 @@ pub(crate) async fn run(args: &Wait, global: &GlobalArgs) -> Result<(), CliError
         Some(timeout) => timeout,
         None => time.patience(default_timeout(store)).await,
     });
-    let status = poll_until(first, global, &args.peers, limit, async |status| {
+    let mut status = poll_until(first, global, &args.peers, limit, async |status| {
         let is_equal = if conditions.contains(&Condition::Equal) {
             let compared = compare(status, store, global).await?.transpose();
             compared.ok_or_else(|| CliError::new(ErrorCode::Unsupported, NOT_COMPARED))?
@@ -125,13 +126,15 @@ pub(crate) async fn run(args: &Wait, global: &GlobalArgs) -> Result<(), CliError
         Ok(unmet.map(|unmet| with_cause(unmet, is_equal.as_ref().err())))
     })
     .await?;
-    match global.json {
-        true => out::print_json(&WithStore {
-            object: &status,
-            store,
-        }),
-        false => Ok(()),
+
+    if !global.json {
+        return Ok(());
     }
+
+    // Like the answer to `GET /api/wait`, the result says nothing of the time.
+    status.set_time(TimeState::default());
+    status.store = store.cloned();
+    out::print_json(&status)
 }
 
 /// Returns whether the running nodes are known to hold the same data; `None` if waiting will not show that.

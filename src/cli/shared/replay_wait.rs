@@ -16,7 +16,7 @@ use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::client::action;
 use crate::client::control::ControlClient;
 use crate::client::registry::{self, StateFile};
-use crate::model::wire::control::InfoWithOptions;
+use crate::model::wire::control::ClusterInfo;
 use crate::model::wire::replay::{MAX_WAIT_FOR_REPLAY, ReplayDirection};
 
 /// The nodes can answer even if their control server does not.
@@ -58,7 +58,7 @@ pub(crate) async fn has_gone_back(control: &ControlClient) -> bool {
     };
 
     let info = present_info(control).await;
-    info.is_some_and(|info| info.replays > joined)
+    info.is_some_and(|info| info.replays > Some(joined))
 }
 
 /// Returns the running cluster, if it can replay.
@@ -80,7 +80,7 @@ async fn await_end_at(
     while let Some(info) = present_info(&control).await {
         let Some(direction) = info.replaying else {
             if involvement == Involvement::Joins {
-                action::join_run(info.replays);
+                action::join_run(info.replays.unwrap_or_default());
             }
             break;
         };
@@ -102,8 +102,8 @@ pub(crate) async fn present_replay(control: &ControlClient) -> Option<ReplayDire
     present_info(control).await?.replaying
 }
 
-async fn present_info(control: &ControlClient) -> Option<InfoWithOptions> {
-    let answer = timeout(ANSWER_TIMEOUT, control.info_with_options()).await;
+async fn present_info(control: &ControlClient) -> Option<ClusterInfo> {
+    let answer = timeout(ANSWER_TIMEOUT, control.info()).await;
 
     answer.ok()?.ok()
 }

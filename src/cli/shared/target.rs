@@ -188,10 +188,9 @@ impl RunningCluster {
 
     /// Returns the rules of Raft that the cluster lacks; none if it does not answer.
     pub(crate) async fn missing_rules(&self) -> MissingRules {
-        let info = self.control.info_with_options().await.ok();
-        let options = info.and_then(|info| info.options);
+        let info = self.control.info().await;
 
-        options.map(|options| options.without).unwrap_or_default()
+        info.map(|info| info.missing_rules()).unwrap_or_default()
     }
 
     /// Explains why a request to the control server failed.

@@ -24,7 +24,7 @@ use crate::client::data::encode_key;
 use crate::model::faults::DiskDamage;
 use crate::model::recording::{Header, Record};
 use crate::model::wire::control::{
-    ClusterInfo, ClusterStatus, ErrorBody, ErrorDetail, EventRecord, InfoWithOptions, KeptData,
+    ClusterInfo, ClusterStatus, ErrorBody, ErrorDetail, EventRecord, KeptData,
     LeadershipTransferred, NodeAddress, NodeChanged, NodeRemoved, Ticket, Tip, VERSION_HEADER,
     damage_query,
 };
@@ -98,7 +98,7 @@ impl ControlClient {
         self.call(Method::GET, "/api/info").await
     }
 
-    pub(crate) async fn info_with_options(&self) -> Result<InfoWithOptions, ControlError> {
+    pub(crate) async fn info_with_options(&self) -> Result<ClusterInfo, ControlError> {
         self.call(Method::GET, "/api/info").await
     }
 

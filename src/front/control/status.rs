@@ -9,29 +9,27 @@ use crate::front::control::response::json;
 use crate::front::control::{ControlState, Shared, gateway};
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::recording::Recorder;
-use crate::model::wire::control::{ClusterInfoBrief, ClusterStatus, InfoWithOptions};
-use crate::model::wire::pace::WithTime;
+use crate::model::wire::control::{ClusterInfo, ClusterInfoBrief, ClusterStatus};
 use crate::model::wire::time::TimeState;
 
 pub(super) async fn info(State(shared): Shared) -> Response {
-    let info = InfoWithOptions {
-        info: shared.host.info(),
+    let journal = shared.host.core().net.journal();
+    let info = ClusterInfo {
         options: shared.host.node_options(),
-        replays: shared.host.core().net.journal().replays(),
-        replaying: shared.host.core().net.journal().replay(),
+        replays: Some(journal.replays()),
+        replaying: journal.replay(),
+        ..shared.host.info()
     };
 
     json(StatusCode::OK, &info)
 }
 
 pub(super) async fn status(State(shared): Shared) -> Response {
-    let object = query_status(&shared).await;
-    let time = TimeState {
-        violations: shared.host.core().events.violations(),
-        ..time_or_running(&shared).await
-    };
+    let mut status = query_status(&shared).await;
+    status.time = time_or_running(&shared).await;
+    status.violations = shared.host.core().events.violations();
 
-    json(StatusCode::OK, &WithTime::new(object, time))
+    json(StatusCode::OK, &status)
 }
 
 fn is_stepped(shared: &ControlState) -> bool {

@@ -586,18 +586,11 @@ mod tests {
             answer: None,
         };
         let answer = ClusterStatus {
-            version: 1,
             info,
-            leader: None,
-            term: None,
-            up: 0,
             total: 1,
             nodes: vec![row],
-            lost: LostTotals::default(),
-            faults: Vec::new(),
             warnings: vec![escape_sequence()],
-            last_event: 0,
-            recording: None,
+            ..ClusterStatus::default()
         };
         let shown = status(&answer, None, str::to_owned);
         let moves = |c: char| c.is_control() && c != '\n';

@@ -229,5 +229,8 @@ pub(crate) fn info(options: &ClusterOptions, nonce: u64) -> ClusterInfo {
         course: options.log_requests,
         lang: options.lang.clone(),
         nodes: Vec::new(),
+        options: None,
+        replays: None,
+        replaying: None,
     }
 }

@@ -9,8 +9,13 @@ use crate::base::rules::MissingRules;
 use crate::base::types::{Election, Index, Mode, NodeId, Replication, Term};
 use crate::model::faults::DiskDamage;
 use crate::model::wire::data::{MAX_LISTED_MEMBERS, MemberState, NodeDetail, NodeStatus};
+use crate::model::wire::entries::LogTail;
 use crate::model::wire::faults::ActiveFault;
 use crate::model::wire::replay::ReplayDirection;
+use crate::model::wire::services::ServiceRow;
+use crate::model::wire::store::StoreInfo;
+use crate::model::wire::time::TimeState;
+use crate::model::wire::violation::SafetyViolation;
 
 pub const STATUS_VERSION: u32 = 1;
 
@@ -19,7 +24,7 @@ pub const VERSION_HEADER: &str = "x-cluster-version";
 
 /// `GET /api/info`: the fixed properties of the cluster, and its present nodes. The server answers without asking a
 /// node.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterInfo {
@@ -48,29 +53,31 @@ pub struct ClusterInfo {
     pub lang: String,
     /// The present nodes, in order of their ids.
     pub nodes: Vec<NodeAddress>,
-}
-
-/// The fixed properties of the cluster, its present nodes, and the options of the built-in store.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-// Generated clients have a type with this name.
-#[cfg_attr(test, schemars(rename = "ClusterInfo"))]
-pub(crate) struct InfoWithOptions {
-    #[serde(flatten)]
-    pub(crate) info: ClusterInfo,
     /// Only the built-in store with one leader has this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) options: Option<NodeOptions>,
-    /// How often the cluster has gone back in time. Its log begins again each time.
-    #[serde(default)]
-    pub(crate) replays: u64,
+    /// How often the cluster has gone back in time. Its log begins again each time. A recording lacks this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "u64"))]
+    pub(crate) replays: Option<u64>,
     /// Why the cluster replays actions at the moment; missing if it does not. Meanwhile reads wait, and changes are refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) replaying: Option<ReplayDirection>,
 }
 
+impl ClusterInfo {
+    /// Returns the rules of Raft that the nodes do not follow.
+    pub(crate) fn missing_rules(&self) -> MissingRules {
+        let without = self.options.map(|options| options.without);
+        without.unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+pub(crate) type InfoWithOptions = ClusterInfo;
+
 /// The options of `up` that decide how the nodes behave, besides their mode and their timers.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct NodeOptions {
@@ -133,7 +140,7 @@ pub(crate) fn password_of_nodes(nodes: &[NodeAddress]) -> Option<&str> {
 }
 
 /// The answer to `GET /api/status`, which `cluster status --json` also prints.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterStatus {
@@ -164,6 +171,28 @@ pub struct ClusterStatus {
     /// How far back the recording reaches; null without one, and with `--peers`.
     #[serde(default)]
     pub recording: Option<RecordingReach>,
+    /// The store, unless it is the built-in one. Only commands add it; the API has `GET /api/store`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(skip))]
+    pub(crate) store: Option<StoreInfo>,
+    /// The state of the time; missing while it runs.
+    #[serde(default, skip_serializing_if = "TimeState::runs")]
+    pub(crate) time: TimeState,
+    /// The violations of safety properties so far; missing if none was seen.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) violations: Vec<SafetyViolation>,
+    /// The end of each node's log. Only `cluster status --entries` adds it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(skip))]
+    pub(crate) logs: Option<Vec<LogTail>>,
+    /// The rules of Raft that the nodes do not follow. Only `cluster status` adds them.
+    #[serde(default, skip_serializing_if = "MissingRules::is_empty")]
+    #[cfg_attr(test, schemars(skip))]
+    pub(crate) without: MissingRules,
+    /// The services of a project. Only `cluster compose ps` adds them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(skip))]
+    pub(crate) services: Option<Vec<ServiceRow>>,
 }
 
 /// How far back the layers of a recording reach, in milliseconds.
@@ -185,6 +214,12 @@ pub struct RecordingReach {
 }
 
 impl ClusterStatus {
+    /// The violations stand beside the time, because they stay when it runs again.
+    pub(crate) fn set_time(&mut self, mut time: TimeState) {
+        self.violations = std::mem::take(&mut time.violations);
+        self.time = time;
+    }
+
     /// Returns the members that the leader knows. Without a leader, returns those that the node with the latest entry
     /// knows. Returns `None` if the list is cut short or names members by address.
     fn member_list(&self) -> Option<&[MemberState]> {
@@ -230,7 +265,7 @@ impl ClusterStatus {
 }
 
 /// The part of [`ClusterInfo`] that `status` repeats. Optional fields are null with `--peers`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterInfoBrief {

@@ -22,7 +22,7 @@ impl LogTails {
 }
 
 /// The end of a node's log.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct LogTail {
@@ -39,7 +39,7 @@ pub(crate) struct LogTail {
 }
 
 /// An entry of a log.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct LogEntry {
@@ -54,7 +54,7 @@ pub(crate) struct LogEntry {
 }
 
 /// What a leader knows of the log of a follower.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct FollowerIndexes {

@@ -18,7 +18,6 @@ use crate::external::launch::Launch;
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::tasks::layout::ClusterLayout;
 use crate::model::plan::FaultKind;
-use crate::model::wire::control::InfoWithOptions;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
 use crate::trials::chaos::plan_generator;
@@ -58,11 +57,7 @@ impl ClusterConfig {
     }
 
     pub(super) async fn fetch(control: &ControlClient) -> Result<ClusterConfig, ControlError> {
-        let InfoWithOptions {
-            info,
-            options: reported,
-            ..
-        } = control.info_with_options().await?;
+        let info = control.info().await?;
         let store = control.store().await?;
 
         let mut options = ClusterOptions {
@@ -71,7 +66,7 @@ impl ClusterConfig {
             election_timeout: Duration::from_millis(info.election_timeout_ms),
             ..ClusterOptions::default()
         };
-        if let Some(reported) = reported {
+        if let Some(reported) = info.options {
             options.write_timeout = Duration::from_millis(reported.write_timeout_ms);
             options.snapshot_every = reported.snapshot_every;
             options.raft = RaftOptions {
@@ -84,10 +79,8 @@ impl ClusterConfig {
         Ok(ClusterConfig {
             nodes: info.nodes.len(),
             options,
-            missing_rules: reported
-                .map(|reported| reported.without)
-                .unwrap_or_default(),
-            assumes_options: store.is_none() && reported.is_none(),
+            missing_rules: info.missing_rules(),
+            assumes_options: store.is_none() && info.options.is_none(),
             store,
         })
     }

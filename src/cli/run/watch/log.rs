@@ -26,9 +26,8 @@ impl<'a> FactPrinter<'a> {
         nodes: &'a [NodeId],
         global: &GlobalArgs,
     ) -> Result<Option<FactPrinter<'a>>, CliError> {
-        let full_info = running.ask(running.control.info_with_options()).await?;
-        let replays = ReplayWatch::since(&full_info);
-        let info = full_info.info;
+        let info = running.ask(running.control.info()).await?;
+        let replays = ReplayWatch::since(&info);
 
         let store = running.store().await?;
         let is_built_in = store.is_none_or(|store| store.subject().has_sites());

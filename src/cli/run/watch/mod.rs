@@ -32,7 +32,6 @@ use crate::front::views::lines::{EventFormatter, output_line};
 use crate::front::views::log_lines::LogStyle;
 use crate::front::views::pace::pace_notice;
 use crate::model::wire::control::EventRecord;
-use crate::model::wire::pace::WithTime;
 use crate::model::wire::store::OutputLine;
 
 /// Pause before reconnecting to a control server that closed the connection.
@@ -125,7 +124,7 @@ async fn print_from_now(running: &RunningCluster, global: &GlobalArgs) -> Result
     }
 
     match global.json {
-        true => out::print_json(&WithTime::new(&status, time))?,
+        true => out::print_json(&status)?,
         false => out::print_coloured(&format!(
             "{}\n",
             status_table(&status, running.store().await?.as_ref(), &time, global)
@@ -414,15 +413,14 @@ impl LogPrinter<'_> {
         nodes: Vec<NodeId>,
         global: &'a GlobalArgs,
     ) -> Result<LogPrinter<'a>, CliError> {
-        let full_info = running.ask(running.control.info_with_options()).await?;
-        let info = &full_info.info;
-        let lang = LogStyle::of(info, global.verbose).lang();
+        let info = running.ask(running.control.info()).await?;
+        let lang = LogStyle::of(&info, global.verbose).lang();
 
         Ok(LogPrinter {
             nodes,
             formatter: EventFormatter::new(lang, info.course),
             hides_kills: false,
-            replays: ReplayWatch::since(&full_info),
+            replays: ReplayWatch::since(&info),
             global,
         })
     }

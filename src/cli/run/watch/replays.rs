@@ -6,37 +6,20 @@
 use crate::cli::run::watch::pause_unless_gone;
 use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, out};
-use crate::model::wire::control::InfoWithOptions;
-
-/// Tells the logs of one cluster apart.
-#[derive(Clone, PartialEq)]
-struct LogId {
-    replays: u64,
-    /// A server of 0.6.0 does not count its replays. This time has whole seconds, so two replays can share it.
-    started_at: String,
-}
-
-impl LogId {
-    fn of(info: &InfoWithOptions) -> LogId {
-        LogId {
-            replays: info.replays,
-            started_at: info.info.started_at.clone(),
-        }
-    }
-}
+use crate::model::wire::control::ClusterInfo;
 
 #[derive(Clone)]
 pub(super) struct ReplayWatch {
-    /// The log that the reader has seen.
-    seen: LogId,
+    /// How often the cluster had gone back before the log that the reader has seen.
+    seen: Option<u64>,
     /// The cluster has gone back, and the reader has no connection to its new log.
     is_between_logs: bool,
 }
 
 impl ReplayWatch {
-    pub(super) fn since(info: &InfoWithOptions) -> ReplayWatch {
+    pub(super) fn since(info: &ClusterInfo) -> ReplayWatch {
         ReplayWatch {
-            seen: LogId::of(info),
+            seen: info.replays,
             is_between_logs: false,
         }
     }
@@ -47,7 +30,7 @@ impl ReplayWatch {
             return false;
         };
 
-        let earlier = std::mem::replace(&mut self.seen, LogId::of(&info));
+        let earlier = std::mem::replace(&mut self.seen, info.replays);
         self.is_between_logs = earlier != self.seen;
         if self.is_between_logs {
             out::warn("note: the cluster has gone back in time, so its log begins again");
@@ -62,7 +45,7 @@ impl ReplayWatch {
             if let Some(direction) = info.replaying.filter(|_| !self.is_between_logs) {
                 out::warn(&format!("waiting, because {}", direction.describe()));
             }
-            self.is_between_logs |= info.replaying.is_some() || LogId::of(&info) != self.seen;
+            self.is_between_logs |= info.replaying.is_some() || info.replays != self.seen;
         }
 
         match pause_unless_gone(running).await {
@@ -77,8 +60,8 @@ impl ReplayWatch {
 }
 
 /// Returns `None` if the cluster does not answer, or if another one has its address.
-async fn present_info(running: &RunningCluster) -> Option<InfoWithOptions> {
-    let info = running.control.info_with_options().await.ok();
+async fn present_info(running: &RunningCluster) -> Option<ClusterInfo> {
+    let info = running.control.info().await.ok();
 
-    info.filter(|info| info.info.nonce == running.state.nonce)
+    info.filter(|info| info.nonce == running.state.nonce)
 }
