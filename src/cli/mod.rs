@@ -8,7 +8,6 @@
 //! | `help` | arranges `cluster --help` |
 //! | `help_examples` | keeps the examples of `--help` whole |
 //! | `usage` | explains a line that the parser refuses, and finds the line that the user means |
-//! | `late_flags` | keeps the keys and values that later became flags |
 //! | `aliases` | replaces the second names of nodes in a command line |
 //! | `up_flags` | moves the flags of `up` beside a judge into its `--up` |
 //! | `docker` | `compose`, the words of Docker such as `stop` and `start`, and this program under the name `docker` |
@@ -26,7 +25,6 @@ mod faults;
 mod help;
 mod help_examples;
 mod judge;
-mod late_flags;
 mod learn;
 mod run;
 mod shared;
@@ -392,7 +390,7 @@ fn parse(words: Vec<OsString>) -> Result<Cli, clap::Error> {
 
     let matches = match parse_frequent_command(&words) {
         Some(matches) => matches,
-        None => parse_any_command(parser, words)?,
+        None => aliases::parse(parser, words, await_needed_cluster)?,
     };
     typed_command::remember(command, &matches);
     let mut cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command()))?;
@@ -402,19 +400,6 @@ fn parse(words: Vec<OsString>) -> Result<Cli, clap::Error> {
         up.repeating_command = Some(up_option::repeating_command(given));
     }
     Ok(cli)
-}
-
-fn parse_any_command(
-    parser: impl Fn() -> clap::Command,
-    words: Vec<OsString>,
-) -> Result<ArgMatches, clap::Error> {
-    let error = match aliases::parse(&parser, words.clone(), await_needed_cluster) {
-        Err(error) if error.use_stderr() => error,
-        matches_or_help => return matches_or_help,
-    };
-
-    let earlier_parser = || late_flags::without_late_flags(parser());
-    aliases::parse(earlier_parser, words, await_needed_cluster).map_err(|_| error)
 }
 
 /// Returns `None` for another command, and for a line that asks for help or is wrong.

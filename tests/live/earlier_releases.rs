@@ -1,4 +1,4 @@
-//! Input that version 0.5.0 ran still runs, and input that it refused is not misread.
+//! Input that is easy to misread: operands that look like flags, malformed selections, and file descriptors.
 
 use std::fs;
 use std::net::TcpListener;
@@ -7,26 +7,14 @@ use std::process::Command;
 use crate::support::{BINARY, Home, Up, ask_with, assert_has, clean, cluster_in, quoted};
 
 #[test]
-fn later_flag_is_a_key_or_a_value_where_one_is_missing() {
+fn flag_is_a_key_or_a_value_only_after_two_hyphens() {
     let up = Up::stopped(&["--nodes=1"]);
 
-    assert_eq!(up.play("put k --header; get k"), "--header");
-    assert_eq!(
-        up.play("put k --header=If-Match:* --to 1; get k"),
-        "--header=If-Match:*"
-    );
-    assert_eq!(up.play("put --header v; get --header"), "v");
-    assert_has(&up.play("delete --header"), "--header deleted");
-    assert_eq!(up.play("put -- --no-wait 1; get --no-wait --from 1"), "1");
+    assert_eq!(up.play("put k -- --header; get k"), "--header");
+    assert_eq!(up.play("put -- --no-wait 1; get -- --no-wait"), "1");
 
-    // With all operands, they are flags.
-    up.run(&["put", "k", "v", "--header", "If-None-Match: *"])
-        .assert()
-        .code(1);
-    up.run(&["put", "k", "--header", "If-Match: *"])
-        .assert()
-        .code(2);
-    up.run(&["put", "k", "--string"]).assert().code(2);
+    up.run(&["put", "k", "--header"]).assert().code(2);
+    up.run(&["get", "--no-wait"]).assert().code(2);
 }
 
 #[test]
