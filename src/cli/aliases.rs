@@ -58,10 +58,7 @@ fn needed(command: &Command, matches: &ArgMatches) -> Option<Aliases> {
     if is_given("peers") || !args.any(|arg| names_nodes(arg) && is_given(arg.get_id().as_str())) {
         return None;
     }
-    let global = GlobalArgs {
-        quiet: true,
-        ..GlobalArgs::from_arg_matches(matches).ok()?
-    };
+    let global = GlobalArgs::from_arg_matches(matches).ok()?;
     // The command itself reports a cluster that is missing or does not answer.
     let mut aliases = target::aliases(&target::find_running(&global).ok()?);
     if name == "stop" {

@@ -74,7 +74,7 @@ async fn answer<T: DeserializeOwned>(request: RequestBuilder) -> Result<T, Reque
     match status {
         StatusCode::OK => serde_json::from_str(&body).map_err(|_| unavailable(&body)),
         StatusCode::NOT_FOUND => Err(RequestError::Unavailable(
-            "it runs a program or an older version that has no route /keys".to_owned(),
+            "it runs a program that has no route /keys".to_owned(),
         )),
         _ => Err(unavailable(&body)),
     }

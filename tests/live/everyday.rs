@@ -169,20 +169,46 @@ fn oversized_key_breaks_no_promise() {
         .success();
 }
 
+/// Lets the state file claim that version 0.3.0 runs the cluster, with its control server at `path`.
+fn pretend_other_version(up: &Up, path: &str) {
+    let mut state = up.state();
+    state["control"] = json!(format!("{}{path}", state["control"].as_str().unwrap()));
+    state["version"] = json!("0.3.0");
+
+    let file = up.home.path().join("cluster/default.json");
+    fs::write(file, state.to_string()).unwrap();
+}
+
 #[test]
-fn command_that_the_cluster_does_not_know_names_its_older_version() {
+fn command_that_works_says_nothing_of_another_version() {
+    let up = Up::stopped(&["--nodes=1"]);
+    pretend_other_version(&up, "");
+
+    for line in ["status", "wait leader", "put a 1 --no-wait", "time step"] {
+        let notes = notes(&up, line, 0);
+        assert!(!notes.contains("0.3.0"), "{line}: {notes}");
+    }
+}
+
+#[test]
+fn command_that_fails_names_another_version_once_with_a_way_to_keep_the_run() {
     let up = Up::stopped(&["--nodes=1"]);
 
     // Below this path, the server knows no route.
-    let mut state = up.state();
-    state["control"] = json!(format!("{}/old", state["control"].as_str().unwrap()));
-    state["version"] = json!("0.3.0");
-    let file = up.home.path().join("cluster/default.json");
-    fs::write(file, state.to_string()).unwrap();
+    pretend_other_version(&up, "/old");
 
-    let error = notes(&up, "time step", 1);
-    assert_has(&error, "an older version (0.3.0) runs this cluster");
-    assert_has(&error, "first type: cluster stop; and then: cluster start");
+    for line in [
+        "status",
+        "time history",
+        "time step -q",
+        "revive all --json",
+    ] {
+        let error = notes(&up, line, 1);
+
+        assert_eq!(error.matches("runs version 0.3.0").count(), 1, "{error}");
+        assert_has(&error, "cluster stop && cluster start");
+        assert_has(&error, "cluster save FILE.sh && cluster down && sh FILE.sh");
+    }
 }
 
 #[test]

@@ -20,9 +20,7 @@ use crate::cli::data::kv::{WRITE_TIMEOUT, key, looks_like_flag, no_such_key, tak
 use crate::cli::data::leader_finder::{self, NodeAnswers, RETRY_PAUSE};
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::{NODE_TIMEOUT, Peers};
-use crate::cli::shared::time_watch::{
-    TimeWatch, pending_text, require_journal, require_stopped_time,
-};
+use crate::cli::shared::time_watch::{TimeWatch, pending_text, require_stopped_time};
 use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
 use crate::client::data::{DataClient, FailedRead, RequestError, split_token};
 use crate::front::views::results::{shown_key, value_text};
@@ -204,7 +202,7 @@ struct GetOutput<'a> {
 pub(crate) async fn get(args: &Get, global: &GlobalArgs) -> Result<(), CliError> {
     let key = key(&args.key)?;
     if args.no_wait {
-        require_journal(&require_stopped_time("", global).await?)?;
+        require_stopped_time("", global).await?;
     }
 
     let nodes = target::nodes(global, &args.peers).await?;

@@ -19,9 +19,7 @@ use crate::base::error_code::ErrorCode;
 use crate::cli::data::kv::WRITE_TIMEOUT;
 use crate::cli::data::{leader_finder, put_input};
 use crate::cli::shared::target::Peers;
-use crate::cli::shared::time_watch::{
-    TimeWatch, pending_text, require_journal, require_stopped_time,
-};
+use crate::cli::shared::time_watch::{TimeWatch, pending_text, require_stopped_time};
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::model::wire::data::NO_WAIT_HEADER;
 
@@ -78,7 +76,7 @@ fn header(text: &str) -> Result<(HeaderName, HeaderValue), &'static str> {
 
 pub(crate) async fn run(args: &Request, global: &GlobalArgs) -> Result<(), CliError> {
     if args.no_wait {
-        require_journal(&require_stopped_time("", global).await?)?;
+        require_stopped_time("", global).await?;
     }
 
     let nodes = target::find_running(global)?.state.nodes;

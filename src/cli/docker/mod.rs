@@ -150,11 +150,7 @@ impl Grace {
 
 /// Returns whether `name` selects nodes or a service of the running cluster.
 async fn is_member(name: &str, global: &GlobalArgs) -> bool {
-    let quiet = GlobalArgs {
-        quiet: true,
-        ..global.clone()
-    };
-    let Ok(running) = target::find_running(&quiet) else {
+    let Ok(running) = target::find_running(global) else {
         return false;
     };
 

@@ -3,7 +3,6 @@
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
-use serde::Serialize;
 
 use super::compose::without_container;
 use super::containers::{self, id_of, short};
@@ -11,12 +10,10 @@ use super::listing::{Listing, Record};
 use crate::base::error_code::ErrorCode;
 use crate::base::shell::CommandLine;
 use crate::base::text::{format_count, join};
-use crate::cli::run::status;
 use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::model::wire::control::ClusterStatus;
 use crate::model::wire::services::{ServiceRow, ServiceState};
-use crate::model::wire::time::TimeState;
 use crate::model::wire::visible::Visible;
 
 const COLUMNS: [&str; 7] = [
@@ -100,15 +97,6 @@ pub(super) async fn print_project(
         status.store = store;
         status.services = Some(services);
         return out::print_json(&status);
-    }
-    if services.is_empty() {
-        // A cluster of version 0.3 lists no services.
-        return out::print_coloured(&status::status_table(
-            &cluster.status().await?,
-            store.as_ref(),
-            &TimeState::default(),
-            global,
-        ));
     }
 
     let absent = without_container(cluster, &services);

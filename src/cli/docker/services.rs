@@ -14,11 +14,7 @@ use crate::model::wire::services::start_order;
 
 /// Whether the command addresses a running Compose project. If no cluster runs, the command itself reports that.
 pub(in crate::cli) async fn is_project(global: &GlobalArgs) -> Result<bool, CliError> {
-    let quiet = GlobalArgs {
-        quiet: true,
-        ..global.clone()
-    };
-    let Ok(running) = target::find_running(&quiet) else {
+    let Ok(running) = target::find_running(global) else {
         return Ok(false);
     };
 
@@ -80,7 +76,7 @@ async fn warnings_of_start(running: &RunningCluster, change: NodeChange) -> Vec<
 
     let store = running.store().await.unwrap_or_default();
     let programs = store.and_then(|store| store.programs).unwrap_or_default();
-    programs.start_warnings.unwrap_or(programs.warnings)
+    programs.start_warnings
 }
 
 async fn has_start_order(running: &RunningCluster) -> Result<bool, CliError> {

@@ -10,7 +10,6 @@ use crate::cli::faults::settle::wait_until_settled;
 use crate::cli::run::wait::Deadline;
 use crate::cli::shared::target::{self, RunningCluster};
 use crate::cli::shared::{CliError, GlobalArgs, out};
-use crate::client::control::ControlError;
 use crate::os::signal_names;
 
 pub(super) fn parse(text: &str) -> Result<i32, &'static str> {
@@ -22,14 +21,8 @@ pub(super) async fn send(
     service: &NodeId,
     signal: i32,
 ) -> Result<(), CliError> {
-    match cluster.control.signal(service, signal).await {
-        Ok(_) => Ok(()),
-        Err(ControlError::Rejected(detail)) if detail.has(ErrorCode::UnknownRoute) => {
-            let message = "an older version runs this project, and can send only SIGKILL";
-            Err(CliError::new(ErrorCode::Unsupported, message))
-        }
-        Err(error) => Err(cluster.to_error(error)),
-    }
+    cluster.ask(cluster.control.signal(service, signal)).await?;
+    Ok(())
 }
 
 /// Sends nothing unless all names are known. As in Compose, a service that does not run is no error.

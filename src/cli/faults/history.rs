@@ -14,7 +14,6 @@ use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::replay_wait::present_replay;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::target::RunningCluster;
-use crate::cli::shared::time_watch::read_history;
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::front::views::history::{forward_lines, history_lines};
 use crate::model::wire::replay::{ActionHistory, BackRequest, ForwardRequest, WentBack};
@@ -80,8 +79,7 @@ fn action_number(text: &str) -> Result<usize, &'static str> {
 }
 
 pub(super) async fn list(running: &RunningCluster, global: &GlobalArgs) -> Result<(), CliError> {
-    let history = read_history(running).await?;
-    let history = history.map_err(|error| running.to_error(error))?;
+    let history = running.ask(running.control.history()).await?;
     let mut lines = history_lines(&history);
 
     if history.has_time_run {
@@ -105,11 +103,7 @@ pub(super) async fn back(
         to: args.to,
     };
 
-    // An older cluster has no history, and can still undo its last actions.
-    let before = match args.to {
-        Some(_) => read_history(running).await?.ok(),
-        None => running.control.history().await.ok(),
-    };
+    let before = running.control.history().await.ok();
 
     let wait = out::note_wait(global, "the replay of the earlier actions");
     let answer = tokio::select! {
@@ -149,7 +143,7 @@ pub(super) async fn forward(
     let request = ForwardRequest {
         actions: args.actions,
     };
-    let before = read_history(running).await?.ok();
+    let before = running.control.history().await.ok();
 
     let wait = out::note_wait(global, "the replay of the undone actions");
     let answer = tokio::select! {

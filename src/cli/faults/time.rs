@@ -11,7 +11,6 @@ use crate::cli::faults::selection::SelectionArgs;
 use crate::cli::shared::args::duration;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::{RunningCluster, resolve_node};
-use crate::cli::shared::time_watch::{require_journal, require_stepping};
 use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
 use crate::front::views::time::{pace_text, report_lines, state_text};
 use crate::model::wire::faults::ActiveFault;
@@ -126,16 +125,7 @@ pub(crate) async fn time(args: &TimeArgs, global: &GlobalArgs) -> Result<(), Cli
     // This also refuses an engine, before a role is looked up.
     let state = running.ask(running.control.time()).await?;
 
-    let is_recent_request = match &args.command {
-        Some(TimeCommand::Step { until, .. }) => !until.is_empty(),
-        Some(TimeCommand::Drop { messages, .. }) => messages.len() > 1,
-        other => matches!(other, Some(TimeCommand::Deliver { .. })),
-    };
-    if is_recent_request {
-        require_stepping(&state)?;
-    }
-
-    let detail = if global.verbose && !state.is_of_older_cluster() {
+    let detail = if global.verbose {
         StepDetail::Verbose
     } else {
         StepDetail::Usual
@@ -158,10 +148,7 @@ pub(crate) async fn time(args: &TimeArgs, global: &GlobalArgs) -> Result<(), Cli
             selection,
         }) => match TimeRequest::drop_all(messages) {
             Some(request) => request,
-            None => {
-                require_journal(&state)?;
-                selection.drop_request(&running).await?
-            }
+            None => selection.drop_request(&running).await?,
         },
         Some(TimeCommand::Deliver {
             message: Some(number),
@@ -171,7 +158,6 @@ pub(crate) async fn time(args: &TimeArgs, global: &GlobalArgs) -> Result<(), Cli
             TimeRequest::Deliver { message, detail }
         }
         Some(TimeCommand::Deliver { selection, .. }) => {
-            require_journal(&state)?;
             let message = selection.message(&running).await?;
             TimeRequest::Deliver { message, detail }
         }

@@ -256,7 +256,6 @@ impl<'a> Boot<'a> {
     async fn observe(&self) -> Option<Started> {
         let named = GlobalArgs {
             cluster: Some(self.global.cluster.clone().unwrap_or_default()),
-            quiet: true,
             ..GlobalArgs::default()
         };
         let running = target::find_running(&named).ok();

@@ -39,11 +39,7 @@ impl Risk {
     /// Call this before the nodes stop. No `names` stand for all nodes.
     pub(crate) async fn find(names: &[String], global: &GlobalArgs) -> Option<Risk> {
         // If the cluster does not answer, the restart itself reports that.
-        let quiet = GlobalArgs {
-            quiet: true,
-            ..global.clone()
-        };
-        let running = target::find_running(&quiet).ok()?;
+        let running = target::find_running(global).ok()?;
         let store = running.store().await.ok()?;
         let subject = Subject::of(store.as_ref());
         if subject.has_operator() || store.as_ref().is_some_and(|store| store.only_runs()) {

@@ -12,7 +12,6 @@ use crate::base::text::format_count;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::target::RunningCluster;
-use crate::cli::shared::time_watch::read_history;
 use crate::cli::shared::{CliError, GlobalArgs, out, output_file, target};
 use crate::front::page;
 use crate::front::sequence::{Diagram, DiagramOptions, MAX_CHARACTERS};
@@ -135,7 +134,7 @@ fn refuse_options_of_diagram(args: &Save, format: Format) -> Result<(), CliError
 async fn script(running: &RunningCluster, global: &GlobalArgs) -> Result<String, CliError> {
     let script = running.ask(running.control.script()).await?;
 
-    // A cluster of 0.6.0 has no history, and keeps no undone action.
+    // The script matters more than this note.
     if let Ok(history) = running.control.history().await
         && history.present < history.actions.len()
     {
@@ -161,8 +160,7 @@ async fn start_of_action(
     running: &RunningCluster,
     global: &GlobalArgs,
 ) -> Result<u64, CliError> {
-    let history = read_history(running).await?;
-    let history = history.map_err(|error| running.to_error(error))?;
+    let history = running.ask(running.control.history()).await?;
     if number == 0 {
         return Ok(0);
     }

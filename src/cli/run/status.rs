@@ -8,7 +8,7 @@ use crate::base::secrets::with_password;
 use crate::base::text::format_duration;
 use crate::base::types::{Election, Role};
 use crate::cli::shared::command_line::{CommandLine, add_cluster_name};
-use crate::cli::shared::target::{Peers, RunningCluster};
+use crate::cli::shared::target::Peers;
 use crate::cli::shared::time_watch::{IN_LESSON, TimeWatch};
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::client::cluster_status;
@@ -92,7 +92,7 @@ pub(crate) async fn run(args: &Status, global: &GlobalArgs) -> Result<(), CliErr
 
 /// The control API leaves the password out of the URLs, and users copy them from here.
 fn add_password(status: &mut ClusterStatus, global: &GlobalArgs) {
-    let Some(running) = find_quietly(global) else {
+    let Ok(running) = target::find_running(global) else {
         return;
     };
 
@@ -103,7 +103,8 @@ fn add_password(status: &mut ClusterStatus, global: &GlobalArgs) {
 
 /// Names the load that the board or the page has started, because it outlives them.
 async fn running_load(global: &GlobalArgs) -> Option<String> {
-    let load = find_quietly(global)?.control.load().await.ok()?;
+    let running = target::find_running(global).ok()?;
+    let load = running.control.load().await.ok()?;
     let watch = CommandLine::for_cluster(global, "watch");
 
     load.running.then(|| {
@@ -111,15 +112,6 @@ async fn running_load(global: &GlobalArgs) -> Option<String> {
             "a workload is running in this cluster; to stop it, press l on the dashboard: {watch}"
         )
     })
-}
-
-/// The first search has printed the notes.
-fn find_quietly(global: &GlobalArgs) -> Option<RunningCluster> {
-    let quiet = GlobalArgs {
-        quiet: true,
-        ..global.clone()
-    };
-    target::find_running(&quiet).ok()
 }
 
 /// Says when the nodes will try to elect a leader, if they have none and are enough for that.
@@ -148,7 +140,8 @@ async fn coming_election(
         return Some("an election is under way".to_owned());
     }
 
-    let info = find_quietly(global)?.control.info().await.ok()?;
+    let running = target::find_running(global).ok()?;
+    let info = running.control.info().await.ok()?;
     let silences = status.voters().filter_map(|row| row.detail()?.heard_ago_ms);
     let silence = silences.max().unwrap_or(0);
 

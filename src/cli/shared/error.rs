@@ -14,7 +14,7 @@ use crate::base::value::MAX_KEY;
 use crate::base::wrap::columns_of;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::report::UNKNOWN;
-use crate::cli::shared::{GlobalArgs, typed_command};
+use crate::cli::shared::{GlobalArgs, other_version, typed_command};
 use crate::model::wire::control::ErrorDetail;
 
 /// A command in a hint must stay whole, even with the longest key.
@@ -256,7 +256,12 @@ fn print_error(json: bool, error: &CliError) {
     // A URL may have slipped into any option.
     let message = mask_passwords(&error.message);
     let message = abridge_lines(&message, MAX_ERROR_LINE);
-    let hint = error.hint_text();
+
+    let hints = [error.hint_text(), other_version::take_advice()];
+    let hint = hints
+        .into_iter()
+        .flatten()
+        .reduce(|own, more| format!("{own}\n  {more}"));
     let hint = hint.map(|hint| abridge_lines(&hint, MAX_HINT_LINE));
 
     // If stderr fails, there is no place left to report it.

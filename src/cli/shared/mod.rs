@@ -14,6 +14,7 @@ mod log_args;
 pub(super) mod mode_args;
 mod node_numbers;
 pub(super) mod notices;
+mod other_version;
 pub(super) mod out;
 pub(super) mod output_file;
 pub(super) mod progress;

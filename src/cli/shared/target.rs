@@ -14,7 +14,7 @@ use crate::base::types::NodeId;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::node_numbers::by_number;
 use crate::cli::shared::runtime::block_on;
-use crate::cli::shared::{CliError, GlobalArgs, kept_data, out};
+use crate::cli::shared::{CliError, GlobalArgs, kept_data, other_version};
 use crate::client::cluster_status::Remedy;
 use crate::client::control::{self, ControlClient, ControlError};
 use crate::client::data::{DataClient, Forbidden};
@@ -51,21 +51,9 @@ pub(crate) struct RunningCluster {
     pub(crate) control: ControlClient,
 }
 
-/// Finds the running cluster that `global` names, or the only one. Notes if it runs another version of this program.
+/// Finds the running cluster that `global` names, or the only one.
 pub(crate) fn find_running(global: &GlobalArgs) -> Result<RunningCluster, CliError> {
     let state = registry::find(global.cluster.as_ref()).map_err(not_found)?;
-    let own = env!("CARGO_PKG_VERSION");
-
-    // An upgrade must not change what a script reads.
-    if state.version != own && !global.json {
-        out::note(
-            global,
-            &format!(
-                "note: cluster {} runs version {}, but this command has version {own}; its output may be incomplete",
-                state.name, state.version
-            ),
-        );
-    }
     connect(state)
 }
 
@@ -102,6 +90,8 @@ pub(crate) fn runs_compose(state: &StateFile) -> bool {
 }
 
 pub(crate) fn connect(state: StateFile) -> Result<RunningCluster, CliError> {
+    other_version::note(&state);
+
     let control = ControlClient::new(&state.control, &state.token)
         .map_err(|error| CliError::system("cannot start a client", &error))?;
     Ok(RunningCluster { state, control })
@@ -197,14 +187,6 @@ impl RunningCluster {
     pub(crate) fn to_error(&self, error: ControlError) -> CliError {
         let StateFile { name, pid, .. } = &self.state;
         match error {
-            // This program sends only requests that its own version knows.
-            ControlError::Rejected(detail) if detail.has(ErrorCode::UnknownRoute) => {
-                let cause = format!(
-                    "an older version ({}) runs this cluster, and cannot do that",
-                    self.state.version
-                );
-                self.advise_upgrade(CliError::new(ErrorCode::Refused, detail.message).hint(cause))
-            }
             ControlError::Rejected(detail) => {
                 let kept = [
                     ErrorCode::UnknownNode,
@@ -218,22 +200,11 @@ impl RunningCluster {
                     .find(|code| detail.has(*code))
                     .unwrap_or(ErrorCode::Refused);
 
-                let may_be_too_new =
-                    detail.has(ErrorCode::Usage) && self.state.version != env!("CARGO_PKG_VERSION");
-
                 let error = CliError::new(code, detail.message);
                 let hint = match code {
                     // The server's hint is for programs that send requests themselves.
                     ErrorCode::Unauthorized => Some(format!(
                         "the state file of cluster {name} holds another token: to get a new one, restart the cluster"
-                    )),
-                    _ if may_be_too_new => Some(format!(
-                        "another version ({}) runs this cluster, and may lack what the command needs{}",
-                        self.state.version,
-                        detail
-                            .hint
-                            .map(|hint| format!("; {hint}"))
-                            .unwrap_or_default()
                     )),
                     _ => detail.hint,
                 };
@@ -260,29 +231,10 @@ impl RunningCluster {
             ControlError::Unreachable => self.unreachable_error(),
             ControlError::UnexpectedResponse(response) => {
                 let response: String = response.chars().take(80).collect();
-                let version = &self.state.version;
-                CliError::new(
-                    ErrorCode::Strange,
-                    format!(
-                        "cannot read the response of cluster {name} (version {version}): {response}"
-                    ),
-                )
+                let message = format!("cannot read the response of cluster {name}: {response}");
+                CliError::new(ErrorCode::Strange, message)
             }
         }
-    }
-
-    /// Says how this version can take over the cluster. Without its options, `stop` would keep no data.
-    fn advise_upgrade(&self, error: CliError) -> CliError {
-        let command =
-            |name| CommandLine::new(name).in_cluster(shell::unless_default(&self.state.name));
-
-        if registry::start_options(&self.state).is_none() {
-            let export = command("export").arg("FILE");
-            return error.suggest("start a new cluster; to save the keys of this one", export);
-        }
-        error
-            .suggest("first type", command("stop"))
-            .suggest("and then", command("start"))
     }
 
     /// Explains a connection that was refused or broke. This alone does not show that the cluster has stopped.

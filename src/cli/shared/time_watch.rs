@@ -14,14 +14,13 @@ use tokio::time::{sleep, timeout};
 use crate::base::error_code::ErrorCode;
 use crate::base::types::{NodeId, Replication};
 use crate::cli::shared::command_line::CommandLine;
-use crate::cli::shared::target::{Peers, RunningCluster};
+use crate::cli::shared::target::Peers;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
-use crate::client::control::{ControlClient, ControlError};
+use crate::client::control::ControlClient;
 use crate::client::registry;
 use crate::front::views::pace::{pace_advice, pace_notice};
 use crate::front::views::time::pace_text;
 use crate::model::faults::target::Target;
-use crate::model::wire::replay::ActionHistory;
 use crate::model::wire::time::{TimePace, TimeState};
 
 /// A person needs this long to type some steps in another terminal.
@@ -185,32 +184,15 @@ pub(crate) fn require_running(state: &TimeState) -> Result<(), CliError> {
     Err(CliError::new(ErrorCode::TimeStopped, pace_text(state.pace)).suggest("first type", run))
 }
 
-/// Refuses a request that the older program of a running cluster would misunderstand.
-pub(crate) fn require_stepping(state: &TimeState) -> Result<(), CliError> {
-    if state.is_of_older_cluster() {
-        return Err(older_cluster());
-    }
-    Ok(())
-}
-
-/// The same for what version 0.6.0 has added.
-pub(crate) fn require_journal(state: &TimeState) -> Result<(), CliError> {
-    if state.knows_journal() {
-        return Ok(());
-    }
-    Err(older_cluster())
-}
-
 /// Refuses `--no-wait`, unless the time is stopped. That error begins with `refusal`.
 pub(crate) async fn require_stopped_time(
     refusal: &str,
     global: &GlobalArgs,
-) -> Result<TimeState, CliError> {
+) -> Result<(), CliError> {
     let running = target::find_running(global)?;
     let state = running.ask(running.control.time()).await?;
-    require_stepping(&state)?;
     if state.pace == TimePace::Stopped {
-        return Ok(state);
+        return Ok(());
     }
 
     let stop = CommandLine::for_cluster(global, "time").arg("stop");
@@ -222,23 +204,4 @@ pub(crate) async fn require_stopped_time(
 pub(crate) fn pending_text(node: &NodeId, global: &GlobalArgs) -> String {
     let step = CommandLine::for_cluster(global, "time").arg("step");
     format!("{node} has the request; for its answer: {step}")
-}
-
-/// The inner error says why the run has no history.
-pub(crate) async fn read_history(
-    running: &RunningCluster,
-) -> Result<Result<ActionHistory, ControlError>, CliError> {
-    match running.control.history().await {
-        Err(ControlError::Rejected(detail)) if detail.has(ErrorCode::UnknownRoute) => {
-            Err(older_cluster())
-        }
-        answer => Ok(answer),
-    }
-}
-
-pub(crate) fn older_cluster() -> CliError {
-    let message = "an older version runs this cluster, and cannot do that";
-    CliError::new(ErrorCode::Unsupported, message)
-        .suggest("first type", CommandLine::new("stop"))
-        .suggest("and then", CommandLine::new("start"))
 }

@@ -29,17 +29,14 @@ impl ControlClient {
         Ok(LogStream(Lines::new(response)))
     }
 
-    /// Returns where the log ends now; `None` for an older server, which has only events.
-    pub(crate) async fn log_end(&self) -> Result<Option<LogPosition>, ControlError> {
+    /// Returns where the log ends now.
+    pub(crate) async fn log_end(&self) -> Result<LogPosition, ControlError> {
         let beyond = LogPosition {
             events: u64::MAX,
             facts: u64::MAX,
         };
 
-        match self.log(beyond, false).await {
-            Ok(mut pages) => Ok(pages.next().await.map(|page| page.next)),
-            Err(ControlError::Rejected(_)) => Ok(None),
-            Err(error) => Err(error),
-        }
+        let page = self.log(beyond, false).await?.next().await;
+        page.map(|page| page.next).ok_or(ControlError::Unreachable)
     }
 }

@@ -25,8 +25,7 @@ use crate::model::faults::DiskDamage;
 use crate::model::recording::{Header, Record};
 use crate::model::wire::control::{
     ClusterInfo, ClusterStatus, ErrorBody, ErrorDetail, EventRecord, KeptData,
-    LeadershipTransferred, NodeAddress, NodeChanged, NodeRemoved, Ticket, Tip, VERSION_HEADER,
-    damage_query,
+    LeadershipTransferred, NodeAddress, NodeChanged, NodeRemoved, Ticket, Tip, damage_query,
 };
 use crate::model::wire::faults::{
     ActiveFault, FaultList, FaultRequest, HealRequest, Healed, InjectedFaults,
@@ -102,27 +101,13 @@ impl ControlClient {
         self.call(Method::GET, "/api/info").await
     }
 
-    /// Returns the version of the server's program.
-    pub async fn version(&self) -> Result<String, ControlError> {
-        let response = self.send(Method::GET, "/api/info").await?;
-        let version = response.headers().get(VERSION_HEADER);
-        let version = version.and_then(|version| version.to_str().ok());
-        version
-            .map(str::to_owned)
-            .ok_or_else(|| ControlError::UnexpectedResponse(String::new()))
-    }
-
     pub async fn status(&self) -> Result<ClusterStatus, ControlError> {
         self.call(Method::GET, "/api/status").await
     }
 
     /// Describes the store, unless it is the built-in one.
     pub(crate) async fn store(&self) -> Result<Option<StoreInfo>, ControlError> {
-        match self.call(Method::GET, "/api/store").await {
-            // An older server has only the built-in store.
-            Err(ControlError::Rejected(detail)) if detail.has(ErrorCode::UnknownRoute) => Ok(None),
-            answer => answer,
-        }
+        self.call(Method::GET, "/api/store").await
     }
 
     /// Returns the URL at which a data client reaches a node of another store. It holds the token.
@@ -288,7 +273,7 @@ impl ControlClient {
         Ok(ticket.ticket)
     }
 
-    /// Returns `true` once, if the disks are in memory. An older server has no tips.
+    /// Returns `true` once, if the disks are in memory.
     pub(crate) async fn take_wipe_tip(&self) -> bool {
         let tip = self.call::<Tip>(Method::POST, "/api/tips/wipe").await;
         tip.is_ok_and(|tip| tip.is_due)

@@ -11,7 +11,7 @@ use crate::model::wire::time::{TimePace, TimeState};
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 impl ControlClient {
-    /// An engine and an older server have only running time. Other requests report a server that does not answer.
+    /// An engine has only running time. Other requests report a server that does not answer.
     pub(crate) async fn time_or_running(&self) -> TimeState {
         match self.time().await {
             // Only a replay refuses this request, and its time is stopped.

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use reqwest::Method;
 
-use crate::base::error_code::ErrorCode;
 use crate::base::types::NodeId;
 use crate::client::control::{ControlClient, ControlError, REQUEST_TIMEOUT};
 use crate::model::wire::services::{
@@ -14,14 +13,8 @@ use crate::model::wire::services::{
 impl ControlClient {
     /// Returns none unless the cluster runs a Compose project.
     pub(crate) async fn services(&self) -> Result<Vec<ServiceRow>, ControlError> {
-        match self.call(Method::GET, "/api/services").await {
-            Ok(ServiceList { services }) => Ok(services),
-            // An older server lacks this route.
-            Err(ControlError::Rejected(detail)) if detail.has(ErrorCode::UnknownRoute) => {
-                Ok(Vec::new())
-            }
-            Err(error) => Err(error),
-        }
+        let ServiceList { services } = self.call(Method::GET, "/api/services").await?;
+        Ok(services)
     }
 
     /// Returns the exits after number `seq`. If there is none, the server waits up to `patience` for one.

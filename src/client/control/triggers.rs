@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use reqwest::Method;
 
-use crate::base::error_code::ErrorCode;
 use crate::base::value::Key;
 use crate::client::control::{ControlClient, ControlError, REQUEST_TIMEOUT};
 use crate::client::data::encode_key;
@@ -17,13 +16,8 @@ impl ControlClient {
     }
 
     pub(crate) async fn triggers(&self) -> Result<Vec<TriggerState>, ControlError> {
-        match self.call::<TriggerList>(Method::GET, "/api/triggers").await {
-            // An older server has none.
-            Err(ControlError::Rejected(detail)) if detail.has(ErrorCode::UnknownRoute) => {
-                Ok(Vec::new())
-            }
-            list => Ok(list?.triggers),
-        }
+        let list: TriggerList = self.call(Method::GET, "/api/triggers").await?;
+        Ok(list.triggers)
     }
 
     /// Returns the status once `conditions` hold, which commas separate.

@@ -536,7 +536,7 @@ impl NodeHost for ProcessHost {
 
             let of_starts = self.environment.warnings_of_starts().into_iter();
             let of_starts = of_starts.map(|warning| warning.describe(Lang::En));
-            programs.start_warnings = Some(of_starts.collect());
+            programs.start_warnings = of_starts.collect();
         }
         Some(store)
     }

@@ -557,7 +557,7 @@ fn roughly(time: Duration) -> String {
 mod tests {
     use super::*;
     use crate::base::types::{Election, Replication};
-    use crate::model::wire::control::{ClusterInfoBrief, LostTotals, ModeInfo};
+    use crate::model::wire::control::{ClusterInfoBrief, ModeInfo};
 
     #[test]
     fn control_characters_in_answers_of_a_server_are_escaped() {

@@ -38,7 +38,7 @@ pub(crate) fn state_text(state: &TimeState, is_verbose: bool) -> String {
     }
 
     lines.extend(state.held.iter().map(row));
-    if let Some(omitted @ 1..) = state.omitted_held {
+    if let omitted @ 1.. = state.omitted_held {
         lines.push(format!("and {omitted} more that are held"));
     }
 
@@ -51,7 +51,7 @@ pub(crate) fn state_text(state: &TimeState, is_verbose: bool) -> String {
             .iter()
             .map(|request| format!("{} waits", client_text(request))),
     );
-    if let Some(omitted @ 1..) = state.omitted_requests {
+    if let omitted @ 1.. = state.omitted_requests {
         lines.push(format!("and {omitted} more requests"));
     }
 

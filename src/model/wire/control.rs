@@ -19,7 +19,7 @@ use crate::model::wire::violation::SafetyViolation;
 
 pub const STATUS_VERSION: u32 = 1;
 
-/// The response header with this program's version. Clients use it to explain mismatches.
+/// The response header with this program's version.
 pub const VERSION_HEADER: &str = "x-cluster-version";
 
 /// `GET /api/info`: the fixed properties of the cluster, and its present nodes. The server answers without asking a
@@ -162,14 +162,12 @@ pub struct ClusterStatus {
     /// Acknowledged or applied writes lost since the cluster started.
     pub lost: LostTotals,
     /// The active faults, oldest first.
-    #[serde(default)]
     pub faults: Vec<ActiveFault>,
     /// Warnings in words, such as several leaders, no majority, or nodes that do not answer.
     pub warnings: Vec<String>,
     /// The number of the last event.
     pub last_event: u64,
     /// How far back the recording reaches; null without one, and with `--peers`.
-    #[serde(default)]
     pub recording: Option<RecordingReach>,
     /// The store, unless it is the built-in one. Only commands add it; the API has `GET /api/store`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -203,10 +201,8 @@ pub struct RecordingReach {
     /// How far back the states of the nodes reach, in milliseconds.
     pub views_ms: u64,
     /// How far back the requests of clients reach, in milliseconds.
-    #[serde(default)]
     pub operations_ms: u64,
     /// How far back the messages between nodes reach, in milliseconds.
-    #[serde(default)]
     pub messages_ms: u64,
     /// How far back the inputs for an exact replay reach, in milliseconds; null without `--record-inputs`, or if they
     /// do not fit.

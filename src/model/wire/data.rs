@@ -84,42 +84,32 @@ pub struct NodeDetail {
     /// The index of the last entry in the log. The log is the node's numbered list of changes.
     pub last_index: Index,
     /// The highest index that the node knows to be committed.
-    #[serde(default)]
     pub commit_index: Index,
     /// The highest index applied to the store.
     pub applied_index: Index,
     /// The highest index compacted into the store.
     pub compacted_index: Index,
     /// The last index of the latest snapshot (a copy of all keys that replaces older entries); 0 if there is none.
-    #[serde(default)]
     pub snapshot_index: Index,
     /// The candidate that the node voted for in its term.
-    #[serde(default)]
     pub voted_for: Option<NodeId>,
     /// Whether the node lost its disk and may not vote yet.
-    #[serde(default)]
     pub recovering: bool,
     /// The cluster that the data belongs to, or null if the nodes have not agreed on it yet. Nodes of different
     /// clusters refuse each other.
-    #[serde(default)]
     pub cluster: Option<ClusterId>,
     /// Why the disk failed, or null. A node with a failed disk takes no part in the protocol.
-    #[serde(default)]
     pub disk: Option<String>,
     /// How often the node has flushed its data to disk (`fsync`); 0 if it keeps its data in memory.
-    #[serde(default)]
     pub syncs: u64,
     /// Messages received from peers since the start, without responses.
-    #[serde(default)]
     pub received: u64,
     /// The members of the cluster, at most 100. Only a leader knows how far each member is.
-    #[serde(default)]
     pub members: Vec<MemberState>,
     /// Milliseconds since the last message of the leader; null without a leader.
     pub heard_ago_ms: Option<u64>,
     /// Milliseconds since the leader last acknowledged a write, if writes have waited unusually long; otherwise null.
     /// With `async`: since a follower last got an entry, if all of them lack some.
-    #[serde(default)]
     pub blocked_ms: Option<u64>,
     /// The version of the program.
     pub program: String,
@@ -140,7 +130,6 @@ pub struct MemberState {
     /// Whether the leader is sending it a snapshot.
     pub snapshot: bool,
     /// Whether it needs one snapshot after another, because clients write more than its link carries.
-    #[serde(default)]
     pub falls_behind: bool,
 }
 

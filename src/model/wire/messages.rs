@@ -35,7 +35,6 @@ pub(crate) struct Traffic {
     /// The connections and requests from clients, without the probes of `cluster`.
     pub(crate) of_clients: u64,
     /// How many connections of clients the proxy has passed as bytes to each node.
-    #[serde(default)]
     pub(crate) connections: std::collections::BTreeMap<String, u64>,
     /// What the proxy has carried between the nodes. Present only for your own programs and for recipes with routes.
     #[serde(default, skip_serializing_if = "Option::is_none")]

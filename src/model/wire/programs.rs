@@ -16,9 +16,9 @@ pub(crate) struct Programs {
     pub(crate) aliases: BTreeMap<String, NodeId>,
     /// What is wrong with the programs, in sentences.
     pub(crate) warnings: Vec<String>,
-    /// Those of `warnings` that the start of a service has found. An older version does not say.
+    /// Those of `warnings` that the start of a service has found.
     #[serde(default, rename = "startWarnings")]
-    pub(crate) start_warnings: Option<Vec<String>>,
+    pub(crate) start_warnings: Vec<String>,
     /// How the services of a Compose file reach each other.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) network: Option<Networking>,

@@ -43,7 +43,6 @@ pub(crate) struct ServiceRow {
     /// The services in its `depends_on`.
     pub(crate) dependencies: Vec<NodeId>,
     /// The volumes that a wipe of this service removes, in words.
-    #[serde(default)]
     pub(crate) wiped_volumes: Vec<String>,
 }
 

@@ -52,28 +52,21 @@ pub(crate) struct TimeState {
     /// The timeout of each node that is alive, and whose disk works.
     pub(crate) timers: Vec<NodeTimer>,
     /// Up to 200 messages that holds keep, oldest first. Idle ones are left out first.
-    #[serde(default)]
     pub(crate) held: Vec<TravellingMessage>,
-    /// The number of further held messages. An older cluster lacks this field.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) omitted_held: Option<usize>,
+    /// The number of further held messages.
+    pub(crate) omitted_held: usize,
     /// The seed of the cluster; missing if it has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) seed: Option<u64>,
     /// The virtual time of each active fault by its name, and of each node since its last start or kill.
-    #[serde(default)]
     pub(crate) periods: BTreeMap<String, Period>,
     /// The oldest 200 requests of clients that wait at a node. It is empty while the time runs.
-    #[serde(default)]
     pub(crate) requests: Vec<RequestSummary>,
-    /// The number of further requests. A cluster before version 0.6.0 lacks this field.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) omitted_requests: Option<usize>,
+    /// The number of further requests.
+    pub(crate) omitted_requests: usize,
     /// Whether the run is repeatable, and has an action that `POST /api/time/back` can undo.
-    #[serde(default)]
     pub(crate) can_go_back: bool,
     /// Whether the run is repeatable, and has an undone action that `POST /api/time/forward` can redo.
-    #[serde(default)]
     pub(crate) can_go_forward: bool,
     /// Only in `GET /api/time`: all violations of safety properties so far; missing if none was seen. Only a repeatable
     /// run is checked.
@@ -94,16 +87,6 @@ pub(crate) struct Period {
 }
 
 impl TimeState {
-    /// Whether an older program runs the cluster, which knows only plain steps, single drops and `expire`.
-    pub(crate) fn is_of_older_cluster(&self) -> bool {
-        self.omitted_held.is_none()
-    }
-
-    /// Whether the program of the cluster has a journal, selections of messages, and reads that do not wait.
-    pub(crate) fn knows_journal(&self) -> bool {
-        self.omitted_requests.is_some()
-    }
-
     /// Returns `None` while time runs, because the timestamps of faults and nodes then tell the same.
     pub(crate) fn period_of(&self, name: &str) -> Option<Period> {
         self.periods.get(name).copied().filter(|_| !self.runs())
@@ -233,7 +216,7 @@ pub(crate) enum TimeRequest {
 impl TimeRequest {
     /// Returns a step that only changes of the nodes can end.
     pub(crate) fn quiet_step(for_us: Option<u64>) -> TimeRequest {
-        // Nothing ends a step with a span, and a cluster of version 0.4.0 knows only the usual detail.
+        // Nothing ends a step with a span.
         let detail = if for_us.is_some() {
             StepDetail::Usual
         } else {
@@ -340,7 +323,6 @@ pub(crate) struct TimeReport {
     /// Whether a request for a pace has ended the step early.
     pub(crate) is_interrupted: bool,
     /// Whether the step has given up before a change, or before its conditions held.
-    #[serde(default)]
     pub(crate) has_given_up: bool,
     /// A message or a timer was due, even if no time has passed.
     #[serde(skip)]
@@ -354,18 +336,16 @@ pub(crate) struct TimeReport {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) unmet: Option<String>,
     /// What has become of messages and of requests that waited, also between the last step and this one.
-    #[serde(default, serialize_with = "serialize_released_events")]
+    #[serde(serialize_with = "serialize_without_violations")]
     pub(crate) events: Vec<StepEvent>,
     /// The violations of safety properties, also between the last step and this one; missing if none was seen.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) violations: Vec<StepViolation>,
     /// The number of further such events. A step reports 500 messages.
-    #[serde(default)]
     pub(crate) omitted_events: usize,
     /// The first message that the request has dropped.
     pub(crate) dropped: Option<TravellingMessage>,
     /// The further messages that it has dropped.
-    #[serde(default)]
     pub(crate) also_dropped: Vec<TravellingMessage>,
     /// The request of a client that it has abandoned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -373,7 +353,6 @@ pub(crate) struct TimeReport {
     /// What a step or an ended timeout has changed, in lines for people.
     pub(crate) lines: Vec<String>,
     /// The same lines, each with its time apart from its text.
-    #[serde(default)]
     pub(crate) sentences: Vec<TimedSentence>,
     /// The state afterwards.
     pub(crate) time: TimeState,
@@ -392,8 +371,8 @@ impl TimeReport {
     }
 }
 
-/// Older programs cannot parse a new kind of event, so violations go into a field of their own.
-fn serialize_released_events<S: Serializer>(
+/// The JSON has the violations in a field of their own. Among the events, they only keep their place for `lines`.
+fn serialize_without_violations<S: Serializer>(
     events: &[StepEvent],
     serializer: S,
 ) -> Result<S::Ok, S::Error> {

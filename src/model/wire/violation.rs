@@ -1,6 +1,6 @@
 //! A violation of a safety property in a repeatable run, as the log, a step, `status` and the recording have it.
 //!
-//! Older programs cannot parse a new kind of event or fact, so a violation is neither, and has fields of its own.
+//! A violation is neither an event nor a fact, and has fields of its own in the JSON.
 
 use serde::{Deserialize, Serialize};
 

@@ -42,9 +42,6 @@ use crate::trials::harness::observer::describe_error;
 use crate::trials::harness::recorded_run::{RecordedAction, RecordedOperation, RecordedRun};
 use crate::trials::record::{BrokenPromise, Claim, Evidence, Finding, Record, Role};
 
-const ASSUMED: &str = "it does not report its write timeout, its snapshot interval and its options \
-    of Raft, so the run assumed the default options; to be sure, describe it with --up";
-
 pub(crate) struct PlannedRun {
     pub(crate) plan: Arc<Plan>,
     pub(crate) missing_rules: MissingRules,
@@ -56,8 +53,6 @@ pub(crate) struct PlannedRun {
     /// The run is broken if fewer than this percentage of its operations get an answer.
     pub(crate) min_availability: Option<f64>,
     pub(crate) duplicates: Duplicates,
-    /// The running cluster does not report all its options, so the plan has their defaults.
-    pub(crate) assumes_options: bool,
     /// The run can neither pass nor fail, and the user asked for no file, so chaos does not play it.
     pub(crate) is_futile: bool,
 }
@@ -258,9 +253,6 @@ impl PlannedRun {
         if let Some(least) = self.min_availability {
             let finding = self.share_of_answers(least, &run, &measures);
             record.require(Claim::MinAvailability, finding);
-        }
-        if self.assumes_options {
-            record.add(Claim::Options, Role::Optional, Finding::unobserved(ASSUMED));
         }
         if run.final_state.is_interrupted {
             let finding = Finding::unobserved("the run was interrupted");

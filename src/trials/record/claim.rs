@@ -34,8 +34,6 @@ pub(crate) enum Claim {
     Replication,
     /// The cluster could be observed at the end.
     FinalState,
-    /// The run knew the options of the cluster.
-    Options,
     /// The run has met the harm of the rules that the cluster lacks.
     MissingRules,
     /// The user's command has met the faults.
@@ -80,7 +78,6 @@ impl Claim {
             Claim::Workload => "workload",
             Claim::Replication => "replication",
             Claim::FinalState => "final state",
-            Claim::Options => "options of the cluster",
             Claim::MissingRules => "missing rules",
             Claim::CommandRequests => "requests of the command",
             Claim::Connecting => "failures to connect",

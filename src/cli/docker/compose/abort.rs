@@ -7,14 +7,11 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::project::RunningProject;
 use super::up::{POLL_INTERVAL, Up};
-use crate::base::error_code::ErrorCode;
 use crate::cli::run::down;
 use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, out};
-use crate::client::control::ControlError;
-use crate::model::wire::services::{ServiceExit, ServiceRow, ServiceState};
+use crate::model::wire::services::{ServiceExit, ServiceRow};
 
 /// How long one request waits for an exit.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -24,39 +21,22 @@ pub(super) struct Abort<'a> {
     pub(super) args: &'a Up,
     /// Those that the command runs, with their dependencies.
     pub(super) services: &'a [String],
-    pub(super) before: Before<'a>,
+    /// The number of the last exit before this command.
+    pub(super) last_exit: u64,
 }
 
-/// Tells the exits of this command from earlier ones.
-pub(super) enum Before<'a> {
-    /// The number of the last exit.
-    Exit(u64),
-    /// The cluster of an earlier version lists no exits, so only its changed rows show them.
-    Rows(&'a [ServiceRow]),
-}
-
-impl Before<'_> {
-    pub(super) async fn observe(running: &RunningProject) -> Result<Before<'_>, CliError> {
-        match running.cluster.control.exits(0, Duration::ZERO).await {
-            Ok(exits) => Ok(Before::Exit(exits.last().map_or(0, |exit| exit.seq))),
-            Err(ControlError::Rejected(detail)) if detail.has(ErrorCode::UnknownRoute) => {
-                Ok(Before::Rows(&running.services))
-            }
-            Err(error) => Err(running.cluster.to_error(error)),
-        }
-    }
+/// Returns the number of the last exit so far, or 0.
+pub(super) async fn last_exit(cluster: &RunningCluster) -> Result<u64, CliError> {
+    let exits = cluster
+        .ask(cluster.control.exits(0, Duration::ZERO))
+        .await?;
+    Ok(exits.last().map_or(0, |exit| exit.seq))
 }
 
 impl Abort<'_> {
     /// Returns the first of the `watched` services that exits; none stand for all. Any service that cannot start counts
     /// too, because nothing else might end the wait.
     pub(super) async fn first_exit(&self, watched: &[String]) -> Result<String, CliError> {
-        if matches!(self.before, Before::Rows(_)) {
-            out::warn(
-                "warning: an older version runs this project, so the exit of a service that restarts can be missed",
-            );
-        }
-
         let watches_all = !watched.iter().any(|name| self.services.contains(name));
         let counts = |exit: &&ServiceExit| {
             let is_chosen = self.args.exit_code_from.as_ref() == Some(&exit.service);
@@ -127,33 +107,10 @@ impl Abort<'_> {
 
     /// Returns the exits of this command after number `seq`, and waits up to `patience` for one.
     async fn exits(&self, seq: u64, patience: Duration) -> Result<Vec<ServiceExit>, CliError> {
-        let earlier_rows = match self.before {
-            Before::Exit(last) => {
-                let exits = self.cluster.control.exits(seq.max(last), patience);
-                return self.cluster.ask(exits).await;
-            }
-            Before::Rows(rows) => rows,
-        };
-
-        sleep(patience.min(POLL_INTERVAL)).await;
-        let has_ended = |row: &ServiceRow| {
-            let is_old = earlier_rows
-                .iter()
-                .any(|old| old.id == row.id && old.since == row.since);
-            let is_new_exit =
-                matches!(row.state, ServiceState::Exited | ServiceState::Restarting) && !is_old;
-            is_new_exit || row.state == ServiceState::Created
-        };
-
-        let mut rows = self.rows().await?;
-        rows.retain(has_ended);
-        rows.sort_by_key(|row| (row.exit_code.is_none(), row.since.clone()));
-
-        let exit_of = |row: ServiceRow| ServiceExit {
-            seq,
-            service: row.service,
-            exit_code: row.exit_code,
-        };
-        Ok(rows.into_iter().map(exit_of).collect())
+        let exits = self
+            .cluster
+            .control
+            .exits(seq.max(self.last_exit), patience);
+        self.cluster.ask(exits).await
     }
 }

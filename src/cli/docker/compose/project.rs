@@ -39,7 +39,7 @@ pub(super) struct Project {
     pub(super) printed_notes: RefCell<BTreeSet<String>>,
 }
 
-/// The cluster of a project, with its services. A cluster of version 0.3 lists none.
+/// The cluster of a project, with its services.
 pub(super) struct RunningProject {
     pub(super) cluster: RunningCluster,
     pub(super) services: Vec<ServiceRow>,
@@ -164,12 +164,7 @@ impl Project {
         file: File,
         running: Option<&RunningProject>,
     ) -> Result<State, CliError> {
-        let active = match running {
-            // A cluster of version 0.3 does not say which services run.
-            Some(running) if running.services.is_empty() => file.services.keys().cloned().collect(),
-            Some(running) => running.active(),
-            None => Names::new(),
-        };
+        let active = running.map(RunningProject::active).unwrap_or_default();
         Ok(self.located.volumes.state(file, &active)?)
     }
 
@@ -276,7 +271,7 @@ impl Project {
             names = self.attached_among(&running.services);
         }
 
-        if self.dialect == Dialect::Docker && !running.services.is_empty() {
+        if self.dialect == Dialect::Docker {
             let rows = running.find_all(&names)?;
             return logs.selection().print(&running.cluster, &rows).await;
         }
@@ -319,8 +314,7 @@ impl Project {
             let is_absent = |name: &String| {
                 declared.contains(name) && running.row(&running.service_of(name)).is_none()
             };
-            let has_rows = !running.services.is_empty();
-            nodes.names.retain(|name| !(has_rows && is_absent(name)));
+            nodes.names.retain(|name| !is_absent(name));
         }
         if matches!(change, Change::Restart(_)) {
             let names = nodes.names.iter().map(|id| running.service_of(id));
@@ -328,7 +322,7 @@ impl Project {
         }
 
         // No names would stand for all nodes.
-        if nodes.names.is_empty() && !running.services.is_empty() {
+        if nodes.names.is_empty() {
             self.note("no service needs this change");
             return self.await_leader(&running.cluster, nodes.wait).await;
         }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use clap::Args;
 use tokio::time::sleep;
 
-use super::abort::{Abort, Before};
+use super::abort::{self, Abort};
 use super::apply::Outcome;
 use super::boot::{Reading, Setup};
 use super::project::{Project, RunningProject};
@@ -169,9 +169,9 @@ impl Project {
         let building = self.build_for(args, running.is_some())?;
         let setup = self.setup(args, building, running);
 
-        let before = match running {
-            Some(running) if args.aborts() => Before::observe(running).await?,
-            _ => Before::Exit(0),
+        let last_exit = match running {
+            Some(running) if args.aborts() => abort::last_exit(&running.cluster).await?,
+            _ => 0,
         };
 
         let mut reading = self.read(&args.command(), &setup, running)?;
@@ -204,11 +204,7 @@ impl Project {
                 cluster: &cluster,
                 args,
                 services: &wanted,
-                before: if is_new_process {
-                    Before::Exit(0)
-                } else {
-                    before
-                },
+                last_exit: if is_new_process { 0 } else { last_exit },
             });
             return self.follow(&cluster, args, is_new, abort).await;
         }

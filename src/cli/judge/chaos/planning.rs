@@ -37,8 +37,6 @@ pub(super) struct ClusterConfig {
     /// Only its mode, its timers, `raft` and `snapshot_every` count.
     options: ClusterOptions,
     missing_rules: MissingRules,
-    /// An older version runs the cluster, and does not report all of these.
-    assumes_options: bool,
     /// `None`: the built-in store.
     pub(super) store: Option<StoreInfo>,
 }
@@ -51,7 +49,6 @@ impl ClusterConfig {
             nodes: layout.nodes.len(),
             options: launch.options.clone(),
             missing_rules: launch.extras.missing_rules,
-            assumes_options: false,
             store: None,
         })
     }
@@ -80,7 +77,6 @@ impl ClusterConfig {
             nodes: info.nodes.len(),
             options,
             missing_rules: info.missing_rules(),
-            assumes_options: store.is_none() && info.options.is_none(),
             store,
         })
     }
@@ -180,7 +176,6 @@ fn make_plan(args: &Chaos, config: ClusterConfig) -> Result<(PlannedRun, Vec<Str
         has_clients: args.clients() > 0,
         consistency: args.consistency,
         min_availability: args.min_availability,
-        assumes_options: config.assumes_options,
         is_futile: false,
     };
     Ok((planned, notes))

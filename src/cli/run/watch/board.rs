@@ -392,12 +392,9 @@ async fn follow_switches(running: &RunningCluster, inputs: &Sender<Input>) {
     }
 }
 
-/// Passes on the log. It returns if that fails, but waits for ever if the cluster is too old to have a log.
+/// Passes on the log. It returns if that fails.
 async fn follow_log(running: &RunningCluster, inputs: &Sender<Input>) -> Option<()> {
-    let Some(end) = running.control.log_end().await.ok()? else {
-        return std::future::pending().await;
-    };
-
+    let end = running.control.log_end().await.ok()?;
     let start = LogPosition {
         events: end.events.saturating_sub(PAST_ITEMS),
         facts: end.facts.saturating_sub(PAST_ITEMS),

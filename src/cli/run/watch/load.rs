@@ -2,10 +2,8 @@
 
 use std::time::Duration;
 
-use crate::base::error_code::ErrorCode;
 use crate::cli::shared::CliError;
 use crate::cli::shared::target::RunningCluster;
-use crate::client::control::ControlError;
 
 /// How often the board asks whether the load runs, because a page or another board may have changed it.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -18,15 +16,7 @@ pub(super) async fn is_running(running: &RunningCluster) -> bool {
 
 /// Stops the load if it runs, and otherwise starts it. Says what was done, or why this cluster has no load.
 pub(super) async fn toggle(running: &RunningCluster) -> Result<String, CliError> {
-    let before = match running.control.load().await {
-        Err(ControlError::Rejected(detail)) if detail.has(ErrorCode::UnknownRoute) => {
-            return Ok(
-                "an older version runs this cluster; in another terminal, type: cluster load"
-                    .to_owned(),
-            );
-        }
-        answer => answer.map_err(|error| running.to_error(error))?,
-    };
+    let before = running.ask(running.control.load()).await?;
     if let Some(refusal) = before.refusal {
         return Ok(refusal);
     }

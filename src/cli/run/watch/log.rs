@@ -36,8 +36,8 @@ impl<'a> FactPrinter<'a> {
         }
 
         let style = LogStyle::of(&info, global.verbose);
-        let end = running.ask(running.control.log_end()).await?;
-        Ok(end.map(|position| FactPrinter {
+        let position = running.ask(running.control.log_end()).await?;
+        Ok(Some(FactPrinter {
             running,
             style,
             nodes,

@@ -62,7 +62,7 @@ pub(crate) struct Watch {
 pub(crate) async fn watch(args: &Watch, global: &GlobalArgs) -> Result<(), CliError> {
     let running = target::find_running(global)?;
     if !args.plain && !global.json && has_screen() {
-        // The board shows a recording. A cluster without one, or of an older version, has only events.
+        // The board shows a recording. A cluster without one has only events.
         match running.control.recording(Start::After(u64::MAX)).await {
             Ok(_) => return board::run(running, global).await,
             Err(ControlError::Rejected(reason)) => {
