@@ -169,6 +169,27 @@ fn oversized_key_breaks_no_promise() {
         .success();
 }
 
+#[test]
+fn get_takes_the_names_of_consistency_that_the_nodes_take() {
+    let raft = Up::stopped(&["--nodes=1", "--raft"]);
+    raft.play("put a 1");
+    for name in ["eventual", "strong", "read_your_writes"] {
+        assert_eq!(raft.play(&format!("get a --consistency {name}")), "1");
+    }
+
+    // This mode has no linearizable reads, so `read_your_writes` means `leader`.
+    let up = Up::stopped(&["--nodes=2"]);
+    up.play("put a 1; time step --until equal");
+    assert_eq!(up.play("get a --consistency read_your_writes"), "1");
+    assert_eq!(up.play("get a --consistency eventual --from follower"), "1");
+    notes(
+        &up,
+        "get a --consistency read_your_writes --from follower",
+        1,
+    );
+    notes(&up, "get a --consistency strong", 1);
+}
+
 /// Lets the state file claim that version 0.3.0 runs the cluster, with its control server at `path`.
 fn pretend_other_version(up: &Up, path: &str) {
     let mut state = up.state();

@@ -13,11 +13,12 @@ use futures_util::stream::{self, StreamExt};
 
 use crate::base::error_code::ErrorCode;
 use crate::base::text::{clean, clean_lines, join};
-use crate::base::types::NodeId;
+use crate::base::types::{Mode, NodeId};
 use crate::base::value::{Key, Value};
 use crate::cli::data::election_wait;
 use crate::cli::data::kv::{WRITE_TIMEOUT, key, looks_like_flag, no_such_key, taken_as_key};
 use crate::cli::data::leader_finder::{self, NodeAnswers, RETRY_PAUSE};
+use crate::cli::run::status;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::{NODE_TIMEOUT, Peers};
 use crate::cli::shared::time_watch::{TimeWatch, pending_text, require_stopped_time};
@@ -25,7 +26,7 @@ use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
 use crate::client::data::{DataClient, FailedRead, RequestError, split_token};
 use crate::front::views::results::{shown_key, value_text};
 use crate::model::wire::control::NodeAddress;
-use crate::model::wire::data::{Consistency, NO_WAIT_HEADER};
+use crate::model::wire::data::{Consistency, NO_WAIT_HEADER, WantedConsistency};
 use crate::model::wire::time::TimePace;
 
 /// How long a linearizable read waits for a new leader.
@@ -63,9 +64,9 @@ pub(crate) struct Get {
     /// Consistency level of the read
     ///
     /// Without --from, a linearizable read waits up to 10s for a leader to be elected, provided that a quorum is
-    /// available.
-    #[arg(long, value_enum, value_name = "HOW", default_value_t)]
-    consistency: Consistency,
+    /// available. The names eventual, strong and read_your_writes work as in `cluster manual http`.
+    #[arg(long, value_enum, value_name = "HOW", default_value = "local")]
+    consistency: WantedConsistency,
     /// Print the version of the key instead of its value
     #[arg(long)]
     only_version: bool,
@@ -76,14 +77,45 @@ pub(crate) struct Get {
     pub(crate) peers: Peers,
 }
 
-/// Only a linearizable read needs other nodes, and so their time.
 impl Get {
     pub(crate) fn reads_all_nodes(&self) -> bool {
         self.from.as_deref() == Some("all")
     }
 
+    async fn level(&self, global: &GlobalArgs) -> Result<Consistency, CliError> {
+        if let WantedConsistency::Level(level) = self.consistency {
+            return Ok(level);
+        }
+
+        if offers_linearizable_reads(&self.peers, global).await? {
+            Ok(Consistency::Linearizable)
+        } else {
+            Ok(Consistency::Leader)
+        }
+    }
+}
+
+async fn offers_linearizable_reads(peers: &Peers, global: &GlobalArgs) -> Result<bool, CliError> {
+    if let Some(store) = status::store(global, peers).await? {
+        return Ok(store.offered_reads().contains(&Consistency::Linearizable));
+    }
+
+    // With `--peers`, only the nodes know their mode.
+    let status = target::status(global, peers).await?;
+    let details = status.nodes.iter().filter_map(|row| row.detail());
+    let mut modes = details.filter_map(|detail| detail.mode.parse::<Mode>().ok());
+    Ok(modes.any(|mode| mode.is_linearizable()))
+}
+
+/// A `get` whose level is known. Only a linearizable read needs other nodes, and so their time.
+struct Reader<'a> {
+    args: &'a Get,
+    consistency: Consistency,
+}
+
+impl Reader<'_> {
     async fn client(&self, usual: Duration, time: &TimeWatch<'_>) -> Result<DataClient, CliError> {
-        if self.no_wait {
+        if self.args.no_wait {
             let mut headers = HeaderMap::new();
             headers.insert(NO_WAIT_HEADER, HeaderValue::from_static("yes"));
 
@@ -97,7 +129,7 @@ impl Get {
     }
 
     async fn await_read<T>(&self, read: impl Future<Output = T>, time: &TimeWatch<'_>) -> T {
-        if self.consistency != Consistency::Linearizable || self.no_wait {
+        if self.consistency != Consistency::Linearizable || self.args.no_wait {
             return read.await;
         }
         time.explain(read).await
@@ -115,17 +147,21 @@ impl Get {
             quiet: global.quiet || self.consistency != Consistency::Local,
             ..global.clone()
         };
-        let time = TimeWatch::new(global, &self.peers);
+        let time = TimeWatch::new(global, &self.args.peers);
         let deadline = Instant::now() + ELECTION_WAIT;
 
         let mut attempt = self.read_once(key, nodes, &time, &note_args).await?;
-        if self.consistency != Consistency::Linearizable || self.from.is_some() || self.no_wait {
+        if self.consistency != Consistency::Linearizable
+            || self.args.from.is_some()
+            || self.args.no_wait
+        {
             return Ok(attempt);
         }
 
         let retries = async {
             while let Err(failed) = &attempt.found
-                && election_wait::may_help(&attempt.node.id, failed, &self.peers, &note_args).await
+                && election_wait::may_help(&attempt.node.id, failed, &self.args.peers, &note_args)
+                    .await
             {
                 sleep(RETRY_PAUSE).await;
                 attempt = self.read_once(key, nodes, &time, &note_args).await?;
@@ -148,7 +184,8 @@ impl Get {
             return request_failed(node, &failed.error, self.consistency);
         };
 
-        let state = leader_finder::describe_named(&refusal.leader_id, global, &self.peers).await;
+        let state =
+            leader_finder::describe_named(&refusal.leader_id, global, &self.args.peers).await;
         let why = format!("it is a {}; {state}", refusal.current_role);
         request_failed(node, &RequestError::Unavailable(why), self.consistency)
     }
@@ -160,8 +197,9 @@ impl Get {
         time: &TimeWatch<'_>,
         global: &GlobalArgs,
     ) -> Result<ReadAttempt, CliError> {
-        let from = self.from.as_deref();
-        let mut chosen = choose_nodes(from, self.consistency, nodes, &self.peers, global).await?;
+        let from = self.args.from.as_deref();
+        let mut chosen =
+            choose_nodes(from, self.consistency, nodes, &self.args.peers, global).await?;
         let client = self.client(NODE_TIMEOUT, time).await?;
 
         let node = chosen.remove(0);
@@ -206,18 +244,20 @@ pub(crate) async fn get(args: &Get, global: &GlobalArgs) -> Result<(), CliError>
     }
 
     let nodes = target::nodes(global, &args.peers).await?;
+    let consistency = args.level(global).await?;
+    let reader = Reader { args, consistency };
     if args.reads_all_nodes() {
-        return get_from_all(args, &key, &nodes, global).await;
+        return get_from_all(&reader, &key, &nodes, global).await;
     }
 
-    let ReadAttempt { node, found } = args.read(&key, &nodes, global).await?;
+    let ReadAttempt { node, found } = reader.read(&key, &nodes, global).await?;
     let (values, version) = match found {
         Ok(found) => found,
         Err(failed) if failed.is_pending() => {
             let pending = json!({"pending": true, "key": key, "node": node.id});
             return out::print_result(global, &pending, &pending_text(&node.id, global));
         }
-        Err(failed) => return Err(args.explain(&node.id, &failed, global).await),
+        Err(failed) => return Err(reader.explain(&node.id, &failed, global).await),
     };
     let Some(value) = values.last() else {
         let error = no_such_key(&key, &node.id);
@@ -305,32 +345,33 @@ impl<'a> NodeRow<'a> {
 
 /// Fails only if no node has the key.
 async fn get_from_all(
-    args: &Get,
+    reader: &Reader<'_>,
     key: &Key,
     nodes: &[NodeAddress],
     global: &GlobalArgs,
 ) -> Result<(), CliError> {
+    let Reader { args, consistency } = *reader;
     let time = TimeWatch::new(global, &args.peers);
 
     // A paused node must not keep the user waiting.
-    let client = args.client(Duration::from_secs(1), &time).await?;
+    let client = reader.client(Duration::from_secs(1), &time).await?;
     let reads = nodes
         .iter()
-        .map(|node| client.read(&node.url, key, args.consistency));
+        .map(|node| client.read(&node.url, key, consistency));
 
     // With stopped time, no race may decide the order of the reads. Linearizable ones must all wait for the same step.
-    let takes_turns = (args.consistency != Consistency::Linearizable || args.no_wait)
+    let takes_turns = (consistency != Consistency::Linearizable || args.no_wait)
         && time.state().await.pace == TimePace::Stopped;
     let at_once = if takes_turns { 1 } else { nodes.len().max(1) };
     let reads = stream::iter(reads).buffered(at_once).collect::<Vec<_>>();
-    let answers = args.await_read(reads, &time).await;
+    let answers = reader.await_read(reads, &time).await;
 
     let mut rows = Vec::new();
     for (NodeAddress { id: node, .. }, answer) in nodes.iter().zip(&answers) {
         rows.push(match answer {
             Ok((values, version)) => NodeRow::found(key, node, values, version.as_deref()),
             Err(failed) => {
-                let error = Some(args.explain(node, failed, global).await.into_message());
+                let error = Some(reader.explain(node, failed, global).await.into_message());
                 NodeRow::NotFound { error, key, node }
             }
         });

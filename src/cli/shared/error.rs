@@ -335,7 +335,7 @@ mod tests {
         let reason = |line| clap_message(&parse(line).expect_err("a usage error"));
         let missing = reason("cluster put a --json");
         assert!(missing.ends_with("not provided: <VALUE>"), "{missing}");
-        let unknown = reason("cluster get a --consistency strong");
+        let unknown = reason("cluster get a --consistency weak");
         assert!(unknown.contains("possible values: "), "{unknown}");
     }
 }

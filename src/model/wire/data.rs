@@ -1,6 +1,8 @@
 //! JSON of one node's data API. The course chapter defines these shapes, including the order of the fields; our own
 //! fields come last. The chapter's Python edition spells fields in snake_case, so both spellings are read.
 
+use clap::ValueEnum;
+use clap::builder::PossibleValue;
 use serde::{Deserialize, Serialize};
 
 use crate::base::types::{ClusterId, EntryId, Index, LeaderTerm, NodeId, Role, Term};
@@ -134,16 +136,18 @@ pub struct MemberState {
 }
 
 /// The consistency of a read: `GET /key/{key}?consistency=…`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Consistency {
     /// Read the node's local replica, which may be stale (as in the course chapter).
     #[default]
+    #[value(alias = "eventual")]
     Local,
     /// Read from a node that considers itself the leader.
     Leader,
     /// Observe every write committed before the request; rejected if the mode cannot guarantee this.
+    #[value(alias = "strong")]
     Linearizable,
 }
 
@@ -156,33 +160,41 @@ impl Consistency {
             Consistency::Linearizable => "linearizable",
         }
     }
-}
 
-impl Consistency {
-    /// Reads the query parameter, which also takes the names of the course's chapter on consistency. `strongest` is
-    /// the strongest read of the node.
+    /// Reads the query parameter. `strongest` is the strongest read of the node.
     pub(crate) fn of_query(text: &str, strongest: Consistency) -> Result<Consistency, ()> {
-        match text {
-            "strong" => Ok(Consistency::Linearizable),
-            "eventual" => Ok(Consistency::Local),
-            "read_your_writes" => Ok(strongest),
-            text => text.parse(),
+        match WantedConsistency::from_str(text, false).map_err(drop)? {
+            WantedConsistency::Level(level) => Ok(level),
+            WantedConsistency::ReadYourWrites => Ok(strongest),
         }
     }
 }
 
-impl std::str::FromStr for Consistency {
-    type Err = ();
+/// What a client asks for, in a query or on the command line. The names of the course's chapter on consistency work too.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WantedConsistency {
+    Level(Consistency),
+    /// `linearizable` if the store offers that, and otherwise `leader`.
+    ReadYourWrites,
+}
 
-    fn from_str(text: &str) -> Result<Consistency, ()> {
-        let all = [
-            Consistency::Local,
-            Consistency::Leader,
-            Consistency::Linearizable,
-        ];
-        all.into_iter()
-            .find(|level| level.as_str() == text)
-            .ok_or(())
+impl ValueEnum for WantedConsistency {
+    fn value_variants<'a>() -> &'a [WantedConsistency] {
+        &[
+            WantedConsistency::Level(Consistency::Local),
+            WantedConsistency::Level(Consistency::Leader),
+            WantedConsistency::Level(Consistency::Linearizable),
+            WantedConsistency::ReadYourWrites,
+        ]
+    }
+
+    fn to_possible_value(&self) -> Option<PossibleValue> {
+        match self {
+            WantedConsistency::Level(level) => level.to_possible_value(),
+            WantedConsistency::ReadYourWrites => {
+                Some(PossibleValue::new("read_your_writes").hide(true))
+            }
+        }
     }
 }
 
