@@ -362,6 +362,7 @@ impl Command {
             Command::Export(export) => &export.peers.peers,
             Command::Import(import) => &import.peers.peers,
             Command::Wait(wait) => &wait.peers.peers,
+            Command::Status(status) => &status.peers.peers,
             _ => &[],
         }
     }
@@ -447,6 +448,14 @@ fn without_empty_variables(command: clap::Command) -> clap::Command {
 
 fn run(cli: &Cli) -> Result<(), CliError> {
     let global = &cli.global;
+    if !cli.command.peers().is_empty() && global.typed_cluster().is_some() {
+        let message = "--peers and --cluster both say which nodes are meant";
+        return Err(CliError::usage(message).hint("leave one of the two out"));
+    }
+    if let Command::Up(up) = &cli.command {
+        up.check_flags_of_command()?;
+    }
+
     if cli.command.needs_cluster() && cli.command.peers().is_empty() {
         replay_wait::await_end(global, cli.command.involvement())?;
     }

@@ -20,6 +20,46 @@ fn fails(arguments: &[&str], code: i32) -> String {
 }
 
 #[test]
+fn option_without_effect_is_refused_with_its_name() {
+    let free_ports = "--port 0 --control-port 0";
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let server = listener.local_addr().expect("an address");
+    let peers = format!("--peers http://{server}");
+
+    for (line, option) in [
+        ("kill node-1 --timeout 1s", "--wait"),
+        ("revive all --timeout 1s", "--wait"),
+        ("isolate node-1 --timeout 1s", "--wait"),
+        ("stop --wait", "--wait"),
+        ("down one --cluster two", "--cluster two"),
+        (&format!("get a {peers} --cluster two"), "--cluster"),
+        (&format!("status {peers} --links"), "--links"),
+        (
+            &format!("node --port 0 {peers} --peer-ids a,b"),
+            "--peer-ids",
+        ),
+        (&format!("up {free_ports} --build"), "--build"),
+        (&format!("up {free_ports} --html run.html"), "--html"),
+        (&format!("up {free_ports} --keep-env A"), "--keep-env"),
+        (
+            &format!("up {free_ports} --exec true --network private"),
+            "--network",
+        ),
+        (
+            &format!("up {free_ports} --engine etcd --services a"),
+            "--services",
+        ),
+        (
+            &format!("up {free_ports} --server {server} --set a=1"),
+            "--set",
+        ),
+    ] {
+        let error = fails(&Vec::from_iter(line.split(' ')), 2);
+        assert!(error.contains(option), "{line}: {error}");
+    }
+}
+
+#[test]
 fn taken_port_error_names_the_process_and_the_option() {
     let taken = TcpListener::bind("127.0.0.1:0").expect("a port");
     let port = taken.local_addr().expect("an address").port().to_string();

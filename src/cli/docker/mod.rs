@@ -266,6 +266,11 @@ async fn run_word(word: &Word, global: &GlobalArgs) -> Result<(), CliError> {
 
     match word {
         Word::Stop(Stop { nodes, grace }) if nodes.mean_cluster(global).await => {
+            if nodes.wait {
+                let message = "--wait waits for a leader, but the whole cluster would stop";
+                return Err(CliError::usage(message).hint("leave out --wait, or name some nodes"));
+            }
+
             let name = nodes.names.first().and_then(|name| name.parse().ok());
             stop::run(&Down { name }, grace.duration(), global).await
         }

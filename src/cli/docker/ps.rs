@@ -93,6 +93,8 @@ pub(super) async fn print_project(
     let services = cluster.services().await?;
     let store = cluster.store().await?;
     if global.json {
+        args.refuse_choices()?;
+
         let mut status = cluster.status().await?;
         status.store = store;
         status.services = Some(services);
@@ -138,6 +140,25 @@ pub(super) async fn print_project(
 }
 
 impl OfProject {
+    /// The status of `--json` has all services, in one format.
+    fn refuse_choices(&self) -> Result<(), CliError> {
+        let listing = &self.ps.listing;
+        let choices = [
+            ("SERVICE", !self.services.is_empty()),
+            ("--services", self.only_names),
+            ("--status", !self.status.is_empty()),
+            ("--filter", !listing.filter.is_empty()),
+            ("--format", listing.format.is_some()),
+            ("--quiet", listing.quiet),
+        ];
+
+        let Some((choice, _)) = choices.iter().find(|(_, is_given)| *is_given) else {
+            return Ok(());
+        };
+        let message = format!("--json prints the whole status, so it takes no {choice}");
+        Err(CliError::usage(message).hint("write ps --format json in place of --json"))
+    }
+
     fn choose<'a>(&self, all: &'a [ServiceRow]) -> Result<Vec<&'a ServiceRow>, CliError> {
         let is_unknown = |name: &&String| all.iter().all(|row| row.service != **name);
         if let Some(name) = self.services.iter().find(is_unknown) {

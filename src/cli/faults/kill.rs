@@ -79,7 +79,7 @@ struct Nodes {
     #[arg(long)]
     wait: bool,
     /// Timeout for --wait
-    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration, requires = "wait")]
     timeout: Duration,
 }
 

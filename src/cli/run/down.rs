@@ -46,6 +46,17 @@ pub(crate) struct Down {
 }
 
 impl Down {
+    pub(super) fn refuse_two_names(&self, global: &GlobalArgs) -> Result<(), CliError> {
+        match (&self.name, global.typed_cluster()) {
+            (Some(name), Some(other)) if name != other => {
+                let (name, other) = (name.as_str(), other.as_str());
+                let message = format!("{name} and --cluster {other} name two clusters");
+                Err(CliError::usage(message).hint("leave one of the two out"))
+            }
+            _ => Ok(()),
+        }
+    }
+
     fn with_name(&self, global: &GlobalArgs) -> GlobalArgs {
         GlobalArgs {
             cluster: self.name.clone().or_else(|| global.cluster.clone()),
@@ -138,6 +149,8 @@ impl Ended {
 }
 
 pub(crate) async fn run(args: &Down, global: &GlobalArgs) -> Result<(), CliError> {
+    args.refuse_two_names(global)?;
+
     let name = match args.find_stopped(global) {
         Some(record) => record.name,
         None => args.find_running(global)?.state.name,

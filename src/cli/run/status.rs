@@ -31,9 +31,9 @@ use crate::model::wire::visible::Visible;
   cluster status --peers http://127.0.0.1:4001,http://127.0.0.1:4002")]
 pub(crate) struct Status {
     #[command(flatten)]
-    peers: Peers,
+    pub(crate) peers: Peers,
     /// Also show the state of each link between two nodes
-    #[arg(long)]
+    #[arg(long, conflicts_with = "peers")]
     links: bool,
     /// Also show the last 20 log entries of each node, and the leader's nextIndex and matchIndex
     #[arg(long, conflicts_with = "peers")]

@@ -62,9 +62,14 @@ pub(crate) async fn run(
     global: &GlobalArgs,
 ) -> Result<(), CliError> {
     let name = args.find_running(global)?.state.name;
+    args.refuse_two_names(global)?;
+
     let _turn = turn::wait_for(&name, global).await?;
     let running = target::find_again(&name)?;
     refuse_unsafe_cluster(&running).await?;
+    if grace.is_some() {
+        refuse_grace(&running).await?;
+    }
     turn::finish_despite_signal("stop", &name)?;
 
     let Some(options) = registry::start_options(&running.state) else {
@@ -125,6 +130,23 @@ async fn refuse_unsafe_cluster(running: &RunningCluster) -> Result<(), CliError>
     Err(CliError::new(ErrorCode::Unsupported, message).hint(format!(
         "to keep the run: {save} FILE; to end the cluster and remove its data: {down}"
     )))
+}
+
+/// Fails if the nodes are programs that get a fixed time when their cluster ends. Only those of a project do not.
+async fn refuse_grace(running: &RunningCluster) -> Result<(), CliError> {
+    let options = registry::start_options(&running.state);
+    let runs_programs = options.is_some_and(|options| options.runs_programs());
+    if !runs_programs
+        || running
+            .store()
+            .await?
+            .is_some_and(|store| store.only_runs())
+    {
+        return Ok(());
+    }
+
+    let message = "--timeout works only for nodes, or for a project of `cluster compose`";
+    Err(CliError::usage(message).hint("leave out --timeout, or name the nodes"))
 }
 
 /// Removes the copy that an interrupted `stop` has left. The new copy is safe by now, so a failure is only a warning.

@@ -42,13 +42,9 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     announce_servers(&launch, CLIENTS_REACH);
     up.announce_stopped_time(&launch, global)?;
 
-    // A name in the environment belongs to another cluster, such as that of an outer command.
-    let inherited = std::env::var("CLUSTER_NAME").ok();
-    let name_lock = match &global.cluster {
-        Some(name) if Some(name.as_str()) != inherited.as_deref() => {
-            registry::claim_name(name)?.into()
-        }
-        _ => claim_unique_name()?,
+    let name_lock = match global.typed_cluster() {
+        Some(name) => registry::claim_name(name)?.into(),
+        None => claim_unique_name()?,
     };
     let down = CancellationToken::new();
     let port = ControlPort::open(reserve_control_port()?, None)?;

@@ -45,6 +45,15 @@ pub(crate) enum Colour {
 }
 
 impl GlobalArgs {
+    /// Returns the name of `--cluster`. One in the environment may belong to another cluster, such as that of an outer
+    /// command.
+    pub(crate) fn typed_cluster(&self) -> Option<&ClusterName> {
+        let inherited = std::env::var("CLUSTER_NAME").ok();
+        let is_typed = |name: &&ClusterName| Some(name.as_str()) != inherited.as_deref();
+
+        self.cluster.as_ref().filter(is_typed)
+    }
+
     pub(crate) fn cluster_name(&self) -> Option<&str> {
         self.cluster.as_ref().map(ClusterName::as_str)
     }

@@ -18,9 +18,8 @@ use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::log_args::{LogFlags, OtherFlags};
 use crate::cli::shared::mode_args::{ProtocolArgs, RuleFlags};
 use crate::cli::shared::site_args::SiteArgs;
-use crate::cli::shared::subject_args::{SubjectArgs, with_needs};
+use crate::cli::shared::subject_args::{NEEDS, SubjectArgs, with_needs};
 use crate::cli::shared::{CliError, GlobalArgs, kept_data, out};
-use crate::external::compose;
 use crate::external::launch::{Launch, Nodes};
 use crate::external::processes::EngineSpec;
 use crate::external::servers::{Environment, Servers};
@@ -219,7 +218,10 @@ impl Up {
     }
 
     pub(crate) fn launch(&self, global: &GlobalArgs) -> Result<Launch, CliError> {
-        // A refusal must come before the data directory changes hands.
+        // A refusal must come before the data directory changes hands. A stopped cluster starts with any flags it had.
+        if !self.of_record {
+            self.check_needs()?;
+        }
         let mode = self.rules.mode(None);
         let missing_rules = self.missing_rules(mode)?;
         let given_logs = self.logs.check(&OtherFlags {
@@ -253,6 +255,42 @@ impl Up {
             variables: self.subject.variables.clone(),
             environment,
         })
+    }
+
+    /// Refuses a flag whose subject is missing. Clap does not, if another flag excludes that subject.
+    fn check_needs(&self) -> Result<(), CliError> {
+        if self.subject.store.builds_nothing() {
+            let hint = "to run a Compose project as Docker does, type: cluster compose up --build";
+            return Err(CliError::usage("--build needs --compose").hint(hint));
+        }
+
+        let given = self.subject.store.given();
+        let is_given = |flag: &str| given.iter().any(|(name, _)| *name == flag);
+        for (id, needed) in NEEDS {
+            let flag = if id == "settings" { "set" } else { id };
+            if is_given(flag) && !needed.iter().any(|need| is_given(need)) {
+                let message = format!("--{flag} needs --{}", needed.join(" or --"));
+                return Err(CliError::usage(message).hint(format!("leave out --{flag}")));
+            }
+        }
+        Ok(())
+    }
+
+    /// Refuses the flags that only act on a COMMAND, if there is none.
+    pub(crate) fn check_flags_of_command(&self) -> Result<(), CliError> {
+        if self.of_record || !self.command.is_empty() {
+            return Ok(());
+        }
+
+        let flag = if self.html.is_some() {
+            "--html"
+        } else if !self.subject.given_kept().is_empty() {
+            "--keep-env"
+        } else {
+            return Ok(());
+        };
+        let message = format!("{flag} needs a COMMAND after --");
+        Err(CliError::usage(message).hint(format!("leave out {flag}")))
     }
 
     fn missing_rules(&self, mode: Mode) -> Result<MissingRules, CliError> {
@@ -469,18 +507,6 @@ impl Up {
     /// Warns if other machines can reach the nodes or the control server, if clients get few connections, or if
     /// elections may fail.
     pub(crate) fn warn(&self, global: &GlobalArgs) {
-        if self.subject.store.builds_nothing()
-            && let Some(file) = compose::file_in("".as_ref())
-        {
-            let file = file.display();
-            out::note(
-                global,
-                &format!(
-                    "warning: this does not run the project in {file}; for that, type: cluster compose up --build"
-                ),
-            );
-        }
-
         // The usual output has this warning in place of the promise of the mode.
         let omits_promise = global.json || !self.command.is_empty();
         let missing_rules = self

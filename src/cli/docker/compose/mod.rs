@@ -311,12 +311,7 @@ pub(super) fn run_line(
 
 /// Returns the project that `cluster --cluster NAME compose` names, if it exists. So `down` does not reach another one.
 fn project_of_flag(files: &[PathBuf], global: &GlobalArgs) -> Option<ClusterName> {
-    // A name in the environment belongs to another cluster, such as that of an outer command.
-    let inherited = std::env::var("CLUSTER_NAME").ok();
-    let name = global
-        .cluster
-        .clone()
-        .filter(|name| Some(name.as_str()) != inherited.as_deref())?;
+    let name = global.typed_cluster()?.clone();
 
     let located = project::clean_up_and_locate(files, Some(name.clone()), &[]).ok()?;
     if located.volumes.has_data() {

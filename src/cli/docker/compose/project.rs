@@ -271,7 +271,8 @@ impl Project {
             names = self.attached_among(&running.services);
         }
 
-        if self.dialect == Dialect::Docker {
+        // With --events, the user asks for the log of the cluster, which Docker's form lacks.
+        if self.dialect == Dialect::Docker && !logs.lines.events {
             let rows = running.find_all(&names)?;
             return logs.selection().print(&running.cluster, &rows).await;
         }

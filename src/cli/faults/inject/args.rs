@@ -41,7 +41,7 @@ pub(super) struct WaitArgs {
     #[arg(long)]
     pub(super) wait: bool,
     /// Timeout for --wait
-    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration, requires = "wait")]
     pub(super) timeout: Duration,
 }
 

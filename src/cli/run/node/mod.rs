@@ -10,6 +10,7 @@ use clap::Args;
 
 use crate::base::error_code::ErrorCode;
 use crate::base::event::Event;
+use crate::base::text::format_count;
 use crate::base::types::{Config, DiskId, Election, Mode, NodeId};
 use crate::cli::run::node::peer_list::PeerList;
 use crate::cli::run::node::startup::Started;
@@ -79,11 +80,13 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// Returns the peers as `NAME=URL`, if there is a name for each.
-    fn named_peers(&self) -> Vec<String> {
+    /// Returns the peers, as `NAME=URL` where `--peer-ids` has their names.
+    fn named_peers(&self) -> Result<Vec<String>, CliError> {
         if self.peer_ids.len() != self.peers.len() {
-            return self.peers.clone();
+            self.report_unused_ids()?;
+            return Ok(self.peers.clone());
         }
+
         let named = |(id, peer): (&String, &String)| {
             if id.is_empty() || peer.contains('=') {
                 peer.clone()
@@ -91,7 +94,27 @@ impl Node {
                 format!("{}={}", id.trim(), peer.trim())
             }
         };
-        self.peer_ids.iter().zip(&self.peers).map(named).collect()
+        Ok(self.peer_ids.iter().zip(&self.peers).map(named).collect())
+    }
+
+    /// Refuses names that do not fit the peers. The variable only gets a warning: `up --exec` always sets it, and the
+    /// command may bring its own `--peers`.
+    fn report_unused_ids(&self) -> Result<(), CliError> {
+        if self.peer_ids.is_empty() {
+            return Ok(());
+        }
+
+        let names = format_count(self.peer_ids.len(), "name", "names");
+        let peers = format_count(self.peers.len(), "peer", "peers");
+        if std::env::var("PEER_IDS").is_ok_and(|ids| ids == self.peer_ids.join(",")) {
+            out::warn(&format!(
+                "warning: PEER_IDS has {names} for {peers}, so it is not used"
+            ));
+            return Ok(());
+        }
+
+        let message = format!("--peer-ids has {names} for {peers}");
+        Err(CliError::usage(message).hint("give one name for each URL in --peers"))
     }
 
     /// Returns the mode in which the node's disk was last used.

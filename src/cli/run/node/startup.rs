@@ -36,13 +36,14 @@ pub(super) struct Started {
 
 pub(super) async fn start(node: &Node, global: &GlobalArgs) -> Result<Started, CliError> {
     check_name(&node.id)?;
+    let named_peers = node.named_peers()?;
     if let Some(typed) = &node.data_dir {
         kept_data::hand_over(typed)?;
     }
     warn_about_network(global, node.host);
 
     let wanted_address = SocketAddr::new(node.host, node.port);
-    let peer_list = PeerList::resolve(node.id.clone(), wanted_address, &node.named_peers()).await?;
+    let peer_list = PeerList::resolve(node.id.clone(), wanted_address, &named_peers).await?;
     let peers = peer_list.others()?;
     if let Some(warning) = peer_list.host_warning() {
         out::note(global, &warning);

@@ -272,7 +272,7 @@ pub(crate) struct Logs {
     pub(in crate::cli) since: Option<Duration>,
     /// Show only events, without the output of the node processes
     #[arg(long)]
-    events: bool,
+    pub(in crate::cli) events: bool,
     /// Docker needs this for the times, which we always show.
     #[arg(short, long, hide = true)]
     pub(in crate::cli) timestamps: bool,
