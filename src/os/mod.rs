@@ -11,7 +11,7 @@
 //! | `inherited` | closes the descriptors that a caller has left open |
 //! | `platform` | chooses between the mechanisms of Linux and the portable ones |
 //! | `desktop_files` | recognizes files such as `.DS_Store` |
-//! | `text_file` | reads a small file of settings |
+//! | `text_file` | reads a file of settings as text |
 //! | `checksum` | adds the contents of a file to a checksum |
 
 pub(crate) mod checksum;

@@ -77,7 +77,7 @@ fn event_id_of_an_earlier_process_gives_all_events() {
 }
 
 #[test]
-fn byte_order_mark_is_skipped_and_other_encodings_are_named() {
+fn byte_order_mark_is_skipped_and_other_encodings_are_refused() {
     for flags in STORES {
         let up = Up::steady(flags);
         let put = |body: &[u8]| ask(&up.url(1), "PUT", "/key/k", body);
@@ -87,9 +87,9 @@ fn byte_order_mark_is_skipped_and_other_encodings_are_named() {
 
         for (body, encoding) in [
             (&b"\xff\xfe1\0"[..], "UTF-16"),
-            (b"\0[\0]", "UTF-16"),
-            (b"1\0\0\0", "UTF-32"),
-            (b"\"\xe9\"", "Latin-1"),
+            (b"\0[\0]", "another encoding"),
+            (b"1\0\0\0", "another encoding"),
+            (b"\"\xe9\"", "another encoding"),
         ] {
             let (status, _, answer) = put(body);
             assert_eq!(status, 400);

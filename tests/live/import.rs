@@ -99,6 +99,16 @@ fn json_gives_the_same_keys_in_each_layout() {
 }
 
 #[test]
+fn long_utf16_keeps_the_characters_between_two_buffers() {
+    let up = Up::start(&["--nodes", "1"]);
+    let value = "a🙂".repeat(20_000);
+    let bytes = utf16_little(&format!("\u{feff}key,value\nlong,{value}"));
+
+    up.run(&["import"]).write_stdin(bytes).assert().success();
+    assert_eq!(up.says(&["get", "long"]), value);
+}
+
+#[test]
 fn sheet_gives_the_same_keys_in_each_layout() {
     let mut importer = Importer::start();
     let plain = sheet("key|value", ",");
@@ -385,6 +395,8 @@ fn ambiguous_file_is_refused_before_any_write() {
         (b"key,value\na,1\nkey,value", "second header"),
         (b"key,value\na,1\nb,caf\xe9", "line 3: invalid UTF-8"),
         (b"\xff\xfek\0\x00\xd8", "UTF-16 is damaged"),
+        (b"\xff\xfe{\0}\0\n", "UTF-16 is damaged"),
+        (b"{\0}\0", "save the file as UTF-8"),
         (b"key,value\n a ,1", "spaces around it"),
         (b"// a comment\n{\"a\":1}", "before its JSON"),
         (b"PK\x03\x04", "workbook"),

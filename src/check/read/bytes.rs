@@ -1,8 +1,11 @@
 //! From the bytes of a file to its text: compression, encodings, and files that are something else.
+//!
+//! A history is UTF-8, or what its byte order mark says: PowerShell redirects output as UTF-16.
 
 use std::borrow::Cow;
 use std::io::{self, Read};
 
+use encoding_rs::{Encoding, UTF_8};
 use flate2::read::MultiGzDecoder;
 
 use super::Form;
@@ -12,6 +15,7 @@ use crate::check::history::ParseError;
 pub(crate) const MAX_FILE_BYTES: u64 = 1 << 30;
 
 const UNPACK: &str = "unpack it first; only gzip is read";
+const SAVE_AS_UTF_8: &str = "save the file as UTF-8";
 const USE_EDN: &str = "give the history.edn of the same run";
 
 /// The position and the bytes by which a form is known, its name, and what to do.
@@ -53,27 +57,28 @@ fn text(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
     if let Some((.., name, advice)) = OTHER_FORMS.iter().find(|form| has(form.0, form.1)) {
         return Err(ParseError::new(1, format!("this is {name}; {advice}")));
     }
-    match bytes {
-        // PowerShell redirects output in this encoding.
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        _ => std::str::from_utf8(bytes)
-            .map(Cow::from)
-            .or_else(|error| log_in_another_encoding(bytes).ok_or(error))
-            .map_err(|error| {
-                let lines = bytes[..error.valid_up_to()].split(|byte| *byte == b'\n');
-                ParseError::new(
-                    lines.count(),
-                    "invalid UTF-8; save the history as UTF-8 text",
-                )
-            }),
+
+    let encoding = Encoding::for_bom(bytes).map_or(UTF_8, |(encoding, _)| encoding);
+    let decoded = encoding.decode_without_bom_handling_and_without_replacement(bytes);
+    let Some(text) = decoded.or_else(|| log_in_another_encoding(bytes)) else {
+        return Err(damaged(bytes, encoding));
+    };
+
+    // UTF-16 without a mark can be valid UTF-8, with a NUL beside each letter. Further on, a log may have any byte.
+    if text.chars().take(16).any(|character| character == '\0') {
+        let message = format!("this is not UTF-8 text; {SAVE_AS_UTF_8}");
+        return Err(ParseError::new(1, message));
     }
+    Ok(text)
 }
 
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Cow<'_, str>, ParseError> {
-    let units = bytes.as_chunks().0.iter().copied().map(unit);
-    let text: Result<Cow<str>, _> = char::decode_utf16(units).collect();
-    text.map_err(|_| ParseError::new(1, "invalid UTF-16; save the history as UTF-8 text"))
+fn damaged(bytes: &[u8], encoding: &'static Encoding) -> ParseError {
+    // The mark of UTF-16 is no valid UTF-8, so such a file gets the number 1.
+    let valid = &bytes[..Encoding::utf8_valid_up_to(bytes)];
+    let line = valid.split(|byte| *byte == b'\n').count();
+
+    let message = format!("invalid {}; {SAVE_AS_UTF_8}", encoding.name());
+    ParseError::new(line, message)
 }
 
 /// Java on Windows writes its log in the code page of the system. Each byte that is not UTF-8 becomes a private-use

@@ -12,7 +12,7 @@ use super::container::Container;
 use super::layers::BUILT_DIRECTORIES;
 use crate::base::text::join;
 use crate::external::programs::{FixedPath, Part, Rewritten};
-use crate::os::text_file::read;
+use crate::os::text_file;
 
 const MAX_FILES: usize = 500;
 const SHARED_ROOTS: [&str; 3] = ["/data", "/tmp", "/var"];
@@ -173,7 +173,7 @@ pub(super) fn own_files(own: &Container) -> Vec<OwnFile> {
 
     let mut files = Vec::new();
     for (inside, origin) in candidates.take(MAX_FILES) {
-        let Ok(text) = read(origin) else {
+        let Ok(text) = text_file::read_small(origin) else {
             continue;
         };
 

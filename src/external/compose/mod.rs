@@ -154,7 +154,7 @@ pub(crate) fn no_such_service(name: &str, all: &[String]) -> StartError {
 
 /// Reads a text file of the project.
 fn read(path: &Path) -> anyhow::Result<String> {
-    text_file::read(path).map_err(anyhow::Error::msg)
+    text_file::read_small(path).map_err(anyhow::Error::msg)
 }
 
 /// Returns a function that puts the name of a service before an error.

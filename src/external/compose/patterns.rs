@@ -34,7 +34,7 @@ impl Ignore {
             return Ok(Ignore::default());
         };
 
-        let text = text_file::read(&file).map_err(anyhow::Error::msg)?;
+        let text = text_file::read_small(&file).map_err(anyhow::Error::msg)?;
         let rules = text
             .lines()
             .map(str::trim)

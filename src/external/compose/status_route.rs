@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use super::container::{CODE_ENDINGS, Container};
 use super::service::DeclaredService;
-use crate::os::text_file::read;
+use crate::os::text_file;
 
 const MAX_FILES: usize = 2000;
 const OTHER_ENDINGS: [&str; 8] = ["c", "cjs", "cpp", "cs", "ex", "kt", "php", "rs"];
@@ -28,7 +28,11 @@ pub(super) fn may_exist(service: &DeclaredService, container: &Container) -> boo
         .iter()
         .filter_map(|volume| volume.source.clone());
     let files = code_files(context.chain(binds).collect());
-    let texts = Vec::from_iter(files.iter().filter_map(|file| read(file).ok()));
+    let texts = Vec::from_iter(
+        files
+            .iter()
+            .filter_map(|file| text_file::read_small(file).ok()),
+    );
 
     let mentions = |word: &str| texts.iter().any(|text| text.contains(word));
     let has_route = ["/status", "totalKeys", "total_keys"]

@@ -1,8 +1,6 @@
 //! Finds a recipe by name or path, and applies the user's settings to it.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::Arc;
@@ -19,6 +17,7 @@ use crate::external::programs::{Copier, OwnPrograms, Program};
 use crate::external::stores::known::{self, BUILT_IN};
 use crate::external::stores::routes::Routes;
 use crate::hosts::cluster::StartError;
+use crate::os::text_file;
 
 /// The longest recipe, in bytes.
 const MAX_RECIPE: u64 = 1 << 20;
@@ -293,7 +292,7 @@ fn setting_variable(variable: &str, name: &str, value: &str) -> Result<String, S
 
 pub(super) fn read_routes(path: &Path) -> Result<Arc<Routes>, StartError> {
     let hint = "for a file to start from, type: cluster init routes";
-    let text = crate::os::text_file::read(path).map_err(|why| StartError::invalid(why, hint))?;
+    let text = text_file::read_small(path).map_err(|why| StartError::invalid(why, hint))?;
     let name = path.display().to_string();
     let routes = Routes::parse(&name, &text);
     routes
@@ -301,21 +300,15 @@ pub(super) fn read_routes(path: &Path) -> Result<Arc<Routes>, StartError> {
         .map_err(|why| StartError::invalid(format!("{name}: {why}"), hint))
 }
 
-fn read(path: &str) -> Result<String, StartError> {
-    let invalid = |why: String| StartError::invalid(why, "list the recipes: cluster engines");
-    let mut bytes = Vec::new();
-    match File::open(path).and_then(|file| file.take(MAX_RECIPE + 1).read_to_end(&mut bytes)) {
-        Err(_) if !path.contains(['/', '.']) => Err(invalid(format!(
-            "unknown engine {path:?} (engines: {}, or a FILE.toml)",
-            BUILT_IN.join(", ")
-        ))),
-        Err(error) => Err(invalid(format!("cannot read {path}: {error}"))),
-        Ok(size) if size as u64 > MAX_RECIPE => {
-            Err(invalid(format!("{path} is longer than {MAX_RECIPE} bytes")))
-        }
-        // The templates become files, whose readers may not expect the line ends of Windows.
-        Ok(_) => String::from_utf8(bytes)
-            .map(|text| text.replace("\r\n", "\n"))
-            .map_err(|_| StartError::invalid(format!("{path} is not UTF-8"), "save it as UTF-8")),
+fn read(source: &str) -> Result<String, StartError> {
+    let hint = "list the recipes: cluster engines";
+    let path = Path::new(source);
+
+    if !source.contains(['/', '.']) && !path.is_file() {
+        let engines = BUILT_IN.join(", ");
+        let why = format!("unknown engine {source:?} (engines: {engines}, or a FILE.toml)");
+        return Err(StartError::invalid(why, hint));
     }
+
+    text_file::read_at_most(path, MAX_RECIPE).map_err(|why| StartError::invalid(why, hint))
 }

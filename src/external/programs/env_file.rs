@@ -41,7 +41,7 @@ pub(crate) fn load(
     env: &mut Env,
     interpolator: &mut Interpolator,
 ) -> Result<()> {
-    let text = text_file::read(path).map_err(anyhow::Error::msg)?;
+    let text = text_file::read_small(path).map_err(anyhow::Error::msg)?;
 
     if let Err(mistake) = parse(&text, outer, env, interpolator) {
         let place = mistake.place(path);
@@ -59,7 +59,7 @@ pub(crate) fn shell_variables() -> Env {
 
 /// Like [`load`], for a file with passwords: an error quotes nothing of it.
 pub(crate) fn load_private(path: &Path, shell: &Env, env: &mut Env) -> Result<Incomplete> {
-    let text = text_file::read(path).map_err(anyhow::Error::msg)?;
+    let text = text_file::read_small(path).map_err(anyhow::Error::msg)?;
 
     parse(&text, &[shell], env, &mut Interpolator::default()).map_err(|mistake| {
         let place = mistake.place(path);
@@ -69,7 +69,7 @@ pub(crate) fn load_private(path: &Path, shell: &Env, env: &mut Env) -> Result<In
 
 /// Reads `format: raw`, in which quotes and dollar signs mean nothing.
 pub(crate) fn load_raw(path: &Path, outer: &Env, env: &mut Env) -> Result<()> {
-    let text = text_file::read(path).map_err(anyhow::Error::msg)?;
+    let text = text_file::read_small(path).map_err(anyhow::Error::msg)?;
 
     for line in text.lines().map(str::trim_start) {
         if line.starts_with('#') {

@@ -219,6 +219,19 @@ fn directory_of_a_run_and_utf16_are_read() {
 }
 
 #[test]
+fn unmarked_or_damaged_utf16_is_refused() {
+    let utf16 = |text: &str| Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
+    let unmarked = utf16(&rounds(2, 1));
+    let marked = [utf16("\u{feff}"), unmarked.clone()].concat();
+
+    let with_half_a_unit = [&marked[..], b"\n"].concat();
+    let with_half_a_pair = [&marked[..], b"\0\xd8"].concat();
+    for bytes in [unmarked, with_half_a_unit, with_half_a_pair] {
+        says(check(&["-"], bytes, 2), "save the file as UTF-8");
+    }
+}
+
+#[test]
 fn event_beyond_the_limit_is_refused() {
     let value = format!("\"{}\"", "x".repeat(16 << 20));
     for text in [

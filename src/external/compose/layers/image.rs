@@ -93,7 +93,7 @@ impl ImageFiles {
     /// Its scripts name files that a command such as `npm start` does not show.
     fn mention_package_json(&mut self) {
         let file = self.chooser.context.join("package.json");
-        self.chooser.mentions += &text_file::read(&file).unwrap_or_default();
+        self.chooser.mentions += &text_file::read_small(&file).unwrap_or_default();
     }
 
     /// Adds what the build lines seem to have made in the folder that stands for the working directory.

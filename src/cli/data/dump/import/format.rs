@@ -66,9 +66,10 @@ pub(super) fn check_is_text(beginning: &[u8]) -> Result<(), Stop> {
             "it is a workbook or a ZIP archive",
             "save the sheet as CSV in UTF-8, or unpack the archive",
         )),
+        // UTF-16 without a byte order mark can be valid UTF-8, with a NUL beside each letter.
         _ if beginning.iter().take(16).any(|byte| *byte == 0) => Err(Stop::refusal(
-            "it is binary data",
-            "give a text file with JSON or CSV",
+            "it is binary data, or text that is not UTF-8",
+            "save the file as UTF-8, in JSON or CSV",
         )),
         _ => Ok(()),
     }

@@ -1,5 +1,8 @@
 //! Opens the input of `import` as UTF-8 without a byte order mark, and reads its beginning ahead to tell its format.
 //!
+//! The input is UTF-8, or what its mark says: PowerShell and Excel write UTF-16. UTF-8 passes as it is, so that the reader
+//! of each format can name the line that is damaged.
+//!
 //! The readers of JSON and CSV would collect a value of any size. So the input fails when a [`Budget`] of bytes is
 //! spent, and each key renews the budget.
 
@@ -8,6 +11,8 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::path::Path;
 use std::rc::Rc;
+
+use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
 
 use crate::base::text::format_number;
 use crate::cli::data::dump::is_standard_stream;
@@ -49,13 +54,11 @@ impl Input {
     pub(super) fn new(opened: Source, max_entry_bytes: usize) -> io::Result<Input> {
         let mut source = opened.bytes;
         let mut beginning = read_beginning(&mut source)?;
-        let byte_order = ByteOrder::of(&beginning);
-        if let Some(order) = byte_order {
-            source = Box::new(Utf16 {
-                source: BufReader::new(Cursor::new(beginning).chain(source)),
-                order,
-                decoded: Cursor::default(),
-            });
+
+        let encoding = Encoding::for_bom(&beginning).map_or(UTF_8, |(encoding, _)| encoding);
+        if encoding != UTF_8 {
+            let whole = BufReader::new(Cursor::new(beginning).chain(source));
+            source = Box::new(Decoded::new(whole, encoding));
             beginning = read_beginning(&mut source)?;
         }
 
@@ -76,7 +79,7 @@ impl Input {
             beginning,
             text: BufReader::new(Box::new(bounded)),
             budget,
-            file: opened.regular_file.filter(|_| byte_order.is_none()),
+            file: opened.regular_file.filter(|_| encoding == UTF_8),
         })
     }
 }
@@ -127,70 +130,48 @@ impl<R: Read> Read for Bounded<R> {
     }
 }
 
-#[derive(Clone, Copy)]
-enum ByteOrder {
-    Little,
-    Big,
-}
-
-impl ByteOrder {
-    /// Recognises UTF-16 by its byte order mark, or by two characters of ASCII.
-    fn of(beginning: &[u8]) -> Option<ByteOrder> {
-        match beginning {
-            [0xff, 0xfe, ..] | [1..=127, 0, 1..=127, 0, ..] => Some(ByteOrder::Little),
-            [0xfe, 0xff, ..] | [0, 1..=127, 0, 1..=127, ..] => Some(ByteOrder::Big),
-            _ => None,
-        }
-    }
-}
-
-/// Decodes UTF-16, which PowerShell and Excel write. Damaged text is an error, because a substitute for a character
-/// would change a value.
-struct Utf16<R> {
+/// Converts a stream to UTF-8. Damaged text is an error, because a substitute for a character would change a value.
+struct Decoded<R> {
     source: R,
-    order: ByteOrder,
-    decoded: Cursor<Vec<u8>>,
+    decoder: Decoder,
+    unread: Cursor<String>,
+    has_ended: bool,
 }
 
-impl<R: BufRead> Utf16<R> {
-    fn next_unit(&mut self) -> io::Result<Option<u16>> {
-        if self.source.fill_buf()?.is_empty() {
-            return Ok(None);
+impl<R: BufRead> Decoded<R> {
+    fn new(source: R, encoding: &'static Encoding) -> Decoded<R> {
+        Decoded {
+            source,
+            decoder: encoding.new_decoder_without_bom_handling(),
+            unread: Cursor::default(),
+            has_ended: false,
         }
-
-        let mut bytes = [0; 2];
-        self.source.read_exact(&mut bytes).map_err(damaged)?;
-        Ok(Some(match self.order {
-            ByteOrder::Little => u16::from_le_bytes(bytes),
-            ByteOrder::Big => u16::from_be_bytes(bytes),
-        }))
     }
 
     fn decode_more(&mut self) -> io::Result<String> {
-        const UNITS: usize = 4096;
-        let mut units = Vec::new();
-        while let Some(unit) = self.next_unit()? {
-            units.push(unit);
-            let begins_pair = (0xD800..0xDC00).contains(&unit);
-            if units.len() >= UNITS + usize::from(begins_pair) {
-                break;
-            }
-        }
+        let bytes = self.source.fill_buf()?;
+        self.has_ended = bytes.is_empty();
 
-        String::from_utf16(&units).map_err(damaged)
+        let mut text = String::with_capacity(BEGINNING_BYTES);
+        let decoder = &mut self.decoder;
+        let (result, length) =
+            decoder.decode_to_string_without_replacement(bytes, &mut text, self.has_ended);
+        self.source.consume(length);
+
+        if let DecoderResult::Malformed(..) = result {
+            let message = "its UTF-16 is damaged; save the file as UTF-8";
+            return Err(io::Error::new(io::ErrorKind::InvalidData, message));
+        }
+        Ok(text)
     }
 }
 
-impl<R: BufRead> Read for Utf16<R> {
+impl<R: BufRead> Read for Decoded<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.decoded.fill_buf()?.is_empty() {
-            self.decoded = Cursor::new(self.decode_more()?.into_bytes());
+        // A pipe may deliver less than one character.
+        while self.unread.fill_buf()?.is_empty() && !self.has_ended {
+            self.unread = Cursor::new(self.decode_more()?);
         }
-        self.decoded.read(buffer)
+        self.unread.read(buffer)
     }
-}
-
-fn damaged(error: impl std::fmt::Display) -> io::Error {
-    let message = format!("its UTF-16 is damaged ({error})");
-    io::Error::new(io::ErrorKind::InvalidData, message)
 }
