@@ -1,6 +1,13 @@
 //! The key in a path: everything after `/key/`, percent-decoded once.
 
+use std::borrow::Cow;
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+
 use crate::base::value::{Key, MAX_KEY};
+
+/// Dots are encoded too, because clients resolve `..` in paths.
+const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'~');
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum InvalidKey {
@@ -21,36 +28,28 @@ pub fn decode(path: &str) -> Result<Key, InvalidKey> {
 
 /// Decodes the value of a query parameter, in which `+` stands for a space.
 pub(crate) fn decode_parameter(raw: &str) -> Result<String, InvalidKey> {
-    percent_decode(&raw.replace('+', " "))
+    percent_decode(&raw.replace('+', " ")).map(Cow::into_owned)
 }
 
 /// Percent-encodes `key` for a path.
 pub(crate) fn encode_key(key: &Key) -> String {
-    let mut path = String::new();
-    for byte in key.as_str().bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'~' => path.push(byte.into()),
-            // Dots are encoded too, because clients resolve `..` in paths.
-            _ => path.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    path
+    utf8_percent_encode(key.as_str(), ENCODED).to_string()
 }
 
-fn percent_decode(raw: &str) -> Result<String, InvalidKey> {
-    let mut bytes = Vec::with_capacity(raw.len());
-    let mut rest = raw.as_bytes();
-    while let Some((first, tail)) = rest.split_first() {
-        rest = tail;
-        if *first != b'%' {
-            bytes.push(*first);
-            continue;
-        }
-        let (code, tail) = rest.split_at_checked(2).ok_or(InvalidKey::Encoding)?;
-        bytes.push(hex(code[0])? << 4 | hex(code[1])?);
-        rest = tail;
+fn percent_decode(raw: &str) -> Result<Cow<'_, str>, InvalidKey> {
+    // The library would keep a `%` that begins no escape.
+    let mut escapes = raw.split('%').skip(1);
+    if !escapes.all(begins_with_hex_pair) {
+        return Err(InvalidKey::Encoding);
     }
-    String::from_utf8(bytes).map_err(|_| InvalidKey::Encoding)
+
+    let decoded = percent_decode_str(raw).decode_utf8();
+    decoded.map_err(|_| InvalidKey::Encoding)
+}
+
+fn begins_with_hex_pair(text: &str) -> bool {
+    let pair = text.as_bytes().get(..2);
+    pair.is_some_and(|pair| pair.iter().all(u8::is_ascii_hexdigit))
 }
 
 fn sized(key: &str) -> Result<Key, InvalidKey> {
@@ -59,11 +58,6 @@ fn sized(key: &str) -> Result<Key, InvalidKey> {
     } else {
         Err(InvalidKey::TooLong)
     }
-}
-
-fn hex(digit: u8) -> Result<u8, InvalidKey> {
-    let value = char::from(digit).to_digit(16).ok_or(InvalidKey::Encoding)?;
-    Ok(value as u8)
 }
 
 #[cfg(test)]
@@ -84,6 +78,12 @@ mod tests {
         ] {
             assert_eq!(decode(path), Ok(Key::new(key)), "{path}");
         }
+    }
+
+    #[test]
+    fn encoded_key_has_no_character_that_a_client_interprets() {
+        let key = Key::new("a-_~1/../é %");
+        assert_eq!(encode_key(&key), "a-_~1%2F%2E%2E%2F%C3%A9%20%25");
     }
 
     #[test]
