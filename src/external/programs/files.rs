@@ -13,8 +13,8 @@
 //! huge directory: read-only in a private network, and otherwise as one of the `snapshots`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::io;
+use std::fs::{self, Permissions};
+use std::io::{self, Write};
 use std::ops::Bound;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -112,6 +112,18 @@ pub(crate) fn draft() -> tempfile::Builder<'static, 'static> {
     builder
 }
 
+/// Writes `file` whole or not at all, with the permissions of any new file.
+pub(crate) fn write_atomically(file: &Path, bytes: &[u8]) -> io::Result<()> {
+    let folder = file.parent().unwrap_or(file);
+    let before_umask = Permissions::from_mode(0o666);
+    let mut draft = draft().permissions(before_umask).tempfile_in(folder)?;
+
+    draft.write_all(bytes)?;
+    draft.as_file().sync_all()?;
+    draft.persist(file)?;
+    Ok(())
+}
+
 /// Whether a [`draft`] can have this name.
 pub(crate) fn is_draft_name(name: &str) -> bool {
     name.strip_prefix(DRAFT_PREFIX).is_some_and(|letters| {
@@ -140,7 +152,7 @@ pub(crate) fn remove_if_present(path: &Path) -> io::Result<()> {
 
 /// Gives the user all rights on a directory and on each directory in it.
 fn allow_entering(directory: &Path) -> io::Result<()> {
-    fs::set_permissions(directory, fs::Permissions::from_mode(0o700))?;
+    fs::set_permissions(directory, Permissions::from_mode(0o700))?;
 
     for entry in fs::read_dir(directory)?.flatten() {
         if entry.file_type().is_ok_and(|kind| kind.is_dir()) {

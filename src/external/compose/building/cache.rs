@@ -24,7 +24,7 @@ use crate::external::compose::Project;
 use crate::external::compose::runs::RESULTS;
 use crate::external::compose::service::Build;
 use crate::external::programs::Files;
-use crate::external::programs::files::remove_all;
+use crate::external::programs::files::{remove_all, write_atomically};
 use crate::hosts::cluster::StartError;
 
 /// The text of this file is part of each hash. Earlier versions had one for all builds,
@@ -158,9 +158,7 @@ impl Cache {
     pub(super) fn keep(&self, tag: &Tag) -> io::Result<()> {
         let images = self.folder.join("images");
         fs::create_dir_all(&images)?;
-        let draft = self.tag_file.with_extension("new");
-        fs::write(&draft, serde_json::to_vec(tag)?)?;
-        fs::rename(draft, &self.tag_file)?;
+        write_atomically(&self.tag_file, &serde_json::to_vec(tag)?)?;
         if let Some(generation) = &self.new_generation {
             fs::write(&self.generation_file, generation)?;
         }

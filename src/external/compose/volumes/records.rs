@@ -21,6 +21,7 @@ use crate::external::compose::plan::{
 };
 use crate::external::processes::EngineSpec;
 use crate::external::programs::Program;
+use crate::external::programs::files::write_atomically;
 use crate::hosts::cluster::StartError;
 
 pub(super) const LIST: &str = "containers.json";
@@ -346,9 +347,6 @@ impl Volumes {
             return Ok(());
         }
 
-        let draft = file.with_extension("new");
-        fs::write(&draft, bytes)?;
-        fs::File::open(&draft)?.sync_all()?;
-        fs::rename(draft, file)
+        write_atomically(&file, &bytes)
     }
 }

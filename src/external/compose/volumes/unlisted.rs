@@ -185,6 +185,8 @@ fn is_file_of_cluster(path: &Path) -> bool {
 /// Whether a file manager has made `path`, or an interrupted command has left it as the copy of a list or of a volume.
 pub(super) fn is_disposable(path: &Path) -> bool {
     let name = name_of(path);
+
+    // A project of 0.7.0 may have the draft of a list under such a name.
     let stem = name.strip_suffix(".new");
     let is_of_list = stem.is_some_and(|stem| is_own_file_name(&format!("{stem}.json")));
     let is_of_desktop = path.file_name().is_some_and(is_desktop_file);
