@@ -5,19 +5,22 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::{ANONYMOUS, KEPT, NAMED, Volumes};
+use crate::base::debug_log::OrLog;
 use crate::base::text::join;
 use crate::external::compose::container::Container;
 use crate::external::programs::mounts::is_empty;
 use crate::external::programs::{Mount, Owner, Program, RealMount, Source};
 
 impl Volumes {
-    /// Gives each container its real mounts. The first `nodes` are the nodes.
+    /// Gives each container its real mounts, and makes the missing folders of its bind mounts. The first `nodes` are the nodes.
     pub(in crate::external::compose) fn mount_all(
         &self,
         containers: &mut [Container],
         nodes: usize,
     ) {
         for container in containers.iter_mut() {
+            self.make_bound_folders(&container.name, &container.files.mounts);
+
             let mounts = container.files.mounts.iter();
             let real = mounts.map(|mount| self.real_mount(&container.name, mount));
             container.files.real_mounts = real.collect();
@@ -33,6 +36,25 @@ impl Volumes {
                     mount.owner = Owner::Node;
                 }
             }
+        }
+    }
+
+    /// Docker makes a missing folder too, but as root. If that fails here, the service gets a folder of the project.
+    fn make_bound_folders(&self, service: &str, mounts: &[Mount]) {
+        for mount in mounts {
+            if let Some(path) = self.bound_path(service, mount)
+                && !path.exists()
+            {
+                fs::create_dir_all(path).or_log("make the folder of a bind mount");
+            }
+        }
+    }
+
+    /// Returns the user's path that `mount` binds, unless the project already has data in its place.
+    fn bound_path<'a>(&self, service: &str, mount: &'a Mount) -> Option<&'a Path> {
+        match &mount.source {
+            Source::Bind(path) if !self.has(&self.folder_of(service, mount)) => Some(path),
+            _ => None,
         }
     }
 
@@ -82,13 +104,12 @@ impl Volumes {
     }
 
     fn real_mount(&self, service: &str, mount: &Mount) -> RealMount {
-        let folder = self.folder_of(service, mount);
-        let (origin, owner) = match &mount.source {
-            // Docker makes a missing folder too, but as root.
-            Source::Bind(path) if !self.has(&folder) && exists_or_is_made(path) => {
-                (path.clone(), Owner::User)
+        let (origin, owner) = match self.bound_path(service, mount) {
+            Some(path) if path.exists() => (path.to_owned(), Owner::User),
+            _ => {
+                let folder = self.folder_of(service, mount);
+                (self.folder.join(folder), Owner::Project)
             }
-            _ => (self.folder.join(folder), Owner::Project),
         };
 
         RealMount {
@@ -120,10 +141,6 @@ impl Volumes {
             Source::Named(_) | Source::External(_) | Source::Anonymous => None,
         }
     }
-}
-
-fn exists_or_is_made(path: &Path) -> bool {
-    path.exists() || fs::create_dir_all(path).is_ok()
 }
 
 /// Lists a volume once for each of `nodes` that can write to it.
