@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::messages::{self, LENGTH_BYTES, Row, field};
-use super::protocol::framing::letters::{error_field, server};
+use super::protocol::letters::{error_field, server};
 use crate::base::sync::Mutex;
 use crate::client::data::RequestError;
 

@@ -3,7 +3,7 @@
 //! A message is a letter, a length that includes itself, and a body. Strings end with a zero. All values are text.
 
 use super::protocol::framing;
-use super::protocol::framing::letters::client;
+use super::protocol::letters::client;
 use crate::base::text::cut;
 
 pub(super) const LENGTH_BYTES: usize = 4;

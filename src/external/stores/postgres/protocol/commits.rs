@@ -12,9 +12,9 @@
 
 use std::sync::Arc;
 
-use super::super::statement::{CONNECT, SYNC, Statement};
-use super::super::transaction::Status;
 use super::pipeline::Kind;
+use super::statement::{CONNECT, SYNC, Statement};
+use super::transaction::Status;
 
 /// What a Sync would commit now.
 #[derive(Clone, Copy, Default, PartialEq)]

@@ -4,13 +4,9 @@
 //!
 //! Only the first 16 KiB of a message are kept, so the proxy does not see the rest of a longer statement.
 
-// The module `protocol` explains these paths.
-#[path = "letters.rs"]
-pub(crate) mod letters;
-
 use std::hash::{DefaultHasher, Hasher};
 
-use letters::client::FIRST;
+use super::letters::client::FIRST;
 
 /// Only the beginning of a body is kept. That is enough to name a statement.
 const MAX_KEPT_BYTES: usize = 16 << 10;
@@ -23,7 +19,7 @@ const HEAD_BYTES: usize = 1 + LENGTH_BYTES;
 
 /// The bytes do not follow the protocol, or exceed a limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Unreadable;
+pub struct Unreadable;
 
 /// What [`Framer::feed`] has done.
 pub(crate) struct Fed {

@@ -2,15 +2,19 @@
 //!
 //! A `session` follows the messages of one connection, and `statement` reads their SQL. This file converts their
 //! results for triggers and reports. The proxy can read only plain connections, so `declining` turns down encryption.
-//!
-//! `tests/fuzz` includes `framing`, `session`, `statement` and `transaction` by their paths, also in released versions.
-//! So these four import only each other and `std`, and declare the other files that they need as submodules. With
-//! `#[path]`, Rust finds those in this folder in both cases.
 
+mod command;
+mod commits;
 mod declining;
 pub(super) mod framing;
+pub(super) mod letters;
+mod lexer;
+mod outcome;
+mod pipeline;
+mod prepared;
 pub(crate) mod session;
-mod statement;
+pub(crate) mod statement;
+mod tag;
 #[cfg(test)]
 mod tests;
 mod transaction;

@@ -3,8 +3,8 @@
 //! A CommandComplete proves no effect, because the transaction may still be rolled back. So the answers only collect
 //! [`Evidence`], and [`Evidence::outcome`] decides when the request ends.
 
-use super::super::transaction::{Change, Status};
 use super::tag::Writes;
+use super::transaction::{Change, Status};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Outcome {
@@ -29,8 +29,8 @@ pub(crate) enum Outcome {
 }
 
 /// A request that has ended. `T` is the caller's handle for it.
-pub(crate) struct Ended<T> {
-    pub(crate) handle: T,
+pub struct Ended<T> {
+    pub handle: T,
     pub(crate) outcome: Outcome,
     /// Numbers the transactions of the connection.
     pub(crate) transaction: u64,

@@ -15,10 +15,10 @@ use std::collections::VecDeque;
 use std::mem;
 use std::sync::Arc;
 
-use super::super::statement::Statement;
-use super::super::transaction::{Change, Status, Transaction};
 use super::outcome::{Context, Ended, Evidence, Outcome};
+use super::statement::Statement;
 use super::tag::{Completion, Tag};
+use super::transaction::{Change, Status, Transaction};
 
 /// The most messages that may wait for their outcome.
 const MAX_MESSAGES: usize = 65_536;

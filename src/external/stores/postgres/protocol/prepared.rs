@@ -9,7 +9,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use super::super::statement::Statement;
+use super::statement::Statement;
 
 /// The most prepared statements and portals that are remembered. Further ones have no name in reports.
 const MAX_NAMES: usize = 4096;

@@ -10,29 +10,17 @@
 //! server ─────────────────────────────────────────────▶ Pipeline (which request is answered?) ─▶ Ended
 //! ```
 
-// The module `protocol` explains these paths.
-#[path = "commits.rs"]
-mod commits;
-#[path = "outcome.rs"]
-mod outcome;
-#[path = "pipeline.rs"]
-mod pipeline;
-#[path = "prepared.rs"]
-mod prepared;
-#[path = "tag.rs"]
-mod tag;
-
 use std::sync::Arc;
 
-use super::framing::letters::{client, error_field, server};
+use super::commits::NextCommit;
 use super::framing::{Framer, Unreadable, field, string};
+use super::letters::{client, error_field, server};
+pub(crate) use super::outcome::{Ended, Outcome};
+use super::pipeline::{Kind, Pipeline};
+use super::prepared::{Bound, Prepared};
 use super::statement::{CONNECT, SYNC, Statement};
+use super::tag::Completion;
 use super::transaction::Status;
-use commits::NextCommit;
-pub(crate) use outcome::{Ended, Outcome};
-use pipeline::{Kind, Pipeline};
-use prepared::{Bound, Prepared};
-use tag::Completion;
 
 // A first message begins with the version of the protocol, or with one of these codes.
 pub(crate) const SSL_REQUEST: u32 = 80_877_103;
@@ -63,7 +51,7 @@ const READ_OF_SERVER: &[u8] = &[
 ];
 
 /// What the client sends.
-pub(crate) struct Request {
+pub struct Request {
     pub(crate) statement: Arc<Statement>,
     /// For a commit: the last write of its transaction, or else the last statement.
     pub(crate) after: Option<Arc<Statement>>,
@@ -80,7 +68,7 @@ enum Phase {
 }
 
 /// `T` is the caller's handle for a request.
-pub(crate) struct Session<T> {
+pub struct Session<T> {
     phase: Phase,
     client: Framer,
     server: Framer,
@@ -122,7 +110,7 @@ impl<T> Default for Session<T> {
 impl<T> Session<T> {
     /// Takes bytes of the client up to the end of one message, and returns their number. If they complete a request,
     /// `begin` gives its handle.
-    pub(crate) fn read_client(
+    pub fn read_client(
         &mut self,
         bytes: &[u8],
         begin: impl FnOnce(&Request) -> T,
@@ -224,7 +212,7 @@ impl<T> Session<T> {
 
     /// Takes bytes of the server up to the end of one message, and returns their number. Adds the requests that they
     /// end to `ended`.
-    pub(crate) fn read_server(
+    pub fn read_server(
         &mut self,
         bytes: &[u8],
         ended: &mut Vec<Ended<T>>,

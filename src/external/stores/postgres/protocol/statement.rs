@@ -7,16 +7,10 @@
 //! `'C:\'`. The fields describe the part before that, and a text that `framing` may have cut never counts as
 //! overwriting.
 
-// The module `protocol` explains these paths.
-#[path = "command.rs"]
-mod command;
-#[path = "lexer.rs"]
-mod lexer;
-
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use command::Command;
-use lexer::{Token, tokens};
+use super::command::Command;
+use super::lexer::{Token, tokens};
 
 /// The verb of the request that starts a session, with its authentication.
 pub(crate) const CONNECT: &str = "CONNECT";
@@ -31,7 +25,7 @@ const MAY_BE_CUT_BYTES: usize = 16_000;
 /// Of several commands, `verb`, `name`, `table`, `has_uncounted_writes`, `has_steps` and `is_conditional` describe only
 /// the main one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Statement {
+pub struct Statement {
     /// The command in capitals. Synonyms have one name, such as `COMMIT` for `END`. It is also `COMMIT` for a text with
     /// both a write and a commit.
     pub(crate) verb: String,
@@ -72,7 +66,7 @@ impl Statement {
         self.is_write || self.hides_writes
     }
 
-    pub(crate) fn parse(sql: &[u8]) -> Statement {
+    pub fn parse(sql: &[u8]) -> Statement {
         let tokens = tokens(sql);
         let parts = tokens.split(|token| *token == Token::Sign(b';'));
         let commands: Vec<Command> = parts.filter_map(Command::new).collect();

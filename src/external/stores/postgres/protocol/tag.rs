@@ -7,8 +7,8 @@
 //! A statement can wrongly count as having written nothing. That happens if it reads a view that calls a function that
 //! writes, or if it reports 0 rows although one of its triggers has written.
 
-use super::super::statement::Statement;
-use super::super::transaction::Change;
+use super::statement::Statement;
+use super::transaction::Change;
 
 /// These commands return their tag without a change of data.
 const READS: &str = "BEGIN CLOSE DEALLOCATE DECLARE DISCARD EXPLAIN FETCH LISTEN LOCK MOVE PREPARE RELEASE RESET \
