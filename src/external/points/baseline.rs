@@ -5,7 +5,7 @@
 //!
 //! Three loops repeat the command, each inside the previous one:
 //!
-//! 1. `baseline_with` starts again with another form of the URL after a failure.
+//! 1. `baseline` starts again with another form of the URL after a failure.
 //! 2. `repeat_until_confirmed` collects successful runs until there are enough, and their turns agree.
 //! 3. `run_without_faults` retries a failed run if a connection without encryption was refused.
 
@@ -43,7 +43,7 @@ pub(crate) struct Baseline {
 
 impl Runner<'_> {
     /// Runs the command without faults, and changes `urls` until that succeeds. Returns `None` after an interruption.
-    pub(crate) async fn baseline_with(
+    pub(crate) async fn baseline(
         &self,
         urls: &UrlForms,
         progress: &dyn Progress,

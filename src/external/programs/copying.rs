@@ -38,15 +38,11 @@ type Update<'a> = &'a mut dyn FnMut() -> io::Result<()>;
 
 impl Files {
     /// Makes the copy at `root`. If `data` has outlived an earlier cluster, the copy keeps what the node has written.
-    pub(crate) fn copy(&self, root: &Path, data: &Path) -> io::Result<()> {
+    ///
+    /// Leaves each entry that [has an original](Self::has_original) to `update`, if that is given.
+    pub(crate) fn copy(&self, root: &Path, data: &Path, update: Option<Update>) -> io::Result<()> {
         let awaited = format!("the copy of the files into {}", root.display());
-        explain_wait(&awaited, || self.write_copy(root, data, None))
-    }
-
-    /// Like [`copy`](Self::copy), but leaves each entry that [has an original](Self::has_original) to `update`.
-    pub(crate) fn copy_with(&self, root: &Path, data: &Path, update: Update) -> io::Result<()> {
-        let awaited = format!("the copy of the files into {}", root.display());
-        explain_wait(&awaited, || self.write_copy(root, data, Some(update)))
+        explain_wait(&awaited, || self.write_copy(root, data, update))
     }
 
     /// Whether the entry is copied from the image or from the user's files, and lies in no volume.

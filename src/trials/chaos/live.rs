@@ -53,12 +53,8 @@ pub struct LiveRun {
 }
 
 impl LiveRun {
-    pub async fn play(&self) -> Result<RecordedRun, LiveError> {
-        self.play_under(None, Duplicates::AnyRequest).await
-    }
-
-    /// Plays beside another client, whose end `load_ended` announces. The schedule ends with that client at the latest,
-    /// and the cluster settles only after it.
+    /// Plays the plan. If another client runs beside it, `load_ended` announces its end: the schedule ends with that
+    /// client at the latest, and the cluster settles only after it.
     pub(crate) async fn play_under(
         &self,
         load_ended: Option<&CancellationToken>,

@@ -41,11 +41,6 @@ pub struct ChaosOptions {
     pub expect: Expect,
 }
 
-/// Generates a plan for the built-in store.
-pub fn generate(options: &ChaosOptions, seed: u64) -> Plan {
-    generate_for(options, seed, StoreOptions::default())
-}
-
 /// Generates a plan that asks only for what the store offers, and says how it differs from the request.
 pub(crate) fn for_store(
     requested: &ChaosOptions,
@@ -76,7 +71,7 @@ pub(crate) fn for_store(
         );
     }
 
-    let plan = generate_for(&options, seed, store);
+    let plan = generate(&options, seed, store);
     let wants_quick_restart =
         restarts_processes(Subject::of(store.store)) && options.faults.contains(&FaultKind::Crash);
     if wants_quick_restart && !plan.steps.iter().any(|step| plan.is_quick_restart(step)) {
@@ -90,7 +85,7 @@ pub(crate) fn for_store(
     })
 }
 
-fn generate_for(options: &ChaosOptions, seed: u64, store: StoreOptions) -> Plan {
+pub(super) fn generate(options: &ChaosOptions, seed: u64, store: StoreOptions) -> Plan {
     let faults = schedule_faults(options, seed, store);
     let operations = draw_operations(options, seed, store);
 
@@ -178,8 +173,14 @@ pub(super) mod tests {
     #[test]
     fn same_seed_generates_the_same_plan() {
         let options = options(&FaultKind::ALL, &[Target::Leader, Target::Random]);
-        assert_eq!(generate(&options, 7), generate(&options, 7));
-        assert_ne!(generate(&options, 7).steps, generate(&options, 8).steps);
+        assert_eq!(
+            generate(&options, 7, StoreOptions::default()),
+            generate(&options, 7, StoreOptions::default())
+        );
+        assert_ne!(
+            generate(&options, 7, StoreOptions::default()).steps,
+            generate(&options, 8, StoreOptions::default()).steps
+        );
     }
 
     #[test]
@@ -189,7 +190,7 @@ pub(super) mod tests {
             snapshot_every: Some(17),
             ..options(&[], &[])
         };
-        let scale = generate(&options, 1).scale;
+        let scale = generate(&options, 1, StoreOptions::default()).scale;
         assert_eq!(
             (scale.write_timeout, scale.snapshot_every),
             (1_234_000, Some(17))
@@ -199,7 +200,11 @@ pub(super) mod tests {
     #[test]
     fn operations_do_not_depend_on_the_faults() {
         let operations = |faults: &[FaultKind]| {
-            let plan = generate(&options(faults, &[Target::Random]), 3);
+            let plan = generate(
+                &options(faults, &[Target::Random]),
+                3,
+                StoreOptions::default(),
+            );
             let is_operation = |timed: &TimedStep| matches!(timed.step, PlanStep::Invoke { .. });
             plan.steps
                 .into_iter()
@@ -213,7 +218,11 @@ pub(super) mod tests {
 
     #[test]
     fn every_fault_is_healed_and_start_and_end_are_quiet() {
-        let plan = generate(&options(&FaultKind::ALL, &[Target::Random]), 5);
+        let plan = generate(
+            &options(&FaultKind::ALL, &[Target::Random]),
+            5,
+            StoreOptions::default(),
+        );
         let mut open = std::collections::BTreeSet::new();
         for timed in &plan.steps {
             match timed.step {
@@ -234,7 +243,11 @@ pub(super) mod tests {
     #[test]
     fn faults_are_aimed_at_the_chosen_target() {
         for target in [[Target::Leader], [Target::Minority], [Target::All]] {
-            let plan = generate(&options(&[FaultKind::Crash], &target), 1);
+            let plan = generate(
+                &options(&[FaultKind::Crash], &target),
+                1,
+                StoreOptions::default(),
+            );
             let faults = faults(&plan);
             let is_aimed = |fault: &&Fault| fault.nodes() == Some(&target[..]);
             assert!(

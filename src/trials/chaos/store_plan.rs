@@ -601,7 +601,8 @@ mod tests {
         let plan = with(StoreOptions::default(), Consistency::Local)
             .unwrap()
             .plan;
-        assert_eq!(faults(&plan), faults(&generate(&options, 1)));
+        let built_in = generate(&options, 1, StoreOptions::default());
+        assert_eq!(faults(&plan), faults(&built_in));
         let mut reads = calls(&plan).filter_map(|(_, call)| call.reading());
         assert!(reads.all(|read| matches!(read, ReadConsistency::Local(_))));
         let store = plain_store();

@@ -370,7 +370,7 @@ pub(super) mod tests {
             keys: 1,
             expect: Expect::Promised,
         };
-        plan_generator::generate(&options, 1)
+        plan_generator::generate(&options, 1, Default::default())
     }
 
     #[test]

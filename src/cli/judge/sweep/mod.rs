@@ -192,7 +192,7 @@ async fn sweep(args: &Sweep, global: &GlobalArgs, ending: &Ending<'_>) -> Result
     let progress = ProgressLine::new(global);
     progress.summarize("running the command without faults".to_owned());
     let baseline = progress
-        .show_during(runner.baseline_with(&urls, &progress))
+        .show_during(runner.baseline(&urls, &progress))
         .await;
     guard.check()?;
     // The first boot may have changed the network.

@@ -238,7 +238,7 @@ fn copy(files: &Files, folder: &Path) -> io::Result<()> {
 
     // npm installs into the nearest folder with this file, which must not be the user's.
     fs::write(folder.join("package.json"), "{}\n")?;
-    files.copy(&folder.join("context"), &folder.join("root"))?;
+    files.copy(&folder.join("context"), &folder.join("root"), None)?;
 
     // Cargo would take a workspace of the user's project for that of the copy.
     let manifest = folder.join("context/Cargo.toml");

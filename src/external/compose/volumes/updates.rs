@@ -73,7 +73,7 @@ impl Copier for Volumes {
             saved: Vec::new(),
         };
         match scope {
-            Scope::All => files.copy_with(root, data, &mut || update.container())?,
+            Scope::All => files.copy(root, data, Some(&mut || update.container()))?,
             Scope::Mounts => {
                 files.update_snapshots(root)?;
                 update.mounts(scope)?;

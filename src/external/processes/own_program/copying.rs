@@ -38,7 +38,7 @@ impl Environment {
         let Some(copier) = self.spec.copier.clone() else {
             return match program.files.clone() {
                 Some(files) if scope == Scope::All => {
-                    run_blocking(move || files.copy(&root, &data)).await?
+                    run_blocking(move || files.copy(&root, &data, None)).await?
                 }
                 _ => fs::create_dir_all(data),
             };
