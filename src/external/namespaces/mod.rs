@@ -100,8 +100,7 @@ pub(crate) struct Plan {
     pub(crate) shown: Vec<PathBuf>,
     /// An outer one comes before those inside it.
     pub(crate) mounts: Vec<Bind>,
-    /// The folders of `cluster` that no mount may show, without links. The plan of an earlier version lacks this.
-    #[serde(default)]
+    /// The folders of `cluster` that no mount may show, without links.
     pub(crate) hidden: Vec<PathBuf>,
     pub(crate) hostname: String,
     pub(crate) directory: PathBuf,

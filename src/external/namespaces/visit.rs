@@ -71,13 +71,11 @@ pub(super) fn guard() -> ExitCode {
             return Err(io::ErrorKind::InvalidInput.into());
         };
 
-        // A cluster that an earlier version has started keeps no mark.
-        if let Ok(mark) = File::open(RunningMark::path(file.as_ref())) {
-            thread::spawn(move || {
-                mark.lock_shared().or_log("wait for the end of the service");
-                std::process::exit(0);
-            });
-        }
+        let mark = File::open(RunningMark::path(file.as_ref()))?;
+        thread::spawn(move || {
+            mark.lock_shared().or_log("wait for the end of the service");
+            std::process::exit(0);
+        });
 
         let has_command_ended = io::stdin().read_exact(&mut [0]).is_ok();
         if has_command_ended {
