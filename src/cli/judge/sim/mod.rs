@@ -1,8 +1,10 @@
 //! `sim`: runs the protocol in virtual time, under random faults or in every possible order.
 //!
 //! The command has three forms. It searches many seeds (`run_many`), plays one seed or one saved run (`run_one`), or
-//! checks the model (`model_check.rs`). `report.rs` describes the result of the first two.
+//! checks the model (`model_check.rs`). `forms.rs` says which flags each takes, and `report.rs` describes the result of
+//! the first two.
 
+mod forms;
 mod inspected_run;
 mod live_counterexample;
 mod model_check;
@@ -23,6 +25,7 @@ use clap::Args;
 use signal_hook::consts::{SIGINT, SIGTERM};
 
 use crate::base::rules::MissingRules;
+use crate::cli::judge::sim::forms::{SEARCH_ONLY, SeparateForms};
 use crate::cli::judge::sim::report::SearchReport;
 use crate::cli::judge::sim::resume::SearchFile;
 use crate::cli::judge::sim::search_config::SearchConfig;
@@ -54,12 +57,13 @@ use crate::sim::{
     --html story.html
   cluster sim --raft --without election-restriction --explain   shows what this rule prevents
   cluster sim --exhaustive --raft --nodes 3 --depth 8   checks every interleaving of 8 steps")]
+#[command(separate_forms())]
 pub(crate) struct Sim {
     /// Number of seeds (1000), or a range of seeds (5..900)
     #[arg(long, value_name = "SEEDS", default_value = "100", value_parser = search_config::seeds)]
     seeds: search_config::Seeds,
     /// Run only this seed
-    #[arg(long, value_name = "SEED", conflicts_with = "seeds")]
+    #[arg(long, value_name = "SEED", conflicts_with_all = SEARCH_ONLY)]
     seed: Option<u64>,
     /// Duration of fault injection, in virtual time
     #[arg(long = "for", alias = "time", value_name = "DURATION", default_value = "5m", value_parser = duration)]
@@ -89,8 +93,9 @@ pub(crate) struct Sim {
     /// Stop at the first seed that fails
     #[arg(long)]
     until_found: bool,
-    /// Print every event of the run (requires --seed)
+    /// Print every event of the run (requires --seed or --replay)
     #[arg(long, requires = "seed", conflicts_with_all = ["shrink", "stats", "keep"])]
+    #[arg(conflicts_with_all = SEARCH_ONLY)]
     trace: bool,
     /// Shrink the first failing run to a minimal counterexample
     ///
@@ -107,10 +112,12 @@ pub(crate) struct Sim {
     #[arg(long)]
     stats: bool,
     /// Save progress to this file, and resume from it on the next run
-    #[arg(long, value_name = "FILE", conflicts_with = "seed", value_hint = clap::ValueHint::FilePath)]
+    #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     resume: Option<PathBuf>,
     /// Replay a run that was saved with --keep
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["seeds", "seed", "resume", "without"], value_hint = clap::ValueHint::FilePath)]
+    ///
+    /// The file determines the mode, the nodes, the faults, the workload and the guarantee.
+    #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     replay: Option<PathBuf>,
     /// Save the first failing run to this file, for --replay
     ///
@@ -150,18 +157,18 @@ fn files(args: &Sim) -> Files {
 }
 
 fn simulate(args: &Sim, global: &GlobalArgs) -> Result<Summary, CliError> {
+    if args.trace && global.json {
+        return Err(
+            CliError::usage("--trace prints text, not JSON").hint("leave out --json or --trace")
+        );
+    }
+
     if args.exhaustive.is_enabled() {
         slow_build::note(global);
         return model_check::run(args, global);
     }
     if let Some(file) = &args.replay {
         return run_one(args, global, &resume::read_run(file)?, None);
-    }
-
-    if args.trace && global.json {
-        return Err(
-            CliError::usage("--trace prints text, not JSON").hint("leave out --json or --trace")
-        );
     }
 
     let config = SearchConfig::from_args(args)?;

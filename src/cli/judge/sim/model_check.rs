@@ -34,8 +34,7 @@ const DEFAULT_NODES: u8 = 3;
 pub(super) struct ModelCheckArgs {
     /// Instead of random runs, check every interleaving of message deliveries, losses, crashes and timeouts within the
     /// limits below
-    #[arg(long, conflicts_with_all = ["seeds", "seed", "time", "faults",
-        "clients", "ops", "expect", "jobs", "until_found", "trace", "shrink", "explain", "html", "stats", "resume", "replay"])]
+    #[arg(long)]
     exhaustive: bool,
     /// Maximum number of steps in a sequence [default: unlimited]
     #[arg(long, value_name = "N", requires = "exhaustive")]

@@ -5,10 +5,11 @@ use std::ops::Range;
 use clap::ValueEnum;
 
 use crate::base::text::join;
+use crate::base::types::Mode;
 use crate::cli::judge::sim::Sim;
 use crate::cli::shared::CliError;
 use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
-use crate::cli::shared::mode_args::ModeFlags;
+use crate::cli::shared::mode_args::{ModeFlags, advice_for_raft};
 use crate::model::plan::{Expect, FaultKind};
 use crate::sim::{Options, SeedSearch};
 
@@ -81,6 +82,9 @@ impl SearchConfig {
         let mode = args.mode.mode(None);
         let raft_options = args.mode.raft_options(mode)?;
         let missing_rules = args.rules.missing_rules(mode)?;
+        check_workload(args)?;
+        check_faults(&args.faults.0, mode)?;
+
         let options = Options {
             nodes: args.nodes.map(usize::from),
             mode,
@@ -117,4 +121,24 @@ impl SearchConfig {
         let command = CommandLine::new("sim").option("seed", seed);
         command.args(&self.flags).to_string()
     }
+}
+
+fn check_workload(args: &Sim) -> Result<(), CliError> {
+    if args.ops == Some(0) && args.clients.is_some() {
+        let message = "--clients has no effect with --ops 0, where no client sends a request";
+        return Err(CliError::usage(message).hint("leave out one of them"));
+    }
+    Ok(())
+}
+
+/// `all` stands for the faults that are possible.
+fn check_faults(faults: &[FaultKind], mode: Mode) -> Result<(), CliError> {
+    let names_membership = faults != FaultKind::ALL && faults.contains(&FaultKind::Membership);
+    if names_membership && !mode.is_linearizable() {
+        let message = format!(
+            "--faults membership needs raft elections with quorum or sync replication, but the mode is {mode}"
+        );
+        return Err(CliError::usage(message).hint(advice_for_raft(mode)));
+    }
+    Ok(())
 }
