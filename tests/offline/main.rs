@@ -16,3 +16,4 @@ mod disk;
 mod protocol;
 mod sim;
 mod story;
+mod unused_flags;

@@ -23,53 +23,159 @@ struct Flags {
     up: Up,
 }
 
+/// The flags of `up` that no temporary cluster uses.
+const UNUSED: [&str; 10] = [
+    "control-port",
+    "control-host",
+    "detach",
+    "html",
+    "time",
+    "seed",
+    "logs",
+    "record",
+    "record-inputs",
+    "of-record",
+];
+
+/// The flags of `up` that shape the protocol of the built-in store. A plan or a scenario can carry them.
+pub(crate) const PROTOCOL_FLAGS: [&str; 13] = [
+    "nodes",
+    "election",
+    "replication",
+    "raft",
+    "fixed-timeout",
+    "no-pre-vote",
+    "no-check-quorum",
+    "without",
+    "write-timeout",
+    "snapshot-every",
+    "heartbeat",
+    "election-timeout",
+    "course",
+];
+
+/// The flags of `up` that put other programs in the place of the built-in store.
+pub(crate) const STORE_FLAGS: [&str; 10] = [
+    "engine", "set", "exec", "compose", "build", "network", "services", "routes", "contract",
+    "failover",
+];
+
+/// What `--up` and the flags beside it say together.
+struct Parsed {
+    up: Up,
+    /// The long names of the flags that the user has given.
+    names: Vec<String>,
+}
+
 /// Returns the cluster that `--up` and the flags `beside` it describe; `None` if there are no such flags. It uses free
 /// ports unless the flags contain `--port`.
 pub(crate) fn parse(flags: Option<&str>, beside: &SubjectArgs) -> Result<Option<Up>, CliError> {
     if flags.is_none() && beside.is_empty() {
         return Ok(None);
     }
-    let place = match flags {
-        Some(flags) if beside.is_empty() => format!("--up '{flags}': "),
-        Some(flags) => format!("--up '{flags}', with the flags beside it: "),
-        None => String::new(),
-    };
-    let has_secrets = !(beside.urls.is_empty() && beside.variables.is_empty());
-    let invalid = |why: &str| CliError::usage(mask_flags(&format!("{place}{why}"), has_secrets));
-    let words = shlex::split(flags.unwrap_or_default());
-    let words = words.ok_or_else(|| invalid("a closing quote is missing"))?;
-    let has_servers = !beside.urls.is_empty() || words.iter().any(|it| it.starts_with("--server"));
-    let refused = |kind, why: String| match kind {
-        ErrorKind::ArgumentConflict if has_servers => CliError::usage(why)
-            .hint("a cluster consists either of your servers, or of nodes that it starts"),
-        _ => invalid(&why).hint("see: cluster up --help"),
-    };
-    // What a flag needs may stand beside `--up`.
-    let mut command = NEEDS.iter().fold(Flags::command(), |command, (id, _)| {
-        command.mut_arg(id, |arg| arg.requires(Resettable::Reset))
-    });
-    let parsed = command.try_get_matches_from_mut(&words);
-    let parsed = parsed.and_then(|matches| Ok((Flags::from_arg_matches(&matches)?.up, matches)));
-    let (mut up, matches) = parsed.map_err(|error| refused(error.kind(), clap_message(&error)))?;
-    let is_inside = |id: &str| matches.value_source(id) == Some(ValueSource::CommandLine);
-    let mut names = Vec::from_iter(beside.given().into_iter().map(|(name, _)| name));
-    names.extend(beside.remote.then_some("remote"));
-    let all = || command.get_arguments();
-    let mut given = Vec::from_iter(all().filter(|arg| is_inside(arg.get_id().as_str())));
-    given.extend(all().filter(|arg| names.iter().any(|name| arg.get_long() == Some(name))));
-    check_relations(&command, &given).map_err(|(kind, why)| refused(kind, why))?;
-    // These would have no effect on a temporary cluster.
-    let mut useless = ["control_port", "detach", "html", "time", "seed", "logs"].into_iter();
-    if let Some(flag) = useless.find(|id| is_inside(id)) {
-        let flag = flag.replace('_', "-");
-        return Err(invalid(&format!("--{flag} has no effect here")).hint("leave it out"));
+
+    let Parsed { up, names } = Parts { flags, beside }.parse()?;
+    if let Some(name) = names.iter().find(|name| UNUSED.contains(&name.as_str())) {
+        return Err(no_effect(name, "in --up"));
     }
-    if !up.command.is_empty() {
-        return Err(invalid("--up takes only flags")
-            .hint("put the command after the last --, outside the quotes"));
-    }
-    up.subject.merge(beside.clone());
+
     Ok(Some(up.on_free_ports()))
+}
+
+/// Refuses each flag that is not among the `used` ones, so that `user` cannot ignore a flag that `up` gains later.
+pub(crate) fn refuse_unused(
+    flags: Option<&str>,
+    beside: &SubjectArgs,
+    used: &[&str],
+    user: &str,
+) -> Result<(), CliError> {
+    let Parsed { names, .. } = Parts { flags, beside }.parse()?;
+
+    match names.iter().find(|name| !used.contains(&name.as_str())) {
+        Some(name) => Err(no_effect(name, &format!("with {user}"))),
+        None => Ok(()),
+    }
+}
+
+fn no_effect(name: &str, circumstance: &str) -> CliError {
+    CliError::usage(format!("--{name} has no effect {circumstance}")).hint("leave it out")
+}
+
+/// The value of `--up`, and the flags beside it.
+struct Parts<'a> {
+    flags: Option<&'a str>,
+    beside: &'a SubjectArgs,
+}
+
+impl Parts<'_> {
+    fn parse(&self) -> Result<Parsed, CliError> {
+        let words = shlex::split(self.flags.unwrap_or_default());
+        let words = words.ok_or_else(|| self.invalid("a closing quote is missing"))?;
+
+        // What a flag needs may stand beside `--up`.
+        let mut command = NEEDS.iter().fold(Flags::command(), |command, (id, _)| {
+            command.mut_arg(id, |arg| arg.requires(Resettable::Reset))
+        });
+        let refused = |error: clap::Error| self.refused(&words, error.kind(), clap_message(&error));
+        let matches = command.try_get_matches_from_mut(&words).map_err(refused)?;
+        let mut up = Flags::from_arg_matches(&matches).map_err(refused)?.up;
+
+        let given = self.given(&command, &matches);
+        check_relations(&command, &given).map_err(|(kind, why)| self.refused(&words, kind, why))?;
+        if !up.command.is_empty() {
+            let hint = "put the command after the last --, outside the quotes";
+            return Err(self.invalid("--up takes only flags").hint(hint));
+        }
+
+        up.subject.merge(self.beside.clone());
+        let names = given.iter().filter_map(|arg| arg.get_long());
+        Ok(Parsed {
+            up,
+            names: names.map(str::to_owned).collect(),
+        })
+    }
+
+    /// Lists the flags inside `--up`, and then those beside it. A flag that stands in both parts is listed twice.
+    fn given<'c>(&self, command: &'c Command, inside: &ArgMatches) -> Vec<&'c Arg> {
+        let options = [self.beside.given(), self.beside.given_kept()].concat();
+        let mut names_beside = Vec::from_iter(options.into_iter().map(|(name, _)| name));
+        names_beside.extend(self.beside.remote.then_some("remote"));
+
+        let is_inside = |arg: &&Arg| {
+            inside.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine)
+        };
+        let is_beside = |arg: &&Arg| {
+            arg.get_long()
+                .is_some_and(|name| names_beside.contains(&name))
+        };
+
+        let mut given = Vec::from_iter(command.get_arguments().filter(is_inside));
+        given.extend(command.get_arguments().filter(is_beside));
+        given
+    }
+
+    fn refused(&self, words: &[String], kind: ErrorKind, why: String) -> CliError {
+        let is_server = |word: &String| word.starts_with("--server");
+        let has_servers = !self.beside.urls.is_empty() || words.iter().any(is_server);
+
+        if has_servers && kind == ErrorKind::ArgumentConflict {
+            let hint = "a cluster consists either of your servers, or of nodes that it starts";
+            return CliError::usage(why).hint(hint);
+        }
+        self.invalid(&why).hint("see: cluster up --help")
+    }
+
+    fn invalid(&self, why: &str) -> CliError {
+        let Parts { flags, beside } = self;
+        let place = match flags {
+            Some(flags) if beside.is_empty() => format!("--up '{flags}': "),
+            Some(flags) => format!("--up '{flags}', with the flags beside it: "),
+            None => String::new(),
+        };
+
+        let has_secrets = !(beside.urls.is_empty() && beside.variables.is_empty());
+        CliError::usage(mask_flags(&format!("{place}{why}"), has_secrets))
+    }
 }
 
 /// Reads flags of `up` that this program has written.
@@ -167,15 +273,11 @@ fn check_relations(command: &Command, given: &[&Arg]) -> Result<(), (ErrorKind, 
             return Err((ErrorKind::ArgumentConflict, why));
         }
     }
+
     let find = |id: &str| given.iter().find(|arg| arg.get_id() == id);
     for (id, needed) in NEEDS {
-        // Clap does not demand a flag that another one excludes.
-        let mut needs = command
-            .get_arguments()
-            .filter(|arg| needed == [arg.get_id().as_str()]);
-        let is_excluded = needs.any(|need| given.iter().any(|other| excludes(need, other)));
-        if let Some(arg) =
-            find(id).filter(|_| !is_excluded && needed.iter().all(|id| find(id).is_none()))
+        if let Some(arg) = find(id)
+            && needed.iter().all(|id| find(id).is_none())
         {
             let why = format!("the argument '{arg}' needs --{}", needed.join(" or --"));
             return Err((ErrorKind::MissingRequiredArgument, why));

@@ -26,6 +26,20 @@ pub(super) const TARGETS: &str = "leader,follower,random";
 pub(super) const DEFAULT_CLIENTS: u16 = 5;
 pub(super) const DEFAULT_KEYS: u16 = 5;
 
+/// The flags that `--hunt` does not use. `--scenario` repeats these conflicts, because clap does not demand a flag that
+/// another one excludes.
+const NOT_OF_HUNT: [&str; 9] = [
+    "faults",
+    "target",
+    "clients",
+    "rate",
+    "keys",
+    "consistency",
+    "min_availability",
+    "sim",
+    "command",
+];
+
 fn role(name: &str) -> Result<Target, String> {
     let roles = Target::ROLES.each_ref().map(Target::as_str).join(", ");
     Target::role(name).ok_or_else(|| format!("expected one of {roles}"))
@@ -112,17 +126,19 @@ pub(crate) struct Chaos {
     #[command(flatten)]
     pub(super) subject: SubjectArgs,
     /// Run the schedule in the simulator, in virtual time
-    #[arg(long)]
+    ///
+    /// --up then takes only the flags of the nodes, the mode and its timers.
+    #[arg(long, conflicts_with = "kept")]
     pub(super) sim: bool,
     /// Search for bugs that depend on delayed messages or precisely timed faults
     ///
     /// Runs short fault schedules, each on a new cluster, until one violates the guarantee or --for has elapsed. The
     /// failing schedule is saved as a scenario file that `cluster run` can replay. See `cluster manual hunt` for the
     /// schedules.
-    #[arg(long, conflicts_with_all = ["faults", "target", "clients", "rate", "keys", "consistency", "min_availability", "sim", "command"])]
+    #[arg(long, conflicts_with_all = NOT_OF_HUNT)]
     pub(super) hunt: bool,
     /// Write the failing schedule found by --hunt to this file [default: hunt-SEED.toml]
-    #[arg(long, value_name = "FILE", requires = "hunt", value_hint = clap::ValueHint::FilePath)]
+    #[arg(long, value_name = "FILE", requires = "hunt", conflicts_with_all = NOT_OF_HUNT, value_hint = clap::ValueHint::FilePath)]
     pub(super) scenario: Option<PathBuf>,
     /// Command to run while faults are injected, with its arguments
     #[arg(last = true, value_name = "COMMAND", conflicts_with = "sim")]
@@ -167,14 +183,17 @@ impl Chaos {
             return Err(CliError::usage(message).hint("add -- COMMAND, or give 1 to 200 clients"));
         }
 
-        let needs_history = self.expect != Expect::Promised
-            || self.min_availability.is_some()
-            || self.consistency.is_some()
-            || self.history.is_some();
-        if needs_history {
-            let message = "--expect, --consistency, --min-availability and --history \
-                need the clients that chaos runs";
-            return Err(CliError::usage(message).hint("leave them out, or give 1 to 200 clients"));
+        let flags_of_clients = [
+            ("--rate", self.rate.is_some()),
+            ("--keys", self.keys != DEFAULT_KEYS),
+            ("--expect", self.expect != Expect::Promised),
+            ("--consistency", self.consistency.is_some()),
+            ("--min-availability", self.min_availability.is_some()),
+            ("--history", self.history.is_some()),
+        ];
+        if let Some((flag, _)) = flags_of_clients.iter().find(|(_, is_given)| *is_given) {
+            let message = format!("{flag} needs the clients that chaos runs");
+            return Err(CliError::usage(message).hint("leave it out, or give 1 to 200 clients"));
         }
         Ok(())
     }

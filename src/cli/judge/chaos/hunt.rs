@@ -46,6 +46,7 @@ pub(super) async fn run(
     let launch = prepare_launch(&up, global, ending).await?;
     let nodes = count_nodes(&launch);
     check_cluster(&launch, nodes)?;
+    check_flags_of_up(args)?;
     check_files(args)?;
 
     let clusters = Clusters {
@@ -180,6 +181,12 @@ fn check_cluster(launch: &Launch, nodes: usize) -> Result<(), CliError> {
         return Err(CliError::usage(message).hint("change --up, or leave out --hunt"));
     }
     Ok(())
+}
+
+/// Each schedule starts its cluster from a scenario, which cannot describe ports, limits or variables.
+fn check_flags_of_up(args: &Chaos) -> Result<(), CliError> {
+    let used = [&up_option::PROTOCOL_FLAGS[..], &up_option::STORE_FLAGS].concat();
+    up_option::refuse_unused(args.up.as_deref(), &args.subject, &used, "--hunt")
 }
 
 /// A hunt can take long, so the user learns before it that a file cannot be written.

@@ -38,6 +38,7 @@ use crate::cli::shared::replay_wait;
 use crate::cli::shared::runtime::serve;
 use crate::cli::shared::starting::await_cluster;
 use crate::cli::shared::time_watch::require_running;
+use crate::cli::shared::up_option::{PROTOCOL_FLAGS, STORE_FLAGS};
 use crate::cli::shared::{
     CliError, GlobalArgs, output_file, slow_build, target, temporary_cluster, up_option,
 };
@@ -181,6 +182,13 @@ fn parse_launch(
     let Some(up) = up_option::parse(args.up.as_deref(), &args.subject)? else {
         return Ok(None);
     };
+
+    if args.sim {
+        // `fit_to_store` explains why another store cannot be simulated.
+        let other_stores = ["server", "env", "leaders", "conflicts"];
+        let used = [&PROTOCOL_FLAGS[..], &STORE_FLAGS, &other_stores].concat();
+        up_option::refuse_unused(args.up.as_deref(), &args.subject, &used, "--sim")?;
+    }
 
     let mut launch = up.launch(global)?;
     client_command::guard(&mut launch, &args.command)?;

@@ -41,6 +41,7 @@ impl Crashtest {
             return Err(users_server());
         }
         self.check_stop_flags()?;
+        self.check_unused_flags()?;
 
         let mut subjects = Vec::new();
         for flags in &self.subjects.0 {
@@ -58,6 +59,23 @@ impl Crashtest {
         if self.stop_when_listening && !cfg!(target_os = "linux") {
             return Err(CliError::usage("--stop-when-listening works only on Linux")
                 .hint("use --stop-when-idle 2s"));
+        }
+        Ok(())
+    }
+
+    fn check_unused_flags(&self) -> Result<(), CliError> {
+        // With `--check`, the data only shows whether a worker is idle.
+        let reads_data = self.check.is_none() || self.stop_when_idle.is_some();
+        for (flag, patterns) in [("--only", &self.only), ("--ignore", &self.ignore)] {
+            if !reads_data && !patterns.is_empty() {
+                let message = format!("{flag} has no effect with --check, which compares no data");
+                return Err(CliError::usage(message).hint("leave it out"));
+            }
+        }
+
+        if self.every_copy && !self.scope().faults.contains(&CommandFault::Overlap) {
+            let message = "--every-copy has no effect without the fault overlap";
+            return Err(CliError::usage(message).hint("leave it out, or add overlap to --faults"));
         }
         Ok(())
     }

@@ -115,6 +115,7 @@ pub(crate) struct Sweep {
     sample: Option<u32>,
     /// Seed for --sample
     #[arg(long, value_name = "SEED", default_value_t = 1, requires = "sample")]
+    #[arg(conflicts_with_all = ["all", "point"])]
     seed: u64,
     /// Duration of each fault [default: 2s, or twice the failover time if that is longer]
     ///
