@@ -53,18 +53,11 @@ test("a simulated node records why it refuses its vote", () => {
 });
 
 test("a story tells the recorded reason", () => {
-  // No guess would give this reason with Raft.
+  // Raft never gives this reason.
   const records = recordsOfRun();
   for (const fact of factsOf(records)) fact.refusal = "higher-id";
 
   assert.deepEqual(new Set(toldReasons(records)), new Set(["it has a higher id"]));
-});
-
-test("a story guesses the reason in a recording of an earlier release", () => {
-  const earlier = recordsOfRun();
-  for (const { view } of earlier) if (view) view.facts = undefined;
-
-  assert.deepEqual(toldReasons(earlier), toldReasons(recordsOfRun()));
 });
 
 test("the sequence diagram of a simulated run has no notes for refusals", () => {

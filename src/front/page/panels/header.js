@@ -30,7 +30,7 @@ function siteHeadline(leaders, at) {
 function leaderlessHeadline(state) {
   const candidates = state.cluster.nodes.filter(({ id }) => state.condition(id) === "candidate");
   if (candidates.length === 0) return say("No leader");
-  if (candidates.some(({ id }) => !state.views.get(id)?.isPreVote)) return say("No leader: an election is in progress");
+  if (candidates.some(({ id }) => !state.views.get(id)?.preVote)) return say("No leader: an election is in progress");
   if (candidates.length === 1) return say("No leader: {node} asks for pre-votes", { node: candidates[0].id });
 
   return say("No leader: {count} nodes ask for pre-votes", { count: candidates.length });

@@ -66,16 +66,16 @@ function setFittedText(element, text, size, room) {
 /** Returns what a node does, as its box says it. @param {State} state @param {string} id */
 export function roleWord(state, id) {
   const condition = state.condition(id);
-  return condition === "candidate" && state.views.get(id)?.isPreVote
+  return condition === "candidate" && state.views.get(id)?.preVote
     ? say("asks for pre-votes")
     : conditionText(condition);
 }
 
 /** @param {View} view @param {number} nodes */
-function campaignNote({ votes = [], asked = [], isPreVote }, nodes) {
+function campaignNote({ votes = [], asked = [], preVote }, nodes) {
   const counts = { votes: votes.length, nodes, needed: Math.floor(nodes / 2) + 1 };
   if (votes.length > 0)
-    return isPreVote
+    return preVote
       ? say("{votes} of {nodes} pre-votes, needs {needed}", counts)
       : say("{votes} of {nodes} votes, needs {needed}", counts);
   if (asked.length > 1) return say("asks {count} nodes", { count: asked.length });

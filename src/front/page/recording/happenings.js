@@ -21,7 +21,7 @@ import { say } from "../base/words.js";
 /** How many events and lines a list looks at. Nodes that are cut off repeat theirs several times a second. */
 const MAX_SEARCHED = 2000;
 
-/** An older recording has no timestamps. @param {Happening} happening */
+/** A simulated run has no timestamps. @param {Happening} happening */
 export function timestampOf({ t, at }) {
   return at ?? t;
 }

@@ -4,7 +4,6 @@ import { duration, NUMBERS } from "../base/format.js";
 import { firstWhere } from "../base/lists.js";
 import { ClusterTime } from "./cluster_time.js";
 import { discardEvent, findDiscard } from "./discards.js";
-import { asksForPreVotes, upgradeState, upgradeTraffic } from "./earlier.js";
 import { store, Store } from "./store.js";
 
 /** @import { TimeState } from "./cluster_time.js" */
@@ -38,7 +37,7 @@ const AROUND = 200;
  * @typedef {{count: number, keys: {key: string, value: string, values?: string[]}[]}} StoredData
  * @typedef {{role: string, term: number, leader: string | null, deadline: number | null, votes: string[], asked: string[],
  *   recovering: boolean, commit: number, matched: Record<string, number>, log: {first: number, entries: Entry[]},
- *   vote?: string | null, rank?: number, keys?: number, isPreVote?: boolean, note?: string, data?: StoredData,
+ *   vote?: string | null, rank?: number, keys?: number, note?: string, data?: StoredData,
  *   preVote?: boolean, used?: Held[], noEffect?: {index: number, reason: NoEffect}[]}} View
  * @typedef {{name: string, what: string, kind: string, struck: string[], links?: {from: string, to: string}[], cut?: boolean,
  *   delayMs?: number, jitterMs?: number, loss?: number, bytesPerSecond?: number, only?: string[], held?: boolean,
@@ -88,20 +87,13 @@ export class State {
     if (record.state) {
       this.setCluster(record.state.cluster);
       const views = Object.entries(record.state.nodes);
-      this.views = new Map(views.map(([id, changes]) => [id, this.nextView(id, {}, changes)]));
+      this.views = new Map(views.map(([id, changes]) => [id, applied({}, changes)]));
     } else if (record.cluster) {
       this.setCluster(record.cluster);
     } else if (record.view) {
       const { node, changes } = record.view;
-      this.views.set(node, this.nextView(node, this.views.get(node) ?? {}, changes));
+      this.views.set(node, applied(this.views.get(node) ?? {}, changes));
     }
-  }
-
-  /** @param {string} id @returns {View} */
-  nextView(id, base, changes) {
-    const view = applied(base, changes);
-    view.isPreVote = view.preVote ?? (this.store.isRaft && asksForPreVotes(id, view, this.views.get(id)));
-    return view;
   }
 
   setCluster(cluster) {
@@ -261,11 +253,8 @@ export class Recording {
     const record = JSON.parse(line);
     if (record.format) return this.begin(record);
 
-    upgradeTraffic(record, this.store);
-    const upgraded = upgradeState(record, this.store) ? JSON.stringify(record) : line;
-
     if (this.addToRun(record)) this.last = Math.max(this.last, record.t ?? 0);
-    else if (record.t > this.last) this.addToSegment(upgraded, record);
+    else if (record.t > this.last) this.addToSegment(line, record);
   }
 
   addToSegment(line, record) {

@@ -88,12 +88,3 @@ export function hasWrite(held, { value, stamp }) {
 export function hasSameValues(one, other) {
   return JSON.stringify(one?.values) === JSON.stringify(other?.values);
 }
-
-/** Returns undefined if the text is not JSON, as after a cut. @param {string} text */
-export function parsedJson(text) {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
-}

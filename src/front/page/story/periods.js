@@ -71,9 +71,8 @@ export function numberedEntries({ log }) {
 }
 
 /** @param {Entry} entry @param {ClientRequest} request */
-function hasContent(entry, { call, key, value, paddedValue }) {
-  const hasValue = entry.value === value || (paddedValue && entry.value?.startsWith(paddedValue));
-  return entry.op === call && entry.key === key && hasValue;
+function hasContent(entry, { call, key, value }) {
+  return entry.op === call && entry.key === key && entry.value === value;
 }
 
 /** A busy node records the value that it has answered with a little later. @param {Recording} recording @param {ClientRequest} read */

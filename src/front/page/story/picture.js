@@ -56,8 +56,8 @@ export class Picture {
   }
 
   /** Gives a node the role of a recorded view, and leaves its log alone. @param {string} node @param {View} view */
-  takeRole(node, { role, term, rank, leader, vote, votes, asked, isPreVote }) {
-    this.change(node, { role, term, rank, leader, vote, votes, asked, isPreVote });
+  takeRole(node, { role, term, rank, leader, vote, votes, asked, preVote }) {
+    this.change(node, { role, term, rank, leader, vote, votes, asked, preVote });
   }
 
   /** Gives a node the log and the values of a recorded view. @param {string} node @param {View} view */

@@ -1,6 +1,5 @@
 // @ts-check
-// Why a node refuses its vote. Live and simulated nodes record the reason as a fact. Only a recording of an earlier
-// release lacks it. The story then guesses: it names an obstacle that the node's answer and its view show.
+// Why a node refuses its vote. Live and simulated nodes record the reason as a fact.
 
 import { say } from "../base/words.js";
 import { entryAt, lastIndex } from "../recording/recording.js";
@@ -18,7 +17,7 @@ export function refusalReason(story, round, answer) {
   const vote = voteOf(story, from, round.term, sent);
   const last = entryAt(view, lastIndex(view));
 
-  switch (recordedRefusal(story, round, answer) ?? guessedRefusal(story, round, answer, vote)) {
+  switch (recordedRefusal(story, round, answer)) {
     case "leads":
       return say("it leads term {term} itself", { term });
     case "lost-disk":
@@ -56,29 +55,6 @@ function recordedRefusal({ history }, { candidate, kind, term }, { from, sent })
 /** The fact of a simulated node has only its virtual time. @param {VoteFact & {nowUs?: number}} fact */
 function timeOf({ at, nowUs }) {
   return at ?? nowUs;
-}
-
-/**
- * Guesses the reason in a recording of an earlier release.
- * @param {Story} story
- * @param {Round} round
- * @param {Message} answer
- * @param {string | null | undefined} vote
- */
-function guessedRefusal({ recording, store }, round, { from, sent, leader, term = 0 }, vote) {
-  const view = recording.at(sent).views.get(from);
-
-  if (leader === from) return "leads";
-  if (store.isRaft && view?.recovering) return "lost-disk";
-  if (term > round.term || (round.kind === "pre-vote" && term === round.term)) return "old-term";
-  if (vote && vote !== round.candidate) return "has-voted";
-
-  const own = entryAt(view, lastIndex(view));
-  const [{ lastTerm = 0, lastIndex: theirIndex = 0 }] = round.requests;
-  if (store.isRaft && own && (own.term - lastTerm || lastIndex(view) - theirIndex) > 0) return "older-log";
-
-  if (!store.isRaft && from.localeCompare(round.candidate, "en", { numeric: true }) > 0) return "higher-id";
-  return leader ? "hears-leader" : null;
 }
 
 /**

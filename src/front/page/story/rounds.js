@@ -147,7 +147,7 @@ function tellFurtherRounds(story, rounds, end) {
 /** @param {Story} story @param {Round} round */
 function standAsCandidate({ picture }, { candidate, kind, term }) {
   const votes = kind === "ping" ? [] : [candidate];
-  picture.change(candidate, { role: "candidate", leader: null, votes, asked: [], isPreVote: kind === "pre-vote" });
+  picture.change(candidate, { role: "candidate", leader: null, votes, asked: [], preVote: kind === "pre-vote" });
 
   if (kind === "vote") picture.change(candidate, { term, vote: candidate });
 }
@@ -159,7 +159,7 @@ export function tellTimeout(story, node, t, isPreVote, wins = false) {
 
   const since = recording.spell(node, t + SLACK);
   const began = since?.condition === "candidate" ? Math.min(since.t, t) : t;
-  picture.change(node, { role: "candidate", leader: null, votes: [], isPreVote });
+  picture.change(node, { role: "candidate", leader: null, votes: [], preVote: isPreVote });
 
   story.add(began, timeoutText(story, node, began), [], { topic: "timeout", wins });
 }
@@ -179,7 +179,7 @@ function timeoutText({ recording, time }, node, began) {
 /** Tells the timeout after which a Raft candidate tries a new term. @param {Story} story @param {Round} round */
 function tellRetry(story, { candidate: node, kind, term, requests, wins }) {
   const view = story.picture.view(node);
-  const hasFailed = view.role === "candidate" && !view.isPreVote && view.term < term;
+  const hasFailed = view.role === "candidate" && !view.preVote && view.term < term;
   if (story.mode.election !== "raft" || kind !== "vote" || !hasFailed) return;
 
   const text = say("{node} has not won term {term}. Its election timeout expires again, so it retries.", { node, term: view.term });
@@ -230,13 +230,13 @@ function tellVote(story, round, answer) {
   const { from: node, arrives, fate } = answer;
   const view = picture.view(candidate);
 
-  const isOver = view.role !== "candidate" || Boolean(view.isPreVote) !== (kind === "pre-vote") || (kind === "vote" && view.term !== term);
+  const isOver = view.role !== "candidate" || Boolean(view.preVote) !== (kind === "pre-vote") || (kind === "vote" && view.term !== term);
   const isAwaited = story.tellsRefusal && answer.granted === false && !story.steps.some((step) => step.refusesVote);
   if (!isAwaited && (isOver || 2 * view.votes.length > story.nodeCount)) return;
 
   const isYes = kind === "ping" || Boolean(ballotOf(answer)?.isGranted);
   if (isYes && kind !== "ping" && fate === "arrived") picture.change(candidate, { votes: [...new Set([...view.votes, node])] });
-  if (isYes && kind === "vote") picture.change(node, { role: "follower", term, vote: candidate, leader: null, votes: [], isPreVote: false });
+  if (isYes && kind === "vote") picture.change(node, { role: "follower", term, vote: candidate, leader: null, votes: [], preVote: false });
 
   // A voter also takes the term of a candidate that it refuses.
   if (!isYes && answer.term === term && picture.view(node).role === "follower" && picture.view(node).term < term) picture.change(node, { term, leader: answer.leader ?? null });
