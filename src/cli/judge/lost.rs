@@ -157,7 +157,7 @@ fn risks(status: &ClusterStatus, store: Option<&StoreInfo>, global: &GlobalArgs)
 
 fn describe_all(report: &Report, has_risks: bool, global: &GlobalArgs) -> String {
     if report.lost.count > 0 {
-        let causes = lost::causes_with(&report.lost, &report.unexplained);
+        let causes = lost::causes(&report.lost, &report.unexplained);
         let latest = report.lost.writes.last().map(|write| write.key.as_str());
         let key = latest.or_else(|| Some(report.unexplained.last()?.key.as_str()));
 
@@ -204,7 +204,7 @@ async fn describe_key(
     }
 
     let now = values_at_leaders(key, status, running).await?;
-    Ok(lost::stories_with(&report.lost, &report.unexplained, &now))
+    Ok(lost::stories(&report.lost, &report.unexplained, &now))
 }
 
 /// In a split brain, and with sites, each leader can have another value.

@@ -156,10 +156,6 @@ fn partition_columns() -> Vec<Column> {
 }
 
 /// Returns the comparison for a terminal with `width` columns, or for a file.
-pub fn text(comparison: &Comparison, width: Option<usize>) -> String {
-    text_with(comparison, &[], width)
-}
-
 pub(crate) fn text_with(
     comparison: &Comparison,
     sites: &[SiteFindings],
@@ -455,10 +451,6 @@ fn method(comparison: &Comparison, sites: &[SiteFindings]) -> Vec<String> {
 }
 
 /// Returns the comparison as one HTML file. It loads nothing from the network and needs no scripts.
-pub fn page(comparison: &Comparison) -> String {
-    page_with(comparison, &[])
-}
-
 pub(crate) fn page_with(comparison: &Comparison, sites: &[SiteFindings]) -> String {
     let mut body = String::new();
     for (nodes, group) in comparison.groups() {
@@ -570,7 +562,7 @@ mod tests {
                 unmeasured: Vec::new(),
                 interrupted: false,
             };
-            page(&comparison).contains("4.0 times as long")
+            page_with(&comparison, &[]).contains("4.0 times as long")
         };
 
         assert!(has_ratio(true, 20, [6, 8, 9]));

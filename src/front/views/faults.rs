@@ -12,11 +12,7 @@ use crate::model::wire::faults::ActiveFault;
 use crate::model::wire::time::TimeState;
 
 /// Lists the faults for a terminal with `width` columns, or for a file.
-pub fn table(faults: &[ActiveFault], width: Option<usize>) -> String {
-    table_at(faults, &TimeState::default(), width)
-}
-
-pub(crate) fn table_at(faults: &[ActiveFault], time: &TimeState, width: Option<usize>) -> String {
+pub(crate) fn table(faults: &[ActiveFault], time: &TimeState, width: Option<usize>) -> String {
     let mut table = plain_table(&["name", "what", "since", "until", "by", "undo"]);
     for fault in faults {
         table.add_row([
@@ -36,10 +32,6 @@ pub(crate) fn table_at(faults: &[ActiveFault], time: &TimeState, width: Option<u
     }
     // Who injected the fault, and when, is less important than how to heal it.
     fitted(table, width, [4, 2, 3])
-}
-
-pub fn line(fault: &ActiveFault) -> String {
-    line_at(fault, &TimeState::default())
 }
 
 pub(super) fn line_at(fault: &ActiveFault, time: &TimeState) -> String {
@@ -175,7 +167,8 @@ mod tests {
             undo: escape_sequence(),
             lasts: true,
         };
-        let shown = table(std::slice::from_ref(&fault), None) + &line(&fault);
+        let time = TimeState::default();
+        let shown = table(std::slice::from_ref(&fault), &time, None) + &line_at(&fault, &time);
         assert!(!shown.contains('\u{1b}'), "{shown:?}");
     }
 }

@@ -17,13 +17,8 @@ const MAX_STORIES: usize = 5;
 const NO_CAUSE: &str =
     "acknowledged too long ago, or before this cluster was started, so the cause is unknown";
 
-/// Groups the lost writes by cause.
-pub fn causes(lost: &LostWrites) -> String {
-    causes_with(lost, &[])
-}
-
-/// Also names the keys of the `unexplained` writes, which have no known cause.
-pub(crate) fn causes_with(lost: &LostWrites, unexplained: &[LostWrite]) -> String {
+/// Groups the lost writes by cause, and names the keys of the `unexplained` ones, which have no known cause.
+pub(crate) fn causes(lost: &LostWrites, unexplained: &[LostWrite]) -> String {
     let writes = format_count(
         lost.count,
         "acknowledged write is",
@@ -98,12 +93,8 @@ fn period(first: &str, last: &str) -> String {
 }
 
 /// Tells what happened to each of the latest lost writes. `now` is the present value of the key in words.
-pub fn stories(lost: &LostWrites, now: &str) -> String {
-    stories_with(lost, &[], now)
-}
-
 /// Begins with the `unexplained` writes, which have no known cause.
-pub(crate) fn stories_with(lost: &LostWrites, unexplained: &[LostWrite], now: &str) -> String {
+pub(crate) fn stories(lost: &LostWrites, unexplained: &[LostWrite], now: &str) -> String {
     let skipped = lost.writes.len().saturating_sub(MAX_STORIES);
     let mut text = unexplained_story(unexplained).unwrap_or_default();
     if skipped > 0 {

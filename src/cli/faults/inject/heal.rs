@@ -40,7 +40,7 @@ pub(crate) async fn list(_: &Faults, global: &GlobalArgs) -> Result<(), CliError
     if faults.is_empty() {
         out::print("no fault is active")?;
     } else {
-        out::print(&views::faults::table_at(&faults, &time, out::width()))?;
+        out::print(&views::faults::table(&faults, &time, out::width()))?;
     }
 
     if faults.iter().any(|fault| fault.name.starts_with("hold-")) {
