@@ -11,8 +11,7 @@ use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::client::data::{RequestError, WriteOptions, WriteOutcome, has_load_mark};
 use crate::external::monitor::Shared;
-use crate::model::recording::fields::PortFacts;
-use crate::model::recording::{EndedOperation, WriteCounters};
+use crate::model::recording::{PortReport, WriteCounters};
 use crate::model::wire::data::{Consistency, NodeStatus};
 use crate::model::wire::outcome::Outcome;
 use crate::model::wire::store::ClientCapabilities;
@@ -56,19 +55,16 @@ impl Drop for Operation<'_> {
             );
         }
         let headers = HeaderMap::new();
-        let ended = EndedOperation {
-            node: self.node,
-            method: &self.method,
-            key: self.key,
+        let report = PortReport {
             value: self.value.as_ref().filter(|_| !self.shared.is_attached),
             answer: self.status.map(|status| (status, &headers)),
-        };
-        let facts = PortFacts {
             is_load: has_load_mark(),
             level: self.level,
-            ..PortFacts::default()
+            ..PortReport::new(self.node, &self.method, self.key)
         };
-        recorder.add_operation_with(facts, self.began, &ended);
+
+        let began = recorder.timestamp_of(self.began, None);
+        recorder.add_operation(&report, began, || recorder.timestamp());
     }
 }
 

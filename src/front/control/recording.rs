@@ -153,7 +153,6 @@ async fn collect(recorder: &Recorder) {
 async fn record(shared: &ControlState, recorder: &Recorder) {
     let host = &*shared.host;
     let french = french(shared, recorder);
-    let timing_of = |seq| host.core().events.timing_of(seq);
     let set_cluster = |cluster: &ClusterView| {
         let mut cluster = cluster.clone();
         if let Some(french) = french {
@@ -164,7 +163,6 @@ async fn record(shared: &ControlState, recorder: &Recorder) {
 
     let mut seq = 0;
     let mut failed_disks = BTreeMap::new();
-    let mut french_faults = BTreeMap::new();
     let mut cluster = ClusterView::default();
     loop {
         cluster = view(host, &failed_disks, cluster);
@@ -172,8 +170,9 @@ async fn record(shared: &ControlState, recorder: &Recorder) {
         let poll = Instant::now() + POLL_INTERVAL;
         let mut has_changed = false;
         while !has_changed && timeout_at(poll, host.wait_for_event(seq)).await.is_ok() {
-            for mut record in host.events_after(seq, MAX_EVENTS) {
+            for mut record in host.core().events.timed_after(seq, MAX_EVENTS) {
                 seq = record.seq;
+                recorder.find_fault(&mut record);
                 if let Some(node) = &record.node {
                     match &record.event {
                         Event::DiskFailed { why, .. } => {
@@ -193,14 +192,12 @@ async fn record(shared: &ControlState, recorder: &Recorder) {
                     set_cluster(&cluster);
                 }
                 if let Some(french) = french {
-                    let present = || view(host, &failed_disks, cluster.clone());
-                    french.translate_fault(&mut record.event, &mut french_faults, present);
+                    french.translate_fault(&mut record, cluster.nodes.len());
                     french.translate_loss(&mut record.event, &mut explained);
                 }
                 // Views show replicated entries, and there are many such events.
                 if !matches!(record.event, Event::Replicated { .. }) {
-                    let timing = timing_of(seq).unwrap_or_default();
-                    recorder.add_explained_event(&record, timing, &explained);
+                    recorder.add_event(&record, &explained);
                     has_changed = true;
                 }
                 shared.feed.last_event.send_replace(seq);
@@ -348,7 +345,7 @@ pub(super) async fn stream(State(shared): Shared, RawQuery(query): RawQuery) -> 
     let lines = task::run_blocking(|| lines.into_lines()).await;
     let store = shared.other_store().and_then(|host| host.store());
     let present = [
-        recorder.header_with(&shared.host.info(), store.as_ref()),
+        recorder.header(&shared.host.info(), store.as_ref()),
         lines.unwrap_or_default(),
     ];
     let present = stream::iter(present).map(Bytes::from);

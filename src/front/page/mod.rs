@@ -65,8 +65,7 @@ pub fn saved(recording: &str) -> String {
 
 /// The same in the language of the recorded cluster.
 pub(crate) fn saved_in_its_language(recording: &str) -> String {
-    let first_line = recording.lines().next().unwrap_or_default();
-    let header = serde_json::from_str::<Header>(first_line);
+    let header = Header::of(recording);
     let lang = header.map_or(Lang::En, |header| Lang::named(&header.cluster.lang));
 
     saved_in(lang, recording)

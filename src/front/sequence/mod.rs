@@ -124,7 +124,7 @@ pub(crate) async fn draw(
 ) -> String {
     // A read may miss a write from before the period, so that must be known too.
     let start = options.period.as_ref().map_or(0, |period| period.start);
-    let mut recording = recorder.header(cluster);
+    let mut recording = recorder.header(cluster, None);
     let records = recorder.read(|recording| recording.with_all_operations(start));
 
     // Nodes run on the same threads.

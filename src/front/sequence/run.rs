@@ -1,6 +1,7 @@
 //! Reads what a diagram needs from the lines of a recording, and sorts it into causal order.
 //!
-//! An older recording lacks captions and timestamps. Its sentences and the times of its lines stand in for them.
+//! A simulated run, or a stored recording, may lack captions and timestamps. Its sentences and the times of its lines
+//! stand in for them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,10 +14,8 @@ use crate::base::event::fact::Fact;
 use crate::base::rules::MissingRules;
 use crate::base::types::{Election, EntryId, Index, NodeId, Replication, Term};
 use crate::model::faults::Fault;
-use crate::model::recording::fields::{CallKind, MessageArrow};
-use crate::model::recording::{
-    Header, LateResponse, LaterHeaderFields, RecordedViolation, StepLine,
-};
+use crate::model::recording::fields::MessageArrow;
+use crate::model::recording::{CallKind, Header, LateResponse, RecordedViolation, StepLine};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::violation::SafetyViolation;
 use crate::replica::protocol::MessageKind;
@@ -273,15 +272,6 @@ impl RecordedEvent {
     }
 }
 
-#[derive(Deserialize)]
-struct FirstLine {
-    #[serde(flatten)]
-    header: Header,
-    #[serde(flatten)]
-    later: LaterHeaderFields,
-    store: Option<IgnoredAny>,
-}
-
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Line {
@@ -343,13 +333,12 @@ struct Unfinished {
 }
 
 impl Run {
-    /// Skips a line that it cannot read, such as an event of a later version.
+    /// Skips a line that it cannot read.
     pub(super) fn read(recording: &str) -> Run {
-        let mut lines = recording.lines();
-        let header = lines
-            .next()
-            .and_then(|line| serde_json::from_str(line).ok());
-        let mut run = header.map(Run::of_header).unwrap_or_default();
+        let mut run = Header::of(recording)
+            .map(Run::of_header)
+            .unwrap_or_default();
+        let lines = recording.lines().skip(1);
 
         let mut unfinished = Unfinished::default();
         for line in lines.filter_map(|line| serde_json::from_str(line).ok()) {
@@ -361,14 +350,8 @@ impl Run {
         run
     }
 
-    fn of_header(
-        FirstLine {
-            header,
-            later,
-            store,
-        }: FirstLine,
-    ) -> Run {
-        let messages_from = later.active_messages_from.unwrap_or(header.messages_from);
+    fn of_header(header: Header) -> Run {
+        let messages_from = header.active_messages_from.unwrap_or(header.messages_from);
         let gaps = [
             (messages_from, Gap::EarlierMessages),
             (header.operations_from, Gap::EarlierOperations),
@@ -376,11 +359,11 @@ impl Run {
 
         let mode = &header.cluster.mode;
         Run {
-            election: store.is_none().then_some(mode.election),
+            election: header.store.is_none().then_some(mode.election),
             is_asynchronous: mode.replication == Replication::Async,
-            missing_rules: later.without,
+            missing_rules: header.without,
             lang: Lang::named(&header.cluster.lang),
-            is_other_store: store.is_some(),
+            is_other_store: header.store.is_some(),
             nodes: Vec::from_iter(header.cluster.nodes.into_iter().map(|node| node.id)),
             gaps: Vec::from_iter(gaps.into_iter().filter(|(at, _)| *at > 0)),
             ..Run::default()

@@ -12,8 +12,7 @@ use crate::base::event::fact::{Fact, WriteStage};
 use crate::base::types::{EntryId, Index};
 use crate::front::sequence::DiagramOptions;
 use crate::front::sequence::run::{Fate, Keyed, Message, Operation, RecordedEvent, Run, Step};
-use crate::model::recording::fields::CallKind;
-use crate::model::recording::{MessageLine, StepLine, shorten};
+use crate::model::recording::{CallKind, MessageLine, StepLine, shorten};
 
 pub(super) fn select<'a>(run: &'a Run, options: &DiagramOptions) -> Vec<Step<'a>> {
     let mut steps = run.steps();

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use crate::front::sequence::run::{Gap, Operation, OperationOutcome, Run};
-use crate::model::recording::fields::CallKind;
+use crate::model::recording::CallKind;
 
 /// The writes of a run that may have had an effect: by key, and in the order in which they began.
 pub(super) struct Writes<'a> {

@@ -12,7 +12,7 @@ use crate::base::types::Election;
 use crate::front::sequence::run::{Operation, OperationOutcome, RecordedEvent, Run};
 use crate::model::faults::description::describe;
 use crate::model::faults::{Hold, LinkExtras};
-use crate::model::recording::fields::CallKind;
+use crate::model::recording::CallKind;
 use crate::model::recording::outcome_text::{Route, reason_text, response_text};
 
 pub(super) fn translate(run: &mut Run, lang: Lang) {

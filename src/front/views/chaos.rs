@@ -6,10 +6,8 @@ use crate::check::Explanation;
 use crate::front::page;
 use crate::front::views::intervals;
 use crate::front::views::page::Tone;
-use crate::front::views::spacetime::typed_run_records;
-use crate::model::recording::{
-    FaultView, RunRecord, TypedRecord, VerdictView, append_lines, is_of_built_in_store, started_at,
-};
+use crate::front::views::spacetime::run_records;
+use crate::model::recording::{FaultView, Header, RunRecord, VerdictView, append};
 use crate::trials::chaos::verdict::BrokenPromise;
 use crate::trials::harness::recorded_run::RecordedRun;
 
@@ -38,27 +36,30 @@ pub struct RunPage<'a> {
 
 impl RunPage<'_> {
     /// Returns the page that shows the run at each of its moments. `recording` is the text of the cluster's recording.
-    pub fn saved(&self, recording: String) -> String {
-        self.saved_at(recording, None)
-    }
-
-    /// Like [`RunPage::saved`]. Without highlighted operations, the page opens at the time `at` of the run.
+    /// Without highlighted operations, the page opens at the time `at` of the run.
     pub(crate) fn saved_at(&self, mut recording: String, at: Option<u64>) -> String {
-        let began = match started_at(&recording) {
+        let header = Header::of(&recording);
+        let began = match header.as_ref().map_or(0, |header| header.started_at) {
             0 => 0,
             start => self.run.started_at.saturating_sub(start * 1000),
         };
 
+        // The values of other stores may be secret. Only our own nodes have sites.
+        let store = header.and_then(|header| header.store);
         let mut records = self.records(began, at);
-        if !is_of_built_in_store(&recording) {
+        if store.is_some_and(|store| store.sites.is_empty()) {
             records.iter_mut().for_each(remove_value);
         }
 
-        append_lines(&mut recording, &records);
+        append(&mut recording, &records);
         page::saved(&recording)
     }
 
-    fn records(&self, began: u64, at: Option<u64>) -> Vec<TypedRecord> {
+    pub fn saved(&self, recording: String) -> String {
+        self.saved_at(recording, None)
+    }
+
+    fn records(&self, began: u64, at: Option<u64>) -> Vec<RunRecord> {
         let broken = self.broken.map_or(&[][..], |broken| &broken.events);
         let lost = self.lost.iter();
         let lost = lost.map(|number| self.run.operations[*number].invoked);
@@ -94,14 +95,14 @@ impl RunPage<'_> {
             command: self.repeat_command.to_owned(),
             began,
         });
-        let mut records = vec![TypedRecord::Other(verdict)];
-        records.extend(typed_run_records(self.run, &marked, began));
+        let mut records = vec![verdict];
+        records.extend(run_records(self.run, &marked, began));
         records
     }
 }
 
-fn remove_value(record: &mut TypedRecord) {
-    if let TypedRecord::Operation(operation) = record {
-        operation.fields.value = None;
+fn remove_value(record: &mut RunRecord) {
+    if let RunRecord::Operation(operation) = record {
+        operation.value = None;
     }
 }

@@ -10,6 +10,8 @@ use crate::replica::protocol::{Input, Node, Output};
 /// One [`Node::step`].
 #[derive(Debug, Clone)]
 pub struct StepRecord {
+    /// With the first step after a start: the node before that step. A copy that gets the same inputs does the same.
+    pub start: Option<Box<Node>>,
     /// The time on the node's clock.
     pub now: Time,
     pub input: Input,
@@ -30,9 +32,18 @@ impl StepObserver {
     }
 
     /// Steps `node` and reports the step.
-    pub(in crate::hosts) fn step(&self, node: &mut Node, now: Time, input: Input) -> Output {
+    pub(in crate::hosts) fn step(
+        &self,
+        node: &mut Node,
+        now: Time,
+        input: Input,
+        is_first: bool,
+    ) -> Output {
+        let start = is_first.then(|| Box::new(node.clone()));
         let output = node.step(now, input.clone());
+
         let step = StepRecord {
+            start,
             now,
             input,
             output: output.clone(),

@@ -27,8 +27,7 @@ use crate::hosts::tasks::http::{
     access, body, client_faults, consistency, invalid_key_response, key, note_client, query,
     response, triggers,
 };
-use crate::model::recording::EndedOperation;
-use crate::model::recording::fields::PortFacts;
+use crate::model::recording::PortReport;
 use crate::model::wire::data::{
     Consistency, LOAD_HEADER, NotLeaderResponse, OBSERVER_HEADER, Redirection, WriteResponse,
 };
@@ -246,14 +245,12 @@ impl Drop for Operation<'_> {
             self.node.writes.add(status, self.began.elapsed());
         }
         let headers = HeaderMap::new();
-        let ended = EndedOperation {
+        let report = PortReport {
             node: &self.node.id,
             method: &self.method,
             key: &self.key,
             value: self.value.as_ref(),
             answer: self.status.map(|status| (status, &headers)),
-        };
-        let facts = PortFacts {
             is_built_in: true,
             is_load: self.is_load,
             condition: None,
@@ -261,7 +258,9 @@ impl Drop for Operation<'_> {
             entry: self.entry.as_ref(),
             siblings: &self.siblings,
         };
-        recorder.add_operation_with(facts, self.began, &ended);
+
+        let began = recorder.timestamp_of(self.began, None);
+        recorder.add_operation(&report, began, || recorder.timestamp());
     }
 }
 

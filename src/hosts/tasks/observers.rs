@@ -8,7 +8,7 @@
 //! |---|---|
 //! | the event log | *events*, such as "became leader", which the protocol returns in its output |
 //! | the event log and the recording | *facts*, such as "appended entry 5". The protocol keeps a cheap *note* for each, and the log turns the notes into facts |
-//! | the recording | the inputs and the views of the node |
+//! | the recording | the views of the node |
 //! | the detection of lost writes | the acknowledged writes, and the entries that the disk holds |
 //! | the checks of safety properties | the node after each batch, in a repeatable run |
 //! | triggers | the moment at which a watched write is in the log |
@@ -39,6 +39,8 @@ pub(super) struct Observers {
     /// Takes the facts of this node.
     log: Option<Arc<EventLog>>,
     recorder: Option<NodeRecorder>,
+    /// Whether the node has taken no step since it was made from its disk.
+    is_new: bool,
     batch: Unreported,
     /// The writes of this batch that were acknowledged to clients.
     acknowledged: Vec<AcknowledgedWrite>,
@@ -78,7 +80,8 @@ impl Observers {
             id: node.config().id.clone(),
             context,
             log,
-            recorder: recorder.map(|recorder| NodeRecorder::new(recorder, writes, node)),
+            recorder: recorder.map(|recorder| NodeRecorder::new(recorder, writes)),
+            is_new: true,
             batch: Unreported::default(),
             acknowledged: Vec::new(),
             lost: Vec::new(),
@@ -100,9 +103,7 @@ impl Observers {
 
     /// Records a node that starts again from its disk, within the same task.
     pub(super) fn record_restart(&mut self, node: &Node) {
-        if let Some(recorder) = &self.recorder {
-            recorder.restart(node);
-        }
+        self.is_new = true;
         self.record_log(node);
     }
 
@@ -137,13 +138,12 @@ impl Observers {
 
     /// Steps `node`, and adds the result to `output`.
     pub(super) fn step(&mut self, node: &mut Node, now: Time, input: Input, output: &mut Output) {
-        if let Some(recorder) = &mut self.recorder {
-            recorder.add_input(now, &input);
-        }
-
         match &self.context.observer {
             None => node.step_into(now, input, output),
-            Some(observer) => output.append(&mut observer.step(node, now, input)),
+            Some(observer) => {
+                let is_first = mem::take(&mut self.is_new);
+                output.append(&mut observer.step(node, now, input, is_first));
+            }
         }
     }
 
@@ -174,7 +174,7 @@ impl Observers {
             let clock = &self.context.clock;
             let deadline = node.timeout().and_then(|time| clock.alarm(time));
 
-            recorder.end_batch(node, deadline.map(|instant| instant.into_std()));
+            recorder.end_batch(deadline.map(|instant| instant.into_std()));
             recorder.time_stands_still = clock.stands_still();
         }
     }

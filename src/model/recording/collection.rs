@@ -1,51 +1,34 @@
-//! Moves traffic into the recording. A port or a sender puts each operation or message into an inbox (`traffic.rs`), so
+//! Moves traffic into the recording. A port or a sender puts each operation or message into an inbox (`inbox.rs`), so
 //! that it need not lock the recording. [`Recorder::collect`] empties all inboxes under one lock. What a full inbox
 //! leaves out is only counted.
-
-use std::time::Instant;
 
 use http::StatusCode;
 
 use crate::base::types::{NodeId, Time};
-use crate::model::recording::fields::PortFacts;
-use crate::model::recording::lines::{Extra, NewContent, push};
+use crate::model::recording::inbox::Inbox;
+use crate::model::recording::lines::{Extra, NewContent};
+use crate::model::recording::messages::AnyMessage;
 use crate::model::recording::node_view::micros;
-use crate::model::recording::traffic::{AnyMessage, Inbox, PortOperation};
+use crate::model::recording::operations::PortOperation;
 use crate::model::recording::waiting::WaitingList;
 use crate::model::recording::{
-    EndedOperation, RecordedMessage, Recorder, Recording, Timestamp, WaitingMessage, WriteCounts,
+    PortReport, RecordedMessage, Recorder, Recording, Timestamp, WaitingMessage, WriteCounts,
 };
 
 impl Recorder {
-    /// Records an operation that ends now, unless there are too many.
-    pub fn add_operation(&self, began: Instant, ended: &EndedOperation) {
-        self.add_operation_with(PortFacts::default(), began, ended);
-    }
-
-    pub(crate) fn add_operation_with(
+    /// Records an operation unless there are too many. Calls `end` only then, because all ports share the clock.
+    pub(crate) fn add_operation(
         &self,
-        facts: PortFacts,
-        began: Instant,
-        ended: &EndedOperation,
-    ) {
-        let began = self.timestamp_of(began, None);
-        self.add_timed_operation(facts, began, || self.timestamp(), ended);
-    }
-
-    /// Calls `end` only if the operation is recorded.
-    pub(crate) fn add_timed_operation(
-        &self,
-        facts: PortFacts,
+        report: &PortReport,
         began: Timestamp,
         end: impl FnOnce() -> Timestamp,
-        ended: &EndedOperation,
     ) {
-        let status = ended.answer.map(|(status, _)| status);
+        let status = report.answer.map(|(status, _)| status);
         let is_routine = status == Some(StatusCode::OK);
 
-        let inbox = self.operation_inbox(facts.is_load);
+        let inbox = self.operation_inbox(report.is_load);
         if inbox.has_room(is_routine) {
-            inbox.push(PortOperation::new(facts, ended, [began, end()]));
+            inbox.push(PortOperation::new(report, began, end()));
         }
     }
 
@@ -68,10 +51,11 @@ impl Recorder {
 
     /// Adds the messages and operations to the recording that ended since the last call.
     pub fn collect(&self) {
-        self.collect_with(&mut self.0.waiting.lock());
+        self.collect_locked(&mut self.0.waiting.lock());
     }
 
-    pub(super) fn collect_with(&self, list: &mut WaitingList) {
+    /// Does the work of [`Recorder::collect`] for a caller that holds the lock of the waiting messages.
+    pub(super) fn collect_locked(&self, list: &mut WaitingList) {
         let waiting = list.take_change(self);
         let requests = self.take_open_requests();
 
@@ -110,9 +94,7 @@ impl Recording {
     }
 
     pub fn add_writes(&mut self, at: Time, node: &NodeId, counts: WriteCounts) {
-        let at = self.tape.time(micros(at));
-        push(&mut self.tape, at, &NewContent::Writes { node, counts });
-        self.add_state_if_due(at);
+        self.add_record(at, &NewContent::Writes { node, counts });
     }
 
     /// Adds what was collected from the inboxes, and how many messages and operations were left out.
@@ -128,8 +110,7 @@ impl Recording {
                 messages: omitted_messages,
                 operations: omitted_operations,
             };
-            let at = self.tape.time(micros(at));
-            push(&mut self.tape, at, &left_out);
+            self.tape.push_record(at, &left_out);
         }
         if messages.len() + operations.len() > 0 {
             let at = self.tape.advance(micros(at));
@@ -141,7 +122,6 @@ impl Recording {
             }
             self.operations.add(at, operations, self.limit / 8);
         }
-        self.inputs.shrink_to(self.room_for_inputs());
     }
 
     fn set_waiting(&mut self, at: Time, waiting: Vec<WaitingMessage>) {

@@ -1,30 +1,19 @@
-//! The typed fields of operations and messages, so that no reader needs to parse their sentences.
+//! The typed fields of messages and facts, so that no reader needs to parse their sentences.
 //!
-//! The released views cannot get new fields. [`Typed`] writes a view and these fields as one JSON object. Keys and values
-//! are cut as in the view of a node, so a reader can compare them.
+//! Keys and values are cut as in the view of a node, so a reader can compare them.
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::event::fact::{ConditionKind, Fact};
+use crate::base::event::fact::Fact;
 use crate::base::memory::{block, list_block};
 use crate::base::types::{EntryId, Index, NodeId, Term, Time, index_of};
-use crate::base::value::Value;
 use crate::model::recording::caption::Caption;
+use crate::model::recording::messages::MAX_ENTRIES;
 use crate::model::recording::node_view::{RecordedEntry, micros};
-use crate::model::recording::traffic::MAX_ENTRIES;
-use crate::model::wire::data::Consistency;
 use crate::replica::protocol::message::AppendOutcome;
 use crate::replica::protocol::{Body, Message, MessageKind};
 
 #[derive(Debug, Clone, Serialize)]
-pub(crate) struct Typed<V, F> {
-    #[serde(flatten)]
-    pub(crate) view: V,
-    #[serde(flatten)]
-    pub(crate) fields: F,
-}
-
-#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct TimedFact {
     /// The place of the fact in the causal order. A sequence diagram draws only the facts that have one.
@@ -57,7 +46,7 @@ impl TimedFact {
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct MessageArrow {
     pub(crate) caption: String,
-    /// The same as a type. A recording of 0.6.0 lacks it.
+    /// The same as a type, from which a diagram makes the caption in another language.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) name: Option<Caption>,
     /// The same in the words of the Raft paper.
@@ -75,76 +64,6 @@ pub(crate) struct MessageArrow {
     pub(crate) sent_us: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) arrives_us: Option<u64>,
-}
-
-/// What the diagrams show of an operation.
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct OperationArrows {
-    pub(super) request: String,
-    /// `None` while the operation is open.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) response: Option<String>,
-    /// The virtual times, unless time ran.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) invoked_us: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) ended_us: Option<u64>,
-}
-
-/// What a port knows of an operation besides the released `EndedOperation`.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct PortFacts<'a> {
-    /// The values of other stores may be secret, so no field has them.
-    pub(crate) is_built_in: bool,
-    pub(crate) is_load: bool,
-    pub(crate) condition: Option<ConditionKind>,
-    pub(crate) level: Option<Consistency>,
-    /// The entry that the write has made.
-    pub(crate) entry: Option<&'a EntryId>,
-    /// All values that a read has returned, in a cluster with several leaders.
-    pub(crate) siblings: &'a [Value],
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum CallKind {
-    Get,
-    Put,
-    Delete,
-    Append,
-    Add,
-}
-
-#[derive(Debug, Clone, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct OperationFields {
-    pub(crate) call: CallKind,
-    pub(crate) key: String,
-    /// What the client wrote or read, as JSON text.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) value: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) condition: Option<ConditionKind>,
-    /// The HTTP status of the answer.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) status: Option<u16>,
-    /// The entry that the answer names.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) version: Option<EntryId>,
-    /// The entry that this write has made, also if it had no effect.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) entry: Option<EntryId>,
-    /// The siblings that a read has returned.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) values: Vec<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) level: Option<Consistency>,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_load: bool,
-    /// The node that got the request, if a client has recorded the operation.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) asked_node: Option<NodeId>,
 }
 
 /// One of the first entries of an append.

@@ -3,13 +3,11 @@
 //! A cluster describes them in English. The French comes from their types, so it lacks what only the English sentence
 //! has, such as the distance between two timestamps.
 
-use std::collections::BTreeMap;
-
 use crate::base::event::Event;
 use crate::base::event::event_text::Lang;
 use crate::base::types::NodeId;
 use crate::model::faults::description::describe;
-use crate::model::recording::ClusterView;
+use crate::model::recording::{ClusterView, TimedEvent};
 use crate::model::wire::lost::{Cause, ExplainedLoss};
 
 #[derive(Debug, Clone, Copy)]
@@ -28,28 +26,13 @@ impl French {
         }
     }
 
-    /// Translates the beginning or the end of a fault that lasts. The event has only its name, so `cluster` returns the
-    /// active faults, and `known` keeps each description until the end.
-    pub(crate) fn translate_fault(
-        self,
-        event: &mut Event,
-        known: &mut BTreeMap<String, String>,
-        cluster: impl FnOnce() -> ClusterView,
-    ) {
-        match event {
-            Event::FaultInjected { name, what, .. } => {
-                let cluster = cluster();
-                if let Some(active) = cluster.faults.iter().find(|active| active.name == *name) {
-                    *what = describe(Lang::Fr, &active.fault, cluster.nodes.len());
-                    known.insert(name.clone(), what.clone());
-                }
-            }
-            Event::FaultHealed { name, what, .. } => {
-                if let Some(description) = known.remove(name) {
-                    *what = description;
-                }
-            }
-            _ => {}
+    /// Translates the beginning or the end of a fault in a cluster of so many `nodes`.
+    pub(crate) fn translate_fault(self, timed: &mut TimedEvent, nodes: usize) {
+        if let Some(fault) = &timed.fault
+            && let Event::FaultInjected { what, .. } | Event::FaultHealed { what, .. } =
+                &mut timed.event
+        {
+            *what = describe(Lang::Fr, fault, nodes);
         }
     }
 
@@ -100,15 +83,13 @@ fn wiped(nodes: &[NodeId]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Instant;
-
     use http::{HeaderMap, Method, StatusCode};
 
     use super::*;
     use crate::base::event::Loss;
     use crate::base::value::Key;
     use crate::model::faults::{Direction, Fault, LinkFault, MessageClass};
-    use crate::model::recording::{EndedOperation, Recorder};
+    use crate::model::recording::{PortReport, Recorder};
 
     #[test]
     fn faults_are_described_from_their_types() {
@@ -191,14 +172,12 @@ mod tests {
         ] {
             let recorder = Recorder::new(1 << 20, |_| String::new()).in_language(lang);
             let status = StatusCode::from_u16(status).expect("a status");
-            let ended = EndedOperation {
-                node: &NodeId::nth(1),
-                method: &method,
-                key: &Key::new("k"),
-                value: None,
-                answer: Some((status, &HeaderMap::new())),
+            let (node, key, headers) = (NodeId::nth(1), Key::new("k"), HeaderMap::new());
+            let report = PortReport {
+                answer: Some((status, &headers)),
+                ..PortReport::new(&node, &method, &key)
             };
-            recorder.add_operation(Instant::now(), &ended);
+            recorder.add_operation(&report, recorder.timestamp(), || recorder.timestamp());
             recorder.collect();
 
             let lines = recorder.read(|recording| recording.from(0).into_lines());

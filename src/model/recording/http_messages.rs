@@ -5,16 +5,14 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use serde::Serialize;
-
 use crate::base::memory::{arc_block, block, list_block};
 use crate::base::secrets;
 use crate::base::text::cut;
 use crate::base::types::{NodeId, Time};
 use crate::model::faults::MessageClass;
-use crate::model::recording::Recorder;
+use crate::model::recording::messages::{AnyMessage, message_text};
 use crate::model::recording::node_view::micros;
-use crate::model::recording::traffic::{AnyMessage, message_text};
+use crate::model::recording::{MessageView, Recorder, Topic};
 use crate::model::wire::messages::DeliveryStatus;
 use crate::model::wire::store::HttpMessage;
 
@@ -101,20 +99,6 @@ pub(crate) struct HttpRecord {
     pub(crate) fate: DeliveryStatus,
 }
 
-/// The JSON of a [`MessageView`](super::MessageView), with `others` as one more kind.
-#[derive(Serialize)]
-pub(super) struct HttpView {
-    from: NodeId,
-    to: NodeId,
-    kind: &'static str,
-    sent: u64,
-    arrives: u64,
-    fate: DeliveryStatus,
-    text: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    label: Option<String>,
-}
-
 impl HttpRecord {
     pub(super) fn size(&self) -> usize {
         let HttpExchange { method, target, .. } = &*self.exchange;
@@ -163,23 +147,27 @@ impl HttpRecord {
         }
     }
 
-    pub(super) fn view(&self) -> HttpView {
+    pub(super) fn view(&self) -> MessageView {
         let (from, to) = self.ends();
         let is_duplicate = self.part == HttpPart::Duplicate;
-        HttpView {
+        MessageView {
             text: message_text([&from, &to], &self.describe(), is_duplicate),
-            from,
-            to,
+            from: from.to_string(),
+            to: to.to_string(),
             kind: match self.exchange.class {
-                Some(MessageClass::Replicate) => "entries",
-                Some(MessageClass::Votes) => "elections",
-                Some(class) => class.as_str(),
-                None => "others",
+                Some(MessageClass::Replicate) => Topic::Entries,
+                Some(MessageClass::Heartbeats) => Topic::Heartbeats,
+                Some(MessageClass::Votes) => Topic::Elections,
+                Some(MessageClass::Snapshots) => Topic::Snapshots,
+                Some(MessageClass::Reads) => Topic::Reads,
+                None => Topic::Others,
             },
             sent: micros(self.sent),
             arrives: micros(self.arrives),
             fate: self.fate,
             label: self.label(),
+            fields: None,
+            arrow: None,
         }
     }
 }

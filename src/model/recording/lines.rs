@@ -7,17 +7,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::rules::MissingRules;
 use crate::base::types::NodeId;
-use crate::model::recording::fault_kinds::ClusterRecord;
 use crate::model::recording::fields::TimedFact;
-use crate::model::recording::node_details::NodeDetails;
+use crate::model::recording::node_data::StoreChanges;
 use crate::model::recording::node_view::Changes;
-use crate::model::recording::tape::Tape;
-use crate::model::recording::traffic::{OperationRecord, TrafficRecord};
+use crate::model::recording::shims::ClusterRecord;
+use crate::model::recording::site_messages::SiteView;
 use crate::model::recording::{
-    EventTiming, LateResponse, ProbedView, RecordedViolation, StepLine, WaitingMessage, WriteCounts,
+    LateResponse, MessageView, OperationView, ProbedView, RecordedViolation, StepLine, TimedEvent,
+    WaitingMessage, WriteCounts,
 };
-use crate::model::wire::control::{ClusterInfo, EventRecord};
+use crate::model::wire::control::ClusterInfo;
 use crate::model::wire::lost::ExplainedLoss;
+use crate::model::wire::store::StoreInfo;
 use crate::model::wire::time::TimeState;
 
 /// The version of the format. Fields may be added under the same version.
@@ -38,17 +39,8 @@ pub struct Header {
     pub messages_from: u64,
     #[serde(default)]
     pub operations_from: u64,
-    /// The time from which the cluster can replay its nodes exactly.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub inputs_from: Option<u64>,
     /// The time when this line was written.
     pub now: u64,
-}
-
-/// What the released [`Header`] lacks.
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct LaterHeaderFields {
     /// The time from which the recording has the messages that are not idle.
     pub(crate) active_messages_from: Option<u64>,
     /// The rules of Raft that the nodes do not follow.
@@ -57,6 +49,16 @@ pub(crate) struct LaterHeaderFields {
     /// What follows from that, in words.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) without_text: Option<String>,
+    /// Absent for the built-in store with one leader.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) store: Option<StoreInfo>,
+}
+
+impl Header {
+    /// Reads the first line of a recording.
+    pub(crate) fn of(recording: &str) -> Option<Header> {
+        serde_json::from_str(recording.lines().next()?).ok()
+    }
 }
 
 /// The fields of a record other than its time, which tell its kind. [`Record`](super::Record) reads it.
@@ -86,53 +88,62 @@ pub(super) enum NewContent<'a> {
     /// An event, with its sentence.
     Event {
         #[serde(flatten)]
-        record: &'a EventRecord,
-        #[serde(flatten)]
-        timing: EventTiming,
+        event: &'a TimedEvent,
         #[serde(skip_serializing_if = "<[_]>::is_empty")]
         explained: &'a [ExplainedLoss],
         #[serde(rename = "faultKind", skip_serializing_if = "Option::is_none")]
-        fault_kind: Option<&'a serde_json::Value>,
+        fault_kind: Option<serde_json::Value>,
         text: String,
     },
     /// How much there was besides what is recorded, since the last such record.
     LeftOut { messages: u64, operations: u64 },
-    /// A message or an operation.
-    #[serde(untagged)]
-    Traffic(&'a TrafficRecord),
 }
 
+/// A message or an operation.
 #[derive(Serialize)]
-pub(super) struct NewView<'a> {
-    #[serde(flatten)]
-    pub(super) fields: ViewFields<'a>,
-    #[serde(flatten)]
-    pub(super) details: Option<&'a NodeDetails>,
+#[serde(rename_all = "camelCase")]
+pub(super) enum TrafficRecord {
+    Message(MessageView),
+    #[serde(rename = "message")]
+    SiteMessage(SiteView),
+    Operation(OperationView),
 }
 
 #[derive(Serialize)]
 #[serde(untagged)]
-pub(super) enum ViewFields<'a> {
+pub(super) enum NewView<'a> {
     BuiltIn(Changes<'a>),
-    Probed(&'a ProbedView),
+    Probed {
+        #[serde(flatten)]
+        view: &'a ProbedView,
+        #[serde(flatten)]
+        store: StoreChanges<'a>,
+    },
 }
 
-/// Released readers would refuse a new kind of record. So each of these comes with a `leftOut` record that counts
-/// nothing.
+/// In format 1, these are no kinds of records, but fields of a `leftOut` record that counts nothing.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum Extra<'a> {
     Waiting(&'a [WaitingMessage]),
     Time(&'a TimeState),
     Step(&'a StepLine),
-    Requests(&'a [OperationRecord]),
+    Requests(&'a [OperationView]),
     LateResponse(LateResponse),
     Violations(&'a [RecordedViolation]),
 }
 
+#[derive(Serialize)]
+pub(super) struct ExtraRecord<'a> {
+    #[serde(flatten)]
+    pub(super) left_out: NewContent<'a>,
+    #[serde(flatten)]
+    pub(super) extra: Extra<'a>,
+}
+
 /// A full state with the messages that wait, the time, and the violations so far.
 #[derive(Serialize)]
-pub(super) struct WithWaiting<'a> {
+pub(super) struct FullState<'a> {
     #[serde(flatten)]
     pub(super) content: NewContent<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -141,10 +152,6 @@ pub(super) struct WithWaiting<'a> {
     pub(super) time: Option<&'a TimeState>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     pub(super) violations: &'a [RecordedViolation],
-}
-
-pub(super) fn push(tape: &mut Tape, at: u64, content: &NewContent) {
-    tape.push(at, &line(at, content));
 }
 
 /// Returns a record with the time `t`, in microseconds since the start of the recording.

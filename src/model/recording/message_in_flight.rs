@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use crate::base::types::{NodeId, Time};
-use crate::model::recording::traffic::AnyMessage;
+use crate::model::recording::messages::AnyMessage;
 use crate::model::recording::waiting::{AnySent, Ticket};
 use crate::model::recording::{RecordedMessage, Recorder, SentMessage, Timestamp, Topic};
 use crate::model::wire::messages::DeliveryStatus;

@@ -4,9 +4,9 @@ use serde::Serialize;
 
 use crate::base::types::NodeId;
 use crate::model::recording::http_messages::{HttpPart, HttpRecord};
+use crate::model::recording::messages::AnyMessage;
 use crate::model::recording::node_view::micros;
 use crate::model::recording::site_messages::SiteRecord;
-use crate::model::recording::traffic::AnyMessage;
 use crate::model::recording::{RecordedMessage, Recorder};
 use crate::model::wire::messages::{DeliveryStatus, describe_excerpt, label};
 use crate::replica::protocol::MessageKind;

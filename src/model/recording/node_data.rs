@@ -1,12 +1,14 @@
 //! What a node's store holds: its first keys, and the keys in use.
 //!
-//! A log cannot tell that. It shows only the latest writes, and nothing after a snapshot.
+//! A log cannot tell that. It shows only the latest writes, and nothing after a snapshot. A node reads its first keys
+//! itself. Only the recording knows which keys are in use, so it looks those up.
 
 use serde::Serialize;
 
 use crate::base::types::{EntryId, NodeId};
 use crate::base::value::{Key, Value};
 use crate::model::recording::node_view::{shorten, shorten_to};
+use crate::model::recording::used_keys::UsedKeys;
 use crate::replica::kv::Store;
 use crate::replica::multi_leader::{Registers, Replica, Version};
 
@@ -22,6 +24,90 @@ const MAX_USED_TEXT: usize = 200;
 /// The most keys that are searched for values. With several leaders, a deleted key stays in the store, and the writes
 /// of a node wait during the search.
 const MAX_SEARCHED: usize = 5000;
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(super) struct StoreView {
+    data: NodeData,
+    /// In the order of [`UsedKeys`].
+    used: Vec<HeldKey>,
+}
+
+impl StoreView {
+    /// Returns a view without the keys in use.
+    pub(super) fn of(store: &Store) -> StoreView {
+        StoreView {
+            data: NodeData::of(store),
+            used: Vec::new(),
+        }
+    }
+
+    /// The same for a node in a cluster with several leaders.
+    pub(super) fn of_replica(replica: &Replica) -> StoreView {
+        StoreView {
+            data: NodeData::of_replica(replica),
+            used: Vec::new(),
+        }
+    }
+
+    pub(super) fn look_up(&mut self, store: &Store, keys: &UsedKeys) {
+        self.used = Vec::from_iter(keys.iter().map(|key| HeldKey::in_store(store, key)));
+    }
+
+    pub(super) fn look_up_siblings(&mut self, registers: &Registers, keys: &UsedKeys) {
+        self.used = Vec::from_iter(keys.iter().map(|key| HeldKey::in_registers(registers, key)));
+    }
+
+    fn placed_keys(&self) -> impl Iterator<Item = PlacedKey<'_>> {
+        let numbered = self.used.iter().enumerate();
+        numbered.map(|(place, held)| PlacedKey { held, place })
+    }
+}
+
+/// The fields of a [`StoreView`] that a record has.
+#[derive(Default, Serialize)]
+pub(super) struct StoreChanges<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) data: Option<&'a NodeData>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) used: Option<Vec<PlacedKey<'a>>>,
+}
+
+impl<'a> StoreChanges<'a> {
+    /// Returns the fields for a full state.
+    pub(super) fn all(now: Option<&'a StoreView>) -> StoreChanges<'a> {
+        StoreChanges {
+            data: now.map(|now| &now.data),
+            used: now.map(|now| now.placed_keys().collect()),
+        }
+    }
+
+    /// Returns the fields that have changed. Of the keys in use, these are only the places that have.
+    pub(super) fn between(
+        before: Option<&StoreView>,
+        now: Option<&'a StoreView>,
+    ) -> StoreChanges<'a> {
+        let Some(now) = now else {
+            return StoreChanges::default();
+        };
+
+        let known = before.map_or(&[][..], |before| &before.used);
+        let is_new = |key: &PlacedKey| known.get(key.place) != Some(key.held);
+        let used = Vec::from_iter(now.placed_keys().filter(is_new));
+
+        let has_new_data = before.is_none_or(|before| before.data != now.data);
+        StoreChanges {
+            data: has_new_data.then_some(&now.data),
+            used: (!used.is_empty()).then_some(used),
+        }
+    }
+}
+
+#[derive(Serialize)]
+pub(super) struct PlacedKey<'a> {
+    #[serde(flatten)]
+    held: &'a HeldKey,
+    place: usize,
+}
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 pub(super) struct NodeData {
@@ -42,7 +128,7 @@ struct KeyView {
 }
 
 impl NodeData {
-    pub(super) fn of(store: &Store) -> NodeData {
+    fn of(store: &Store) -> NodeData {
         let first = store.in_key_order().take(MAX_KEYS);
         let keys = first.map(|(key, stored)| KeyView::new(key, [&stored.value]));
 
@@ -52,8 +138,7 @@ impl NodeData {
         }
     }
 
-    /// Returns the data of a node in a cluster with several leaders.
-    pub(super) fn of_replica(replica: &Replica) -> NodeData {
+    fn of_replica(replica: &Replica) -> NodeData {
         let searched = replica.saved().iter().take(MAX_SEARCHED);
         let live = searched.filter(|(_, register)| register.has_value());
         let first = live.take(MAX_KEYS);
@@ -86,7 +171,7 @@ impl KeyView {
 
 /// What a node holds for a key in use.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub(super) struct HeldKey {
+struct HeldKey {
     key: String,
     values: Vec<String>,
     /// The entry that wrote the value, if there is exactly one value.
@@ -97,7 +182,7 @@ pub(super) struct HeldKey {
 }
 
 impl HeldKey {
-    pub(super) fn in_store(store: &Store, key: &Key) -> HeldKey {
+    fn in_store(store: &Store, key: &Key) -> HeldKey {
         let found = store.find(key);
 
         HeldKey {
@@ -108,7 +193,7 @@ impl HeldKey {
         }
     }
 
-    pub(super) fn in_registers(registers: &Registers, key: &Key) -> HeldKey {
+    fn in_registers(registers: &Registers, key: &Key) -> HeldKey {
         let versions = registers
             .get(key)
             .into_iter()

@@ -1,5 +1,6 @@
-//! Records one node: its view from time to time, and on request all of its inputs.
+//! Decides when the view of a built-in node is recorded.
 
+use std::mem;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -7,8 +8,8 @@ use crate::base::event::fact::Fact;
 use crate::base::text::clean;
 use crate::base::types::{EntryId, NodeId, Role, Term, Time};
 use crate::model::recording::fields::TimedFact;
-use crate::model::recording::{NodeSample, NodeView, Recorder, Step, WriteCounters};
-use crate::replica::protocol::{Input, Node};
+use crate::model::recording::{NodeSample, NodeView, Recorder, WriteCounters};
+use crate::replica::protocol::Node;
 
 /// The interval between two views, unless something important changes.
 const INTERVAL: Duration = Duration::from_millis(20);
@@ -16,16 +17,14 @@ const INTERVAL: Duration = Duration::from_millis(20);
 /// A node that applies more entries between two views is busy.
 const FEW_ENTRIES: u64 = 8;
 
-/// Records the inputs and the views of one node. A view is recorded at once if the node's role, term or leader changes,
+/// Records the views of one node. A view is recorded at once if the node's role, term or leader changes,
 /// a vote arrives, it truncates its log or it has facts, and otherwise at most once in an interval.
 pub struct NodeRecorder {
     recorder: Recorder,
     writes: Arc<WriteCounters>,
-    /// The steps of the present batch.
-    steps: Vec<Step>,
     /// The facts for the next view.
     facts: Vec<TimedFact>,
-    last: Option<Landmarks>,
+    landmarks: Option<Landmarks>,
     last_entry: Option<EntryId>,
     /// The node's clock at which the next view may be recorded.
     next: Time,
@@ -51,16 +50,27 @@ struct Landmarks {
     unanswered_pings: usize,
 }
 
+impl Landmarks {
+    fn of(node: &Node) -> Landmarks {
+        Landmarks {
+            role: node.role(),
+            term: node.term(),
+            leader: node.leader().cloned(),
+            votes: node.votes().len(),
+            asks_for_pre_votes: node.asks_for_pre_votes(),
+            unanswered_pings: node.unanswered_pings().len(),
+        }
+    }
+}
+
 impl NodeRecorder {
     /// Returns a recorder for a node that starts now. It also records `writes`, which the node's port counts.
-    pub fn new(recorder: Recorder, writes: Arc<WriteCounters>, node: &Node) -> NodeRecorder {
-        recorder.add_started_node(node);
+    pub fn new(recorder: Recorder, writes: Arc<WriteCounters>) -> NodeRecorder {
         NodeRecorder {
             recorder,
             writes,
-            steps: Vec::new(),
             facts: Vec::new(),
-            last: None,
+            landmarks: None,
             last_entry: None,
             next: Time::ZERO,
             recorded: None,
@@ -71,31 +81,11 @@ impl NodeRecorder {
         }
     }
 
-    /// Records that `node` starts again, from what its disk holds.
-    pub fn restart(&self, node: &Node) {
-        self.recorder.add_started_node(node);
-    }
-
-    /// Adds an input that the node gets now to the present batch. `now` is the time on the node's clock.
-    pub fn add_input(&mut self, now: Time, input: &Input) {
-        if self.recorder.keeps_inputs() {
-            let input = input.clone();
-            self.steps.push(Step { now, input });
-        }
-    }
-
-    /// Records the present batch, before anything that it caused leaves the node. `deadline` is when the timeout of
-    /// `node` ends.
-    pub fn end_batch(&mut self, node: &Node, deadline: Option<Instant>) {
+    /// Says that the node has taken the steps of a batch, which is not on its disk yet. `deadline` is when its timeout
+    /// ends.
+    pub fn end_batch(&mut self, deadline: Option<Instant>) {
         self.is_saving = true;
-        let before = self.deadline;
         self.deadline = deadline.map(|deadline| self.recorder.time(deadline));
-        // A fault of the node's clock moves the deadline without a step.
-        let has_changed = !self.steps.is_empty() || self.deadline != before;
-        if has_changed && self.recorder.keeps_inputs() {
-            let steps = self.steps.split_off(0);
-            self.recorder.add_steps(node, steps, self.deadline);
-        }
     }
 
     /// Keeps what the node has just done for its next view.
@@ -139,53 +129,63 @@ impl NodeRecorder {
     /// Records the view of `node` if that is due. `now` is the time on the node's clock.
     pub fn observe(&mut self, node: &Node, now: Time) {
         self.is_saving = false;
-        let landmarks = Some(Landmarks {
-            role: node.role(),
-            term: node.term(),
-            leader: node.leader().cloned(),
-            votes: node.votes().len(),
-            asks_for_pre_votes: node.asks_for_pre_votes(),
-            unanswered_pings: node.unanswered_pings().len(),
-        });
+
+        let has_passed_landmark = self.update_landmarks(node);
+        let is_urgent = has_passed_landmark || !self.facts.is_empty();
+
+        if is_urgent || self.is_due(node, now) {
+            self.record(node, now);
+        } else if !self.is_behind && !self.time_stands_still {
+            // Heartbeats and their responses change nothing at a leader, so they must not make it wake up again.
+            self.is_behind = self.has_changed(node);
+        }
+    }
+
+    /// Returns whether the node has other landmarks than at the last call, or has truncated its log since.
+    fn update_landmarks(&mut self, node: &Node) -> bool {
         let has_truncated = !node.log().contains(self.last_entry.as_ref());
         self.last_entry = node.log().last();
-        let is_ordinary = landmarks == self.last && !has_truncated && self.facts.is_empty();
-        let is_early = is_ordinary && now < self.next;
-        if is_early && self.is_behind && !self.time_stands_still {
-            return;
+
+        let before = self.landmarks.replace(Landmarks::of(node));
+        has_truncated || before != self.landmarks
+    }
+
+    /// Returns whether a view is due although nothing urgent has happened.
+    fn is_due(&self, node: &Node, now: Time) -> bool {
+        if self.time_stands_still {
+            self.is_behind || self.has_changed(node)
+        } else {
+            now >= self.next
         }
-        let view = NodeView {
+    }
+
+    fn has_changed(&self, node: &Node) -> bool {
+        self.recorded.as_ref() != Some(&self.view(node))
+    }
+
+    fn view(&self, node: &Node) -> NodeView {
+        NodeView {
             deadline: self.deadline,
             ..NodeView::of(node)
-        };
-        // Heartbeats and their responses change nothing at a leader, so they must not make it wake up again.
-        let has_changed = self.recorded.as_ref() != Some(&view);
-        let is_early = if self.time_stands_still {
-            is_ordinary && !has_changed && !self.is_behind
-        } else {
-            is_early
-        };
-        self.is_behind = is_early && has_changed;
-        if is_early {
-            return;
         }
-        (self.last, self.next) = (landmarks, now + INTERVAL);
-        let id = &node.config().id;
-        let applied_before = self.recorded.as_ref().map(|before| before.applied);
-        let is_busy = !self.time_stands_still
-            && applied_before.is_some_and(|before| view.applied > before + FEW_ENTRIES);
-        if has_changed {
-            self.recorded = Some(view.clone());
-        }
+    }
 
+    fn record(&mut self, node: &Node, now: Time) {
+        let view = self.view(node);
+        let before = self.recorded.replace(view.clone());
+        let has_applied_many =
+            before.is_some_and(|before| view.applied > before.applied + FEW_ENTRIES);
+        let is_busy = has_applied_many && !self.time_stands_still;
+
+        // The recording keeps no store of a busy node, so another view must follow.
         self.is_behind = is_busy;
-        let sample = NodeSample {
-            is_busy,
-            ..NodeSample::of(node)
-        };
-        self.recorder
-            .add_sampled_view(id, view, sample, &self.facts);
-        self.facts.clear();
+        self.next = now + INTERVAL;
+
+        let id = &node.config().id;
+        let mut sample = NodeSample::new(view, node.store(), mem::take(&mut self.facts));
+        sample.is_busy = is_busy;
+        self.recorder.add_sample(id, sample);
+
         if let Some(counts) = self.writes.take() {
             self.recorder.add_writes(id, counts);
         }

@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use serde::ser::{SerializeMap, Serializer};
 use serde::{Deserialize, Serialize};
 
-use crate::base::event::fact::ConditionKind;
+use crate::base::event::fact::{ConditionKind, NoEffect};
 use crate::base::types::{Incarnation, Index, NodeId, Role, Term, Time, index_of};
+use crate::model::recording::node_data::{StoreChanges, StoreView};
 use crate::replica::kv::Command;
 use crate::replica::protocol::{Entry, Node};
 
 /// How many of the latest log entries a view contains.
-pub const TAIL: u64 = 20;
+const TAIL: u64 = 20;
 
 /// The longest recorded part of a key or value, in characters.
 const MAX_TEXT: usize = 40;
@@ -39,6 +40,18 @@ pub struct NodeView<E = Entry> {
     /// The last entry that each follower certainly has on disk, if the node leads.
     pub matched: BTreeMap<NodeId, Index>,
     pub log: LogTail<E>,
+    /// What the store holds. It takes time to read that, so only a view that is being recorded has it.
+    pub(super) store: Option<StoreView>,
+    /// The entries of `log` that the node has applied without effect.
+    pub(super) no_effect: Vec<EntryWithoutEffect>,
+    /// The candidate only asks for pre-votes.
+    pub pre_vote: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct EntryWithoutEffect {
+    index: Index,
+    reason: NoEffect,
 }
 
 /// The latest entries of a log.
@@ -59,6 +72,13 @@ impl<E> LogTail<E> {
 impl NodeView {
     pub fn of(node: &Node) -> NodeView {
         let followers = node.followers().into_iter();
+
+        let before_tail = node.log().last_index().saturating_sub(TAIL);
+        let in_tail = node
+            .entries_without_effect()
+            .filter(|(index, _)| *index > before_tail);
+        let no_effect = in_tail.map(|(index, reason)| EntryWithoutEffect { index, reason });
+
         NodeView {
             role: node.role(),
             term: node.term(),
@@ -74,6 +94,9 @@ impl NodeView {
                 .filter_map(|follower| Some((follower.id, follower.match_index?)))
                 .collect(),
             log: LogTail::of(node),
+            store: None,
+            no_effect: no_effect.collect(),
+            pre_vote: node.asks_for_pre_votes(),
         }
     }
 
@@ -85,14 +108,30 @@ impl NodeView {
                 first: 1,
                 entries: Vec::new(),
             },
+            no_effect: Vec::new(),
             ..self.clone()
         }
     }
 
     /// Returns what has changed since `before`, or everything without it. Serialized, it is an object with the changed
     /// fields.
-    pub fn changes<'a>(&'a self, before: Option<&'a NodeView>) -> Changes<'a> {
-        Changes { before, now: self }
+    pub(super) fn changes<'a>(&'a self, before: Option<&'a NodeView>) -> Changes<'a> {
+        let store_before = before.and_then(|before| before.store.as_ref());
+
+        Changes {
+            before,
+            now: self,
+            store: StoreChanges::between(store_before, self.store.as_ref()),
+        }
+    }
+
+    /// Returns all fields, for a full state.
+    pub(super) fn in_full(&self) -> Changes<'_> {
+        Changes {
+            before: None,
+            now: self,
+            store: StoreChanges::all(self.store.as_ref()),
+        }
     }
 }
 
@@ -128,15 +167,10 @@ impl LogTail {
 }
 
 /// The difference between two views of a node.
-pub struct Changes<'a> {
+pub(super) struct Changes<'a> {
     before: Option<&'a NodeView>,
     now: &'a NodeView,
-}
-
-impl Changes<'_> {
-    pub fn is_empty(&self) -> bool {
-        self.before == Some(self.now)
-    }
+    store: StoreChanges<'a>,
 }
 
 impl Serialize for Changes<'_> {
@@ -159,6 +193,20 @@ impl Serialize for Changes<'_> {
         if before.is_none_or(|before| before.log != now.log) {
             let after = before.map_or(now.log.first - 1, |before| now.log.last_shared(&before.log));
             map.serialize_entry("log", &LogChange::new(&now.log, after))?;
+        }
+
+        if let Some(data) = self.store.data {
+            map.serialize_entry("data", data)?;
+        }
+        if let Some(used) = &self.store.used {
+            map.serialize_entry("used", used)?;
+        }
+
+        if before.is_none_or(|before| before.no_effect != now.no_effect) {
+            map.serialize_entry("noEffect", &now.no_effect)?;
+        }
+        if before.is_none_or(|before| before.pre_vote != now.pre_vote) {
+            map.serialize_entry("preVote", &now.pre_vote)?;
         }
         map.end()
     }

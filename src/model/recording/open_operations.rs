@@ -10,9 +10,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use crate::base::types::{EntryId, NodeId};
-use crate::model::recording::fields::PortFacts;
-use crate::model::recording::traffic::{OperationRecord, PortOperation};
-use crate::model::recording::{EndedOperation, Recorder, Timestamp};
+use crate::model::recording::operations::PortOperation;
+use crate::model::recording::{OperationView, PortReport, Recorder, Timestamp};
 
 /// The most open requests in one collection while time runs. So a load cannot fill the tape.
 const MAX_COLLECTED: usize = 10;
@@ -58,18 +57,17 @@ impl Recorder {
     /// Lists a request that may wait, unless there are too many.
     pub(crate) fn open_operation(
         &self,
-        facts: PortFacts,
         began: Timestamp,
-        request: &EndedOperation,
+        request: &PortReport,
     ) -> Arc<OpenOperation> {
         let open = Arc::<OpenOperation>::default();
-        if facts.is_load || self.is_busy(false) {
+        if request.is_load || self.is_busy(false) {
             return open;
         }
 
         let listed = ListedOperation {
             open: Arc::downgrade(&open),
-            request: PortOperation::new(facts, request, [began; 2]),
+            request: PortOperation::new(request, began, began),
             is_collected: false,
         };
         self.0.open_operations.lock().0.push(listed);
@@ -102,7 +100,7 @@ impl Recorder {
     }
 
     /// Returns the open requests that no collection has recorded yet.
-    pub(super) fn take_open_requests(&self) -> Vec<OperationRecord> {
+    pub(super) fn take_open_requests(&self) -> Vec<OperationView> {
         let lang = self.lang();
         let most = self.virtual_time().map_or(MAX_COLLECTED, |_| usize::MAX);
 
@@ -116,7 +114,7 @@ impl Recorder {
             .take(most)
         {
             listed.is_collected = true;
-            requests.push(listed.request.open_record(lang));
+            requests.push(listed.request.open_view(lang));
         }
         requests
     }

@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use crate::base::types::{NodeId, Role, Term};
+use crate::model::recording::node_data::StoreView;
 use crate::model::wire::data::NodeStatus;
 use crate::model::wire::store::ClientCapabilities;
 
@@ -19,6 +20,9 @@ pub(crate) struct ProbedView {
     rank: Option<Term>,
     #[serde(skip_serializing_if = "Option::is_none")]
     keys: Option<u64>,
+    /// Only in a cluster with several leaders. A record has the parts of it that have changed.
+    #[serde(skip)]
+    pub(super) store: Option<StoreView>,
 }
 
 impl ProbedView {
@@ -32,6 +36,7 @@ impl ProbedView {
             keys: answer
                 .filter(|_| client.scan)
                 .map(|answer| answer.total_keys),
+            store: None,
         }
     }
 }

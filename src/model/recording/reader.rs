@@ -7,7 +7,7 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 
 use crate::base::types::{Index, NodeId, Role, Term, Time};
-use crate::model::recording::node_view::LogChange;
+use crate::model::recording::node_view::{EntryWithoutEffect, LogChange};
 use crate::model::recording::{ClusterView, EntryView, LogTail, NodeEntry, NodeView, WriteCounts};
 use crate::model::wire::control::{EventRecord, NodeState};
 
@@ -126,12 +126,15 @@ fn unknown() -> NodeView<EntryView> {
             first: 1,
             entries: Vec::new(),
         },
+        store: None,
+        no_effect: Vec::new(),
+        pre_vote: false,
     }
 }
 
 /// The changed fields of a view.
 #[derive(Debug, Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 pub struct ViewChanges {
     /// Null if the node of an engine does not answer.
     #[serde(deserialize_with = "nullable")]
@@ -152,6 +155,8 @@ pub struct ViewChanges {
     applied: Option<Index>,
     matched: Option<BTreeMap<NodeId, Index>>,
     log: Option<LogChange>,
+    no_effect: Option<Vec<EntryWithoutEffect>>,
+    pre_vote: Option<bool>,
 }
 
 /// Distinguishes a field that is null from one that is absent.
@@ -171,7 +176,8 @@ impl ViewChanges {
             )*};
         }
         replace!(
-            term, vote, leader, votes, asked, recovering, commit, applied, matched
+            term, vote, leader, votes, asked, recovering, commit, applied, matched, no_effect,
+            pre_vote
         );
         view.role = self.role.flatten().unwrap_or(view.role);
         if let Some(deadline) = self.deadline {

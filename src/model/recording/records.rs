@@ -3,18 +3,16 @@
 
 use crate::base::event::event_text::Lang;
 use crate::base::types::Time;
-use crate::model::recording::fields::Typed;
-use crate::model::recording::lines::{FORMAT, NewContent, line};
+use crate::model::recording::layer::Batches;
+use crate::model::recording::lines::{FORMAT, line};
 use crate::model::recording::masking::mask;
+use crate::model::recording::messages::AnyMessage;
 use crate::model::recording::node_view::micros;
+use crate::model::recording::operations::PortOperation;
 use crate::model::recording::tape::Excerpt;
-use crate::model::recording::traffic::{AnyMessage, Batches, PortOperation};
-use crate::model::recording::{
-    ClientWrite, Header, LaterHeaderFields, Recorder, Recording, missing_rules_warning,
-};
+use crate::model::recording::{ClientWrite, Header, Recorder, Recording, missing_rules_warning};
 use crate::model::wire::control::{ClusterInfo, RecordingReach};
 use crate::model::wire::store::StoreInfo;
-use crate::model::wire::visible::WithStore;
 
 /// Records that were read. It takes time to put messages into words, so this happens when the recording is not locked
 /// any more.
@@ -47,7 +45,7 @@ impl Records {
             .iter()
             .flat_map(|batch| batch.records(self.lang));
         for (at, record) in operations.chain(messages) {
-            lines.extend(line(at, &NewContent::Traffic(&record)));
+            lines.extend(line(at, &record));
             lines.push(b'\n');
         }
         mask(lines)
@@ -63,16 +61,12 @@ impl Recorder {
             views_ms: millis(recording.reach().0),
             operations_ms: millis(recording.operations.first()),
             messages_ms: millis(recording.messages.first()),
-            inputs_ms: recording.inputs_from().map(millis),
+            inputs_ms: None,
         })
     }
 
     /// Returns the first line of the recording.
-    pub fn header(&self, cluster: &ClusterInfo) -> Vec<u8> {
-        self.header_with(cluster, None)
-    }
-
-    pub(crate) fn header_with(&self, cluster: &ClusterInfo, store: Option<&StoreInfo>) -> Vec<u8> {
+    pub(crate) fn header(&self, cluster: &ClusterInfo, store: Option<&StoreInfo>) -> Vec<u8> {
         let now = self.now();
         self.read(|recording| recording.header(cluster, store, self.0.started_at, now))
     }
@@ -101,21 +95,13 @@ impl Recording {
             first: self.reach().0,
             messages_from: self.messages.first(),
             operations_from: self.operations.first(),
-            inputs_from: self.inputs_from(),
             now: micros(now),
+            active_messages_from: Some(self.old_messages.first()),
+            without: self.missing_rules,
+            without_text: missing_rules_warning(self.missing_rules, self.lang),
+            store: store.cloned(),
         };
-        let active_messages_from = self.old_messages.first();
-        let header = WithStore {
-            object: &Typed {
-                view: header,
-                fields: LaterHeaderFields {
-                    active_messages_from: Some(active_messages_from),
-                    without: self.missing_rules,
-                    without_text: missing_rules_warning(self.missing_rules, self.lang),
-                },
-            },
-            store,
-        };
+
         let mut line = serde_json::to_vec(&header).expect("headers are always JSON");
         line.push(b'\n');
         mask(line)

@@ -1,11 +1,12 @@
 //! Messages and operations of clients, and what a finished run adds to its recording: the story and the verdict.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
-use crate::base::types::NodeId;
-use crate::model::recording::Header;
-use crate::model::recording::fields::{MessageFields, OperationFields, Typed};
+use crate::base::event::fact::ConditionKind;
+use crate::base::types::{EntryId, NodeId};
+use crate::model::recording::fields::{MessageArrow, MessageFields};
 use crate::model::recording::masking::mask;
+use crate::model::wire::data::Consistency;
 use crate::model::wire::messages::DeliveryStatus;
 use crate::replica::protocol::MessageKind;
 
@@ -30,27 +31,6 @@ pub enum RunRecord {
     Verdict(VerdictView),
 }
 
-/// A [`RunRecord`] with its typed fields.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) enum TypedRecord {
-    /// The messages of clients have no fields, because their operations have them.
-    Message(Typed<MessageView, Option<MessageFields>>),
-    Operation(Typed<OperationView, OperationFields>),
-    #[serde(untagged)]
-    Other(RunRecord),
-}
-
-impl TypedRecord {
-    pub(crate) fn without_fields(self) -> RunRecord {
-        match self {
-            TypedRecord::Message(message) => RunRecord::Message(message.view),
-            TypedRecord::Operation(operation) => RunRecord::Operation(operation.view),
-            TypedRecord::Other(record) => record,
-        }
-    }
-}
-
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MessageView {
@@ -66,6 +46,12 @@ pub struct MessageView {
     /// One or two words for the diagram.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
+    /// Only a message between built-in nodes has typed fields.
+    #[serde(flatten)]
+    pub(crate) fields: Option<MessageFields>,
+    /// What a sequence diagram needs, if it draws this message.
+    #[serde(flatten)]
+    pub(crate) arrow: Option<MessageArrow>,
 }
 
 /// The subject of a message, by which the page filters messages.
@@ -79,6 +65,7 @@ pub enum Topic {
     Reads,
     /// Requests of clients, and the answers.
     Clients,
+    Others,
 }
 
 impl Topic {
@@ -121,6 +108,53 @@ pub struct OperationView {
     pub outcome: &'static str,
     /// The verdict is about this operation.
     pub is_marked: bool,
+    pub(crate) call: CallKind,
+    pub key: String,
+    /// What the client wrote or read, as JSON text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub value: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) condition: Option<ConditionKind>,
+    /// The HTTP status of the answer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub status: Option<u16>,
+    /// The entry that the answer names.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<EntryId>,
+    /// The entry that this write has made, also if it had no effect.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub entry: Option<EntryId>,
+    /// The siblings that a read has returned.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub values: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub level: Option<Consistency>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_load: bool,
+    /// The node that got the request, if a client has recorded the operation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub asked_node: Option<NodeId>,
+    /// The caption of the request in a diagram, if a port has recorded the operation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub request: Option<String>,
+    /// The same for the response, once the operation has ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub response: Option<String>,
+    /// The virtual times, unless time ran.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub invoked_us: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ended_us: Option<u64>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum CallKind {
+    Get,
+    Put,
+    Delete,
+    Append,
+    Add,
 }
 
 #[derive(Debug, Clone, Serialize)]
@@ -188,10 +222,6 @@ pub struct FaultView {
 
 /// Adds records about the whole run to the text of a recording.
 pub fn append(recording: &mut String, records: &[RunRecord]) {
-    append_lines(recording, records);
-}
-
-pub(crate) fn append_lines(recording: &mut String, records: &[impl Serialize]) {
     let mut lines = Vec::new();
     for record in records {
         serde_json::to_writer(&mut lines, record).expect("records are always JSON");
@@ -199,19 +229,4 @@ pub(crate) fn append_lines(recording: &mut String, records: &[impl Serialize]) {
     }
 
     recording.push_str(&String::from_utf8_lossy(&mask(lines)));
-}
-
-/// Returns the time 0 of a recording, in milliseconds since 1970. 0: its time is virtual.
-pub fn started_at(recording: &str) -> u64 {
-    let header = recording.lines().next().unwrap_or_default();
-    serde_json::from_str(header).map_or(0, |header: Header| header.started_at)
-}
-
-/// Returns whether a recording shows our own nodes, with one leader or with several.
-pub(crate) fn is_of_built_in_store(recording: &str) -> bool {
-    let header = recording.lines().next().unwrap_or_default();
-    let header: serde_json::Value = serde_json::from_str(header).unwrap_or_default();
-
-    let store = &header["store"];
-    store.is_null() || store["sites"].get(0).is_some()
 }

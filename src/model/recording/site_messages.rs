@@ -14,9 +14,9 @@ use crate::base::text::{clean, cut, join};
 use crate::base::types::{NodeId, Time};
 use crate::model::recording::caption::Caption;
 use crate::model::recording::fields::{MessageArrow, MessageFields};
+use crate::model::recording::messages::{AnyMessage, MAX_ENTRIES, message_text};
 use crate::model::recording::node_data::StampView;
 use crate::model::recording::node_view::micros;
-use crate::model::recording::traffic::{AnyMessage, MAX_ENTRIES, message_text};
 use crate::model::recording::waiting::{AnySent, Ticket};
 use crate::model::recording::{Recorder, Topic, shorten};
 use crate::model::wire::messages::DeliveryStatus;
@@ -35,7 +35,7 @@ pub(super) struct SentView {
     pub(super) to: NodeId,
     /// What the message is for, such as `entries` or `elections`.
     #[cfg_attr(test, schemars(with = "String"))]
-    pub(super) kind: Kind,
+    pub(super) kind: Topic,
     /// When the message was sent, in microseconds since the start of the recording.
     pub(super) sent: u64,
     /// The content in words.
@@ -57,14 +57,6 @@ pub(super) struct SentView {
     #[serde(flatten)]
     #[cfg_attr(test, schemars(skip))]
     pub(super) arrow: MessageArrow,
-}
-
-#[derive(Debug, Clone, Copy, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub(super) enum Kind {
-    Others,
-    #[serde(untagged)]
-    Topic(Topic),
 }
 
 /// One write in a copy. A key or a value is cut after 40 characters.
@@ -211,9 +203,9 @@ impl SiteMessage {
 
     pub(super) fn view(&self, lang: Lang) -> SentView {
         let kind = match self.content {
-            Content::Heartbeat => Kind::Topic(Topic::Heartbeats),
-            Content::Writes { .. } => Kind::Topic(Topic::Entries),
-            Content::Stored => Kind::Others,
+            Content::Heartbeat => Topic::Heartbeats,
+            Content::Writes { .. } => Topic::Entries,
+            Content::Stored => Topic::Others,
         };
 
         SentView {

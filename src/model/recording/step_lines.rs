@@ -30,7 +30,7 @@ pub(crate) struct MessageLine {
     pub(crate) outcome: MessageOutcome,
     /// The end of the sentence; `None` for an ordinary arrival.
     pub(crate) why: Option<String>,
-    /// The same as a type. A recording of 0.6.0 lacks it.
+    /// The same as a type, from which a diagram makes the sentence in another language.
     pub(crate) reason: Option<Reason>,
     /// The name of the hold that keeps the message.
     #[serde(skip_serializing_if = "Option::is_none")]

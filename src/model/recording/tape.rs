@@ -3,7 +3,12 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use serde::Serialize;
+
 use crate::base::memory::{arc_block, list_block};
+use crate::base::types::Time;
+use crate::model::recording::lines::line;
+use crate::model::recording::node_view::micros;
 
 /// The shortest time between two lines with the full state, in microseconds.
 const SEGMENT_TIME: u64 = 1_000_000;
@@ -121,7 +126,15 @@ impl Tape {
         self.push(at, line);
     }
 
-    pub(super) fn push(&mut self, at: u64, line: &[u8]) {
+    /// Adds a record at about the time `at`, and returns its exact time.
+    pub(super) fn push_record(&mut self, at: Time, content: &impl Serialize) -> u64 {
+        let at = self.time(micros(at));
+
+        self.push(at, &line(at, content));
+        at
+    }
+
+    fn push(&mut self, at: u64, line: &[u8]) {
         if cfg!(checked) {
             assert!(at > self.last);
         }

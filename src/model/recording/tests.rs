@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use http::{HeaderMap, Method, StatusCode};
 
-use super::lines::{NewView, ViewFields};
+use super::lines::{NewView, line};
+use super::node_view::micros;
 use super::*;
 use crate::base::rng::Rng;
 use crate::base::types::{Config, EntryId, Role};
@@ -18,11 +19,7 @@ use crate::replica::protocol::{
 /// Returns what a reader gets if it starts at this view.
 pub(crate) fn read(view: &NodeView) -> NodeView<EntryView> {
     let id = NodeId::nth(1);
-    let fields = ViewFields::BuiltIn(view.changes(None));
-    let changes = NewView {
-        fields,
-        details: None,
-    };
+    let changes = NewView::BuiltIn(view.in_full());
     let line = line(
         1,
         &NewContent::View {
@@ -42,8 +39,6 @@ struct ThreeNodes {
     nodes: Vec<Node>,
     messages: Vec<(usize, NodeId, Message)>,
     rng: Rng,
-    /// The last step; `None` if a message was lost instead.
-    last: Option<Step>,
 }
 
 impl ThreeNodes {
@@ -62,13 +57,11 @@ impl ThreeNodes {
             nodes: ids.iter().map(node).collect(),
             messages: Vec::new(),
             rng: Rng::new(1),
-            last: None,
         }
     }
 
     /// Steps a random node and returns its position.
     fn step(&mut self, now: Time, number: u64) -> usize {
-        self.last = None;
         let mut at = self.rng.below(3) as usize;
         let input = match self.rng.below(20) {
             0 => Input::Write {
@@ -91,10 +84,6 @@ impl ThreeNodes {
             }
             _ => Input::Tick,
         };
-        self.last = Some(Step {
-            now,
-            input: input.clone(),
-        });
         let Output { messages, .. } = self.nodes[at].step(now, input);
         let from = self.nodes[at].config().id.clone();
         let sent = messages.into_iter().filter_map(|(to, message)| {
@@ -120,7 +109,7 @@ fn applied_changes_give_the_exact_view_of_each_node_at_each_record() {
             let id = NodeId::nth(at + 1);
             // If the view has changed, its record gets this time.
             let time = recording.tape.time(micros(now));
-            recording.add_view(now, &id, view.clone());
+            recording.record_view(now, &id, view.clone(), &[]);
             expected.insert(time, (id, view));
         }
         let text = String::from_utf8(recording.from(0).into_lines()).expect("text");
@@ -174,7 +163,7 @@ fn tail_of_a_truncated_log_is_complete() {
             first: *entries.start(),
             entries: entries.map(entry).collect(),
         };
-        recording.add_view(Time::ZERO, &id, view.clone());
+        recording.record_view(Time::ZERO, &id, view.clone(), &[]);
     }
     let mut state = State::default();
     for line in recording.from(0).into_lines().split(|byte| *byte == b'\n') {
@@ -193,7 +182,12 @@ fn recording_stays_within_its_limit_and_says_how_far_back_it_reaches() {
     for number in 0..10_000 {
         let now = Time::ZERO + Duration::from_millis(10 * number);
         let at = world.step(now, number);
-        recording.add_view(now, &NodeId::nth(at + 1), NodeView::of(&world.nodes[at]));
+        recording.record_view(
+            now,
+            &NodeId::nth(at + 1),
+            NodeView::of(&world.nodes[at]),
+            &[],
+        );
         assert!(recording.size() <= limit);
     }
     let (first, last) = recording.reach();
@@ -206,104 +200,13 @@ fn recording_stays_within_its_limit_and_says_how_far_back_it_reaches() {
     );
 }
 
-/// Records a step as a live node does, and a copy of the node if that is due.
-fn record_step(recording: &mut Recording, now: Time, node: &Node, step: Step) {
-    let deadline = node.timeout();
-    recording.add_steps(now, &node.config().id, vec![step], deadline);
-    if recording.needs_copy(node) {
-        recording.add_node(now, node.clone(), deadline, false);
-    }
-}
-
 #[test]
-fn every_recorded_moment_is_restored_exactly_in_all_modes() {
-    const LIMIT: usize = 512 << 10;
-    for election in ["lowest-id", "bully", "raft"] {
-        for replication in ["async", "quorum", "sync"] {
-            let mode = format!("{election} + {replication}");
-            let mut world = ThreeNodes::new(&mode);
-            let mut recording = Recording::new(LIMIT);
-            for node in &mut world.nodes {
-                node.config.log_window = 20;
-                recording.add_node(Time::ZERO, node.clone(), None, true);
-            }
-            let mut moments = Vec::new();
-            for number in 0..3_000 {
-                let now = Time::ZERO + Duration::from_millis(number);
-                let at = world.step(now, number);
-                let node = &world.nodes[at];
-                let Some(step) = world.last.take() else {
-                    continue;
-                };
-                record_step(&mut recording, now, node, step);
-                let before = recording.reach().1;
-                recording.add_view(now, &node.config().id, NodeView::of(node));
-                let at = recording.reach().1;
-                if number % 5 == 0 && at > before {
-                    moments.push((at, node.clone()));
-                }
-                assert!(recording.size() <= LIMIT);
-            }
-            let first = recording.inputs_from().expect("inputs");
-            assert!(first > 0, "{mode}: nothing was dropped");
-            let mut restored = 0;
-            for (at, node) in moments.iter().filter(|(at, _)| *at >= first) {
-                let replay = recording.restore(&node.config().id, *at);
-                let replay = replay.expect("the inputs reach back so far");
-                assert_eq!(replay.view(), NodeView::of(node), "{mode}");
-                assert_eq!(format!("{:?}", replay.node), format!("{node:?}"), "{mode}");
-                restored += 1;
-            }
-            assert!(restored > 10, "{mode}: {restored}");
-        }
-    }
-}
+fn stored_header_that_mentions_inputs_is_read() {
+    let stored = include_str!("../../../tests/page/earlier_raft.ndjson");
+    let stored = stored.replacen(r#""format":1,"#, r#""format":1,"inputsFrom":0,"#, 1);
 
-/// Records `writes` values of 1 MiB each at a node that leads alone.
-fn record_large_values(limit: usize, writes: u64) -> Recording {
-    let id = NodeId::nth(1);
-    let config = Config::new(id.clone(), vec![id.clone()]);
-    let mut node = Node::new(config, DurableState::default(), 1);
-    let mut recording = Recording::new(limit);
-    recording.add_node(Time::ZERO, node.clone(), None, true);
-    let starts = [Input::Start { new_cluster: true }, Input::Tick];
-    let value = Value::string(&"x".repeat(1 << 20));
-    let puts = (0..writes).map(|number| Input::Write {
-        request: RequestId(number),
-        key: Key::new("key"),
-        change: WriteOp::Put(value.clone()),
-        preconditions: None,
-    });
-    for (second, input) in (1..).zip(starts.into_iter().chain(puts)) {
-        let now = Time::ZERO + Duration::from_secs(second);
-        let step = Step {
-            now,
-            input: input.clone(),
-        };
-        assert!(!node.step(now, input).is_empty() || second == 1);
-        record_step(&mut recording, now, &node, step);
-        recording.add_view(now, &id, NodeView::of(&node));
-        assert!(recording.size() <= limit, "{} bytes", recording.size());
-    }
-    recording
-}
-
-#[test]
-fn inputs_with_large_values_are_dropped_before_views() {
-    let recording = record_large_values(64 << 20, 200);
-    let (first, last) = recording.reach();
-    let inputs = recording.inputs_from().expect("inputs");
-    assert!(first < 2_000_000, "all views are kept");
-    let kept = (last - inputs) / 1_000_000;
-    assert!((8..64).contains(&kept), "inputs of {kept} writes are kept");
-
-    let recording = record_large_values(8 << 20, 50);
-    assert_eq!(
-        recording.inputs_from(),
-        None,
-        "a copy of the node is too large"
-    );
-    assert!(recording.reach().0 < 2_000_000, "all views are kept");
+    let header = super::Header::of(&stored).expect("a header");
+    assert_eq!(header.cluster.nodes.len(), 3);
 }
 
 /// Returns an append with `entries` large values.
@@ -332,31 +235,37 @@ fn large_append(entries: u64) -> Message {
     }
 }
 
+/// The tape keeps nothing before the first full state, which a view causes.
+fn add_first_view(recorder: &Recorder) {
+    let node = &ThreeNodes::new("raft + quorum").nodes[0];
+    let sample = NodeSample::new(NodeView::of(node), node.store(), Vec::new());
+
+    recorder.add_sample(&NodeId::nth(1), sample);
+}
+
 /// Lets a node send a message that is lost, and answer a client.
 fn record_traffic(recorder: &Recorder, message: &Message) {
     static VALUE: LazyLock<Value> = LazyLock::new(|| Value::string(&"x".repeat(10_000)));
 
     let [from, to] = [NodeId::nth(1), NodeId::nth(2)];
-    let now = Instant::now();
     if let Some(sent) = recorder.begin_message(&from, &to, message, true) {
-        sent.end(now, DeliveryStatus::Dropped);
+        sent.end(Instant::now(), DeliveryStatus::Dropped);
     }
-    let ended = EndedOperation {
-        node: &from,
-        method: &Method::GET,
-        key: &Key::new(&"</script>".repeat(100)),
+
+    let (key, headers) = (Key::new(&"</script>".repeat(100)), HeaderMap::new());
+    let report = PortReport {
         value: Some(&VALUE),
-        answer: Some((StatusCode::OK, &HeaderMap::new())),
+        answer: Some((StatusCode::OK, &headers)),
+        ..PortReport::new(&from, &Method::GET, &key)
     };
-    recorder.add_operation(now, &ended);
+    recorder.add_operation(&report, recorder.timestamp(), || recorder.timestamp());
 }
 
 #[test]
 fn messages_and_operations_take_a_limited_part_of_the_space() {
     const LIMIT: usize = 1 << 20;
     let recorder = Recorder::new(LIMIT, |_| String::new());
-    let view = NodeView::of(&ThreeNodes::new("raft + quorum").nodes[0]);
-    recorder.add_view(&NodeId::nth(1), view);
+    add_first_view(&recorder);
     let message = large_append(100);
     for _ in 0..100 {
         for _ in 0..100 {
@@ -384,10 +293,7 @@ fn messages_and_operations_take_a_limited_part_of_the_space() {
 #[test]
 fn what_a_busy_cluster_leaves_out_is_counted() {
     let recorder = Recorder::new(2 << 20, |_| String::new());
-    recorder.add_view(
-        &NodeId::nth(1),
-        NodeView::of(&ThreeNodes::new("raft + quorum").nodes[0]),
-    );
+    add_first_view(&recorder);
     for _ in 0..1_000 {
         record_traffic(&recorder, &large_append(1));
     }
@@ -418,7 +324,7 @@ fn node_asks_to_be_observed_again_only_if_its_view_has_changed() {
     node.step(Time::ZERO, Input::Tick);
     assert!(node.is_leader());
     let recorder = Recorder::new(1 << 20, |_| String::new());
-    let mut recorder = NodeRecorder::new(recorder, Arc::default(), &node);
+    let mut recorder = NodeRecorder::new(recorder, Arc::default());
     for _ in 0..2 {
         recorder.observe(&node, Time::ZERO);
         assert_eq!(recorder.due(), None);
@@ -439,15 +345,13 @@ fn node_asks_to_be_observed_again_only_if_its_view_has_changed() {
 #[test]
 fn collection_without_messages_takes_no_space_for_them() {
     let recorder = Recorder::new(1 << 20, |_| String::new());
-    let ended = EndedOperation {
-        node: &NodeId::nth(1),
-        method: &Method::PUT,
-        key: &Key::new("k"),
-        value: Some(&Value::string("v")),
-        answer: None,
+    let (node, key, value) = (NodeId::nth(1), Key::new("k"), Value::string("v"));
+    let report = PortReport {
+        value: Some(&value),
+        ..PortReport::new(&node, &Method::PUT, &key)
     };
 
-    recorder.add_operation(Instant::now(), &ended);
+    recorder.add_operation(&report, recorder.timestamp(), || recorder.timestamp());
     recorder.collect();
 
     // The key and the value have 4 bytes, but each takes a block of 32.

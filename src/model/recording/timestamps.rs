@@ -40,20 +40,6 @@ impl Timestamp {
     }
 }
 
-/// What the recording knows of an event besides the released `EventRecord`.
-#[derive(Debug, Clone, Copy, Default, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct EventTiming {
-    #[serde(flatten)]
-    pub(crate) timestamp: Option<Timestamp>,
-    /// The duration of a fault that begins while time does not run. Its `until` is then only a guess.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) for_us: Option<u64>,
-    /// Whether facts say the same in more detail.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) has_facts: bool,
-}
-
 pub(super) struct Clocks {
     last: AtomicU64,
     virtual_us: AtomicU64,

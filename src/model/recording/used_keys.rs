@@ -85,9 +85,7 @@ impl Recording {
 
         if is_new {
             for (node, store) in self.stores.clone() {
-                let mut details = self.details.get(&node).cloned().unwrap_or_default();
-                details.look_up(&store, &self.used);
-                self.add_details(at, &node, details);
+                self.show_store(at, &node, &store);
             }
         }
         place
@@ -108,7 +106,7 @@ impl Recorder {
         }
 
         let mut recording = self.0.recording.lock();
-        gate.charge(at, recording.details.len());
+        gate.charge(at, recording.nodes.len() + recording.probed.len());
         for ((_, last_use), seen) in recording.used.0.iter_mut().zip(&gate.last_uses) {
             *last_use = seen.load(Relaxed);
         }

@@ -1,30 +1,48 @@
 //! Records the views of the nodes and of the cluster. A view is compared with the last recorded one, and only a change
 //! becomes a record. From time to time the tape also gets a full state, at which a reader can start.
+//!
+//! The recording keeps the store of each node, to look up a key that comes into use while the node is idle or dead.
+
+use std::collections::BTreeMap;
 
 use crate::base::types::{NodeId, Time};
 use crate::model::recording::fields::TimedFact;
-use crate::model::recording::lines::{NewContent, NewView, ViewFields, WithWaiting, line, push};
-use crate::model::recording::node_data::NodeData;
-use crate::model::recording::node_details::NodeDetails;
-use crate::model::recording::node_view::micros;
-use crate::model::recording::{ClusterView, NodeSample, NodeView, ProbedView, Recorder, Recording};
+use crate::model::recording::lines::{FullState, NewContent, NewView, line};
+use crate::model::recording::node_data::{StoreChanges, StoreView};
+use crate::model::recording::{ClusterView, NodeView, ProbedView, Recorder, Recording};
 use crate::replica::kv::Store;
 use crate::replica::multi_leader::Replica;
 
-impl Recorder {
-    pub fn add_view(&self, node: &NodeId, view: NodeView) {
-        self.0.recording.lock().add_view(self.now(), node, view);
-    }
+/// What a built-in node hands over to the recording.
+#[derive(Debug, Clone)]
+pub struct NodeSample {
+    pub(crate) view: NodeView,
+    /// It shares its memory with the store of the node.
+    store: Store,
+    /// A write copies each part of a shared store that it changes. So the recording does not keep the store of a busy
+    /// node, whose next view comes soon.
+    pub(super) is_busy: bool,
+    /// What the node has done since its last sample.
+    pub(super) facts: Vec<TimedFact>,
+}
 
-    pub(super) fn add_sampled_view(
-        &self,
-        node: &NodeId,
-        view: NodeView,
-        sample: NodeSample,
-        facts: &[TimedFact],
-    ) {
+impl NodeSample {
+    pub(crate) fn new(mut view: NodeView, store: &Store, facts: Vec<TimedFact>) -> NodeSample {
+        view.store = Some(StoreView::of(store));
+
+        NodeSample {
+            view,
+            store: store.clone(),
+            is_busy: false,
+            facts,
+        }
+    }
+}
+
+impl Recorder {
+    pub(super) fn add_sample(&self, node: &NodeId, sample: NodeSample) {
         let mut recording = self.0.recording.lock();
-        let former_store = recording.add_sampled_view(self.now(), node, view, sample, facts);
+        let former_store = recording.add_sample(self.now(), node, sample);
 
         // Other nodes need not wait while old values are freed.
         drop(recording);
@@ -33,20 +51,20 @@ impl Recorder {
 
     pub(crate) fn add_probed_view(&self, node: &NodeId, view: ProbedView) {
         let mut recording = self.0.recording.lock();
-        recording.add_probed_view(self.now(), node, view, None);
+        recording.add_probed_view(self.now(), node, view);
     }
 
     /// Records a node of a cluster with several leaders. Without a `view`, it keeps its last one.
     pub(crate) fn add_site_view(&self, node: &NodeId, view: Option<ProbedView>, replica: &Replica) {
-        let data = NodeData::of_replica(replica);
+        let mut store = StoreView::of_replica(replica);
 
         let mut recording = self.0.recording.lock();
-        let details = NodeDetails::of_site(data, replica.saved(), &recording.used);
+        store.look_up_siblings(replica.saved(), &recording.used);
         recording.stores.remove(node);
 
-        match view {
-            Some(view) => recording.add_probed_view(self.now(), node, view, Some(details)),
-            None => recording.add_details(self.now(), node, details),
+        if let Some(mut view) = view.or_else(|| recording.probed.get(node).cloned()) {
+            view.store = Some(store);
+            recording.add_probed_view(self.now(), node, view);
         }
     }
 
@@ -56,167 +74,140 @@ impl Recorder {
 }
 
 impl Recording {
-    pub fn add_view(&mut self, at: Time, node: &NodeId, view: NodeView) {
-        self.add_view_with_facts(at, node, view, None, &[]);
-    }
-
-    /// Returns the store of the view before, so that the caller can free it later.
-    pub(crate) fn add_sampled_view(
+    /// Returns the store of the sample before, so that the caller can free it later.
+    pub(crate) fn add_sample(
         &mut self,
         at: Time,
         node: &NodeId,
-        view: NodeView,
-        sample: NodeSample,
-        facts: &[TimedFact],
+        mut sample: NodeSample,
     ) -> Option<Store> {
-        let NodeSample {
-            store,
-            is_busy,
-            mut details,
-        } = sample;
-        details.look_up(&store, &self.used);
+        let store_view = sample.view.store.get_or_insert_default();
+        store_view.look_up(&sample.store, &self.used);
+        self.record_view(at, node, sample.view, &sample.facts);
 
-        self.add_view_with_facts(at, node, view, Some(details), facts);
-        if is_busy {
+        if sample.is_busy {
             self.stores.remove(node)
         } else {
-            self.stores.insert(node.clone(), store)
+            self.stores.insert(node.clone(), sample.store)
         }
     }
 
-    /// Without `details`, the node keeps those that it has.
-    fn add_view_with_facts(
+    pub(super) fn record_view(
         &mut self,
         at: Time,
         node: &NodeId,
         view: NodeView,
-        details: Option<NodeDetails>,
         facts: &[TimedFact],
     ) {
-        let details = self.set_details(node, details);
-        let fields = view.changes(self.nodes.get(node));
-        if fields.is_empty() && details.is_none() && facts.is_empty() {
+        let before = self.nodes.get(node);
+        if before == Some(&view) && facts.is_empty() {
             return;
         }
 
-        let changes = NewView {
-            fields: ViewFields::BuiltIn(fields),
-            details: details.as_ref(),
-        };
-        let at = self.tape.time(micros(at));
         let content = NewContent::View {
             node,
-            changes,
+            changes: NewView::BuiltIn(view.changes(before)),
             facts,
         };
-        push(&mut self.tape, at, &content);
+        let at = self.tape.push_record(at, &content);
+
         self.nodes.insert(node.clone(), view);
         self.add_state_if_due(at);
     }
 
-    fn add_probed_view(
-        &mut self,
-        at: Time,
-        node: &NodeId,
-        view: ProbedView,
-        details: Option<NodeDetails>,
-    ) {
-        let details = self.set_details(node, details);
-        if self.probed.get(node) == Some(&view) && details.is_none() {
+    fn add_probed_view(&mut self, at: Time, node: &NodeId, view: ProbedView) {
+        let before = self.probed.get(node);
+        if before == Some(&view) {
             return;
         }
 
-        let changes = NewView {
-            fields: ViewFields::Probed(&view),
-            details: details.as_ref(),
-        };
-        let at = self.tape.time(micros(at));
+        let store_before = before.and_then(|before| before.store.as_ref());
+        let store = StoreChanges::between(store_before, view.store.as_ref());
         let content = NewContent::View {
             node,
-            changes,
+            changes: NewView::Probed { view: &view, store },
             facts: &[],
         };
-        push(&mut self.tape, at, &content);
+        let at = self.tape.push_record(at, &content);
+
         self.probed.insert(node.clone(), view);
         self.add_state_if_due(at);
     }
 
-    /// Returns the details that have changed.
-    fn set_details(&mut self, node: &NodeId, details: Option<NodeDetails>) -> Option<NodeDetails> {
-        let new = details?;
-        self.details.entry(node.clone()).or_default().update(new)
-    }
+    /// Records the last view of a node again, with what `store` holds.
+    pub(super) fn show_store(&mut self, at: Time, node: &NodeId, store: &Store) {
+        let mut store_view = StoreView::of(store);
+        store_view.look_up(store, &self.used);
 
-    /// Records new details with the last view of a node.
-    pub(super) fn add_details(&mut self, at: Time, node: &NodeId, details: NodeDetails) {
-        if let Some(view) = self.nodes.get(node).cloned() {
-            self.add_view_with_facts(at, node, view, Some(details), &[]);
-        } else if let Some(view) = self.probed.get(node).cloned() {
-            self.add_probed_view(at, node, view, Some(details));
+        if let Some(mut view) = self.nodes.get(node).cloned() {
+            view.store = Some(store_view);
+            self.record_view(at, node, view, &[]);
+        } else if let Some(mut view) = self.probed.get(node).cloned() {
+            view.store = Some(store_view);
+            self.add_probed_view(at, node, view);
         }
     }
 
     /// Records that the disk of a node is empty. The node is dead, so it cannot record that itself.
     pub(crate) fn clear_data(&mut self, at: Time, node: &NodeId) {
-        let Some(details) = self.details.get(node) else {
-            return;
-        };
-        let wiped = details.wiped(&self.used);
-        self.stores.insert(node.clone(), Store::default());
+        let empty = Store::default();
+        let is_site = |view: &ProbedView| view.store.is_some();
 
-        match self.nodes.get(node).map(NodeView::without_log) {
-            Some(view) => self.add_view_with_facts(at, node, view, Some(wiped), &[]),
-            None => self.add_details(at, node, wiped),
+        if let Some(view) = self.nodes.get(node) {
+            let sample = NodeSample::new(view.without_log(), &empty, Vec::new());
+            self.add_sample(at, node, sample);
+        } else if self.probed.get(node).is_some_and(is_site) {
+            self.show_store(at, node, &empty);
+            self.stores.insert(node.clone(), empty);
         }
     }
 
     pub fn set_cluster(&mut self, at: Time, cluster: ClusterView) {
-        if self.cluster != cluster {
-            self.nodes.retain(|id, _| cluster.contains(id));
-            self.details.retain(|id, _| cluster.contains(id));
-            self.stores.retain(|id, _| cluster.contains(id));
-            self.cluster = cluster;
-            self.add_cluster(at);
+        if self.cluster == cluster {
+            return;
         }
-    }
 
-    pub(super) fn add_cluster(&mut self, at: Time) {
-        let at = self.tape.time(micros(at));
-        let cluster = self.fault_kinds.record_of(&self.cluster);
+        self.nodes.retain(|id, _| cluster.contains(id));
+        self.stores.retain(|id, _| cluster.contains(id));
+        self.cluster = cluster;
 
-        push(&mut self.tape, at, &NewContent::Cluster(cluster));
+        let at = self.tape.push_record(
+            at,
+            &NewContent::Cluster(self.known_faults.record_of(&self.cluster)),
+        );
         self.add_state_if_due(at);
     }
 
     pub(super) fn add_state_if_due(&mut self, at: u64) {
-        self.inputs.shrink_to(self.room_for_inputs());
         if !self.tape.needs_full_state(at) {
             return;
         }
-        let (nodes, probed) = (self.nodes.iter(), self.probed.iter());
-        let nodes = nodes.map(|(id, view)| (id, ViewFields::BuiltIn(view.changes(None))));
-        let probed = probed.map(|(id, view)| (id, ViewFields::Probed(view)));
-        let views = nodes.chain(probed).map(|(id, fields)| {
-            let details = self.details.get(id);
-            (id, NewView { fields, details })
-        });
-        let content = NewContent::State {
-            cluster: self.fault_kinds.record_of(&self.cluster),
-            nodes: views.collect(),
-        };
-        let at = self.tape.time(at);
-        let waiting = (!self.waiting.is_empty()).then_some(&self.waiting[..]);
-        let time = self.time.as_ref();
-        let line = line(
-            at,
-            &WithWaiting {
-                content,
-                waiting,
-                time,
-                violations: &self.violations,
+
+        let state = FullState {
+            content: NewContent::State {
+                cluster: self.known_faults.record_of(&self.cluster),
+                nodes: self.full_views(),
             },
-        );
+            waiting: (!self.waiting.is_empty()).then_some(&self.waiting[..]),
+            time: self.time.as_ref(),
+            violations: &self.violations,
+        };
+
+        let at = self.tape.time(at);
+        let line = line(at, &state);
         self.tape.push_full_state(at, &line);
-        self.inputs.shrink_to(self.room_for_inputs());
+    }
+
+    fn full_views(&self) -> BTreeMap<&NodeId, NewView<'_>> {
+        let mut views = BTreeMap::new();
+
+        for (id, view) in &self.nodes {
+            views.insert(id, NewView::BuiltIn(view.in_full()));
+        }
+        for (id, view) in &self.probed {
+            let store = StoreChanges::all(view.store.as_ref());
+            views.insert(id, NewView::Probed { view, store });
+        }
+        views
     }
 }

@@ -12,7 +12,7 @@ use serde::Serialize;
 use crate::base::event::event_text::Lang;
 use crate::base::types::Time;
 use crate::model::recording::node_view::micros;
-use crate::model::recording::site_messages::{Kind, SentView, SiteMessage};
+use crate::model::recording::site_messages::{SentView, SiteMessage};
 use crate::model::recording::{Recorder, SentMessage, Topic};
 
 /// The most messages that a reader gets.
@@ -76,7 +76,7 @@ impl AnySent {
             AnySent::BuiltIn { sent, is_copy } => SentView {
                 from: sent.from.clone(),
                 to: sent.to.clone(),
-                kind: Kind::Topic(Topic::of(sent.message.kind())),
+                kind: Topic::of(sent.message.kind()),
                 sent: micros(sent.sent),
                 text: sent.text(*is_copy),
                 label: sent.label(*is_copy),
@@ -140,7 +140,7 @@ impl Recorder {
     pub(crate) fn cutoff(&self) -> Cutoff {
         // While the list is locked, no message leaves it. So none can end unseen between these steps.
         let mut list = self.0.waiting.lock();
-        self.collect_with(&mut list);
+        self.collect_locked(&mut list);
         let (_, last) = self.read(|recording| recording.reach());
 
         Cutoff {

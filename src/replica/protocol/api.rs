@@ -80,29 +80,6 @@ pub enum Input {
     },
 }
 
-impl Input {
-    /// Returns the approximate size of the content in memory, in bytes. It counts everything that can be long.
-    pub(crate) fn size(&self) -> usize {
-        match self {
-            Input::Message { message, .. } => message.size(),
-            Input::Write {
-                key,
-                change,
-                preconditions,
-                ..
-            } => {
-                let value = match change {
-                    WriteOp::Put(value) => value.as_str().len(),
-                    WriteOp::Delete | WriteOp::Invalid => 0,
-                };
-                let preconditions = preconditions.as_deref();
-                key.as_str().len() + value + preconditions.map_or(0, Preconditions::size)
-            }
-            _ => 0,
-        }
-    }
-}
-
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MemberChange {
     /// Adds a node as a learner, and promotes it to voter once it has caught up.

@@ -8,10 +8,9 @@ use crate::base::types::{
     ClusterId, EntryId, Incarnation, Index, Members, Mode, NodeId, Role, Term, Time,
 };
 use crate::replica::protocol::election::{CandidateState, Stage};
-use crate::replica::protocol::log::{Entry, LeaderEpoch};
+use crate::replica::protocol::log::Entry;
 use crate::replica::protocol::node::{Node, RoleState};
 use crate::replica::protocol::progress::{Progress, ReplicationState};
-use crate::replica::protocol::writes::PendingWrite;
 
 /// The state of a node, from which `GET /status` is built.
 #[derive(Debug, Clone, PartialEq)]
@@ -88,33 +87,6 @@ impl Node {
             blocked_for: self.blocked_for(now),
             followers: self.followers(),
         }
-    }
-
-    /// Returns the approximate size of the node without keys and values, in bytes. A copy of the node takes at least
-    /// this, and at most [`data_size`](Node::data_size) more.
-    pub(crate) fn overhead(&self) -> usize {
-        /// An item in the maps of the store, which copy what later writes change.
-        const ITEM: usize = 192;
-
-        let items = self.store.items() * ITEM;
-        let epochs = self.log.history().len() * size_of::<LeaderEpoch>();
-        let entries = self.log.len() * (size_of::<Entry>() + size_of::<u64>());
-        let leader = match &self.state {
-            RoleState::Leader(leader) => {
-                leader.followers.len() * size_of::<Progress>()
-                    + leader.pending_writes.len() * size_of::<PendingWrite>()
-            }
-            _ => 0,
-        };
-
-        size_of::<Node>() + items + epochs + entries + leader
-    }
-
-    /// Returns the approximate size of all keys and values in the store and the log, in bytes.
-    pub(crate) fn data_size(&self) -> usize {
-        let partial = self.partial_snapshot.as_ref();
-        let partial = partial.map_or(0, |partial| partial.snapshot.store.snapshot_bytes());
-        self.store.snapshot_bytes() + self.log.bytes() + partial
     }
 
     /// Returns what a leader knows of its followers; of at most a hundred.

@@ -26,7 +26,7 @@ fn contains(whole: &Value, part: &Value) -> bool {
     }
 }
 
-/// Waits for a record with each of these parts. The released reader must understand all records.
+/// Waits for a record with each of these parts. The reader must understand all records.
 fn await_records(up: &Up, parts: &[Value]) {
     for part in parts {
         await_that(part, || {
@@ -35,8 +35,8 @@ fn await_records(up: &Up, parts: &[Value]) {
     }
 
     for record in &records(up)[1..] {
-        let released = serde_json::from_value::<cluster::recording::Record>(record.clone());
-        released.unwrap_or_else(|error| panic!("{error}: {record}"));
+        let read = serde_json::from_value::<cluster::recording::Record>(record.clone());
+        read.unwrap_or_else(|error| panic!("{error}: {record}"));
     }
 }
 

@@ -1,19 +1,19 @@
 //! Records a live cluster as `cluster up` does, and what its nodes did. Then replays the recorded inputs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use cluster::protocol::{Input, Node, Output};
-use cluster::recording::{Content, EntryView, NodeView, Record, Recording, Segment, State};
+use cluster::recording::{Content, NodeView, Record, Recording, State};
 use cluster::runtime::{StepObserver, StepRecord};
-use cluster::types::{NodeId, Time};
+use cluster::types::{Index, NodeId, Role, Term};
 use tokio::sync::Notify;
 
-/// The most bytes of a recording. No test reaches it, so all inputs are kept.
+/// The most bytes of a recording. No test reaches it, so all views are kept.
 const LIMIT: usize = 256 << 20;
 
-/// The steps of one node from its start, or from a later copy, to the next copy or its end.
+/// The steps of one node from its start to its end.
 #[derive(Clone)]
 pub struct NodeRun {
     pub start: Node,
@@ -34,7 +34,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Default)]
 struct Observed {
-    steps: BTreeMap<NodeId, Vec<StepRecord>>,
+    runs: BTreeMap<NodeId, Vec<NodeRun>>,
     /// The number of inputs and outputs of each kind.
     seen: BTreeMap<String, usize>,
     /// The node to block in its next step, and for how long.
@@ -44,7 +44,7 @@ struct Observed {
 impl Default for Recorder {
     fn default() -> Recorder {
         Recorder {
-            recording: cluster::recording::Recorder::with_inputs(LIMIT, |_| String::new()),
+            recording: cluster::recording::Recorder::new(LIMIT, |_| String::new()),
             observed: Arc::default(),
             stepped: Arc::default(),
         }
@@ -57,13 +57,25 @@ impl Recorder {
         StepObserver::new(move |node, step| recorder.record(node, step))
     }
 
-    fn record(&self, node: &NodeId, step: StepRecord) {
+    fn record(&self, node: &NodeId, mut step: StepRecord) {
         let mut observed = self.observed();
         let kinds = kinds(&step.output);
         for kind in kinds.chain([kind_of_input(&step.input)]) {
             *observed.seen.entry(kind).or_default() += 1;
         }
-        observed.steps.entry(node.clone()).or_default().push(step);
+
+        let runs = observed.runs.entry(node.clone()).or_default();
+        if let Some(start) = step.start.take() {
+            runs.push(NodeRun {
+                start: *start,
+                steps: Vec::new(),
+            });
+        }
+        runs.last_mut()
+            .expect("the node has started")
+            .steps
+            .push(step);
+
         let stall = observed.stall.take_if(|(blocked, _)| blocked == node);
         drop(observed);
         self.stepped.notify_waiters();
@@ -108,22 +120,10 @@ impl Recorder {
         self.observed().seen.get(kind).copied().unwrap_or(0)
     }
 
-    /// Returns what was recorded, with the observed output of each step.
+    /// Returns the runs of all nodes. Those of one node are in order.
     pub fn runs(&self) -> Vec<NodeRun> {
         let observed = self.observed();
-        self.recording.read(|recording| {
-            assert_eq!(recording.inputs_from(), Some(0), "all inputs are recorded");
-            let runs = observed.steps.iter().flat_map(|(node, steps)| {
-                let mut observed = steps.iter().cloned();
-                let segments = recording.segments(node);
-                let runs: Vec<_> = segments
-                    .map(|one| NodeRun::new(one, &mut observed))
-                    .collect();
-                assert_eq!(observed.count(), 0, "{node}: all steps are recorded");
-                runs
-            });
-            runs.collect()
-        })
+        observed.runs.values().flatten().cloned().collect()
     }
 
     /// Replays all runs. Each must produce the same outputs, and the recording must contain all of `kinds`.
@@ -137,16 +137,47 @@ impl Recorder {
         let seen = self.observed().seen.clone();
         let missing: Vec<_> = kinds.iter().filter(|kind| self.seen(kind) == 0).collect();
         assert!(missing.is_empty(), "never seen: {missing:?} in {seen:#?}");
-        let empty = runs.iter().filter(|run| run.steps.is_empty()).count();
-        assert!(empty < runs.len(), "nothing was recorded");
-        self.recording.read(assert_views_are_identical);
+        assert!(!runs.is_empty(), "nothing was recorded");
+        self.recording
+            .read(|recording| assert_views_are_replayed(recording, &runs));
     }
 }
 
-/// Restores the nodes at each recorded view, and compares.
-fn assert_views_are_identical(recording: &Recording) {
+/// The parts of a view that a reader gets unchanged.
+#[derive(Debug, PartialEq)]
+struct Outline {
+    role: Role,
+    term: Term,
+    vote: Option<NodeId>,
+    leader: Option<NodeId>,
+    commit: Index,
+    applied: Index,
+    last_index: Index,
+}
+
+impl Outline {
+    fn of<E>(view: &NodeView<E>) -> Outline {
+        Outline {
+            role: view.role,
+            term: view.term,
+            vote: view.vote.clone(),
+            leader: view.leader.clone(),
+            commit: view.commit,
+            applied: view.applied,
+            last_index: view.log.last_index(),
+        }
+    }
+}
+
+/// Each recorded view must be one that its node has in the replay, and in the same order.
+fn assert_views_are_replayed(recording: &Recording, runs: &[NodeRun]) {
+    let mut replayed: BTreeMap<&NodeId, VecDeque<Outline>> = BTreeMap::new();
+    for run in runs {
+        let node = &run.start.config().id;
+        replayed.entry(node).or_default().extend(run.outlines());
+    }
+
     let mut state = State::default();
-    let mut replays = BTreeMap::new();
     let mut compared = 0;
     for line in recording.from(0).into_lines().split(|byte| *byte == b'\n') {
         let Ok(record) = serde_json::from_slice::<Record>(line) else {
@@ -156,57 +187,29 @@ fn assert_views_are_identical(recording: &Recording) {
         let Content::View { node, .. } = record.content else {
             continue;
         };
-        if only_adds_used_key(line) {
-            continue;
-        }
 
-        let (replay, later) = replays.entry(node.clone()).or_insert_with(|| {
-            let mut segments = recording.segments(&node).cloned().peekable();
-            let first = segments.next().expect("the node was copied at its start");
-            (first.replay(), segments)
-        });
-        while let Some(next) = later.next_if(|next| next.at <= record.t) {
-            *replay = next.replay();
-        }
-        while replay.step(record.t).is_some() {}
-        assert_eq!(as_read(&node, replay.view()), state.views[&node]);
+        let recorded = Outline::of(&state.views[&node]);
+        let later = replayed.get_mut(&node).expect("the node has run");
+        let position = later.iter().position(|outline| *outline == recorded);
+        let position = position.unwrap_or_else(|| panic!("{node} never shows {recorded:?}"));
+
+        later.drain(..position);
         compared += 1;
     }
     assert!(compared > 5, "only {compared} views");
 }
 
-/// Such a record adds to the last view of a node, which may have taken further steps since.
-fn only_adds_used_key(line: &[u8]) -> bool {
-    let record: serde_json::Value = serde_json::from_slice(line).expect("JSON");
-    let changes = record["view"]["changes"].as_object().expect("a view");
-
-    changes.keys().eq(["used"])
-}
-
-/// Returns what a reader gets of a view.
-fn as_read(node: &NodeId, view: NodeView) -> NodeView<EntryView> {
-    let mut recording = Recording::new(1 << 20);
-    recording.add_view(Time::ZERO, node, view);
-    let mut state = State::default();
-    let line = recording.from(0).into_lines();
-    let line = line.split(|byte| *byte == b'\n').next();
-    let record: Record = serde_json::from_slice(line.expect("a line")).expect("a record");
-    state.apply(&record.content);
-    state.views.remove(node).expect("its view")
-}
-
 impl NodeRun {
-    fn new(segment: &Segment, observed: &mut impl Iterator<Item = StepRecord>) -> NodeRun {
-        let steps = segment.batches.iter().flat_map(|batch| &batch.steps);
-        let steps = steps.map(|step| StepRecord {
-            now: step.now,
-            input: step.input.clone(),
-            ..observed.next().expect("each step was observed")
-        });
-        NodeRun {
-            start: segment.node.clone(),
-            steps: steps.collect(),
+    /// Replays the run, and returns what the node shows at its start and after each step.
+    fn outlines(&self) -> Vec<Outline> {
+        let mut node = self.start.clone();
+        let mut outlines = vec![Outline::of(&NodeView::of(&node))];
+
+        for step in &self.steps {
+            node.step(step.now, step.input.clone());
+            outlines.push(Outline::of(&NodeView::of(&node)));
         }
+        outlines
     }
 
     /// Returns whether the run begins with the start of the node.

@@ -6,13 +6,12 @@ use crate::base::event::fact::ConditionKind;
 use crate::base::rules::MissingRules;
 use crate::check::history::{Call, Completion};
 use crate::front::views::spacetime::marks;
-use crate::front::views::spacetime::message_arrows::{Arrow, Arrows};
+use crate::front::views::spacetime::message_arrows::Arrows;
 use crate::front::views::story::operation_log::OperationRecord;
 use crate::front::views::story::{Narration, SentenceKind};
 use crate::model::plan::{Plan, ReadConsistency};
-use crate::model::recording::fields::{CallKind, OperationFields, Typed};
 use crate::model::recording::{
-    MarkView, OperationView, RunRecord, SentenceView, Topic, TypedRecord, shorten,
+    CallKind, MarkView, MessageView, OperationView, RunRecord, SentenceView, Topic, shorten,
 };
 use crate::model::wire::data::Consistency;
 use crate::model::wire::messages::DeliveryStatus;
@@ -26,9 +25,9 @@ const MOST: usize = 20_000;
 pub(super) struct Chart {
     narration: Narration,
     marks: Vec<MarkView>,
-    arrows: Vec<Arrow>,
+    arrows: Vec<MessageView>,
     /// Heartbeats while nothing else happens.
-    idle: Vec<Arrow>,
+    idle: Vec<MessageView>,
     /// The longest padding of the simulator's values. A history has only their numbers.
     value_bytes: usize,
     /// The time and name of the violation.
@@ -76,47 +75,41 @@ impl Chart {
     }
 
     /// Returns the records for a recording in which the run begins after `began` microseconds.
-    pub(super) fn records(self, marked: &BTreeSet<usize>, began: u64) -> Vec<TypedRecord> {
+    pub(super) fn records(self, marked: &BTreeSet<usize>, began: u64) -> Vec<RunRecord> {
         let micros = |nanos: u64| began + nanos / 1000;
         let mut records = Vec::new();
         for record in self.narration.operations.all.into_values() {
-            let (outcome, result) = outcome(&record);
-            let (position, invoked) = record.invoked;
-            let view = OperationView {
-                client: Some(record.lane()),
-                node: None,
-                text: format!("{} {result}", record.label()),
-                invoked: micros(invoked),
-                ended: record.ended.map(|(_, at)| micros(at)),
-                outcome,
+            let (position, _) = record.invoked;
+            let view = operation_view(&record, self.value_bytes);
+            records.push(RunRecord::Operation(OperationView {
+                invoked: micros(view.invoked),
+                ended: view.ended.map(micros),
                 is_marked: marked.contains(&position),
-            };
-            let fields = fields(&record, self.value_bytes);
-            records.push(TypedRecord::Operation(Typed { view, fields }));
+                ..view
+            }));
         }
         for sentence in self.narration.sentences {
-            records.push(TypedRecord::Other(RunRecord::Sentence(SentenceView {
+            records.push(RunRecord::Sentence(SentenceView {
                 at: micros(sentence.at),
                 about: subject(sentence.tone),
                 text: sentence.text,
-            })));
+            }));
         }
         for mut mark in self.marks {
             mark.at = micros(mark.at);
-            records.push(TypedRecord::Other(RunRecord::Mark(mark)));
+            records.push(RunRecord::Mark(mark));
         }
         for mut arrow in self.arrows {
-            (arrow.view.sent, arrow.view.arrives) =
-                (micros(arrow.view.sent), micros(arrow.view.arrives));
-            records.push(TypedRecord::Message(arrow));
+            (arrow.sent, arrow.arrives) = (micros(arrow.sent), micros(arrow.arrives));
+            records.push(RunRecord::Message(arrow));
         }
         if !self.idle.is_empty() {
-            let is_lost = |arrow: &&Arrow| arrow.view.fate != DeliveryStatus::Delivered;
-            let sent = |arrow: &Arrow| micros(arrow.view.sent);
-            records.push(TypedRecord::Other(RunRecord::Heartbeats {
+            let is_lost = |arrow: &&MessageView| arrow.fate != DeliveryStatus::Delivered;
+            let sent = |arrow: &MessageView| micros(arrow.sent);
+            records.push(RunRecord::Heartbeats {
                 sent: self.idle.iter().map(sent).collect(),
                 lost: self.idle.iter().filter(is_lost).map(sent).collect(),
-            }));
+            });
         }
         records
     }
@@ -126,15 +119,15 @@ impl Chart {
         let mut sent: Vec<u64> = self
             .arrows
             .iter()
-            .filter(|arrow| arrow.view.kind != Topic::Heartbeats)
-            .map(|arrow| arrow.view.sent)
+            .filter(|arrow| arrow.kind != Topic::Heartbeats)
+            .map(|arrow| arrow.sent)
             .collect();
         if sent.len() <= MOST {
             return;
         }
         sent.sort_unstable();
         let begin = sent[sent.len() - MOST];
-        self.arrows.retain(|arrow| arrow.view.sent >= begin);
+        self.arrows.retain(|arrow| arrow.sent >= begin);
         self.marks.retain(|mark| mark.at >= begin);
     }
 
@@ -151,7 +144,7 @@ impl Chart {
         };
         (self.arrows, self.idle) = std::mem::take(&mut self.arrows)
             .into_iter()
-            .partition(|arrow| arrow.view.kind != Topic::Heartbeats || is_near(arrow.view.sent));
+            .partition(|arrow| arrow.kind != Topic::Heartbeats || is_near(arrow.sent));
     }
 
     /// Returns the times of all events except heartbeats and starts.
@@ -159,9 +152,9 @@ impl Chart {
         let arrows = self
             .arrows
             .iter()
-            .filter(|arrow| arrow.view.kind != Topic::Heartbeats);
+            .filter(|arrow| arrow.kind != Topic::Heartbeats);
         let mut busy: Vec<u64> = arrows
-            .flat_map(|arrow| [arrow.view.sent, arrow.view.arrives])
+            .flat_map(|arrow| [arrow.sent, arrow.arrives])
             .collect();
         let marks = self.marks.iter().filter(|mark| mark.kind != "start");
         busy.extend(marks.map(|mark| mark.at));
@@ -186,7 +179,8 @@ fn outcome(record: &OperationRecord) -> (&'static str, String) {
     (outcome, result.to_owned())
 }
 
-fn fields(record: &OperationRecord, value_bytes: usize) -> OperationFields {
+/// Returns the view of an operation, with its times in nanoseconds.
+fn operation_view(record: &OperationRecord, value_bytes: usize) -> OperationView {
     // In a history, `null` stands for an absent key.
     let read = match &record.end {
         Some(Completion::Ok(Some(seen))) if &**seen != "null" => Some(seen),
@@ -206,7 +200,15 @@ fn fields(record: &OperationRecord, value_bytes: usize) -> OperationFields {
         Call::Add(value) => (CallKind::Add, Some(value)),
     };
 
-    OperationFields {
+    let (outcome, result) = outcome(record);
+    OperationView {
+        client: Some(record.lane()),
+        node: None,
+        text: format!("{} {result}", record.label()),
+        invoked: record.invoked.1,
+        ended: record.ended.map(|(_, at)| at),
+        outcome,
+        is_marked: false,
         call,
         key: shorten(record.key.as_str()),
         value: value.map(|value| logged_value(value, value_bytes)),
@@ -218,6 +220,10 @@ fn fields(record: &OperationRecord, value_bytes: usize) -> OperationFields {
         level: record.reading.map(level),
         is_load: false,
         asked_node: record.asked_node.clone(),
+        request: None,
+        response: None,
+        invoked_us: None,
+        ended_us: None,
     }
 }
 

@@ -6,7 +6,7 @@ use crate::front::views::story::Narrator;
 use crate::front::views::story::names::node;
 use crate::front::views::story::operation_log::OperationRecord;
 use crate::model::plan::{NodeIndex, Plan};
-use crate::model::recording::fields::{MessageFields, Typed};
+use crate::model::recording::fields::MessageFields;
 use crate::model::recording::{MessageView, Topic};
 use crate::model::wire::messages::{DeliveryStatus, describe_excerpt, label};
 use crate::sim::{TraceEvent, TraceEventKind};
@@ -14,15 +14,13 @@ use crate::sim::{TraceEvent, TraceEventKind};
 /// The sender, receiver and number of a message, and the time at which a copy of it arrives.
 type Delivery = (NodeIndex, NodeIndex, u32, Option<u64>);
 
-pub(super) type Arrow = Typed<MessageView, Option<MessageFields>>;
-
 /// All times are in nanoseconds, as in a chart.
 #[derive(Default)]
 pub(super) struct Arrows {
     /// The shortest time that a message takes.
     pub(super) latency: u64,
     mean_jitter: u64,
-    of_nodes: Vec<(Delivery, Arrow)>,
+    of_nodes: Vec<(Delivery, MessageView)>,
     /// The messages that arrived at dead nodes.
     refused: BTreeSet<Delivery>,
     of_clients: Vec<MessageView>,
@@ -60,6 +58,7 @@ impl Arrows {
                 let times = (at, arrival.arrives.unwrap_or(usual));
                 let mut first = arrow(node(index), node(*to), times, &describe_excerpt(message, 0));
                 first.kind = Topic::of(message.kind());
+                first.fields = Some(MessageFields::of(message));
                 let duplicate = arrival.again.map(|arrives| MessageView {
                     arrives,
                     text: format!("{} (a duplicate)", first.text),
@@ -67,14 +66,9 @@ impl Arrows {
                 });
                 first.label = label(message);
                 let delivery = |arrives| (index, *to, *nth, arrives);
-                let typed = |view| Typed {
-                    view,
-                    fields: Some(MessageFields::of(message)),
-                };
+                self.of_nodes.push((delivery(arrival.arrives), first));
                 self.of_nodes
-                    .push((delivery(arrival.arrives), typed(first)));
-                self.of_nodes
-                    .extend(duplicate.map(|second| (delivery(arrival.again), typed(second))));
+                    .extend(duplicate.map(|second| (delivery(arrival.again), second)));
             }
             TraceEventKind::Arrived { from, nth } if is_dead => {
                 self.refused.insert((*from, index, *nth, Some(at)));
@@ -116,20 +110,16 @@ impl Arrows {
         self.of_clients.push(request);
     }
 
-    pub(super) fn finish(self) -> Vec<Arrow> {
+    pub(super) fn finish(self) -> Vec<MessageView> {
         let of_nodes = self.of_nodes.into_iter().map(|(delivery, mut arrow)| {
-            arrow.view.fate = match delivery {
+            arrow.fate = match delivery {
                 (.., None) => DeliveryStatus::Dropped,
                 _ if self.refused.contains(&delivery) => DeliveryStatus::Unreachable,
                 _ => DeliveryStatus::Delivered,
             };
             arrow
         });
-        let of_clients = self
-            .of_clients
-            .into_iter()
-            .map(|view| Typed { view, fields: None });
-        of_nodes.chain(of_clients).collect()
+        of_nodes.chain(self.of_clients).collect()
     }
 }
 
@@ -143,5 +133,7 @@ fn arrow(from: String, to: String, (sent, arrives): (u64, u64), what: &str) -> M
         arrives,
         fate: DeliveryStatus::Delivered,
         label: None,
+        fields: None,
+        arrow: None,
     }
 }

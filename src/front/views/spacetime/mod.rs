@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use crate::base::rules::MissingRules;
 use crate::front::views::story::names::span;
 use crate::model::plan::Plan;
-use crate::model::recording::{RunRecord, TypedRecord, VerdictView};
+use crate::model::recording::{RunRecord, VerdictView};
 use crate::sim::TraceEvent;
 use crate::trials::harness::recorded_run::RecordedRun;
 use chart::Chart;
@@ -30,14 +30,7 @@ pub struct Heading {
 
 /// Returns what the page shows of a simulated run besides the views of its nodes.
 pub fn records(heading: &Heading, plan: &Plan, trace: &[TraceEvent]) -> Vec<RunRecord> {
-    without_fields(typed_records(heading, plan, MissingRules::default(), trace))
-}
-
-fn without_fields(records: Vec<TypedRecord>) -> Vec<RunRecord> {
-    records
-        .into_iter()
-        .map(TypedRecord::without_fields)
-        .collect()
+    typed_records(heading, plan, MissingRules::default(), trace)
 }
 
 pub(crate) fn typed_records(
@@ -45,7 +38,7 @@ pub(crate) fn typed_records(
     plan: &Plan,
     missing: MissingRules,
     trace: &[TraceEvent],
-) -> Vec<TypedRecord> {
+) -> Vec<RunRecord> {
     let chart = Chart::of_trace(plan, missing, trace);
     let verdict = RunRecord::Verdict(VerdictView {
         title: heading.title.clone(),
@@ -65,7 +58,7 @@ pub(crate) fn typed_records(
         command: heading.command.clone(),
         began: 0,
     });
-    let mut records = vec![TypedRecord::Other(verdict)];
+    let mut records = vec![verdict];
     records.extend(chart.records(&BTreeSet::new(), 0));
     records
 }
@@ -99,13 +92,5 @@ fn facts(
 /// [`RecordedOperation::invoked`](crate::trials::harness::recorded_run::RecordedOperation::invoked). `began` is the time of the
 /// run's start in the recording, in microseconds.
 pub fn run_records(run: &RecordedRun, marked: &BTreeSet<usize>, began: u64) -> Vec<RunRecord> {
-    without_fields(typed_run_records(run, marked, began))
-}
-
-pub(super) fn typed_run_records(
-    run: &RecordedRun,
-    marked: &BTreeSet<usize>,
-    began: u64,
-) -> Vec<TypedRecord> {
     Chart::of_run(run, marked).records(marked, began)
 }

@@ -26,7 +26,7 @@ use crate::base::types::{Election, EntryId, Mode, NodeId};
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::acknowledged::{AcknowledgedEntries, LossCounter};
 use crate::hosts::cluster::time::ClusterTime;
-use crate::model::recording::{EventTiming, Recorder, Timestamp};
+use crate::model::recording::{EventTiming, Recorder, TimedEvent, Timestamp};
 use crate::model::wire::control::{EventRecord, LostTotals};
 use crate::model::wire::faults::ActiveFault;
 use crate::model::wire::log::{LogPage, LogPosition};
@@ -125,19 +125,17 @@ fn log_event(node: Option<&NodeId>, event: &Event) {
 }
 
 impl LogState {
-    fn push(&mut self, node: Option<NodeId>, event: Event) {
-        self.push_timed(node, event, EventTiming::default());
-    }
-
-    fn push_timed(&mut self, node: Option<NodeId>, event: Event, mut timing: EventTiming) {
-        log_event(node.as_ref(), &event);
+    fn push(&mut self, mut timed: TimedEvent) {
+        log_event(timed.node.as_ref(), &timed.event);
 
         // The recording leaves these out, and a load causes thousands.
-        if !matches!(event, Event::Replicated { .. }) {
-            timing.timestamp = timing.timestamp.or_else(|| self.timestamp());
+        if !matches!(timed.event, Event::Replicated { .. }) {
+            timed.timestamp = timed.timestamp.or_else(|| self.timestamp());
         }
-        timing.has_facts = self.detail.is_some_and(|detail| detail.replaces(&event));
-        self.order.add(Item::Event(node, event, timing));
+        timed.has_facts = self
+            .detail
+            .is_some_and(|detail| detail.replaces(&timed.event));
+        self.order.add(Item::Event(timed));
     }
 
     fn timestamp(&self) -> Option<Timestamp> {
@@ -332,23 +330,27 @@ impl EventLog {
     /// Adds an event. If a node has discarded entries, adds a loss only for acknowledged writes that no node holds any
     /// more.
     pub fn add(&self, node: Option<NodeId>, event: Event) {
-        self.add_timed(node, event, EventTiming::default());
+        self.add_event(TimedEvent::new(node, event));
     }
 
-    /// Without a timestamp in `timing`, the event happens now.
     pub(crate) fn add_timed(&self, node: Option<NodeId>, event: Event, timing: EventTiming) {
-        self.change(|state| self.add_to(state, node, event, timing));
+        self.add_event(TimedEvent {
+            timestamp: timing.timestamp,
+            for_us: timing.for_us,
+            ..TimedEvent::new(node, event)
+        });
     }
 
-    fn add_to(
-        &self,
-        state: &mut LogState,
-        node: Option<NodeId>,
-        event: Event,
-        timing: EventTiming,
-    ) {
-        state.lost.causes.record_event(node.as_ref(), &event);
-        let loss = match event {
+    /// Does the same as [`EventLog::add`]. Without a timestamp, the event happens now.
+    pub(crate) fn add_event(&self, timed: TimedEvent) {
+        self.change(|state| self.add_to(state, timed));
+    }
+
+    fn add_to(&self, state: &mut LogState, timed: TimedEvent) {
+        let node = timed.node.clone();
+        state.lost.causes.record_event(node.as_ref(), &timed.event);
+
+        let loss = match timed.event {
             Event::Lost(loss) => state
                 .lost
                 .count(node.as_ref(), loss, true, &self.acknowledged),
@@ -362,7 +364,7 @@ impl EventLog {
                     to,
                     discarded: Box::default(),
                 };
-                state.push(node.clone(), event);
+                state.push(TimedEvent::new(node.clone(), event));
                 state
                     .lost
                     .count(node.as_ref(), *discarded, false, &self.acknowledged)
@@ -374,23 +376,23 @@ impl EventLog {
                     writes,
                     entries,
                 };
-                state.push(node.clone(), event);
+                state.push(TimedEvent::new(node.clone(), event));
                 None
             }
-            event => {
-                self.track(node.as_ref(), &event);
-                state.push_timed(node.clone(), event, timing);
+            _ => {
+                self.track(node.as_ref(), &timed.event);
+                state.push(timed);
                 None
             }
         };
         if let Some(loss) = loss {
-            state.push(node, Event::Lost(loss));
+            state.push(TimedEvent::new(node, Event::Lost(loss)));
         }
     }
 
     /// Adds lost or found writes that the caller has checked against the store, and counts itself.
     pub(crate) fn add_checked(&self, node: NodeId, event: Event) {
-        self.change(|state| state.push(Some(node), event));
+        self.change(|state| state.push(TimedEvent::new(Some(node), event)));
     }
 
     /// Returns the fault that held back bytes on a link from the time `sent` to `until`.
@@ -422,18 +424,16 @@ impl EventLog {
     pub fn after(&self, seq: u64, limit: usize) -> Vec<EventRecord> {
         self.change(|state| {
             let later = state.order.records.events_after(seq);
-            later
-                .take(limit)
-                .map(|(record, _)| record.clone())
-                .collect()
+            later.take(limit).map(TimedEvent::record).collect()
         })
     }
 
-    pub(crate) fn timing_of(&self, seq: u64) -> Option<EventTiming> {
-        let state = self.state.lock();
-        let (record, timing) = state.order.records.events_after(seq - 1).next()?;
-
-        (record.seq == seq).then_some(*timing)
+    /// Returns the same events as [`EventLog::after`], with all that the recording needs.
+    pub(crate) fn timed_after(&self, seq: u64, limit: usize) -> Vec<TimedEvent> {
+        self.change(|state| {
+            let later = state.order.records.events_after(seq);
+            later.take(limit).cloned().collect()
+        })
     }
 
     /// Waits for an event with a number above `seq`.

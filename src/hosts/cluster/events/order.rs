@@ -14,7 +14,7 @@ use crate::base::event::fact::{Fact, WriteStage};
 use crate::base::types::NodeId;
 use crate::hosts::cluster::events::records::Records;
 use crate::hosts::cluster::events::sums::Sums;
-use crate::model::recording::{EventTiming, Timestamp};
+use crate::model::recording::{TimedEvent, Timestamp};
 use crate::model::wire::violation::SafetyViolation;
 
 /// After a whole second, a steady client writes again, and the sum would end between that write and its copies.
@@ -26,7 +26,7 @@ const MAX_WAITING: usize = 10_000;
 
 #[derive(Debug)]
 pub(super) enum Item {
-    Event(Option<NodeId>, Event, EventTiming),
+    Event(TimedEvent),
     Fact(NodeId, Fact),
     Violation(Box<SafetyViolation>),
 }
@@ -70,10 +70,13 @@ impl Order {
             return self.place(now, item);
         };
 
-        if let Item::Event(_, Event::FaultInjected { .. } | Event::FaultHealed { .. }, timing) =
-            &mut item
+        if let Item::Event(timed) = &mut item
+            && matches!(
+                timed.event,
+                Event::FaultInjected { .. } | Event::FaultHealed { .. }
+            )
         {
-            timing.timestamp = change.timestamp;
+            timed.timestamp = change.timestamp;
             let began = change.began;
             return self.place(began, item);
         }
@@ -108,22 +111,20 @@ impl Order {
                 self.writes
                     .add(WritesOf { stage, node, from }, count, time, WRITES_INTERVAL);
             }
-            Item::Event(Some(node), Event::Replicated { entries, from }, _) => {
+            Item::Event(TimedEvent {
+                node: Some(node),
+                event: Event::Replicated { entries, from },
+                ..
+            }) => {
                 self.add_entries(time, EntriesOf { node, from }, entries);
             }
 
             // With `--course`, these are ordinary traffic too.
-            Item::Event(
-                node,
-                event @ (Event::Set { .. } | Event::Get { .. } | Event::Delete { .. }),
-                timing,
-            ) => {
-                self.records.push_event(time, node, event, timing);
-            }
+            Item::Event(timed) if is_request(&timed.event) => self.records.push_event(time, timed),
 
-            Item::Event(node, event, timing) => {
+            Item::Event(timed) => {
                 self.close_sums();
-                self.records.push_event(time, node, event, timing);
+                self.records.push_event(time, timed);
             }
             Item::Fact(node, fact) => {
                 self.close_sums();
@@ -188,7 +189,14 @@ impl Order {
             let entries = sum.count;
             let event = Event::Replicated { entries, from };
             self.records
-                .push_event(time, Some(node), event, EventTiming::default());
+                .push_event(time, TimedEvent::new(Some(node), event));
         }
     }
+}
+
+fn is_request(event: &Event) -> bool {
+    matches!(
+        event,
+        Event::Set { .. } | Event::Get { .. } | Event::Delete { .. }
+    )
 }

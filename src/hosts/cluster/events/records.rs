@@ -16,8 +16,7 @@ use crate::base::types::NodeId;
 use crate::base::value::Key;
 use crate::hosts::cluster::clock::rfc3339;
 use crate::hosts::cluster::events::Detail;
-use crate::model::recording::EventTiming;
-use crate::model::wire::control::EventRecord;
+use crate::model::recording::TimedEvent;
 use crate::model::wire::log::{
     FactRecord, LogItem, LogPage, LogPosition, LoggedEvent, LoggedViolation,
 };
@@ -46,7 +45,7 @@ enum Content {
 
 #[derive(Debug, Default)]
 pub(super) struct Records {
-    events: VecDeque<(EventRecord, EventTiming)>,
+    events: VecDeque<TimedEvent>,
     /// The sum of [`data_bytes`] of `events`.
     data_bytes: usize,
     facts: VecDeque<PlacedFact>,
@@ -66,25 +65,16 @@ impl Records {
         self.last_time.map_or(time, |last| last.max(time))
     }
 
-    pub(super) fn push_event(
-        &mut self,
-        time: SystemTime,
-        node: Option<NodeId>,
-        event: Event,
-        timing: EventTiming,
-    ) {
-        self.make_room_for(&event);
+    pub(super) fn push_event(&mut self, time: SystemTime, timed: TimedEvent) {
+        self.make_room_for(&timed.event);
 
         self.end.events += 1;
         self.last_time = Some(time);
-
-        let record = EventRecord {
+        self.events.push_back(TimedEvent {
             seq: self.end.events,
             time: rfc3339(time),
-            node,
-            event,
-        };
-        self.events.push_back((record, timing));
+            ..timed
+        });
     }
 
     pub(super) fn push_fact(&mut self, time: SystemTime, node: NodeId, fact: Fact) {
@@ -118,10 +108,7 @@ impl Records {
         });
     }
 
-    pub(super) fn events_after(
-        &self,
-        seq: u64,
-    ) -> impl Iterator<Item = &(EventRecord, EventTiming)> {
+    pub(super) fn events_after(&self, seq: u64) -> impl Iterator<Item = &TimedEvent> {
         let forgotten = self.end.events - self.events.len() as u64;
         self.events
             .iter()
@@ -154,12 +141,12 @@ impl Records {
                         violation: detail.of_violation(violation),
                     }),
                 }
-            } else if let Some((record, timing)) = events.next() {
-                next.events = record.seq;
-                if record.seq <= self.facts_from || !detail.replaces(&record.event) {
+            } else if let Some(timed) = events.next() {
+                next.events = timed.seq;
+                if timed.seq <= self.facts_from || !detail.replaces(&timed.event) {
                     items.push(LogItem::Event(LoggedEvent {
-                        record: record.clone(),
-                        for_us: timing.for_us,
+                        record: timed.record(),
+                        for_us: timed.for_us,
                     }));
                 }
             } else {
@@ -178,7 +165,7 @@ impl Records {
     fn make_room_for(&mut self, event: &Event) {
         self.data_bytes += data_bytes(event);
         while (self.events.len() >= MAX_EVENTS || self.data_bytes > MAX_DATA_BYTES)
-            && let Some((oldest, _)) = self.events.pop_front()
+            && let Some(oldest) = self.events.pop_front()
         {
             self.data_bytes -= data_bytes(&oldest.event);
         }

@@ -9,8 +9,7 @@ use http::{Method, StatusCode};
 
 use crate::base::value::{Key, Value};
 use crate::hosts::tasks::http::Service;
-use crate::model::recording::fields::PortFacts;
-use crate::model::recording::{EndedOperation, OpenOperation, Recorder, ResponseInFlight};
+use crate::model::recording::{OpenOperation, PortReport, Recorder, ResponseInFlight};
 use crate::model::wire::data::{Consistency, LOAD_HEADER, NO_WAIT_HEADER};
 use crate::model::wire::replay::action_id;
 use crate::replica::kv::Preconditions;
@@ -104,8 +103,8 @@ impl<'a> Operation<'a> {
         }
 
         let began = recorder.timestamp_of(self.began, self.began_us);
-        let request = self.with_answer(self.key.as_ref()?, None);
-        self.open = Some(recorder.open_operation(self.facts(), began, &request));
+        let request = self.report(self.key.as_ref()?, None);
+        self.open = Some(recorder.open_operation(began, &request));
         self.open.clone()
     }
 
@@ -181,29 +180,20 @@ impl<'a> Operation<'a> {
             Some(open) => open.end(recorder),
             None => recorder.timestamp(),
         };
-        recorder.add_timed_operation(self.facts(), began, end, &self.with_answer(&key, response));
+        recorder.add_operation(&self.report(&key, response), began, end);
 
         if let Some(open) = &self.open {
             open.mark_recorded();
         }
     }
 
-    fn with_answer<'b>(
-        &'b self,
-        key: &'b Key,
-        response: Option<&'b Response>,
-    ) -> EndedOperation<'b> {
-        EndedOperation {
+    fn report<'b>(&'b self, key: &'b Key, response: Option<&'b Response>) -> PortReport<'b> {
+        PortReport {
             node: &self.service.id,
             method: &self.method,
             key,
             value: self.value.as_ref(),
             answer: response.map(|response| (response.status(), response.headers())),
-        }
-    }
-
-    fn facts(&self) -> PortFacts<'_> {
-        PortFacts {
             is_built_in: true,
             is_load: self.is_load,
             condition: self

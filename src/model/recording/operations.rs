@@ -1,0 +1,297 @@
+//! The operations of clients, as the ports of nodes see them.
+//!
+//! A port describes an operation with a [`PortReport`], which only borrows. If the inbox has room, that is copied into a
+//! [`PortOperation`]. It becomes an [`OperationView`] only when someone reads the recording.
+
+use http::{HeaderMap, Method, StatusCode, header};
+
+use crate::base::event::event_text::{Lang, say};
+use crate::base::event::fact::ConditionKind;
+use crate::base::memory::{arc_block, block, list_block};
+use crate::base::text::{clean, name_of};
+use crate::base::types::{EntryId, NodeId};
+use crate::base::value::{Key, Value};
+use crate::model::recording::excerpt::{excerpt_of_key, excerpt_of_value};
+use crate::model::recording::layer::Item;
+use crate::model::recording::lines::TrafficRecord;
+use crate::model::recording::node_data::MAX_SIBLINGS;
+use crate::model::recording::outcome_text::response_text;
+use crate::model::recording::{CallKind, OperationView, Timestamp, shorten};
+use crate::model::wire::data::{Consistency, ENTRY_HEADER};
+use crate::model::wire::outcome::Outcome;
+
+/// An operation of a client, as the port of a node saw it. Times are those of the recording.
+#[derive(Debug)]
+pub struct PortOperation {
+    pub(super) node: NodeId,
+    /// GET, HEAD, PUT or DELETE.
+    method: Method,
+    key: Key,
+    /// The value that was written or read.
+    value: Option<Value>,
+    /// The same for the typed field, which is cut in another way.
+    short_value: Option<Box<str>>,
+    condition: Option<ConditionKind>,
+    level: Option<Consistency>,
+    is_load: bool,
+    entry: Option<EntryId>,
+    /// Empty unless a read has returned several values.
+    siblings: Vec<String>,
+    /// The entry that wrote or deleted the key, as an ETag.
+    version: Option<Box<str>>,
+    /// `None`: there was no answer.
+    status: Option<StatusCode>,
+    invoked: Timestamp,
+    pub(super) ended: Timestamp,
+}
+
+/// A write of a client. A long key or value is cut.
+pub(crate) struct ClientWrite {
+    pub(crate) key: Key,
+    /// `None` for a delete.
+    pub(crate) value: Option<Value>,
+}
+
+impl ClientWrite {
+    pub(crate) fn has_key(&self, key: &Key) -> bool {
+        self.key == excerpt_of_key(key)
+    }
+}
+
+/// What a port knows of an operation.
+pub(crate) struct PortReport<'a> {
+    pub(crate) node: &'a NodeId,
+    pub(crate) method: &'a Method,
+    pub(crate) key: &'a Key,
+    pub(crate) value: Option<&'a Value>,
+    /// `None`: the operation is open, the client left before the answer, or the node ended.
+    pub(crate) answer: Option<(StatusCode, &'a HeaderMap)>,
+    /// The values of other stores may be secret, so no typed field has them.
+    pub(crate) is_built_in: bool,
+    pub(crate) is_load: bool,
+    pub(crate) condition: Option<ConditionKind>,
+    pub(crate) level: Option<Consistency>,
+    /// The entry that the write has made.
+    pub(crate) entry: Option<&'a EntryId>,
+    /// All values that a read has returned, in a cluster with several leaders.
+    pub(crate) siblings: &'a [Value],
+}
+
+impl<'a> PortReport<'a> {
+    /// Returns the report of a request that has no value and no answer.
+    pub(crate) fn new(node: &'a NodeId, method: &'a Method, key: &'a Key) -> PortReport<'a> {
+        PortReport {
+            node,
+            method,
+            key,
+            value: None,
+            answer: None,
+            is_built_in: false,
+            is_load: false,
+            condition: None,
+            level: None,
+            entry: None,
+            siblings: &[],
+        }
+    }
+}
+
+impl PortOperation {
+    pub(super) fn new(report: &PortReport, invoked: Timestamp, ended: Timestamp) -> PortOperation {
+        let headers = report.answer.map(|(_, headers)| headers);
+        let version = headers.and_then(|all| all.get(header::ETAG).or(all.get(ENTRY_HEADER)));
+        let shown_value = report.value.filter(|_| report.is_built_in);
+        let siblings = match report.siblings {
+            [_] => &[],
+            all => &all[..all.len().min(MAX_SIBLINGS)],
+        };
+
+        PortOperation {
+            node: report.node.clone(),
+            method: report.method.clone(),
+            key: excerpt_of_key(report.key),
+            value: report.value.map(excerpt_of_value),
+            short_value: shown_value.map(|value| shorten(value.as_str()).into()),
+            condition: report.condition,
+            level: report.level,
+            is_load: report.is_load,
+            entry: report.entry.cloned(),
+            siblings: siblings
+                .iter()
+                .map(|value| shorten(value.as_str()))
+                .collect(),
+            version: version.and_then(|tag| tag.to_str().ok()).map(Box::from),
+            status: report.answer.map(|(status, _)| status),
+            invoked,
+            ended,
+        }
+    }
+
+    /// Returns the write, if this is one that the node has acknowledged.
+    pub(super) fn acknowledged_write(&self) -> Option<ClientWrite> {
+        let is_write = matches!(self.method, Method::PUT | Method::DELETE);
+        let is_done = self.status.map(Outcome::of_status) == Some(Outcome::Done);
+
+        (is_write && is_done).then(|| ClientWrite {
+            key: self.key.clone(),
+            value: self.value.clone(),
+        })
+    }
+
+    fn version(&self) -> Option<EntryId> {
+        EntryId::from_etag(self.version.as_deref()?.trim_matches('"'))
+    }
+
+    /// Under heavy traffic, only the answer names the entry of a write without preconditions.
+    fn entry(&self) -> Option<EntryId> {
+        let answered = || self.acknowledged_write().and(self.version());
+        self.entry.clone().or_else(answered)
+    }
+
+    fn call(&self) -> CallKind {
+        match self.method {
+            Method::PUT => CallKind::Put,
+            Method::DELETE => CallKind::Delete,
+            _ => CallKind::Get,
+        }
+    }
+
+    fn view(&self, lang: Lang) -> OperationView {
+        let (outcome, result) = self.result(lang);
+
+        OperationView {
+            client: None,
+            node: Some(self.node.clone()),
+            text: format!("{} {result}", self.request_text(lang)),
+            invoked: self.invoked.at,
+            ended: Some(self.ended.at),
+            outcome,
+            is_marked: false,
+            call: self.call(),
+            key: shorten(self.key.as_str()),
+            value: self.short_value.as_deref().map(str::to_owned),
+            condition: self.condition,
+            status: self.status.map(|status| status.as_u16()),
+            version: self.version(),
+            entry: self.entry(),
+            values: self.siblings.clone(),
+            level: self.level,
+            is_load: self.is_load,
+            asked_node: None,
+            request: Some(self.request_caption()),
+            response: Some(self.response_caption(lang)),
+            invoked_us: self.invoked.now_us,
+            ended_us: self.ended.now_us,
+        }
+    }
+
+    /// Returns the view of an operation that has not ended.
+    pub(super) fn open_view(&self, lang: Lang) -> OperationView {
+        OperationView {
+            text: self.request_text(lang),
+            ended: None,
+            response: None,
+            ended_us: None,
+            ..self.view(lang)
+        }
+    }
+
+    fn request_text(&self, lang: Lang) -> String {
+        let key = self.key.as_str();
+
+        match (&self.method, &self.value) {
+            (&Method::PUT, Some(value)) => format!("put {key}={}", value.as_str()),
+            (&Method::PUT, None) => format!("put {key}"),
+            (&Method::DELETE, _) => format!("delete {key}"),
+            _ => say!(lang, "read {key}", "get {key}"),
+        }
+    }
+
+    /// Returns the key, with the value that was written or read.
+    fn content(&self) -> String {
+        let key = shorten(self.key.as_str());
+        let value = if self.siblings.is_empty() {
+            self.value.as_ref().map(|value| shorten(value.as_str()))
+        } else {
+            Some(self.siblings.join(" | "))
+        };
+
+        clean(&value.map_or(key.clone(), |value| format!("{key} = {value}")))
+    }
+
+    fn request_caption(&self) -> String {
+        let method = &self.method;
+        if self.method == Method::PUT {
+            return format!("{method} {}", self.content());
+        }
+
+        let key = clean(&shorten(self.key.as_str()));
+        match self.level.filter(|level| *level != Consistency::Local) {
+            Some(level) => format!("{method} {key} ({})", name_of(level)),
+            None => format!("{method} {key}"),
+        }
+    }
+
+    /// It repeats the key, because several requests may wait at one node.
+    fn response_caption(&self, lang: Lang) -> String {
+        let content = match self.method {
+            Method::DELETE => self.request_caption(),
+            _ => self.content(),
+        };
+
+        response_text(self.status, &content, lang)
+    }
+
+    /// Returns the outcome, and the answer in words.
+    fn result(&self, lang: Lang) -> (&'static str, String) {
+        let version = self.version();
+        let version = version.map_or(String::new(), |version| format!(", version {version:?}"));
+        let is_read = !matches!(self.method, Method::PUT | Method::DELETE);
+        let Some(status) = self.status else {
+            return ("unknown", say!(lang, "? no answer", "? pas de réponse"));
+        };
+        let is_absent = status == StatusCode::NOT_FOUND;
+        match (Outcome::of_status(status), &self.value) {
+            (Outcome::Unknown, _) => ("unknown", say!(lang, "? unknown", "? résultat inconnu")),
+            (Outcome::Done, Some(value)) if is_read => {
+                ("done", format!("→ {}{version}", value.as_str()))
+            }
+            (Outcome::Done, _) => ("done", format!("✓{version}")),
+            (Outcome::NotDone, _) if is_absent && is_read => {
+                ("done", say!(lang, "→ nothing", "→ rien"))
+            }
+            (Outcome::NotDone, _) if is_absent => {
+                ("refused", say!(lang, "✗ no such key", "✗ clé absente"))
+            }
+            (Outcome::NotDone, _) => {
+                let code = status.as_u16();
+                (
+                    "refused",
+                    say!(lang, "✗ refused ({code})", "✗ refusé ({code})"),
+                )
+            }
+        }
+    }
+}
+
+impl Item for PortOperation {
+    fn size(&self) -> usize {
+        let value = self
+            .value
+            .as_ref()
+            .map_or(0, |value| arc_block(value.as_str().len()));
+        let version = self.version.as_ref().map_or(0, |tag| block(tag.len()));
+        let short_value = self
+            .short_value
+            .as_ref()
+            .map_or(0, |text| block(text.len()));
+        let texts = self.siblings.iter().map(|text| block(text.capacity()));
+        let siblings = list_block(&self.siblings) + texts.sum::<usize>();
+
+        arc_block(self.key.as_str().len()) + value + short_value + version + siblings
+    }
+
+    fn to_record(&self, lang: Lang) -> TrafficRecord {
+        TrafficRecord::Operation(self.view(lang))
+    }
+}
