@@ -172,6 +172,7 @@ fn impossible_holds_and_triggers_are_refused() {
         ("link all --hold --delay 1s", "a hold is a fault of its own"),
         ("link all --grow 1s", "--delay"),
         ("heal hold-9 --keep-held", "no active hold is called hold-9"),
+        ("heal hold-9 --keep-held --timeout 1s", "--timeout"),
         ("trigger drop --at term", "no request waits for an answer"),
         ("trigger kill --from node-1", "at the moment delivered"),
         (

@@ -75,7 +75,7 @@ pub(crate) struct Heal {
     /// Stop holding new messages, but do not deliver those already held
     ///
     /// This applies to faults injected with `link --hold`. The next `heal` delivers the held messages.
-    #[arg(long, requires = "names", conflicts_with = "wait")]
+    #[arg(long, requires = "names", conflicts_with_all = ["wait", "timeout"])]
     keep_held: bool,
     #[command(flatten)]
     waiting: WaitArgs,
