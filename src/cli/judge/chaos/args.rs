@@ -150,6 +150,11 @@ impl Chaos {
         self.clients.unwrap_or(DEFAULT_CLIENTS)
     }
 
+    /// Returns `None` for the strongest level that the store has.
+    pub(super) fn consistency(&self) -> Option<Consistency> {
+        self.consistency
+    }
+
     /// On a user's server or service, only the command sends requests.
     pub(super) fn for_subject(&self, subject: Subject, name: &str) -> Result<Chaos, CliError> {
         if !subject.needs_command() {

@@ -290,7 +290,7 @@ impl ChaosReport<'_> {
             .option_unless_default("rate", args.rate(subject), default_rate(subject))
             .option_unless_default("keys", args.keys, DEFAULT_KEYS)
             .option_unless_default("expect", name_of(args.expect), name_of(Expect::Promised));
-        if let Some(level) = args.consistency {
+        if let Some(level) = args.consistency() {
             command = command.option("consistency", level.as_str());
         }
         if let Some(least) = args.min_availability {
