@@ -12,7 +12,7 @@ pub use crate::{
 #[cfg(not(feature = "simulator-only"))]
 #[doc(hidden)]
 pub use crate::{
-    front::{control, views},
+    front::views,
     trials::{chaos, compare, harness, scenario},
 };
 
@@ -33,8 +33,8 @@ pub mod registry {
 #[doc(hidden)]
 pub mod runtime {
     pub use crate::hosts::cluster::{
-        BootError, ClusterOptions, StepObserver, StepRecord, access, acknowledged, boot, clock,
-        descriptors, events, loss_causes, net, observer, sockets,
+        BootError, ClusterOptions, NodeHost, StepObserver, StepRecord, access, acknowledged, boot,
+        clock, descriptors, events, loss_causes, net, observer, sockets,
     };
     pub use crate::hosts::tasks::{
         Cluster, NodeContext, NodeSetup, RunningNode, cluster, http, layout, node_task, pause,

@@ -8,14 +8,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use cluster::engine::Engine;
-use cluster::faults::Fault;
 use cluster::faults::LinkFault;
-use cluster::faults::target::Target;
 use cluster::protocol::{Input, MessageKind};
 use cluster::runtime::{Cluster, ClusterOptions, StepObserver, StepRecord};
-use cluster::types::{Mode, NodeId, RaftOptions, Time};
-use cluster::wire::faults::FaultRequest;
+use cluster::types::{NodeId, Time};
+
+const NODES: usize = 5;
 
 /// With this interval, a leader with four followers sends a thousand heartbeats per second.
 const HEARTBEAT: Duration = Duration::from_millis(4);
@@ -45,26 +43,15 @@ impl Latencies {
     }
 }
 
-fn options(observer: StepObserver) -> Result<ClusterOptions> {
-    Ok(ClusterOptions {
+fn options(observer: StepObserver) -> ClusterOptions {
+    ClusterOptions {
         name: "delay".to_owned(),
-        nodes: Some(5),
-        data_dir: None,
-        host: [127, 0, 0, 1].into(),
-        access: Default::default(),
-        port: 0,
-        mode: "lowest-id + async".parse::<Mode>().ok().context("a mode")?,
-        raft: RaftOptions::default(),
-        write_timeout: Duration::from_secs(2),
-        snapshot_every: None,
+        nodes: Some(NODES),
         heartbeat: HEARTBEAT,
         election_timeout: Duration::from_secs(10),
-        max_value: 1 << 20,
-        log_requests: false,
-        lang: "en".to_owned(),
         observer: Some(observer),
-        recorder: None,
-    })
+        ..ClusterOptions::default()
+    }
 }
 
 async fn measure(delay: Duration, time: Duration) -> Result<Vec<Duration>> {
@@ -74,24 +61,15 @@ async fn measure(delay: Duration, time: Duration) -> Result<Vec<Duration>> {
         let mut latencies = listener.lock().unwrap_or_else(PoisonError::into_inner);
         latencies.observe(node, &observation);
     });
-    let cluster = Cluster::boot(options(observer)?).await?;
-    let all = || vec![Target::All];
-    let fault = Fault::Links {
-        from: all(),
-        to: all(),
-        fault: LinkFault {
-            delay,
-            ..LinkFault::default()
-        },
-        only: Vec::new(),
-        one_way: true,
+    let cluster = Cluster::boot(options(observer)).await?;
+
+    let nodes = Vec::from_iter((1..=NODES).map(NodeId::nth));
+    let fault = LinkFault {
+        delay,
+        ..LinkFault::default()
     };
-    cluster
-        .inject(
-            &cluster::engine::Caller::default(),
-            FaultRequest::new(fault, "bench"),
-        )
-        .await?;
+    cluster.change_faults(|faults| faults.inject(1, &nodes, &nodes, fault));
+
     // Messages sent before the fault was injected are not delayed.
     tokio::time::sleep(2 * delay + Duration::from_secs(1)).await;
     let fresh = || std::mem::take(&mut *latencies.lock().unwrap_or_else(PoisonError::into_inner));

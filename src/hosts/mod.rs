@@ -3,12 +3,10 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `engine` | the adapters between `NodeHost` and the public trait `Engine` |
 //! | `sites` | multi-leader nodes: Tokio tasks, each with a port and a disk |
 //! | `tasks` | the built-in nodes: Tokio tasks, each with a port and a disk |
 //! | `cluster` | what all hosts share: options, faults, events, links, ports, and the trait `NodeHost` |
 
 pub(crate) mod cluster;
-pub(crate) mod engine;
 pub(crate) mod sites;
 pub(crate) mod tasks;

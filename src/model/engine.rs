@@ -1,19 +1,12 @@
-//! A cluster as users of the library see it, and the types of its changes. Our own code uses the trait `NodeHost`, and
-//! `hosts/engine.rs` adapts each trait to the other.
+//! What a host of nodes takes and returns: the client that requests a change, its result or error, and the state that
+//! users requested for each node. The trait itself is in `hosts/cluster/host.rs`.
 
 use std::future::Future;
 
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::base::event::Event;
 use crate::base::types::NodeId;
-use crate::model::faults::DiskDamage;
 use crate::model::faults::target::TargetError;
-use crate::model::recording::Recorder;
-use crate::model::wire::control::{ClusterInfo, EventRecord, LostTotals, NodeAddress};
-use crate::model::wire::faults::{ActiveFault, FaultRequest, HealRequest, Healed};
-use crate::model::wire::lost::LostWrites;
-use crate::model::wire::messages::MessageCounts;
 
 /// The client that requested a change.
 ///
@@ -51,94 +44,6 @@ pub struct Revived {
     pub untrusted: Option<String>,
 }
 
-/// A cluster under the control server. Changes name the [`Caller`] that requested them.
-pub trait Engine: Send + Sync + 'static {
-    /// Returns the fixed properties of the cluster, and its present nodes.
-    fn info(&self) -> ClusterInfo;
-
-    /// Returns what users requested for each node, in order of their ids. Only the node itself knows its actual state.
-    fn desired_states(&self) -> Vec<DesiredState>;
-
-    /// Kills a node: its task ends, its port refuses connections, open connections are reset, and its disk is damaged
-    /// as requested. Returns false if the node was dead already.
-    fn kill(
-        &self,
-        caller: &Caller,
-        node: &NodeId,
-        damage: DiskDamage,
-    ) -> impl Future<Output = Result<bool, EngineError>> + Send;
-
-    /// Starts a killed node with its old disk. Returns once the node listens. With `force_voter` the node votes even if
-    /// its disk was lost, unless the nodes that still have their data form a majority.
-    fn revive(
-        &self,
-        caller: &Caller,
-        node: &NodeId,
-        force_voter: bool,
-    ) -> impl Future<Output = Result<Revived, EngineError>> + Send;
-
-    /// Adds a node. Returns once it is a voter. After [`EngineError::OutcomeUnknown`] the node keeps running and can be
-    /// removed.
-    fn add(&self, caller: &Caller)
-    -> impl Future<Output = Result<NodeAddress, EngineError>> + Send;
-
-    /// Removes a node from the members and stops it.
-    fn remove(
-        &self,
-        caller: &Caller,
-        node: &NodeId,
-    ) -> impl Future<Output = Result<(), EngineError>> + Send;
-
-    /// Transfers the leadership, to `to` if given. Returns the new leader.
-    fn transfer(
-        &self,
-        caller: &Caller,
-        to: Option<NodeId>,
-    ) -> impl Future<Output = Result<NodeId, EngineError>> + Send;
-
-    /// Returns the active faults, oldest first.
-    fn faults(&self) -> Vec<ActiveFault>;
-
-    /// Injects a fault. Returns once it is active. If it fails, no fault is active, but nodes that were killed for it
-    /// stay dead.
-    fn inject(
-        &self,
-        caller: &Caller,
-        request: FaultRequest,
-    ) -> impl Future<Output = Result<Vec<ActiveFault>, EngineError>> + Send;
-
-    /// Heals faults. Returns once they are gone. Does not revive killed nodes.
-    fn heal(
-        &self,
-        caller: &Caller,
-        request: HealRequest,
-    ) -> impl Future<Output = Result<Healed, EngineError>> + Send;
-
-    /// Returns at most `limit` stored events with a number above `seq`, oldest first.
-    fn events_after(&self, seq: u64, limit: usize) -> Vec<EventRecord>;
-
-    /// Waits until there is an event with a number above `seq`.
-    fn wait_for_event(&self, seq: u64) -> impl Future<Output = ()> + Send;
-
-    /// Returns the number of the last event.
-    fn last_event(&self) -> u64;
-
-    /// Returns the acknowledged writes that no node holds any more.
-    fn lost_writes(&self) -> LostTotals;
-
-    /// Returns these writes with their causes, of one key if `key` is given.
-    fn explain_losses(&self, key: Option<&str>) -> LostWrites;
-
-    /// Returns how many messages the nodes have sent.
-    fn message_counts(&self) -> MessageCounts;
-
-    /// Adds an event that no node reports itself.
-    fn report(&self, node: Option<NodeId>, event: Event);
-
-    /// Returns the recorder of the cluster, unless it runs without one.
-    fn recorder(&self) -> Option<&Recorder>;
-}
-
 /// What users requested for a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DesiredState {
@@ -155,7 +60,7 @@ pub struct DesiredState {
     pub cannot_start: Option<String>,
 }
 
-/// Why an engine could not carry out a request.
+/// Why a host could not carry out a request.
 #[derive(Debug, thiserror::Error)]
 pub enum EngineError {
     #[error("no node is called {0}")]

@@ -4,7 +4,7 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `engine` | the trait through which the control server uses a cluster |
+//! | `engine` | what a host of nodes takes and returns: callers, results and errors of changes |
 //! | `journal` | the inputs of a repeatable run, and the script that repeats them |
 //! | `given_logs` | the logs with which the nodes of `up --logs` begin |
 //! | `recording` | what happened to the nodes, as people look at it, and its format |

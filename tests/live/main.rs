@@ -49,7 +49,6 @@ mod node_numbers;
 mod open;
 mod output;
 mod output_files;
-mod own_engine;
 mod platform;
 mod recorded_messages;
 mod replay;

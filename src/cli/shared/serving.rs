@@ -100,7 +100,7 @@ impl TemporaryCluster {
             rules,
             members_changed,
         };
-        let server = control::serve_host(
+        let server = control::serve(
             announce,
             port.classroom.clone(),
             listener,

@@ -75,7 +75,8 @@ where
         };
         if caller.has_left() {
             let error = result.as_ref().err().map(EngineError::to_string);
-            host.report(None, Event::ClientLeft { request, error });
+            host.core()
+                .report(None, Event::ClientLeft { request, error });
         }
 
         result.map(|changed| json(StatusCode::OK, &changed))
@@ -148,7 +149,7 @@ mod tests {
             down: CancellationToken::new(),
             stop: CancellationToken::new(),
         });
-        let before = cluster.last_event();
+        let before = cluster.core().events.last();
         let response = run_change(
             &shared,
             "remove node-1".to_owned(),
@@ -161,9 +162,15 @@ mod tests {
         let expected = Event::ClientLeft { request, error };
         let is_expected = |record: &EventRecord| record.event == expected;
         let mut seen = before;
-        while !cluster.events_after(before, 1000).iter().any(is_expected) {
-            cluster.wait_for_event(seen).await;
-            seen = cluster.last_event();
+        while !cluster
+            .core()
+            .events
+            .after(before, 1000)
+            .iter()
+            .any(is_expected)
+        {
+            cluster.core().events.wait_after(seen).await;
+            seen = cluster.core().events.last();
         }
         cluster.stop().await;
     }

@@ -14,7 +14,7 @@ use crate::front::control::nodes::change_node;
 use crate::front::control::response::{error_response, json};
 use crate::front::control::{ControlState, Shared, roles};
 use crate::hosts::cluster::actions;
-use crate::hosts::cluster::host::{NodeHost, no_holds};
+use crate::hosts::cluster::host::NodeHost;
 use crate::model::engine::{Caller, EngineError};
 use crate::model::faults::target::Target;
 use crate::model::faults::{Fault, LinkExtras};
@@ -32,7 +32,11 @@ pub(super) async fn inject(State(shared): Shared, body: Bytes) -> Response {
         Err(error) => return invalid_json(&error),
     };
     run_change(&shared, "a fault".to_owned(), |shared, caller| async move {
-        let injected = shared.host.inject(&caller, request, extras).await?;
+        let injected = shared
+            .host
+            .core()
+            .inject_faults(&caller, request, extras)
+            .await?;
         Ok(InjectedFaults { set: injected })
     })
     .await
@@ -45,10 +49,6 @@ pub(super) async fn holds(State(shared): Shared) -> Response {
 
 pub(super) async fn let_pass(State(shared): Shared, Path(name): Path<String>) -> Response {
     run_change(&shared, "pass".to_owned(), |shared, _| async move {
-        if !shared.host.uses_core() {
-            return Err(no_holds());
-        }
-
         shared.host.core().let_pass(&name).await
     })
     .await
@@ -88,7 +88,9 @@ pub(super) async fn pause(State(shared): Shared, Path(name): Path<String>) -> Re
         }
         let nodes = vec![id.into()];
         let request = FaultRequest::new(Fault::Pause { nodes }, "");
-        host.inject(&caller, request, LinkExtras::default()).await?;
+        host.core()
+            .inject_faults(&caller, request, LinkExtras::default())
+            .await?;
         Ok((true, None))
     };
     let node = roles::running(&shared, &name).await;
@@ -104,7 +106,8 @@ async fn pause_role(shared: &Arc<ControlState>, role: Target) -> Response {
             let request = FaultRequest::new(Fault::Pause { nodes: vec![role] }, "");
             let faults = shared
                 .host
-                .inject(&caller, request, LinkExtras::default())
+                .core()
+                .inject_faults(&caller, request, LinkExtras::default())
                 .await?;
             let node = faults
                 .into_iter()

@@ -9,9 +9,7 @@ use crate::base::error_code::ErrorCode;
 use crate::base::shell::CommandLine;
 use crate::base::task;
 use crate::front::control::replay::describe_changes;
-use crate::front::control::response::{
-    engine_error_with_hint, error_response, json, panicked, unknown_route,
-};
+use crate::front::control::response::{engine_error_with_hint, error_response, json, panicked};
 use crate::front::control::{ControlState, Shared, auth};
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::journal::{Journal, Run};
@@ -59,10 +57,6 @@ pub(super) fn refuse(shared: &ControlState, error: &EngineError) -> Response {
 }
 
 pub(super) async fn history(State(shared): Shared, request: Request) -> Response {
-    if !shared.host.uses_core() {
-        return unknown_route().await;
-    }
-
     if !auth::may_see_past(&shared, &request) {
         return auth::missing_token("with --record 0, a request for the history");
     }
@@ -112,10 +106,6 @@ fn refuse_history(refusal: &NotRepeatable) -> Response {
 }
 
 pub(super) async fn script(State(shared): Shared, request: Request) -> Response {
-    if !shared.host.uses_core() {
-        return unknown_route().await;
-    }
-
     if !auth::may_see_past(&shared, &request) {
         return auth::missing_token("with --record 0, a request for the script");
     }

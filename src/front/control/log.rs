@@ -14,7 +14,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::query;
 use crate::front::control::Shared;
-use crate::front::control::response::unknown_route;
 use crate::hosts::cluster::events::EventLog;
 use crate::model::wire::control::VERSION_HEADER;
 use crate::model::wire::log::{LogPage, LogPosition, gathering_time};
@@ -32,10 +31,6 @@ struct LogReader {
 }
 
 pub(super) async fn pages(State(shared): Shared, RawQuery(query): RawQuery) -> Response {
-    // A user's `Engine` has only its events.
-    if !shared.host.uses_core() {
-        return unknown_route().await;
-    }
     let host = &shared.host;
 
     let query = query.as_deref();

@@ -48,7 +48,7 @@ where
 fn hint_of_faults(shared: &ControlState) -> Option<String> {
     // Without running time, the change was refused before any message.
     let host = &shared.host;
-    if host.uses_core() && host.core().net.time().pace() != TimePace::Running {
+    if host.core().net.time().pace() != TimePace::Running {
         return None;
     }
 

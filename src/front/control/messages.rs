@@ -40,8 +40,8 @@ pub(super) struct Messages {
     counts: MessageCounts,
     /// The same numbers as `heartbeats` and `others`, as one object. Programs read them in both places.
     counted: MessageCounts,
-    /// The connections and requests of nodes and of clients; null if the cluster does not count them.
-    traffic: Option<Traffic>,
+    /// The connections and requests of nodes and of clients.
+    traffic: Traffic,
     #[serde(flatten)]
     list: MessageList,
 }
@@ -63,12 +63,12 @@ fn read(shared: &ControlState, from: Option<u64>) -> Messages {
         Some(recorder) if is_open => recorder.list_messages(origin, from, limit),
         _ => MessageList::default(),
     };
-    let host = &shared.host;
-    let counts = host.message_counts();
+    let net = &shared.host.core().net;
+    let counts = net.message_counts();
     Messages {
         counts,
         counted: counts,
-        traffic: host.uses_core().then(|| host.core().net.traffic()),
+        traffic: net.traffic(),
         list,
     }
 }

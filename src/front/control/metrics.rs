@@ -121,7 +121,7 @@ pub(super) async fn serve(State(shared): Shared) -> Response {
         single(status.last_event),
     );
     if store.is_none_or(|store| store.capabilities.links == LinkControl::Messages) {
-        let counts = shared.host.message_counts();
+        let counts = shared.host.core().net.message_counts();
         let samples = [
             (label("kind", "heartbeat"), counts.heartbeats),
             (label("kind", "other"), counts.others),

@@ -65,8 +65,6 @@ use crate::hosts::cluster::access::{AccessControl, AccessRules};
 use crate::hosts::cluster::descriptors::CONTROL_CLIENTS;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::process_control::ServiceControl;
-use crate::hosts::engine::EngineHost;
-use crate::model::engine::Engine;
 use crate::model::wire::services::ServiceRow;
 use crate::model::wire::subject::Subject;
 use crate::trials::harness::temporary_cluster::PresentHost;
@@ -115,24 +113,6 @@ struct Server {
     stop: CancellationToken,
 }
 
-impl Server {
-    fn new(
-        listener: TcpListener,
-        access: Access,
-        down: CancellationToken,
-        stop: CancellationToken,
-    ) -> Server {
-        Server {
-            listener,
-            access: Arc::new(access),
-            classroom: None,
-            is_wipe_tip_taken: Arc::default(),
-            down,
-            stop,
-        }
-    }
-}
-
 /// The first argument of a request handler.
 type Shared = State<Arc<ControlState>>;
 
@@ -158,22 +138,10 @@ impl ControlState {
 }
 
 /// Serves until `stop`. Cancels `down` when a client requests the end of the cluster.
-pub async fn serve<E: Engine>(
-    engine: Arc<E>,
-    listener: TcpListener,
-    access: Access,
-    down: CancellationToken,
-    stop: CancellationToken,
-) -> io::Result<()> {
-    let server = Server::new(listener, access, down, stop);
-    serve_with(&server, EngineHost::new(engine), None)
-        .await
-        .map(drop)
-}
-
-/// Like [`serve`], for any host of nodes. The page shows the lessons of `classroom`, or else the tours. `present` has
-/// the host, and gets the new one after each `time back`.
-pub(crate) async fn serve_host(
+///
+/// `present` has the host, and gets the new one after each `time back`. The page shows the lessons of `classroom`, or
+/// else the tours.
+pub(crate) async fn serve(
     present: watch::Sender<PresentHost>,
     classroom: Option<Arc<Desk>>,
     listener: TcpListener,
@@ -182,14 +150,18 @@ pub(crate) async fn serve_host(
     stop: CancellationToken,
 ) -> io::Result<()> {
     let server = Server {
+        listener,
+        access: Arc::new(access),
         classroom,
-        ..Server::new(listener, access, down, stop)
+        is_wipe_tip_taken: Arc::default(),
+        down,
+        stop,
     };
     let mut host = present.borrow().host.clone();
     let mut replay = None;
 
     loop {
-        let Some(next) = serve_with(&server, host, replay).await? else {
+        let Some(next) = serve_cluster(&server, host, replay).await? else {
             return Ok(());
         };
 
@@ -199,7 +171,7 @@ pub(crate) async fn serve_host(
 }
 
 /// Serves one cluster, which begins with `replay`. Returns the cluster that replaces it, or `None` after `stop`.
-async fn serve_with(
+async fn serve_cluster(
     server: &Server,
     host: Arc<dyn NodeHost>,
     replay: Option<(Replay, &watch::Sender<PresentHost>)>,

@@ -77,7 +77,7 @@ impl EventReader {
             if self.has_ended {
                 return None;
             }
-            self.page = self.shared.host.events_after(self.seq, PAGE).into();
+            self.page = self.shared.host.core().events.after(self.seq, PAGE).into();
             if self.page.is_empty() {
                 if !self.follow {
                     return None;
@@ -85,7 +85,7 @@ impl EventReader {
                 tokio::select! {
                     // A cluster may stop at once after its last event.
                     biased;
-                    () = self.shared.host.wait_for_event(self.seq) => {}
+                    () = self.shared.host.core().events.wait_after(self.seq) => {}
                     () = self.shared.stop.cancelled() => return None,
                 }
             }

@@ -8,7 +8,7 @@ use http::StatusCode;
 use crate::base::error_code::ErrorCode;
 use crate::base::task::{BoxFuture, boxed};
 use crate::front::control::change::spawn_change;
-use crate::front::control::response::{engine_error, error_response, json, unknown_route};
+use crate::front::control::response::{engine_error, error_response, json};
 use crate::front::control::status::query_status;
 use crate::front::control::{ControlState, Shared, auth, wait};
 use crate::front::views::log_lines::LogStyle;
@@ -21,10 +21,6 @@ use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::condition::{Condition, POLL_INTERVAL};
 
 pub(super) async fn state(State(shared): Shared) -> Response {
-    // A user's `Engine` keeps its own time.
-    if !shared.host.uses_core() {
-        return unknown_route().await;
-    }
     let host = &shared.host;
 
     match host.time_state().await {
@@ -37,9 +33,6 @@ pub(super) async fn state(State(shared): Shared) -> Response {
 }
 
 pub(super) async fn entries(State(shared): Shared, request: Request) -> Response {
-    if !shared.host.uses_core() {
-        return unknown_route().await;
-    }
     let host = &shared.host;
 
     let may_see_past = auth::may_see_past(&shared, &request);
@@ -52,10 +45,6 @@ pub(super) async fn entries(State(shared): Shared, request: Request) -> Response
 }
 
 pub(super) async fn change(State(shared): Shared, body: Bytes) -> Response {
-    if !shared.host.uses_core() {
-        return unknown_route().await;
-    }
-
     let request: TimeRequest = match serde_json::from_slice(&body) {
         Ok(request) => request,
         Err(error) => {

@@ -8,7 +8,6 @@ use http::StatusCode;
 use crate::front::control::Shared;
 use crate::front::control::faults::invalid_json;
 use crate::front::control::response::{engine_error, json};
-use crate::model::engine::EngineError;
 use crate::model::wire::triggers::TriggerList;
 
 pub(super) async fn list(State(shared): Shared) -> Response {
@@ -21,10 +20,6 @@ pub(super) async fn arm(State(shared): Shared, body: Bytes) -> Response {
         Ok(trigger) => trigger,
         Err(error) => return invalid_json(&error),
     };
-    if !shared.host.uses_core() {
-        let why = "this cluster does not show the requests of its clients";
-        return engine_error(&shared, &EngineError::Refused(why.to_owned()));
-    }
 
     match shared.host.core().arm(trigger).await {
         Ok(armed) => json(StatusCode::OK, &armed),

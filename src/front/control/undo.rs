@@ -3,7 +3,7 @@
 //! Nothing is rewound in place. A request to go back takes these steps:
 //!
 //! 1. [`back`] finds the last action that stays, and replaces the cluster by a new one on the same ports.
-//! 2. `serve_host` serves the new cluster on the same listener. The old server ends after its response.
+//! 2. `serve` serves the new cluster on the same listener. The old server ends after its response.
 //! 3. [`finish`] replays the timeline up to that action. The rest of it is undone.
 //!
 //! The log and the recording lose the part that was undone. Versions are used again, so the version of an undone write
@@ -26,7 +26,7 @@ use crate::base::text::format_count;
 use crate::front::control::change::{await_turn, try_change};
 use crate::front::control::history::{journal_of, refuse};
 use crate::front::control::replay::{Diverged, advance_to, describe, describe_changes};
-use crate::front::control::response::{error_response, unknown_route};
+use crate::front::control::response::error_response;
 use crate::front::control::{ControlState, Shared};
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::journal::Turn;
@@ -61,10 +61,6 @@ fn bad_request(message: String) -> Response {
 }
 
 pub(super) async fn back(State(shared): Shared, body: Bytes) -> Response {
-    if !shared.host.uses_core() {
-        return unknown_route().await;
-    }
-
     let request: BackRequest = match parse(&body) {
         Ok(request) => request,
         Err(message) => return bad_request(message),
@@ -182,10 +178,6 @@ pub(super) async fn finish(shared: &ControlState, replay: Replay, announce: impl
 }
 
 pub(super) async fn forward(State(shared): Shared, body: Bytes) -> Response {
-    if !shared.host.uses_core() {
-        return unknown_route().await;
-    }
-
     let request: ForwardRequest = match parse(&body) {
         Ok(request) => request,
         Err(message) => return bad_request(message),

@@ -235,7 +235,7 @@ async fn serve(
     // If the test has stopped waiting, `stop` is cancelled, too.
     let _ = report.send(Ok(addresses));
     let present = tokio::sync::watch::Sender::new(PresentHost::new(host.clone()));
-    let _ = control::serve_host(present, None, listener, access, stop.clone(), stop).await;
+    let _ = control::serve(present, None, listener, access, stop.clone(), stop).await;
     host.stop().await;
 }
 

@@ -56,7 +56,7 @@ pub(crate) async fn heal(
     caller: &Caller,
     request: HealRequest,
 ) -> Result<Healed, EngineError> {
-    let healed = host.heal(caller, request.clone()).await?;
+    let healed = host.core().heal_faults(caller, request.clone()).await?;
 
     let resumed = match healed.healed.as_slice() {
         [only] if request.names.is_some() && matches!(only.fault, Fault::Pause { .. }) => {

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use crate::base::event::Event;
 use crate::base::task::{BoxFuture, boxed};
 use crate::base::types::{NodeId, Term};
 use crate::hosts::cluster::access::AccessControl;
@@ -10,15 +9,14 @@ use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::process_control::{ProcessControl, ServiceControl};
 use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::prediction::Baseline;
-use crate::model::faults::{DiskDamage, Fault, LinkExtras};
+use crate::model::faults::{DiskDamage, Fault};
 use crate::model::recording::Recorder;
 use crate::model::wire::control::{
     ClusterInfo, EventRecord, KeptData, LostTotals, NodeAddress, NodeOptions,
 };
 use crate::model::wire::entries::LogTails;
-use crate::model::wire::faults::{ActiveFault, FaultRequest, HealRequest, Healed};
+use crate::model::wire::faults::ActiveFault;
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
-use crate::model::wire::messages::MessageCounts;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
 use crate::model::wire::time::{TimeReport, TimeRequest, TimeState};
@@ -32,12 +30,17 @@ pub(crate) trait StepCondition: Sync {
 }
 
 /// Starts, kills, pauses and wipes nodes. Faults of links, the registry of faults, the events and the recorder belong
-/// to the [`ClusterCore`]. Methods with the names of [`Engine`](crate::model::engine::Engine) keep its contracts.
+/// to the [`ClusterCore`]. Each change names the [`Caller`] that requested it.
 ///
 /// A host that starts processes also offers [`ProcessControl`] and [`ServiceControl`].
-pub(crate) trait NodeHost: Send + Sync + 'static {
+#[allow(
+    private_interfaces,
+    reason = "tests outside the crate only list and change nodes"
+)]
+pub trait NodeHost: Send + Sync + 'static {
     fn core(&self) -> &Arc<ClusterCore>;
 
+    /// Returns the fixed properties of the cluster, and its present nodes.
     fn info(&self) -> ClusterInfo;
 
     /// Only the built-in store with one leader has these.
@@ -50,6 +53,7 @@ pub(crate) trait NodeHost: Send + Sync + 'static {
         None
     }
 
+    /// Returns what users requested for each node, in order of their ids. Only the node itself knows its actual state.
     fn desired_states(&self) -> Vec<DesiredState>;
 
     /// Returns the running node that leads the highest term.
@@ -65,6 +69,8 @@ pub(crate) trait NodeHost: Send + Sync + 'static {
         boxed(async move { None })
     }
 
+    /// Kills a node: its port refuses connections, open connections are reset, and its disk is damaged as requested.
+    /// Returns false if the node was dead already.
     fn kill<'a>(
         &'a self,
         caller: &'a Caller,
@@ -72,6 +78,8 @@ pub(crate) trait NodeHost: Send + Sync + 'static {
         damage: DiskDamage,
     ) -> BoxFuture<'a, Result<bool, EngineError>>;
 
+    /// Starts a killed node with its old disk. Returns once the node listens. With `force_voter` the node votes even if
+    /// its disk was lost, unless the nodes that still have their data form a majority.
     fn revive<'a>(
         &'a self,
         caller: &'a Caller,
@@ -99,10 +107,13 @@ pub(crate) trait NodeHost: Send + Sync + 'static {
         fault: &'a Fault,
     ) -> BoxFuture<'a, Result<(), EngineError>>;
 
+    /// Adds a node. Returns once it is a voter. After [`EngineError::OutcomeUnknown`] the node keeps running and can be
+    /// removed.
     fn add<'a>(&'a self, _caller: &'a Caller) -> BoxFuture<'a, Result<NodeAddress, EngineError>> {
         boxed(async move { Err(fixed_members()) })
     }
 
+    /// Removes a node from the members and stops it.
     fn remove<'a>(
         &'a self,
         _caller: &'a Caller,
@@ -111,6 +122,7 @@ pub(crate) trait NodeHost: Send + Sync + 'static {
         boxed(async move { Err(fixed_members()) })
     }
 
+    /// Transfers the leadership, to `to` if given. Returns the new leader.
     fn transfer<'a>(
         &'a self,
         caller: &'a Caller,
@@ -142,11 +154,13 @@ pub(crate) trait NodeHost: Send + Sync + 'static {
         })
     }
 
-    /// A host that shares its data with other clients finds none, because a changed value proves no loss.
+    /// Returns the acknowledged writes that no node holds any more. A host that shares its data with other clients finds
+    /// none, because a changed value proves no loss.
     fn lost_writes(&self) -> LostTotals {
         LostTotals::default()
     }
 
+    /// Returns the lost writes with their causes, of one key if `key` is given.
     fn explain_losses(&self, _key: Option<&str>) -> LostWrites {
         LostWrites::default()
     }
@@ -205,61 +219,35 @@ pub(crate) trait NodeHost: Send + Sync + 'static {
 
     /// Reports that the cluster stops, ends all nodes and frees their ports.
     fn stop(&self) -> BoxFuture<'_, ()>;
-
-    // The core answers the rest. Only the adapter of a user's `Engine` overrides these methods.
-
-    /// Whether the core has the faults, the log, the time and the traffic of this cluster.
-    fn uses_core(&self) -> bool {
-        true
-    }
-
-    fn faults(&self) -> Vec<ActiveFault> {
-        self.core().faults()
-    }
-
-    fn inject<'a>(
-        &'a self,
-        caller: &'a Caller,
-        request: FaultRequest,
-        extras: LinkExtras,
-    ) -> BoxFuture<'a, Result<Vec<ActiveFault>, EngineError>> {
-        boxed(self.core().inject_faults(caller, request, extras))
-    }
-
-    fn heal<'a>(
-        &'a self,
-        caller: &'a Caller,
-        request: HealRequest,
-    ) -> BoxFuture<'a, Result<Healed, EngineError>> {
-        boxed(self.core().heal_faults(caller, request))
-    }
-
-    fn events_after(&self, seq: u64, limit: usize) -> Vec<EventRecord> {
-        self.core().events.after(seq, limit)
-    }
-
-    fn wait_for_event(&self, seq: u64) -> BoxFuture<'_, ()> {
-        boxed(self.core().events.wait_after(seq))
-    }
-
-    fn last_event(&self) -> u64 {
-        self.core().events.last()
-    }
-
-    fn message_counts(&self) -> MessageCounts {
-        self.core().net.message_counts()
-    }
-
-    fn report(&self, node: Option<NodeId>, event: Event) {
-        self.core().report(node, event);
-    }
-
-    fn recorder(&self) -> Option<&Recorder> {
-        self.core().recorder.as_ref()
-    }
 }
 
 impl dyn NodeHost {
+    /// Returns the active faults, oldest first.
+    pub(crate) fn faults(&self) -> Vec<ActiveFault> {
+        self.core().faults()
+    }
+
+    /// Returns the recorder of the cluster, unless it runs without one.
+    pub(crate) fn recorder(&self) -> Option<&Recorder> {
+        self.core().recorder.as_ref()
+    }
+
+    pub(crate) fn uses_core(&self) -> bool {
+        true
+    }
+
+    pub(crate) fn events_after(&self, seq: u64, limit: usize) -> Vec<EventRecord> {
+        self.core().events.after(seq, limit)
+    }
+
+    pub(crate) async fn wait_for_event(&self, seq: u64) {
+        self.core().events.wait_after(seq).await;
+    }
+
+    pub(crate) fn last_event(&self) -> u64 {
+        self.core().events.last()
+    }
+
     /// Checks that a fault of links would reach all traffic between the nodes. Only a process can bypass the links.
     pub(crate) async fn check_links(&self) -> Result<(), EngineError> {
         match self.process_control() {
@@ -275,10 +263,6 @@ impl dyn NodeHost {
             None => self.stop().await,
         }
     }
-}
-
-pub(crate) fn no_holds() -> EngineError {
-    EngineError::Unsupported("this cluster has no holds and no growing delays".to_owned())
 }
 
 fn fixed_members() -> EngineError {

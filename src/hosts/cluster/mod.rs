@@ -40,5 +40,6 @@ pub(crate) mod unrepeatable;
 pub(crate) mod warnings;
 
 pub use boot::{BootError, ClusterOptions};
+pub use host::NodeHost;
 pub use observer::{StepObserver, StepRecord};
 pub(crate) use start_error::StartError;

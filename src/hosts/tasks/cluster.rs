@@ -23,7 +23,6 @@ use crate::hosts::cluster::clock::Clock;
 use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::descriptors::{Budget, TooFewDescriptors};
 use crate::hosts::cluster::events::EventLog;
-use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::sockets::{ReservedPort, port_taken};
 use crate::hosts::tasks::directory::recovery_advice;
 use crate::hosts::tasks::layout::ClusterLayout;
@@ -245,7 +244,8 @@ impl Cluster {
             self.core.net.time().set_dead(id, true);
             let why = self.mark_unreadable(id, &error);
             let cannot_start = true;
-            self.report(Some(id.clone()), Event::DiskFailed { why, cannot_start });
+            self.core
+                .report(Some(id.clone()), Event::DiskFailed { why, cannot_start });
         }
         self.forget_saved_acknowledged();
         let is_restored = layout.is_restored && are_all_readable;
@@ -429,7 +429,7 @@ impl Cluster {
             self.take_last_step().await;
         }
 
-        self.report(None, Event::Stopping);
+        self.core.report(None, Event::Stopping);
         join_all(self.slots().into_iter().map(|(id, slot)| async move {
             let _fast_disk = self.suspend_slow_disk(&id);
             let state = std::mem::replace(&mut *slot.state.lock().await, SlotState::Gone);
@@ -456,7 +456,7 @@ impl Cluster {
         self.options.mode
     }
 
-    /// Changes the faults of links. Delayed messages still arrive.
+    /// Changes the faults of links for a test or a benchmark. The registry does not learn of them, so `heal` leaves them.
     pub fn change_faults(&self, change: impl FnOnce(&mut DeliveryRules)) {
         self.core.net.change(change);
     }

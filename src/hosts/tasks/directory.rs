@@ -12,7 +12,6 @@ use crate::base::debug_log::OrLog;
 use crate::base::event::Event;
 use crate::base::shell::quote_path;
 use crate::base::types::{DiskId, NodeId};
-use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::tasks::cluster::Cluster;
 use crate::replica::disk::files::{self, FileDisk};
 use crate::replica::disk::io::{Io, failed};
@@ -89,11 +88,13 @@ impl DirectoryDisk {
             acknowledged.add_lost_disk(&self.id, held);
         }
         if is_lost && reports {
-            cluster.report(Some(self.id.clone()), Event::Wiped);
+            cluster.core.report(Some(self.id.clone()), Event::Wiped);
         }
         if let Some(was) = before.map(|meta| meta.mode).filter(|was| *was != mode) {
             let is = mode;
-            cluster.report(Some(self.id.clone()), Event::OtherMode { was, is });
+            cluster
+                .core
+                .report(Some(self.id.clone()), Event::OtherMode { was, is });
         }
         Ok(files)
     }

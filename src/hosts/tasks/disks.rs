@@ -8,7 +8,6 @@ use std::sync::atomic::Ordering;
 use crate::base::debug_log::OrLog;
 use crate::base::event::{Event, Loss};
 use crate::base::types::{DiskId, NodeId};
-use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::tasks::cluster::Cluster;
 use crate::hosts::tasks::directory::DirectoryDisk;
 use crate::hosts::tasks::slot::LogSummary;
@@ -154,7 +153,7 @@ impl Cluster {
         let recovering = self.slots().len() > 1;
         let disk_id = DiskId(self.core.seeds().id());
         disk.wipe(disk_id, recovering).map_err(io::Error::other)?;
-        self.report(Some(id.clone()), Event::Wiped);
+        self.core.report(Some(id.clone()), Event::Wiped);
         self.report_lost_disk(id, lost);
         Ok(())
     }
@@ -163,7 +162,7 @@ impl Cluster {
     pub(super) fn report_lost_disk(&self, id: &NodeId, named: Option<Loss>) {
         let change = self.context.acknowledged.record_log(id, &Arc::default(), 0);
         for lost in named.into_iter().chain([Loss::unnamed(change.discarded)]) {
-            self.report(Some(id.clone()), Event::Lost(lost));
+            self.core.report(Some(id.clone()), Event::Lost(lost));
         }
     }
 

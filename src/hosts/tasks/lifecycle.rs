@@ -7,7 +7,6 @@ use crate::base::debug_log::OrLog;
 use crate::base::event::Event;
 use crate::base::task;
 use crate::base::types::{Election, EntryId, Index, Members, NodeId, Term};
-use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::sockets::{ReservedPort, port_taken};
 use crate::hosts::tasks::cluster::Cluster;
 use crate::hosts::tasks::node_task::RunningNode;
@@ -95,7 +94,7 @@ impl Cluster {
                 why: source.to_string(),
                 cannot_start: true,
             };
-            self.report(Some(id.clone()), failure);
+            self.core.report(Some(id.clone()), failure);
         }
         started.map(drop)
     }
@@ -213,7 +212,7 @@ impl Cluster {
         let reserved = ReservedPort::for_dead_node(slot.address)
             .await
             .unwrap_or_default();
-        self.report(Some(id.clone()), Event::Crashed { why });
+        self.core.report(Some(id.clone()), Event::Crashed { why });
         // If the disk panicked, data in memory is lost with it.
         match disk.map_or_else(|| self.new_disk(id, true), Ok) {
             Ok(mut disk) => {
@@ -223,7 +222,8 @@ impl Cluster {
             }
             Err(error) => {
                 let (why, cannot_start) = (error.to_string(), true);
-                self.report(Some(id.clone()), Event::DiskFailed { why, cannot_start });
+                self.core
+                    .report(Some(id.clone()), Event::DiskFailed { why, cannot_start });
             }
         }
     }
@@ -481,6 +481,7 @@ mod tests {
     use super::*;
     use crate::base::types::{Election, Mode, Replication};
     use crate::hosts::cluster::boot::ClusterOptions;
+    use crate::hosts::cluster::host::NodeHost;
     use crate::hosts::cluster::observer::StepObserver;
     use crate::hosts::cluster::sockets::tests::{connect, listen_on, own_address};
     use crate::model::faults::target::Target;
@@ -548,10 +549,10 @@ mod tests {
     }
 
     async fn await_leader(cluster: &Cluster) {
-        let mut seen = cluster.last_event();
+        let mut seen = cluster.core.events.last();
         while cluster.leader().await.is_none() {
-            cluster.wait_for_event(seen).await;
-            seen = cluster.last_event();
+            cluster.core.events.wait_after(seen).await;
+            seen = cluster.core.events.last();
         }
     }
 
@@ -649,14 +650,14 @@ mod tests {
         let id = NodeId::nth(2);
         let directory = home.path().join(id.as_str());
         for damage in [DiskDamage::None, DiskDamage::Wipe] {
-            let before = cluster.last_event();
+            let before = cluster.core.events.last();
             std::fs::remove_dir_all(&directory).expect("its directory");
             let killed = cluster.kill(&waiting_caller(), &id, damage).await;
             assert!(matches!(killed, Ok(true)), "{killed:?}");
             assert_eq!(revive(&cluster, &id).await, Some(true));
             let meta = read_meta(&directory).expect("a disk").expect("a disk");
             assert!(meta.recovering);
-            let events = cluster.events_after(before, 1000);
+            let events = cluster.core.events.after(before, 1000);
             assert!(events.iter().any(|record| record.event == Event::Wiped));
         }
         cluster.stop().await;
@@ -672,7 +673,8 @@ mod tests {
         let nodes = vec![Target::All];
         let pause = FaultRequest::new(Fault::Pause { nodes }, "a test");
         let paused = cluster
-            .inject(&waiting_caller(), pause.clone(), Default::default())
+            .core
+            .inject_faults(&waiting_caller(), pause.clone(), Default::default())
             .await
             .expect("two are paused");
         let paused: Vec<NodeId> = paused
@@ -681,7 +683,8 @@ mod tests {
             .collect();
         assert_eq!(paused, [NodeId::nth(1), NodeId::nth(2)]);
         let error = cluster
-            .inject(&waiting_caller(), pause, Default::default())
+            .core
+            .inject_faults(&waiting_caller(), pause, Default::default())
             .await
             .expect_err("no running node is left");
         assert!(error.to_string().contains("no node is up"), "{error}");
@@ -702,13 +705,13 @@ mod tests {
         let cluster = cluster.await.expect("a cluster");
         let id = NodeId::nth(1);
         let address = cluster.slot(&id).expect("its slot").address;
-        let before = cluster.last_event();
+        let before = cluster.core.events.last();
         should_panic.store(true, Ordering::SeqCst);
         let crashed = |record: &EventRecord| matches!(&record.event, Event::Crashed { why } if why == "a bug");
         let mut seen = before;
-        while !cluster.events_after(before, 1000).iter().any(crashed) {
-            cluster.wait_for_event(seen).await;
-            seen = cluster.last_event();
+        while !cluster.core.events.after(before, 1000).iter().any(crashed) {
+            cluster.core.events.wait_after(seen).await;
+            seen = cluster.core.events.last();
         }
         let desired = cluster.desired_states().remove(0);
         assert_eq!(

@@ -18,7 +18,6 @@ use crate::base::types::{NodeId, Role, Term};
 use crate::hosts::cluster::boot::{node_number, reserve_node_port};
 use crate::hosts::cluster::clock::timestamp;
 use crate::hosts::cluster::faults::members::FaultLinks;
-use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::tasks::cluster::Cluster;
 use crate::hosts::tasks::node_task::RunningNode;
 use crate::hosts::tasks::slot::{Slot, SlotState};
@@ -405,7 +404,7 @@ impl Cluster {
             }
         })?;
         self.retire(id).await;
-        self.report(Some(id.clone()), Event::Removed);
+        self.core.report(Some(id.clone()), Event::Removed);
         Ok(())
     }
 

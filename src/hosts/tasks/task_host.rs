@@ -54,6 +54,7 @@ pub(crate) fn check_clock_or_disk(
     }
 }
 
+#[allow(private_interfaces, reason = "see the trait")]
 impl NodeHost for Cluster {
     fn core(&self) -> &Arc<ClusterCore> {
         &self.core

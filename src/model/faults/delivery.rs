@@ -374,11 +374,6 @@ impl<N: PartialEq + Clone> DeliveryRules<N> {
         self.rules.len() < before
     }
 
-    /// Removes all faults except these.
-    pub fn lift_all_but(&mut self, numbers: &[u32]) {
-        self.rules.retain(|rule| numbers.contains(&rule.number));
-    }
-
     /// Exempts one link from the fault `number`. Returns whether the fault affected it.
     pub fn exempt_link(&mut self, number: u32, from: &N, to: &N) -> bool {
         let affects = |rule: &Rule<N>| rule.number == number && rule.is_on(from, to);

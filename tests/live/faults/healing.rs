@@ -1,10 +1,5 @@
 //! Duration, names and healing of faults.
 
-use cluster::engine::{Caller, Engine};
-use cluster::runtime::{Cluster, ClusterOptions};
-use cluster::types::{Config, NodeId};
-use cluster::wire::faults::HealRequest;
-
 use super::{active_faults, logged};
 use crate::support::{Up, await_that};
 
@@ -102,47 +97,4 @@ fn events_report_injected_and_healed_faults() {
     await_that("`up` prints the event", || {
         up.printed().contains("✓ cut-1 is undone")
     });
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn heal_of_everything_includes_unregistered_faults() {
-    let config = Config::new(NodeId::nth(1), Vec::new());
-    let options = ClusterOptions {
-        name: "unregistered".to_owned(),
-        nodes: Some(2),
-        data_dir: None,
-        host: [127, 0, 0, 1].into(),
-        access: Default::default(),
-        port: 0,
-        mode: config.mode,
-        raft: config.raft_options,
-        write_timeout: config.write_timeout,
-        snapshot_every: None,
-        heartbeat: config.heartbeat,
-        election_timeout: config.election_timeout,
-        max_value: 1 << 20,
-        log_requests: false,
-        lang: "en".to_owned(),
-        observer: None,
-        recorder: None,
-    };
-    let cluster = Cluster::boot(options).await.expect("a cluster");
-    let (one, other) = (NodeId::nth(1), NodeId::nth(2));
-    cluster.change_faults(|faults| faults.cut(&one, &other));
-    let nothing = HealRequest {
-        names: Some(Vec::new()),
-        ..HealRequest::default()
-    };
-    cluster
-        .heal(&Caller::default(), nothing)
-        .await
-        .expect("to heal nothing");
-    cluster.change_faults(|faults| assert!(faults.is_cut(&one, &other)));
-    let healed = cluster
-        .heal(&Caller::default(), HealRequest::default())
-        .await
-        .expect("to heal");
-    assert!(healed.healed.is_empty());
-    cluster.change_faults(|faults| assert!(faults.is_empty()));
-    cluster.stop().await;
 }

@@ -9,9 +9,10 @@ mod test_cluster;
 
 use std::path::Path;
 
-use cluster::engine::{Caller, Engine};
+use cluster::engine::Caller;
 use cluster::faults::DiskDamage;
 use cluster::protocol::{DurableState, Input, MessageKind, Node, Output, Reply, WalOp};
+use cluster::runtime::NodeHost;
 use cluster::types::{Election, Mode, Replication};
 use recording::{NodeRun, Recorder};
 use tempfile::TempDir;
@@ -164,19 +165,19 @@ fn started_from_disk(run: &NodeRun) -> bool {
 async fn replay_with_new_members_transfers_lost_disks_and_a_blocked_leader_is_identical() {
     let recorder = Recorder::default();
     let cluster = run_with_faults(Mode::RAFT, None, &recorder).await;
-    let engine = cluster.engine.clone();
+    let host = cluster.host.clone();
     cluster
         .retry("a transfer", async || {
-            engine.transfer(&Caller::default(), None).await
+            host.transfer(&Caller::default(), None).await
         })
         .await;
     let added = cluster
-        .retry("a member", async || engine.add(&Caller::default()).await)
+        .retry("a member", async || host.add(&Caller::default()).await)
         .await;
     cluster.acknowledge(10).await;
     cluster
         .retry("a member less", async || {
-            engine.remove(&Caller::default(), &added.id).await
+            host.remove(&Caller::default(), &added.id).await
         })
         .await;
     // When the follower returns without its disk, the log has been compacted, so the follower needs a snapshot.
@@ -223,7 +224,7 @@ async fn lose_a_majority_and_force_voters(cluster: &TestCluster) {
     }
     for other in &others {
         cluster
-            .engine
+            .host
             .revive(&Caller::default(), other, true)
             .await
             .expect("to revive");

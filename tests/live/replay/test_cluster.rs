@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use cluster::client::data::{DataClient, WriteOptions, WriteOutcome};
-use cluster::engine::{Caller, Engine, EngineError};
+use cluster::engine::{Caller, EngineError};
 use cluster::faults::DiskDamage;
 use cluster::rng::Rng;
-use cluster::runtime::{Cluster, ClusterOptions};
+use cluster::runtime::{Cluster, ClusterOptions, NodeHost};
 use cluster::types::{Mode, NodeId, Role};
 use cluster::value::{Key, Value};
 use cluster::wire::data::{Consistency, NodeStatus};
@@ -22,7 +22,7 @@ pub const ELECTION_TIMEOUT: Duration = Duration::from_millis(150);
 const CLIENTS: u64 = 3;
 
 pub struct TestCluster {
-    pub engine: Arc<Cluster>,
+    pub host: Arc<Cluster>,
     pub recorder: Recorder,
     client: DataClient,
     acknowledged: Arc<AtomicUsize>,
@@ -47,9 +47,9 @@ impl TestCluster {
             recorder: Some(recorder.recording.clone()),
             ..ClusterOptions::default()
         };
-        let engine = Cluster::boot(options).await.expect("a cluster");
+        let host = Cluster::boot(options).await.expect("a cluster");
         let mut test_cluster = TestCluster {
-            engine,
+            host,
             recorder: recorder.clone(),
             client: DataClient::new(Duration::from_secs(5)).expect("a client"),
             acknowledged: Arc::default(),
@@ -60,7 +60,7 @@ impl TestCluster {
             let client = RandomClient {
                 number,
                 rng: Rng::new(number),
-                engine: test_cluster.engine.clone(),
+                host: test_cluster.host.clone(),
                 recorder: recorder.clone(),
                 client: test_cluster.client.clone(),
                 acknowledged: test_cluster.acknowledged.clone(),
@@ -76,7 +76,7 @@ impl TestCluster {
 
     /// Returns all nodes, including dead ones.
     pub fn ids(&self) -> Vec<NodeId> {
-        let nodes = self.engine.info().nodes.into_iter();
+        let nodes = self.host.info().nodes.into_iter();
         nodes.map(|node| node.id).collect()
     }
 
@@ -89,7 +89,7 @@ impl TestCluster {
 
     async fn statuses(&self, of: &[NodeId]) -> Option<Vec<NodeStatus>> {
         let mut statuses = Vec::new();
-        for node in self.engine.info().nodes {
+        for node in self.host.info().nodes {
             if of.contains(&node.id) {
                 statuses.push(self.client.status(&node.url, false).await.ok()?);
             }
@@ -144,14 +144,14 @@ impl TestCluster {
     }
 
     pub async fn kill(&self, id: &NodeId, damage: DiskDamage) {
-        self.engine
+        self.host
             .kill(&Caller::default(), id, damage)
             .await
             .expect("to kill");
     }
 
     pub async fn revive(&self, id: &NodeId) {
-        self.engine
+        self.host
             .revive(&Caller::default(), id, false)
             .await
             .expect("to revive");
@@ -160,7 +160,7 @@ impl TestCluster {
     /// Cuts all links between `id` and the other nodes.
     pub fn isolate(&self, id: &NodeId) {
         let others = self.others(&[id]);
-        self.engine.change_faults(|faults| {
+        self.host.change_faults(|faults| {
             for other in &others {
                 faults.cut(id, other);
                 faults.cut(other, id);
@@ -169,7 +169,7 @@ impl TestCluster {
     }
 
     pub fn heal(&self) {
-        self.engine.change_faults(|faults| faults.heal());
+        self.host.change_faults(|faults| faults.heal());
     }
 
     /// Repeats a request until it succeeds, because an election may prevent it.
@@ -212,7 +212,7 @@ impl TestCluster {
 
     pub async fn stop(mut self) {
         self.converge().await;
-        self.engine.stop().await;
+        self.host.stop().await;
     }
 }
 
@@ -220,7 +220,7 @@ impl TestCluster {
 struct RandomClient {
     number: u64,
     rng: Rng,
-    engine: Arc<Cluster>,
+    host: Arc<Cluster>,
     recorder: Recorder,
     client: DataClient,
     acknowledged: Arc<AtomicUsize>,
@@ -240,7 +240,7 @@ impl RandomClient {
     }
 
     async fn send_request(&mut self, count: u64) {
-        let nodes = self.engine.info().nodes;
+        let nodes = self.host.info().nodes;
         let url = &nodes[self.rng.below(nodes.len() as u64) as usize].url;
         let key = Key::new(&format!("k{}", self.rng.below(8)));
         let value = Value::string(&format!("{} of {}", count, self.number));

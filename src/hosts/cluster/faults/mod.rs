@@ -588,8 +588,7 @@ impl ClusterCore {
         if let Some((a, b)) = &request.between {
             return self.heal_between(a, b, &request.by).await;
         }
-        let is_all = request.names.is_none();
-        if is_all {
+        if request.names.is_none() {
             self.net.requests().remove_waiting();
             // A new term may just have fired a trigger, whose fault would otherwise outlast this call.
             drop(self.net.requests().firing.lock().await);
@@ -617,9 +616,6 @@ impl ClusterCore {
                 Err(error) => failed = failed.or(Some(error)),
             }
         }
-        if is_all {
-            self.heal_unregistered().await;
-        }
         match failed {
             None => Ok(Healed {
                 healed,
@@ -630,18 +626,6 @@ impl ClusterCore {
                 source: Box::new(source),
             }),
         }
-    }
-
-    /// Removes faults of links that are not registered, because they have no name by which they could be healed.
-    async fn heal_unregistered(&self) {
-        let _change_lock = self.fault_registry.change_lock.lock().await;
-        let known: Vec<u32> = self
-            .fault_registry
-            .all()
-            .iter()
-            .map(|registered| registered.number)
-            .collect();
-        self.net.change(|faults| faults.lift_all_but(&known));
     }
 
     async fn heal_fault(&self, name: &str, by: &str) -> Result<Option<ActiveFault>, EngineError> {
