@@ -76,6 +76,6 @@ mod trials;
 
 #[cfg(not(feature = "simulator-only"))]
 pub use front::testing::{
-    TestCluster, TestClusterBuilder, TestClusterError, TestEntry, TestMessage,
+    TestCluster, TestClusterBuilder, TestClusterError, TestClusterErrorKind, TestEntry, TestMessage,
 };
 pub use released::*;

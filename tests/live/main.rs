@@ -62,6 +62,7 @@ mod stop_and_start;
 mod stopped_commands;
 mod stories;
 mod terminal;
+mod test_cluster;
 mod testing_page;
 mod time;
 mod typed_lessons;

@@ -1,8 +1,8 @@
 //! A cluster for the tests of Rust programs.
 
+mod error;
 mod stepping;
 
-use std::fmt;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::Lang;
 use crate::base::types::{Config, Mode, NodeId};
-use crate::client::control::{ControlClient, ControlError};
+use crate::client::control::ControlClient;
 use crate::front::control::{self, Access};
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::boot::{BootExtras, random_seed};
@@ -26,9 +26,10 @@ use crate::model::faults::{DiskDamage, Fault};
 use crate::model::recording::Recorder;
 use crate::model::wire::control::{ClusterStatus, NodeAddress};
 use crate::model::wire::faults::{FaultRequest, HealRequest};
-use crate::trials::harness::observer::describe_error;
 use crate::trials::harness::temporary_cluster::PresentHost;
 
+use TestClusterErrorKind::{BootFailed, InvalidInput, Refused, UnknownNode};
+pub use error::{TestClusterError, TestClusterErrorKind};
 pub use stepping::{TestEntry, TestMessage};
 
 const RECORDING_SIZE: usize = 8 << 20;
@@ -58,11 +59,6 @@ pub struct TestClusterBuilder {
     extras: BootExtras,
 }
 
-/// Why a [`TestCluster`] did not start, refused a change, or did not reach a condition.
-#[derive(thiserror::Error)]
-#[error("{0}")]
-pub struct TestClusterError(String);
-
 #[derive(Debug)]
 struct Addresses {
     nodes: Vec<NodeAddress>,
@@ -74,21 +70,6 @@ struct Addresses {
 struct NodeThread {
     stop: CancellationToken,
     thread: Option<JoinHandle<()>>,
-}
-
-/// A test that returns an error prints this form.
-impl fmt::Debug for TestClusterError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-fn failed(error: impl fmt::Display) -> TestClusterError {
-    TestClusterError(error.to_string())
-}
-
-fn refused(error: ControlError) -> TestClusterError {
-    TestClusterError(describe_error(error))
 }
 
 impl TestClusterBuilder {
@@ -150,7 +131,7 @@ impl TestClusterBuilder {
     /// Boots the cluster. Unless its time is stopped, returns once all nodes follow one leader.
     pub async fn start(self) -> Result<TestCluster, TestClusterError> {
         if !(1..=MAX_NODES).contains(&self.nodes) {
-            return Err(failed(format!(
+            return Err(InvalidInput.error(format!(
                 "a cluster has 1 to {MAX_NODES} nodes, not {}",
                 self.nodes
             )));
@@ -179,16 +160,17 @@ impl TestClusterBuilder {
                 .build()
             {
                 Ok(runtime) => runtime.block_on(serve(options, self.extras, report, stopped)),
-                Err(error) => drop(report.send(Err(failed(error)))),
+                Err(error) => drop(report.send(Err(TestClusterError::of_system(error)))),
             }
         });
         let nodes = NodeThread {
             stop,
             thread: Some(thread),
         };
-        let addresses = booted.await.map_err(failed)??;
+        let addresses = booted.await.map_err(TestClusterError::of_system)??;
         let cluster = TestCluster {
-            control: ControlClient::new(&addresses.control, &addresses.token).map_err(failed)?,
+            control: ControlClient::new(&addresses.control, &addresses.token)
+                .map_err(TestClusterError::of_system)?,
             addresses,
             _nodes: nodes,
         };
@@ -208,10 +190,18 @@ async fn serve(
     let boot = async {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
             .await
-            .map_err(failed)?;
-        let control = format!("http://{}", listener.local_addr().map_err(failed)?);
-        let token = format!("{:016x}", random_seed().map_err(failed)?);
-        let host: Arc<dyn NodeHost> = Cluster::boot_with(options, extras).await.map_err(failed)?;
+            .map_err(TestClusterError::of_system)?;
+        let control = format!(
+            "http://{}",
+            listener.local_addr().map_err(TestClusterError::of_system)?
+        );
+        let token = format!(
+            "{:016x}",
+            random_seed().map_err(TestClusterError::of_system)?
+        );
+        let host: Arc<dyn NodeHost> = Cluster::boot_with(options, extras)
+            .await
+            .map_err(|error| BootFailed.error(error))?;
         let nodes = host.info().nodes;
         Ok((
             host,
@@ -291,14 +281,17 @@ impl TestCluster {
     pub async fn leader(&self) -> Result<String, TestClusterError> {
         let leader = self.status_when("leader").await?.leader;
         Ok(leader
-            .ok_or_else(|| failed("there is no leader"))?
+            .ok_or_else(|| Refused.error("there is no leader"))?
             .to_string())
     }
 
     /// Kills a node, and returns its name. Its port refuses connections, and it keeps its data.
     pub async fn kill(&self, node: &str) -> Result<String, TestClusterError> {
         let killed = self.control.kill(&self.id(node)?, DiskDamage::None).await;
-        Ok(killed.map_err(refused)?.node.to_string())
+        Ok(killed
+            .map_err(TestClusterError::of_control)?
+            .node
+            .to_string())
     }
 
     /// Starts a killed node again, on the same port.
@@ -307,7 +300,7 @@ impl TestCluster {
             .revive(&self.id(node)?, false)
             .await
             .map(drop)
-            .map_err(refused)
+            .map_err(TestClusterError::of_control)
     }
 
     /// Lets nodes hear only their own group. The nodes that no group names form one more. Clients still reach all nodes.
@@ -325,12 +318,7 @@ impl TestCluster {
     /// # }
     /// ```
     pub async fn partition(&self, groups: &[&[&str]]) -> Result<(), TestClusterError> {
-        let parse = |group: &&[&str]| {
-            group
-                .iter()
-                .map(|name| name.parse::<Target>().map_err(failed))
-                .collect()
-        };
+        let parse = |group: &&[&str]| group.iter().map(|name| self.target(name)).collect();
         let groups = groups.iter().map(parse).collect::<Result<_, _>>()?;
         let request = FaultRequest::new(
             Fault::Partition {
@@ -343,7 +331,7 @@ impl TestCluster {
             .inject(&request)
             .await
             .map(drop)
-            .map_err(refused)
+            .map_err(TestClusterError::of_control)
     }
 
     /// Ends all faults. Killed nodes stay dead.
@@ -352,7 +340,11 @@ impl TestCluster {
             by: AUTHOR.to_owned(),
             ..HealRequest::default()
         };
-        self.control.heal(&request).await.map(drop).map_err(refused)
+        self.control
+            .heal(&request)
+            .await
+            .map(drop)
+            .map_err(TestClusterError::of_control)
     }
 
     /// Waits for at most 30 s until all conditions hold, which commas separate.
@@ -370,17 +362,25 @@ impl TestCluster {
         self.control
             .wait(conditions, WAIT_TIMEOUT)
             .await
-            .map_err(refused)
+            .map_err(TestClusterError::of_control)
     }
 
     /// The server resolves a role.
     fn id(&self, node: &str) -> Result<NodeId, TestClusterError> {
-        if self.url(node).is_none() && Target::role(node).is_none() {
-            let last = self.addresses.nodes.len();
-            return Err(failed(format!(
-                "unknown node {node:?} (nodes: node-1 to node-{last})"
-            )));
-        }
-        NodeId::new(node).map_err(failed)
+        let is_known = self.url(node).is_some() || Target::role(node).is_some();
+        let id = NodeId::new(node).ok().filter(|_| is_known);
+
+        id.ok_or_else(|| self.unknown_node(node))
+    }
+
+    fn target(&self, node: &str) -> Result<Target, TestClusterError> {
+        node.parse().map_err(|_| self.unknown_node(node))
+    }
+
+    fn unknown_node(&self, node: &str) -> TestClusterError {
+        let last = self.addresses.nodes.len();
+        UnknownNode.error(format!(
+            "unknown node {node:?} (nodes: node-1 to node-{last})"
+        ))
     }
 }

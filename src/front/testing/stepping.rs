@@ -3,10 +3,11 @@
 
 use std::time::Duration;
 
-use super::{TestCluster, TestClusterError, WAIT_TIMEOUT, failed, refused};
+use super::TestClusterErrorKind::{InvalidInput, OutcomeUnknown, Refused, System, Timeout};
+use super::{TestCluster, TestClusterError, WAIT_TIMEOUT};
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
-use crate::client::data::{DataClient, Submitted, WriteOptions};
+use crate::client::data::{DataClient, RequestError, Submitted, WriteOptions, WriteOutcome};
 use crate::model::faults::target::Target;
 use crate::model::wire::selection::MessageChoice;
 use crate::model::wire::time::{StepDetail, TimePace, TimeReport, TimeRequest};
@@ -75,7 +76,11 @@ impl TestCluster {
 
     /// Returns up to 200 messages in flight, in the order of their delivery, and then up to 200 held ones.
     pub async fn messages(&self) -> Result<Vec<TestMessage>, TestClusterError> {
-        let state = self.control.time().await.map_err(refused)?;
+        let state = self
+            .control
+            .time()
+            .await
+            .map_err(TestClusterError::of_control)?;
 
         let messages = state.messages.into_iter().chain(state.held);
         let messages = messages.map(|message| TestMessage {
@@ -113,7 +118,8 @@ impl TestCluster {
     /// Hands a write to the leader while the time is stopped. The lines of a later step have the answer.
     pub async fn put_no_wait(&self, key: &str, json: &str) -> Result<(), TestClusterError> {
         let value = Value::parse(json.as_bytes());
-        let value = value.map_err(|why| failed(format!("the value must be JSON: {why}")))?;
+        let value =
+            value.map_err(|why| InvalidInput.error(format!("the value must be JSON: {why}")))?;
 
         self.submit(key, Some(&value)).await
     }
@@ -126,9 +132,14 @@ impl TestCluster {
     /// Returns the last 20 log entries of a node, even of a dead one.
     pub async fn entries(&self, node: &str) -> Result<Vec<TestEntry>, TestClusterError> {
         let node = self.resolve(node).await?;
-        let logs = self.control.log_tails().await.map_err(refused)?.logs;
+        let logs = self
+            .control
+            .log_tails()
+            .await
+            .map_err(TestClusterError::of_control)?
+            .logs;
         let log = logs.into_iter().find(|log| log.node == node);
-        let log = log.ok_or_else(|| failed(format!("the disk of {node} cannot be read")))?;
+        let log = log.ok_or_else(|| System.error(format!("the disk of {node} cannot be read")))?;
 
         let entries = log.entries.into_iter().map(|entry| TestEntry {
             index: entry.index,
@@ -154,38 +165,55 @@ impl TestCluster {
             .await?;
 
         match report.why_unmet() {
-            Some(why) => Err(failed(why)),
+            Some(why) if report.has_given_up => Err(Timeout.error(why)),
+            Some(why) => Err(OutcomeUnknown.error(why)),
             None => Ok(report.lines),
         }
     }
 
     async fn change_time(&self, request: TimeRequest) -> Result<TimeReport, TestClusterError> {
-        let report = self.control.change_time(&request).await.map_err(refused)?;
+        let report = self
+            .control
+            .change_time(&request)
+            .await
+            .map_err(TestClusterError::of_control)?;
         if report.is_unfinished {
-            return Err(failed(report.lines.join("\n")));
+            return Err(OutcomeUnknown.error(report.lines.join("\n")));
         }
         Ok(report)
     }
 
     async fn submit(&self, key: &str, value: Option<&Value>) -> Result<(), TestClusterError> {
-        if self.control.time().await.map_err(refused)?.pace != TimePace::Stopped {
-            return Err(failed("the time is not stopped; first call stop_time()"));
+        if self
+            .control
+            .time()
+            .await
+            .map_err(TestClusterError::of_control)?
+            .pace
+            != TimePace::Stopped
+        {
+            return Err(Refused.error("the time is not stopped; first call stop_time()"));
         }
         let leader = self.resolve("leader").await?;
         let url = self.url(leader.as_str());
-        let url =
-            url.ok_or_else(|| failed(format!("the leader, {leader}, was added after the start")))?;
+        let url = url.ok_or_else(|| {
+            Refused.error(format!("the leader, {leader}, was added after the start"))
+        })?;
 
-        let client = DataClient::new(WAIT_TIMEOUT).map_err(failed)?;
-        match client
-            .submit(url, &Key::new(key), value, &WriteOptions::default())
-            .await
-        {
-            Ok(Submitted::Pending { .. }) => Ok(()),
-            Ok(Submitted::Answered(answer)) => {
-                Err(failed(format!("{leader} answered at once: {answer:?}")))
+        let client = DataClient::new(WAIT_TIMEOUT).map_err(TestClusterError::of_system)?;
+        let (key, options) = (Key::new(key), WriteOptions::default());
+        match client.submit(url, &key, value, &options).await {
+            Ok(Submitted::Pending { .. } | Submitted::Answered(WriteOutcome::Applied { .. })) => {
+                Ok(())
             }
-            Err(error) => Err(failed(format!("{leader} did not answer: {error:?}"))),
+            Ok(Submitted::Answered(WriteOutcome::Rejected(_, why))) => Err(InvalidInput.error(why)),
+            Ok(Submitted::Answered(answer)) => {
+                Err(Refused.error(format!("{leader} answered at once: {answer:?}")))
+            }
+            Err(error @ (RequestError::ConnectionRefused | RequestError::Unavailable(_))) => {
+                Err(Refused.error(format!("{leader} did not take the write: {error:?}")))
+            }
+            Err(error) => Err(OutcomeUnknown.error(format!("{leader} did not answer: {error:?}"))),
         }
     }
 
@@ -194,8 +222,19 @@ impl TestCluster {
             return self.id(node);
         };
 
-        let seed = self.control.time().await.map_err(refused)?.role_seed();
-        let status = self.control.status().await.map_err(refused)?;
-        status.resolve(&role, seed).map_err(failed)
+        let seed = self
+            .control
+            .time()
+            .await
+            .map_err(TestClusterError::of_control)?
+            .role_seed();
+        let status = self
+            .control
+            .status()
+            .await
+            .map_err(TestClusterError::of_control)?;
+        status
+            .resolve(&role, seed)
+            .map_err(TestClusterError::of_target)
     }
 }

@@ -1,4 +1,4 @@
-use cluster::{TestCluster, TestClusterError};
+use cluster::{TestCluster, TestClusterError, TestClusterErrorKind};
 use std::time::Duration;
 
 #[tokio::test]
@@ -15,5 +15,8 @@ async fn isolated_leader_cannot_commit() -> Result<(), TestClusterError> {
     let write = cluster.entries("node-3").await?.pop().unwrap();
     assert_eq!(write.command, "count = 1");
     assert!(!write.is_committed);
+
+    let error = cluster.step_until("node-3=leader").await.unwrap_err();
+    assert_eq!(error.kind(), TestClusterErrorKind::Timeout);
     Ok(())
 }
