@@ -71,6 +71,9 @@ async fn options_that_cannot_take_effect_are_refused() -> Result<(), TestCluster
         .time_stopped();
     drop(builder.clone().seed(7).start().await?);
 
+    assert_kind(builder.clone().seed(7).start().await, InvalidInput);
+    assert_kind(builder.clone().data_dir("").start().await, InvalidInput);
     assert_kind(builder.clone().nodes(5).start().await, BootFailed);
+    builder.start().await?;
     Ok(())
 }

@@ -21,6 +21,7 @@ use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::boot::{BootExtras, random_seed};
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::tasks::Cluster;
+use crate::hosts::tasks::layout::ClusterLayout;
 use crate::model::faults::target::Target;
 use crate::model::faults::{DiskDamage, Fault};
 use crate::model::recording::Recorder;
@@ -56,6 +57,7 @@ pub struct TestClusterBuilder {
     nodes: usize,
     mode: Mode,
     data_dir: Option<PathBuf>,
+    has_own_seed: bool,
     extras: BootExtras,
 }
 
@@ -95,8 +97,11 @@ impl TestClusterBuilder {
     }
 
     /// Sets the seed of the timeouts and faults. With [`time_stopped`](Self::time_stopped), the default is 0.
+    ///
+    /// A run on the data of an earlier cluster is always random, so [`start`](Self::start) refuses a seed for it.
     pub fn seed(mut self, seed: u64) -> TestClusterBuilder {
         self.extras.seed = Some(seed);
+        self.has_own_seed = true;
         self
     }
 
@@ -136,6 +141,14 @@ impl TestClusterBuilder {
                 self.nodes
             )));
         }
+        if self
+            .data_dir
+            .as_ref()
+            .is_some_and(|path| path.as_os_str().is_empty())
+        {
+            return Err(InvalidInput.error("data_dir is empty; name a directory"));
+        }
+
         let heartbeat = Config::default_heartbeat(self.nodes);
 
         // Without a recording, the lines of a step would not name the writes.
@@ -150,6 +163,10 @@ impl TestClusterBuilder {
             election_timeout: Config::default_election_timeout(heartbeat),
             ..ClusterOptions::default()
         };
+        if self.has_own_seed {
+            check_is_new(&options)?;
+        }
+
         let (report, booted) = oneshot::channel();
         let stop = CancellationToken::new();
         let stopped = stop.clone();
@@ -179,6 +196,17 @@ impl TestClusterBuilder {
         }
         Ok(cluster)
     }
+}
+
+/// Nodes that start on existing data take no seed, because they would repeat the ids of their earlier run.
+fn check_is_new(options: &ClusterOptions) -> Result<(), TestClusterError> {
+    let layout = ClusterLayout::from_options(options).map_err(|error| BootFailed.error(error))?;
+    if layout.cluster.is_none() {
+        return Ok(());
+    }
+
+    let why = "a seed has no effect on the data of an earlier cluster; leave out seed(), or use an empty data_dir";
+    Err(InvalidInput.error(why))
 }
 
 async fn serve(
@@ -244,6 +272,7 @@ impl TestCluster {
             nodes: 3,
             mode: Mode::default(),
             data_dir: None,
+            has_own_seed: false,
             extras: BootExtras::default(),
         }
     }
