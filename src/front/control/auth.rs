@@ -10,7 +10,7 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
-use http::{HeaderValue, Method, StatusCode, header};
+use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use http_body_util::{BodyExt, Limited};
 
 use crate::base::encoding::without_byte_order_mark;
@@ -18,11 +18,11 @@ use crate::base::error_code::ErrorCode;
 use crate::base::server::{ClientConnection, READ_TIMEOUT};
 use crate::base::sync::Mutex;
 use crate::front::control::change::ACTION_ID;
-use crate::front::control::response::{error_response, json};
+use crate::front::control::response::{bad_request, error_response, json};
 use crate::front::control::{ControlState, Shared, replay};
-use crate::hosts::cluster::access::{self, Refusal, is_equal_in_constant_time};
+use crate::hosts::cluster::access::{Refusal, has_token, is_equal_in_constant_time};
 use crate::model::wire::control::{Session, Ticket};
-use crate::model::wire::replay::action_id;
+use crate::model::wire::replay::{ACTION_HEADER, action_id};
 
 /// The longest body of a request that changes the cluster, in bytes.
 const MAX_BODY: usize = 1 << 20;
@@ -124,7 +124,7 @@ pub(super) fn forbidden(refusal: &Refusal) -> Response {
 pub(super) async fn authorize(State(shared): Shared, request: Request, next: Next) -> Response {
     // A ticket is a credential of its own.
     let changes = request.method() == Method::POST && request.uri().path() != SESSION;
-    if changes && !has_token(&request, &shared.access.token) {
+    if changes && !has_token(request.headers(), &shared.access.token) {
         return missing_token("a request that changes the cluster");
     }
 
@@ -162,6 +162,10 @@ async fn run_change(request: Request, next: Next) -> Response {
     let body = body.to_bytes();
     let text = body.slice_ref(without_byte_order_mark(&body));
     let action = action_id(&head.headers);
+    if action.is_none() && head.headers.contains_key(ACTION_HEADER) {
+        return bad_request("the header X-Cluster-Action must be a number".to_owned());
+    }
+
     let response = next.run(Request::from_parts(head, Body::from(text)));
     ACTION_ID.scope(action, response).await
 }
@@ -172,12 +176,8 @@ pub(super) fn missing_token(request: &str) -> Response {
 }
 
 /// `--record 0` keeps past keys and values from those who lack the token.
-pub(super) fn may_see_past(shared: &ControlState, request: &Request) -> bool {
-    shared.host.recorder().is_some() || has_token(request, &shared.access.token)
-}
-
-pub(super) fn has_token(request: &Request, token: &str) -> bool {
-    access::has_token(request.headers(), token)
+pub(super) fn may_see_past(shared: &ControlState, headers: &HeaderMap) -> bool {
+    shared.host.recorder().is_some() || has_token(headers, &shared.access.token)
 }
 
 #[cfg(test)]

@@ -1,75 +1,50 @@
 //! `/api/nodes/{id}/keys`: reads and writes many keys of another store at once, byte for byte.
 
 use axum::body::{Body, to_bytes};
-use axum::extract::{Path, Request, State};
 use axum::response::Response;
-use http::{Method, StatusCode};
+use http::StatusCode;
+use serde::Deserialize;
 
-use crate::base::error_code::ErrorCode;
-use crate::base::query;
-use crate::base::server::ClientConnection;
 use crate::base::types::NodeId;
-use crate::base::value::Key;
 use crate::client::data::RequestError;
-use crate::front::control::gateway::{REQUEST_TIMEOUT, failure, not_offered, within};
-use crate::front::control::response::{error_response, json, unknown_node};
-use crate::front::control::{Shared, auth};
-use crate::hosts::tasks::http::key;
+use crate::front::control::gateway::Call;
+use crate::front::control::input::Query;
+use crate::front::control::response::{bad_request, json};
 use crate::model::wire::dump::{Content, Entry, EntryPage, MAX_ENTRY_BYTES, as_text, too_large};
 use crate::stores::bytes::{from_stored, to_stored};
 use crate::stores::{RawEntry, Scan, StoreClient};
 
 const MAX_BODY: usize = 2 * MAX_ENTRY_BYTES;
 
-pub(super) async fn serve(
-    State(shared): Shared,
-    Path(name): Path<String>,
-    request: Request,
-) -> Response {
-    if !auth::has_token(&request, &shared.access.token) {
-        return auth::missing_token("a request for the data of an external store");
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ExportQuery {
+    prefix: Option<String>,
+    after: Option<String>,
+    /// `export` sends the same query to a built-in node, where it needs `values=yes`.
+    values: Option<bool>,
+}
+
+pub(super) async fn export(call: Call, Query(query): Query<ExportQuery>) -> Response {
+    if query.values == Some(false) {
+        return bad_request("this route always sends the values; leave out values=no".to_owned());
     }
-    let mut ids = shared.host.info().nodes.into_iter().map(|node| node.id);
-    let Some(node) = ids.find(|id| id.as_str() == name) else {
-        return unknown_node(&shared, &name);
-    };
-    let no_key = Key::new("");
-    let Some(clients) = shared.host.store_clients() else {
-        return not_offered(&no_key, shared.operation_refusal());
-    };
-    if let Some(connection) = request.extensions().get::<ClientConnection>() {
-        connection.set_busy(true);
-    }
-    let (head, body) = request.into_parts();
-    let answer = async {
-        match head.method {
-            Method::PUT => write(&*clients.client, &node, body).await,
-            _ => read(&*clients.client, &node, head.uri.query()).await,
-        }
-    };
-    within(REQUEST_TIMEOUT, answer)
-        .await
-        .unwrap_or_else(|error| failure(&no_key, error))
+
+    call.answer(read(&*call.client, &call.node, query)).await
+}
+
+pub(super) async fn import(call: Call, body: Body) -> Response {
+    call.answer(write(&*call.client, &call.node, body)).await
 }
 
 async fn read(
     client: &dyn StoreClient,
     node: &NodeId,
-    query: Option<&str>,
+    query: ExportQuery,
 ) -> Result<Response, RequestError> {
-    let parameter = |name| {
-        query::encoded(query, name)
-            .map(key::decode_parameter)
-            .transpose()
-    };
-    let (Ok(prefix), Ok(cursor)) = (parameter("prefix"), parameter("after")) else {
-        return Ok(bad_request(
-            "prefix and after must be percent-encoded UTF-8".to_owned(),
-        ));
-    };
     let scan = Scan {
-        prefix: prefix.unwrap_or_default().into_bytes(),
-        cursor,
+        prefix: query.prefix.unwrap_or_default().into_bytes(),
+        cursor: query.after,
         keys_only: false,
         is_latest: true,
         with_omissions: true,
@@ -116,10 +91,6 @@ async fn write(
         StatusCode::OK,
         &serde_json::json!({"written": entries.len()}),
     ))
-}
-
-fn bad_request(message: String) -> Response {
-    error_response(StatusCode::BAD_REQUEST, ErrorCode::Usage, message, None)
 }
 
 /// Uses JSON, which people can read, wherever it leads back to the same bytes.

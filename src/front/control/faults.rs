@@ -2,16 +2,15 @@
 
 use std::sync::Arc;
 
-use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use http::StatusCode;
 
-use crate::base::error_code::ErrorCode;
 use crate::base::types::NodeId;
 use crate::front::control::change::run_change;
+use crate::front::control::input::Json;
 use crate::front::control::nodes::change_node;
-use crate::front::control::response::{error_response, json};
+use crate::front::control::response::{bad_request, json};
 use crate::front::control::{ControlState, Shared, roles};
 use crate::hosts::cluster::actions;
 use crate::hosts::cluster::host::NodeHost;
@@ -26,10 +25,10 @@ pub(super) async fn list(State(shared): Shared) -> Response {
     json(StatusCode::OK, &FaultList { faults })
 }
 
-pub(super) async fn inject(State(shared): Shared, body: Bytes) -> Response {
-    let (request, extras) = match FaultRequest::parse_with_extras(&body) {
+pub(super) async fn inject(State(shared): Shared, body: String) -> Response {
+    let (request, extras) = match FaultRequest::parse_with_extras(body.as_bytes()) {
         Ok(parsed) => parsed,
-        Err(error) => return invalid_json(&error),
+        Err(error) => return bad_request(format!("invalid request body: {error}")),
     };
     run_change(&shared, "a fault".to_owned(), |shared, caller| async move {
         let injected = shared
@@ -54,28 +53,15 @@ pub(super) async fn let_pass(State(shared): Shared, Path(name): Path<String>) ->
     .await
 }
 
-pub(super) async fn heal(State(shared): Shared, body: Bytes) -> Response {
-    // No body means the same as an empty object: heal everything.
-    let body = if body.is_empty() { b"{}" } else { &body[..] };
-    let request: HealRequest = match serde_json::from_slice(body) {
-        Ok(request) => request,
-        Err(error) => return invalid_json(&error),
-    };
+pub(super) async fn heal(State(shared): Shared, Json(request): Json<HealRequest>) -> Response {
+    if request.names.is_some() && request.between.is_some() {
+        return bad_request("a request to heal takes names or between, not both".to_owned());
+    }
+
     run_change(&shared, "heal".to_owned(), |shared, caller| async move {
         actions::heal(&*shared.host, &caller, request).await
     })
     .await
-}
-
-pub(super) fn invalid_json(error: &serde_json::Error) -> Response {
-    let message = format!("invalid request body: {error}");
-    let hint = "for each kind and its fields: cluster manual --schema control-api".to_owned();
-    error_response(
-        StatusCode::BAD_REQUEST,
-        ErrorCode::Usage,
-        message,
-        Some(hint),
-    )
 }
 
 pub(super) async fn pause(State(shared): Shared, Path(name): Path<String>) -> Response {

@@ -4,14 +4,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::to_bytes;
-use axum::extract::{Request, State};
+use axum::body::{Body, to_bytes};
+use axum::extract::{FromRequestParts, State};
 use axum::response::Response;
-use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
+use http::request::Parts;
+use http::{HeaderMap, HeaderValue, StatusCode, header};
+use serde::Deserialize;
 use serde_json::json as object;
 
 use crate::base::encoding::without_byte_order_mark;
-use crate::base::query;
 use crate::base::server::{ClientConnection, READ_TIMEOUT};
 use crate::base::task::join_few;
 use crate::base::types::NodeId;
@@ -19,8 +20,10 @@ use crate::base::value::{Key, MAX_KEY, MAX_VALUE, Value};
 use crate::client::cluster_status;
 use crate::client::data::{RequestError, WriteOptions, WriteOutcome, with_load_mark};
 use crate::front::control::if_match::AllowedVersions;
-use crate::front::control::response::{json, unknown_node};
+use crate::front::control::input::{Argument, Conditions, Query};
+use crate::front::control::response::{bad_request, json, unknown_node};
 use crate::front::control::{ControlState, NODE_TIMEOUT, Shared, auth};
+use crate::hosts::cluster::access::has_token;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::tasks::http::{key, response};
 use crate::model::engine::DesiredState;
@@ -42,7 +45,7 @@ impl ControlState {
 /// How often a write with [`AllowedVersions`] may lose against other writes.
 const MAX_ATTEMPTS: usize = 20;
 /// Clients have shorter timeouts of their own. This one frees the connection of a client that has none.
-pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) async fn store(State(shared): Shared) -> Response {
     json(StatusCode::OK, &shared.host.store())
@@ -70,7 +73,7 @@ async fn row(observer: Option<&dyn StoreClient>, node: DesiredState) -> NodeRow 
     }
 }
 
-pub(super) async fn within<T>(
+async fn within<T>(
     timeout: Duration,
     request: impl Future<Output = Result<T, RequestError>>,
 ) -> Result<T, RequestError> {
@@ -80,79 +83,146 @@ pub(super) async fn within<T>(
         .map_err(|_| late())?
 }
 
-/// Serves `/api/nodes/{id}/status` and `/api/nodes/{id}/key/{key}`.
-pub(super) async fn serve(State(shared): Shared, request: Request) -> Response {
-    if !auth::has_token(&request, &shared.access.token) {
-        return auth::missing_token("a request for the data of an external store");
-    }
-    // The router would decode the key by other rules than a node does.
-    let uri = request.uri().clone();
-    let rest = uri.path().strip_prefix("/api/nodes/").unwrap_or_default();
-    let (name, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-    let mut ids = shared.host.info().nodes.into_iter().map(|node| node.id);
-    let Some(node) = ids.find(|id| id.as_str() == name) else {
-        return unknown_node(&shared, name);
-    };
-    let key = match key::decode(path) {
-        Ok(key) => key,
-        Err(why) => return invalid_key(why),
-    };
-    let Some(clients) = shared.host.store_clients() else {
-        return not_offered(&key, shared.operation_refusal());
-    };
-    let observes = request.headers().contains_key(OBSERVER_HEADER);
-    let client = if observes {
-        clients.observer.clone()
-    } else {
-        clients.client
-    };
-    if let Some(connection) = request.extensions().get::<ClientConnection>() {
-        connection.set_busy(true);
-    }
-    let has_sites = shared.subject().has_sites();
-    let call = Call {
-        client,
-        observer: clients.observer,
-        node,
-        key,
-        has_sites,
-    };
-    let is_load = request.headers().contains_key(LOAD_HEADER);
-    let answer = async {
-        match *request.method() {
-            _ if path == "/status" => call.status(uri.query()).await,
-            Method::PUT | Method::DELETE => call.write(request).await,
-            _ => call.read(uri.query()).await,
-        }
-    };
-    within(REQUEST_TIMEOUT, with_load_mark(is_load, answer))
-        .await
-        .unwrap_or_else(|error| failure(&call.key, error))
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct StatusQuery {
+    keys: Option<bool>,
+    prefix: Option<String>,
 }
 
-struct Call {
-    client: Arc<dyn StoreClient>,
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ReadQuery {
+    consistency: Option<String>,
+}
+
+pub(super) async fn status(call: Call, Query(query): Query<StatusQuery>) -> Response {
+    let prefix = match (query.keys, query.prefix) {
+        (Some(false), Some(_)) => {
+            return bad_request(
+                "prefix selects keys, and keys=no leaves all out; give one of them".to_owned(),
+            );
+        }
+        (Some(false), None) => None,
+        (_, Some(prefix)) if prefix.len() > MAX_KEY => {
+            return invalid_key(key::InvalidKey::TooLong);
+        }
+        (_, prefix) => Some(Key::new(&prefix.unwrap_or_default())),
+    };
+
+    call.answer(call.status(prefix)).await
+}
+
+pub(super) async fn read(call: Call, Query(query): Query<ReadQuery>) -> Response {
+    let level = query.consistency.as_deref().unwrap_or("local");
+
+    call.answer(call.read(level)).await
+}
+
+pub(super) async fn put(call: Call, Conditions(headers): Conditions, body: Body) -> Response {
+    let body = tokio::time::timeout(READ_TIMEOUT, to_bytes(body, MAX_VALUE));
+    let Ok(Ok(body)) = body.await else {
+        let body = object!({"error": "Value too large, or too slow", "limit": MAX_VALUE});
+        return json(StatusCode::PAYLOAD_TOO_LARGE, &body);
+    };
+    let Ok(value) = Value::parse(without_byte_order_mark(&body)) else {
+        return json(
+            StatusCode::BAD_REQUEST,
+            &response::Error::invalid_json(&body),
+        );
+    };
+
+    call.answer(call.write(Some(&value), &headers)).await
+}
+
+pub(super) async fn delete(call: Call, Conditions(headers): Conditions) -> Response {
+    call.answer(call.write(None, &headers)).await
+}
+
+/// A request under `/api/nodes/{id}` that has the token, and the client that reaches its node.
+pub(super) struct Call {
+    pub(super) client: Arc<dyn StoreClient>,
     /// For reads that the request needs, but has not asked for.
     observer: Arc<dyn StoreClient>,
-    node: NodeId,
+    pub(super) node: NodeId,
+    /// Empty if the route names no key.
     key: Key,
     has_sites: bool,
+    is_load: bool,
+}
+
+impl Argument for Call {}
+
+impl FromRequestParts<Arc<ControlState>> for Call {
+    type Rejection = Response;
+
+    async fn from_request_parts(
+        head: &mut Parts,
+        shared: &Arc<ControlState>,
+    ) -> Result<Call, Response> {
+        if !has_token(&head.headers, &shared.access.token) {
+            return Err(auth::missing_token(
+                "a request for the data of an external store",
+            ));
+        }
+
+        // The router would decode the key by other rules than a node does.
+        let rest = head
+            .uri
+            .path()
+            .strip_prefix("/api/nodes/")
+            .unwrap_or_default();
+        let (name, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+
+        let mut ids = shared.host.info().nodes.into_iter().map(|node| node.id);
+        let Some(node) = ids.find(|id| id.as_str() == name) else {
+            return Err(unknown_node(shared, name));
+        };
+        let key = key::decode(path).map_err(invalid_key)?;
+
+        let Some(clients) = shared.host.store_clients() else {
+            return Err(not_offered(&key, shared.operation_refusal()));
+        };
+        let observes = head.headers.contains_key(OBSERVER_HEADER);
+        let client = if observes {
+            clients.observer.clone()
+        } else {
+            clients.client
+        };
+
+        if let Some(connection) = head.extensions.get::<ClientConnection>() {
+            connection.set_busy(true);
+        }
+
+        Ok(Call {
+            client,
+            observer: clients.observer,
+            node,
+            key,
+            has_sites: shared.subject().has_sites(),
+            is_load: head.headers.contains_key(LOAD_HEADER),
+        })
+    }
 }
 
 impl Call {
-    async fn status(&self, query: Option<&str>) -> Result<Response, RequestError> {
+    /// Runs `request` within the timeout, and turns a failure of the store into its response.
+    pub(super) async fn answer(
+        &self,
+        request: impl Future<Output = Result<Response, RequestError>>,
+    ) -> Response {
+        within(REQUEST_TIMEOUT, with_load_mark(self.is_load, request))
+            .await
+            .unwrap_or_else(|error| failure(&self.key, error))
+    }
+
+    /// Lists no keys without a `prefix`.
+    async fn status(&self, prefix: Option<Key>) -> Result<Response, RequestError> {
         let mut status = self.client.probe(&self.node).await?;
-        if !query::says_no(query, "keys") {
-            let prefix = format!(
-                "/key/{}",
-                query::encoded(query, "prefix").unwrap_or_default()
-            );
-            let prefix = match key::decode(&prefix) {
-                Ok(prefix) => prefix,
-                Err(why) => return Ok(invalid_key(why)),
-            };
+        if let Some(prefix) = prefix {
             status.keys = Some(self.keys(&prefix).await?);
         }
+
         Ok(json(StatusCode::OK, &status))
     }
 
@@ -183,28 +253,28 @@ impl Call {
         }
     }
 
-    async fn read(&self, query: Option<&str>) -> Result<Response, RequestError> {
+    async fn read(&self, level_name: &str) -> Result<Response, RequestError> {
         let offered = self.client.capabilities().reads;
-        let wanted = query::word(query, "consistency").unwrap_or("local".into());
-        // A stronger read keeps the promise of a weaker one.
         let strongest = match offered.last() {
             Some(Consistency::Linearizable) => Consistency::Linearizable,
             _ => Consistency::Leader,
         };
-        let level = Consistency::of_query(&wanted, strongest)
-            .ok()
-            .and_then(|wanted| offered.iter().find(|level| **level as u8 >= wanted as u8));
-        let Some(level) = level else {
-            if self.has_sites && wanted == Consistency::Linearizable.as_str() {
+        let Ok(wanted) = Consistency::of_query(level_name, strongest) else {
+            return Ok(bad_request(format!(
+                "invalid query: `consistency`: expected local, leader or linearizable, not {level_name:?}"
+            )));
+        };
+
+        // A stronger read keeps the promise of a weaker one.
+        let Some(level) = offered.iter().find(|level| **level as u8 >= wanted as u8) else {
+            if self.has_sites && wanted == Consistency::Linearizable {
                 return Ok(not_offered(&self.key, NO_LINEARIZABLE_READS));
             }
 
-            let sent = query::encoded(query, "consistency").unwrap_or("local");
-            return Ok(not_offered(
-                &self.key,
-                &format!("this store offers no {sent} reads"),
-            ));
+            let why = format!("this store offers no {level_name} reads");
+            return Ok(not_offered(&self.key, &why));
         };
+
         let (values, version) = self
             .client
             .get_siblings(&self.node, &self.key, *level)
@@ -215,39 +285,19 @@ impl Call {
         Ok(with_version(json(StatusCode::OK, &body), version))
     }
 
-    async fn write(&self, request: Request) -> Result<Response, RequestError> {
-        let options = match self.options(request.headers()) {
+    /// Deletes the key if there is no `value`.
+    async fn write(
+        &self,
+        value: Option<&Value>,
+        headers: &HeaderMap,
+    ) -> Result<Response, RequestError> {
+        let mut options = match self.options(headers) {
             Ok(options) => options,
             Err(why) => return Ok(not_offered(&self.key, why)),
         };
-        let allowed = AllowedVersions::of(request.headers());
-        if request.method() == Method::DELETE {
-            return self.write_value(None, options, allowed).await;
-        }
 
-        let body = tokio::time::timeout(READ_TIMEOUT, to_bytes(request.into_body(), MAX_VALUE));
-        let Ok(Ok(body)) = body.await else {
-            let body = object!({"error": "Value too large, or too slow", "limit": MAX_VALUE});
-            return Ok(json(StatusCode::PAYLOAD_TOO_LARGE, &body));
-        };
-        let Ok(value) = Value::parse(without_byte_order_mark(&body)) else {
-            return Ok(json(
-                StatusCode::BAD_REQUEST,
-                &response::Error::invalid_json(&body),
-            ));
-        };
-        self.write_value(Some(&value), options, allowed).await
-    }
-
-    /// Deletes the key if there is no `value`.
-    async fn write_value(
-        &self,
-        value: Option<&Value>,
-        mut options: WriteOptions,
-        allowed: Option<AllowedVersions>,
-    ) -> Result<Response, RequestError> {
         // Together with `If-None-Match: *`, no version is right.
-        let allowed = match allowed {
+        let allowed = match AllowedVersions::of(headers) {
             Some(allowed) if !options.if_absent => allowed,
             _ => return Ok(self.written(self.send(value, &options).await?, value)),
         };
@@ -304,7 +354,11 @@ impl Call {
     /// Refuses a header that the store would ignore, because the client relies on it.
     fn options(&self, headers: &HeaderMap) -> Result<WriteOptions, &'static str> {
         let text = |name| Some(String::from_utf8_lossy(headers.get(name)?.as_bytes()).into_owned());
-        if text("if-none-match").is_some_and(|tags| tags != "*") {
+        if headers
+            .get_all(header::IF_NONE_MATCH)
+            .iter()
+            .any(|tags| tags != "*")
+        {
             return Err("this store takes only If-None-Match: *");
         }
         if headers.contains_key(CONTEXT_HEADER) {
@@ -405,7 +459,7 @@ fn with_version(mut response: Response, version: Option<String>) -> Response {
     response
 }
 
-pub(super) fn failure(key: &Key, error: RequestError) -> Response {
+fn failure(key: &Key, error: RequestError) -> Response {
     let unavailable = |why| failed(StatusCode::SERVICE_UNAVAILABLE, "Unavailable", key, why);
     match &error {
         RequestError::ConnectionRefused => {
@@ -422,7 +476,7 @@ pub(super) fn failure(key: &Key, error: RequestError) -> Response {
     }
 }
 
-pub(super) fn not_offered(key: &Key, why: &str) -> Response {
+fn not_offered(key: &Key, why: &str) -> Response {
     failed(StatusCode::NOT_IMPLEMENTED, "Not promised", key, why)
 }
 

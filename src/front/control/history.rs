@@ -1,8 +1,8 @@
 //! `/api/history` and `/api/script`: list the actions of a repeatable run, and save them.
 
-use axum::extract::{Request, State};
+use axum::extract::State;
 use axum::response::Response;
-use http::StatusCode;
+use http::{HeaderMap, StatusCode};
 use serde::Serialize;
 
 use crate::base::error_code::ErrorCode;
@@ -56,8 +56,8 @@ pub(super) fn refuse(shared: &ControlState, error: &EngineError) -> Response {
     engine_error_with_hint(shared, error, hint)
 }
 
-pub(super) async fn history(State(shared): Shared, request: Request) -> Response {
-    if !auth::may_see_past(&shared, &request) {
+pub(super) async fn history(State(shared): Shared, headers: HeaderMap) -> Response {
+    if !auth::may_see_past(&shared, &headers) {
         return auth::missing_token("with --record 0, a request for the history");
     }
 
@@ -105,8 +105,8 @@ fn refuse_history(refusal: &NotRepeatable) -> Response {
     json(StatusCode::CONFLICT, &body)
 }
 
-pub(super) async fn script(State(shared): Shared, request: Request) -> Response {
-    if !auth::may_see_past(&shared, &request) {
+pub(super) async fn script(State(shared): Shared, headers: HeaderMap) -> Response {
+    if !auth::may_see_past(&shared, &headers) {
         return auth::missing_token("with --record 0, a request for the script");
     }
 

@@ -3,35 +3,29 @@
 use std::future::pending;
 use std::net::SocketAddr;
 
-use axum::body::Bytes;
-use axum::extract::{Request, State};
+use axum::extract::State;
 use axum::response::Response;
-use http::StatusCode;
+use http::{HeaderMap, StatusCode};
 
 use crate::base::error_code::ErrorCode;
 use crate::base::server::reachable;
 use crate::client::control::ControlClient;
+use crate::front::control::input::Json;
 use crate::front::control::response::{error_response, json};
 use crate::front::control::{ControlState, Shared, auth};
+use crate::front::lessons::desk::LessonRequest;
 use crate::front::lessons::tours;
+use crate::hosts::cluster::access::has_token;
 
-pub(super) async fn state(State(shared): Shared, request: Request) -> Response {
-    if !auth::has_token(&request, &shared.access.token) {
+pub(super) async fn state(State(shared): Shared, headers: HeaderMap) -> Response {
+    if !has_token(&headers, &shared.access.token) {
         return auth::missing_token("a request for the lesson");
     }
 
     json(StatusCode::OK, &shared.desk.state())
 }
 
-pub(super) async fn request(State(shared): Shared, body: Bytes) -> Response {
-    let request = match serde_json::from_slice(&body) {
-        Ok(request) => request,
-        Err(error) => {
-            let message = format!("the body is no request for a lesson: {error}");
-            return error_response(StatusCode::BAD_REQUEST, ErrorCode::Usage, message, None);
-        }
-    };
-
+pub(super) async fn request(State(shared): Shared, Json(request): Json<LessonRequest>) -> Response {
     match shared.desk.request(request) {
         Ok(()) => json(StatusCode::OK, &shared.desk.state()),
         Err(why) => error_response(

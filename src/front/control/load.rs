@@ -4,7 +4,6 @@ use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use axum::body::Bytes;
 use axum::extract::State;
 use axum::response::Response;
 use http::StatusCode;
@@ -14,6 +13,7 @@ use tracing::debug;
 use crate::base::error_code::ErrorCode;
 use crate::base::server::reachable;
 use crate::client::control::ControlClient;
+use crate::front::control::input::Json;
 use crate::front::control::response::{error_response, json};
 use crate::front::control::status::query_status;
 use crate::front::control::{ControlState, Shared};
@@ -32,14 +32,7 @@ pub(super) async fn state(State(shared): Shared) -> Response {
     json(StatusCode::OK, &describe(&shared))
 }
 
-pub(super) async fn switch(State(shared): Shared, body: Bytes) -> Response {
-    let request: LoadRequest = match serde_json::from_slice(&body) {
-        Ok(request) => request,
-        Err(error) => {
-            let message = format!("the body is not {{\"running\":true}} or false: {error}");
-            return error_response(StatusCode::BAD_REQUEST, ErrorCode::Usage, message, None);
-        }
-    };
+pub(super) async fn switch(State(shared): Shared, Json(request): Json<LoadRequest>) -> Response {
     if let Some(why) = refusal(&shared).filter(|_| request.running) {
         return error_response(StatusCode::CONFLICT, ErrorCode::Refused, why, None);
     }

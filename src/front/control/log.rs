@@ -5,15 +5,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::extract::{RawQuery, State};
+use axum::extract::State;
 use axum::response::Response;
 use futures_util::stream;
 use http::header;
+use serde::Deserialize;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use crate::base::query;
 use crate::front::control::Shared;
+use crate::front::control::input::Query;
 use crate::hosts::cluster::events::EventLog;
 use crate::model::wire::control::VERSION_HEADER;
 use crate::model::wire::log::{LogPage, LogPosition, gathering_time};
@@ -30,17 +31,23 @@ struct LogReader {
     is_at_end: bool,
 }
 
-pub(super) async fn pages(State(shared): Shared, RawQuery(query): RawQuery) -> Response {
-    let host = &shared.host;
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct LogQuery {
+    events: Option<u64>,
+    facts: Option<u64>,
+    follow: Option<bool>,
+}
 
-    let query = query.as_deref();
+pub(super) async fn pages(State(shared): Shared, Query(query): Query<LogQuery>) -> Response {
+    let host = &shared.host;
     let reader = LogReader {
         log: host.core().events.clone(),
         position: LogPosition {
-            events: query::number(query, "events").unwrap_or(0),
-            facts: query::number(query, "facts").unwrap_or(0),
+            events: query.events.unwrap_or(0),
+            facts: query.facts.unwrap_or(0),
         },
-        follows: !query::says_no(query, "follow"),
+        follows: query.follow.unwrap_or(true),
         gathering_time: gathering_time(host.info().nodes.len()),
         stop: shared.stop.clone(),
         is_at_end: false,

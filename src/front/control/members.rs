@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use axum::extract::{Path, RawQuery, State};
+use axum::extract::{Path, State};
 use axum::response::Response;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
-use crate::base::query;
 use crate::base::shell::{CommandLine, unless_default};
 use crate::base::text::join;
 use crate::front::control::change::try_change;
+use crate::front::control::input::Query;
 use crate::front::control::response::{engine_error, engine_error_with_hint};
 use crate::front::control::{ControlState, Shared, roles};
 use crate::model::engine::{Caller, EngineError};
@@ -113,8 +113,17 @@ pub(super) async fn remove(State(shared): Shared, Path(name): Path<String>) -> R
     .await
 }
 
-pub(super) async fn transfer(State(shared): Shared, RawQuery(query): RawQuery) -> Response {
-    let to = match query::encoded(query.as_deref(), "to") {
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct TransferQuery {
+    to: Option<String>,
+}
+
+pub(super) async fn transfer(
+    State(shared): Shared,
+    Query(query): Query<TransferQuery>,
+) -> Response {
+    let to = match &query.to {
         None => None,
         Some(name) => match roles::running(&shared, name).await {
             Ok(node) => Some(node),

@@ -2,17 +2,16 @@
 
 use std::time::{Duration, Instant};
 
-use axum::extract::{RawQuery, State};
+use axum::extract::State;
 use axum::response::Response;
 use http::StatusCode;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
-use crate::base::error_code::ErrorCode;
-use crate::base::query;
 use crate::base::sync::Mutex;
 use crate::base::task;
+use crate::front::control::input::Query;
 use crate::front::control::recording::no_recording;
-use crate::front::control::response::{error_response, json, panicked};
+use crate::front::control::response::{bad_request, json, panicked};
 use crate::front::control::{ControlState, Shared};
 use crate::model::recording::message_list::{MessageList, Origin};
 use crate::model::wire::messages::{MessageCounts, Traffic};
@@ -46,10 +45,15 @@ pub(super) struct Messages {
     list: MessageList,
 }
 
-pub(super) async fn list(State(shared): Shared, RawQuery(query): RawQuery) -> Response {
-    let from = query::number(query.as_deref(), "from");
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ListQuery {
+    from: Option<u64>,
+}
+
+pub(super) async fn list(State(shared): Shared, Query(query): Query<ListQuery>) -> Response {
     // Nodes run on the same threads, and must not wait until all messages are in words.
-    let response = task::run_blocking(move || json(StatusCode::OK, &read(&shared, from)));
+    let response = task::run_blocking(move || json(StatusCode::OK, &read(&shared, query.from)));
     response
         .await
         .unwrap_or_else(|_| panicked("the list of messages"))
@@ -90,11 +94,17 @@ pub(super) struct ListRestarted {
     seconds: u64,
 }
 
-pub(super) async fn restart(State(shared): Shared, RawQuery(query): RawQuery) -> Response {
-    let Some(seconds @ ..=MAX_SECONDS) = query::number(query.as_deref(), "seconds") else {
-        let message = format!("seconds must be a number from 0 to {MAX_SECONDS}");
-        let hint = Some("add ?seconds=60, or ?seconds=0 to end the list".to_owned());
-        return error_response(StatusCode::BAD_REQUEST, ErrorCode::Usage, message, hint);
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct RestartQuery {
+    seconds: Option<u64>,
+}
+
+pub(super) async fn restart(State(shared): Shared, Query(query): Query<RestartQuery>) -> Response {
+    let Some(seconds @ ..=MAX_SECONDS) = query.seconds else {
+        return bad_request(format!(
+            "seconds must be a number from 0 to {MAX_SECONDS}; add ?seconds=60, or ?seconds=0 to end the list"
+        ));
     };
     let Some(recorder) = shared.host.recorder() else {
         return no_recording();

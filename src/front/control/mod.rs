@@ -4,7 +4,8 @@
 //! It listens on loopback, where every program of our user may read: see `hosts/cluster/access.rs`. Changes require the
 //! token from the state file.
 //!
-//! `routes` names the handler of each route. A handler that changes the cluster does so through `change`.
+//! `routes` names the handler of each route, and `input` refuses what that handler does not read. A handler
+//! that changes the cluster does so through `change`.
 
 mod auth;
 mod change;
@@ -14,6 +15,7 @@ mod faults;
 mod gateway;
 mod history;
 mod if_match;
+mod input;
 mod lesson;
 mod lifetime;
 mod load;
@@ -25,6 +27,7 @@ mod nodes;
 #[cfg(test)]
 mod openapi;
 mod output;
+mod parameters;
 mod recording;
 mod replay;
 mod response;

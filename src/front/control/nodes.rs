@@ -4,35 +4,64 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::{Path, RawQuery, State};
+use axum::extract::{Path, State};
 use axum::response::Response;
-use http::StatusCode;
+use serde::Deserialize;
 
-use crate::base::error_code::ErrorCode;
-use crate::base::query;
 use crate::base::types::NodeId;
 use crate::front::control::change::run_change;
-use crate::front::control::response::{engine_error, error_response};
+use crate::front::control::input::Query;
+use crate::front::control::response::engine_error;
 use crate::front::control::{ControlState, Shared, roles};
 use crate::hosts::cluster::actions;
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::engine::{Caller, EngineError};
 use crate::model::faults::DiskDamage;
-use crate::model::wire::control::{NodeChanged, NodeState, parse_damage_query};
+use crate::model::wire::control::{NodeChanged, NodeState};
 use crate::model::wire::services::DEFAULT_STOP_GRACE;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct KillQuery {
+    disk: Option<Damage>,
+}
+
+/// Unlike the fault `kill`, the route also tears the end of the log.
+#[derive(Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Damage {
+    Keep,
+    LoseUnsynced,
+    TearTail,
+    Wipe,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct StopQuery {
+    /// In milliseconds.
+    grace: Option<u64>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ReviveQuery {
+    #[serde(default)]
+    bootstrap: bool,
+}
 
 pub(super) async fn kill(
     State(shared): Shared,
     Path(name): Path<String>,
-    RawQuery(query): RawQuery,
+    Query(query): Query<KillQuery>,
 ) -> Response {
-    let query = query.unwrap_or_default();
-    let Some(damage) = parse_damage_query(&query) else {
-        let message = format!(
-            "unknown disk damage {query:?}: use disk=lose-unsynced, disk=tear-tail or disk=wipe"
-        );
-        return error_response(StatusCode::BAD_REQUEST, ErrorCode::Usage, message, None);
+    let damage = match query.disk {
+        None | Some(Damage::Keep) => DiskDamage::None,
+        Some(Damage::LoseUnsynced) => DiskDamage::LoseUnsynced,
+        Some(Damage::TearTail) => DiskDamage::TearTail,
+        Some(Damage::Wipe) => DiskDamage::Wipe,
     };
+
     change_node(
         &shared,
         "kill",
@@ -49,9 +78,9 @@ pub(super) async fn kill(
 pub(super) async fn stop(
     State(shared): Shared,
     Path(name): Path<String>,
-    RawQuery(query): RawQuery,
+    Query(query): Query<StopQuery>,
 ) -> Response {
-    let grace = query::number(query.as_deref(), "grace").map(Duration::from_millis);
+    let grace = query.grace.map(Duration::from_millis);
     change_node(
         &shared,
         "stop",
@@ -76,9 +105,9 @@ pub(super) async fn stop(
 pub(super) async fn revive(
     State(shared): Shared,
     Path(name): Path<String>,
-    RawQuery(query): RawQuery,
+    Query(query): Query<ReviveQuery>,
 ) -> Response {
-    let force_voter = query.as_deref() == Some("bootstrap=yes");
+    let force_voter = query.bootstrap;
     change_node(
         &shared,
         "revive",

@@ -58,6 +58,10 @@ struct FaultWithExtras {
 const CONTROL_API: &str = "\
     Each POST needs the header `Authorization: Bearer TOKEN`, except `POST /api/session`. Its body has at most 1 \
     MiB.\n\n\
+    A route refuses with 400 each field, parameter and conditional header that it does not list, and each invalid \
+    value. A route without a body also takes `{}`. A GET may have the `If-None-Match`, `If-Modified-Since` or \
+    `If-Range` of a cache, and then gets the whole answer. An answer may have more fields than this document \
+    shows.\n\n\
     Errors: 400, the request is invalid; 401, the token is missing (with the header `WWW-Authenticate`); 403, \
     the header `Host` is foreign, or the client is another user without the token; 404, no node, fault or route has this name; 405, the method is wrong (the \
     header `Allow` lists the right ones); 409, the change is impossible at the moment; 501, the mode or the \
@@ -298,6 +302,11 @@ impl Operation<'_> {
         self.parameter("query", name, json!({"type": "string"}), meaning)
     }
 
+    fn flag(self, name: &str, meaning: &str) -> Self {
+        let schema = json!({"type": "string", "enum": ["yes", "no"]});
+        self.parameter("query", name, schema, meaning)
+    }
+
     fn number(self, name: &str, meaning: &str) -> Self {
         self.parameter(
             "query",
@@ -400,7 +409,7 @@ fn node_document() -> String {
         "The answer also names the leader and all keys. If the node has many keys, add \
          `keys=no`.",
     )
-    .query("keys", "no: leave out the keys")
+    .flag("keys", "no: leave out the keys")
     .ok::<NodeStatus>();
     api.add(
         "keys",
@@ -418,12 +427,7 @@ fn node_document() -> String {
     .refusals()
     .query("prefix", "Only keys that begin with this text")
     .query("after", "The field next of the page before")
-    .parameter(
-        "query",
-        "values",
-        json!({"type": "string", "enum": ["yes", "no"]}),
-        "yes: add the values",
-    )
+    .flag("values", "yes: add the values")
     .parameter(
         "query",
         "limit",
@@ -465,7 +469,7 @@ fn control_document() -> String {
              hold, the answer is the status. If the time runs out first, the answer is 504 \
              with the code `timeout`. The default of `timeoutMs` is 10 seconds, or \
              `timers.settleMs` of an external store if that is longer. The maximum is one \
-             day. An unknown parameter gets 400, and a condition that the store cannot show \
+             day. A condition that the store cannot show \
              gets 501. While the time is stopped, an unmet condition gets 409 with the code \
              `time-stopped`.",
         )
@@ -676,7 +680,12 @@ fn fault_routes(api: &mut Document) {
          `disk=wipe` destroys the whole disk. Without `disk`, the disk stays unchanged.",
     )
     .rules(ONE_NODE)
-    .query("disk", "lose-unsynced, tear-tail or wipe")
+    .parameter(
+        "query",
+        "disk",
+        json!({"type": "string", "enum": ["keep", "lose-unsynced", "tear-tail", "wipe"]}),
+        "What happens to the disk",
+    )
     .ok::<NodeChanged>();
     api.control(
         "stop",
@@ -700,7 +709,7 @@ fn fault_routes(api: &mut Document) {
          a node vote although it has lost its disk. If the node did not need this \
          permission, the answer has a `note`.",
     )
-    .query("bootstrap", "yes: let it vote without its disk")
+    .flag("bootstrap", "yes: let it vote without its disk")
     .ok::<NodeChanged>();
     api.control("pause", "POST /api/nodes/{id}/pause", "Pause a node")
         .rules("The node accepts connections, but answers nothing until you resume it.")
@@ -787,7 +796,8 @@ fn fault_routes(api: &mut Document) {
             "`{}` heals all faults, and removes the triggers that still wait. \
              `{\"names\":[\"cut-1\"]}` heals the faults with these names; an unknown name \
              gets 404. `{\"between\":[\"node-1\",\"node-2\"]}` heals the faults between these \
-             two nodes. In the answer, `undone` lists the faults that are healed completely, \
+             two nodes. Give only one of `names` and `between`. \
+             In the answer, `undone` lists the faults that are healed completely, \
              and `eased` those that still affect other links.",
         )
         .body::<HealRequest>()
@@ -831,7 +841,7 @@ fn observation_routes(api: &mut Document) {
          process has not sent, as after a restart, gives all events.",
     )
     .number("from", "Only events with a higher number")
-    .query("follow", "no: end after the known events")
+    .flag("follow", "no: end after the known events")
     .text(
         "text/event-stream",
         "The data of each event is an EventRecord",
@@ -849,7 +859,7 @@ fn observation_routes(api: &mut Document) {
     )
     .number("events", "Leave out so many of the first events")
     .number("facts", "Leave out so many of the first facts")
-    .query("follow", "no: end after the known items")
+    .flag("follow", "no: end after the known items")
     .text("application/x-ndjson", "A LogPage in each line");
     api.control(
         "recording",
@@ -865,9 +875,9 @@ fn observation_routes(api: &mut Document) {
     .rules(NO_RECORDING)
     .number("from", "Begin at this time, in microseconds")
     .number("after", "Continue after the record with this time")
-    .query("traffic", "no: leave out the past messages and operations")
+    .flag("traffic", "no: leave out the past messages and operations")
     .number("last", "Begin so many seconds ago")
-    .query("follow", "no: end after the known records")
+    .flag("follow", "no: end after the known records")
     .text(
         "application/x-ndjson",
         "A header, then one record in each line",
@@ -1009,7 +1019,7 @@ fn engine_routes(api: &mut Document) {
          out the keys.",
     )
     .gateway_to_node()
-    .query("keys", "no: leave out the keys")
+    .flag("keys", "no: leave out the keys")
     .query("prefix", "Only keys that begin with this text")
     .ok::<NodeStatus>();
     api.control(
@@ -1019,11 +1029,17 @@ fn engine_routes(api: &mut Document) {
     )
     .rules(
         "Give the field `next` of a page as `after` to get the following page. On the \
-         last page, `next` is null. The store chooses the size of a page, and ignores `limit`.",
+         last page, `next` is null. The store chooses the size of a page.",
     )
     .gateway_to_node()
     .query("prefix", "Only keys that begin with this text")
     .query("after", "The field next of the page before")
+    .parameter(
+        "query",
+        "values",
+        json!({"type": "string", "enum": ["yes"]}),
+        "The page always has the values",
+    )
     .ok::<EntryPage<Entry>>();
     api.control(
         "importKeys",

@@ -6,14 +6,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use axum::extract::{RawQuery, State};
+use axum::extract::State;
 use axum::response::Response;
 use http::StatusCode;
+use serde::Deserialize;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-use crate::base::query;
 use crate::front::control::Shared;
+use crate::front::control::input::Query;
 use crate::front::control::response::json;
 use crate::hosts::cluster::host::NodeHost;
 
@@ -68,13 +69,20 @@ impl Followers {
     }
 }
 
-pub(super) async fn lines(State(shared): Shared, RawQuery(query): RawQuery) -> Response {
-    let seq = query::number(query.as_deref(), "from").unwrap_or(0);
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct OutputQuery {
+    from: Option<u64>,
+    follower: Option<u64>,
+}
+
+pub(super) async fn lines(State(shared): Shared, Query(query): Query<OutputQuery>) -> Response {
+    let seq = query.from.unwrap_or(0);
     let processes = shared.host.process_control();
     let lines = processes.map(|processes| processes.output_after(seq, PAGE));
     let lines = lines.unwrap_or_default();
 
-    if let Some(follower) = query::number(query.as_deref(), "follower") {
+    if let Some(follower) = query.follower {
         let sent = lines.last().map_or(seq, |line| line.seq);
         shared.followers.note(follower, sent);
     }

@@ -47,6 +47,16 @@ pub(super) fn engine_error_with_hint(
     error_response(status, code, error.to_string(), hint)
 }
 
+pub(super) fn bad_request(message: String) -> Response {
+    let hint = "for the input of each route: cluster manual --schema control-api".to_owned();
+    error_response(
+        StatusCode::BAD_REQUEST,
+        ErrorCode::Usage,
+        message,
+        Some(hint),
+    )
+}
+
 pub(super) fn panicked(what: &str) -> Response {
     let message = format!("{what} failed because of a bug: see the log of the program");
     error_response(

@@ -2,18 +2,18 @@
 
 use std::time::Duration;
 
-use axum::body::Bytes;
-use axum::extract::{Path, RawQuery, State};
+use axum::extract::{Path, State};
 use axum::response::Response;
 use http::StatusCode;
 use rustix::process::Signal;
+use serde::Deserialize;
 use tokio::time::timeout;
 
-use crate::base::query;
 use crate::base::types::NodeId;
 use crate::front::control::Shared;
 use crate::front::control::change::run_change;
-use crate::front::control::faults::{end_pause, invalid_json};
+use crate::front::control::faults::end_pause;
+use crate::front::control::input::{Json, Query};
 use crate::front::control::response::json;
 use crate::model::engine::EngineError;
 use crate::model::wire::services::{ExitList, Replacement, ServiceList, SignalRequest};
@@ -23,9 +23,16 @@ pub(super) async fn list(State(shared): Shared) -> Response {
     json(StatusCode::OK, &ServiceList { services })
 }
 
-pub(super) async fn exits(State(shared): Shared, RawQuery(query): RawQuery) -> Response {
-    let seq = query::number(query.as_deref(), "from").unwrap_or(0);
-    let wait = query::number(query.as_deref(), "timeoutMs").unwrap_or(0);
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(super) struct ExitsQuery {
+    from: Option<u64>,
+    timeout_ms: Option<u64>,
+}
+
+pub(super) async fn exits(State(shared): Shared, Query(query): Query<ExitsQuery>) -> Response {
+    let seq = query.from.unwrap_or(0);
+    let wait = query.timeout_ms.unwrap_or(0);
 
     let mut exits = Vec::new();
     if let Some(control) = shared.service_control() {
@@ -35,12 +42,7 @@ pub(super) async fn exits(State(shared): Shared, RawQuery(query): RawQuery) -> R
     json(StatusCode::OK, &ExitList { exits })
 }
 
-pub(super) async fn replace(State(shared): Shared, body: Bytes) -> Response {
-    let request: Replacement = match serde_json::from_slice(&body) {
-        Ok(request) => request,
-        Err(error) => return invalid_json(&error),
-    };
-
+pub(super) async fn replace(State(shared): Shared, Json(request): Json<Replacement>) -> Response {
     run_change(
         &shared,
         "replace services".to_owned(),
@@ -65,13 +67,8 @@ pub(super) async fn entrance(State(shared): Shared, Path(name): Path<String>) ->
 pub(super) async fn signal(
     State(shared): Shared,
     Path(name): Path<String>,
-    body: Bytes,
+    Json(SignalRequest { signal }): Json<SignalRequest>,
 ) -> Response {
-    let SignalRequest { signal } = match serde_json::from_slice(&body) {
-        Ok(request) => request,
-        Err(error) => return invalid_json(&error),
-    };
-
     run_change(&shared, "signal".to_owned(), |shared, caller| async move {
         if Signal::from_named_raw(signal).is_none() {
             return Err(EngineError::InvalidRequest(format!(

@@ -12,10 +12,12 @@ use axum::extract::State;
 use axum::response::sse::{self, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures_util::stream::{self, Stream};
-use http::{HeaderMap, HeaderValue, Uri};
+use http::{HeaderMap, HeaderValue};
+use serde::Deserialize;
 
 use crate::base::event::Event;
-use crate::base::query;
+use crate::front::control::input::Query;
+use crate::front::control::response::bad_request;
 use crate::front::control::{ControlState, Shared};
 use crate::model::wire::control::{EventRecord, VERSION_HEADER};
 
@@ -33,20 +35,33 @@ struct EventReader {
     has_ended: bool,
 }
 
-pub(super) async fn events(State(shared): Shared, uri: Uri, headers: HeaderMap) -> Response {
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct EventsQuery {
+    from: Option<u64>,
+    follow: Option<bool>,
+}
+
+pub(super) async fn events(
+    State(shared): Shared,
+    Query(query): Query<EventsQuery>,
+    headers: HeaderMap,
+) -> Response {
     // A browser that reconnects sends the number of the last event it has received.
-    let resumed: Option<u64> = headers
-        .get("last-event-id")
-        .and_then(|id| id.to_str().ok()?.parse().ok());
-    let from = query::number(uri.query(), "from");
+    let last_id = headers.get("last-event-id").filter(|id| !id.is_empty());
+    let resumed: Option<u64> = last_id.and_then(|id| id.to_str().ok()?.parse().ok());
+    if last_id.is_some() && resumed.is_none() {
+        return bad_request("the header Last-Event-ID must be the number of an event".to_owned());
+    }
+
     let seq = match resumed {
         // Each process counts from 1. An id that this one has never sent comes from an earlier one.
         Some(id) if id > shared.highest_sent_event.load(Ordering::Relaxed) => 0,
         Some(id) => id,
-        None => from.unwrap_or(0),
+        None => query.from.unwrap_or(0),
     };
 
-    let follow = !query::says_no(uri.query(), "follow");
+    let follow = query.follow.unwrap_or(true);
     let reader = EventReader {
         shared,
         seq,

@@ -1,14 +1,13 @@
 //! `/api/time`: shows the time of the built-in nodes, stops it, and steps through it. `/api/entries` shows their logs.
 
-use axum::body::Bytes;
-use axum::extract::{Request, State};
+use axum::extract::State;
 use axum::response::Response;
-use http::StatusCode;
+use http::{HeaderMap, StatusCode};
 
-use crate::base::error_code::ErrorCode;
 use crate::base::task::{BoxFuture, boxed};
 use crate::front::control::change::spawn_change;
-use crate::front::control::response::{engine_error, error_response, json};
+use crate::front::control::input::Json;
+use crate::front::control::response::{engine_error, json};
 use crate::front::control::status::query_status;
 use crate::front::control::{ControlState, Shared, auth, wait};
 use crate::front::views::log_lines::LogStyle;
@@ -32,10 +31,10 @@ pub(super) async fn state(State(shared): Shared) -> Response {
     }
 }
 
-pub(super) async fn entries(State(shared): Shared, request: Request) -> Response {
+pub(super) async fn entries(State(shared): Shared, headers: HeaderMap) -> Response {
     let host = &shared.host;
 
-    let may_see_past = auth::may_see_past(&shared, &request);
+    let may_see_past = auth::may_see_past(&shared, &headers);
 
     match host.log_tails().await {
         Ok(logs) if may_see_past => json(StatusCode::OK, &logs),
@@ -44,15 +43,7 @@ pub(super) async fn entries(State(shared): Shared, request: Request) -> Response
     }
 }
 
-pub(super) async fn change(State(shared): Shared, body: Bytes) -> Response {
-    let request: TimeRequest = match serde_json::from_slice(&body) {
-        Ok(request) => request,
-        Err(error) => {
-            let message = format!("the body is not a request such as {{\"do\":\"stop\"}}: {error}");
-            return error_response(StatusCode::BAD_REQUEST, ErrorCode::Usage, message, None);
-        }
-    };
-
+pub(super) async fn change(State(shared): Shared, Json(request): Json<TimeRequest>) -> Response {
     // A new pace ends the step that has the turn.
     let takes_turn = !request.sets_pace();
 

@@ -1,26 +1,20 @@
 //! Routes that arm and list triggers.
 
-use axum::body::Bytes;
 use axum::extract::State;
 use axum::response::Response;
 use http::StatusCode;
 
 use crate::front::control::Shared;
-use crate::front::control::faults::invalid_json;
+use crate::front::control::input::Json;
 use crate::front::control::response::{engine_error, json};
-use crate::model::wire::triggers::TriggerList;
+use crate::model::wire::triggers::{Trigger, TriggerList};
 
 pub(super) async fn list(State(shared): Shared) -> Response {
     let triggers = shared.host.core().net.requests().triggers();
     json(StatusCode::OK, &TriggerList { triggers })
 }
 
-pub(super) async fn arm(State(shared): Shared, body: Bytes) -> Response {
-    let trigger = match serde_json::from_slice(&body) {
-        Ok(trigger) => trigger,
-        Err(error) => return invalid_json(&error),
-    };
-
+pub(super) async fn arm(State(shared): Shared, Json(trigger): Json<Trigger>) -> Response {
     match shared.host.core().arm(trigger).await {
         Ok(armed) => json(StatusCode::OK, &armed),
         Err(error) => engine_error(&shared, &error),

@@ -14,19 +14,16 @@
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
-use axum::body::Bytes;
 use axum::extract::State;
 use axum::response::Response;
-use http::StatusCode;
-use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 
-use crate::base::error_code::ErrorCode;
 use crate::base::text::format_count;
 use crate::front::control::change::{await_turn, try_change};
 use crate::front::control::history::{journal_of, refuse};
+use crate::front::control::input::Json;
 use crate::front::control::replay::{Diverged, advance_to, describe, describe_changes};
-use crate::front::control::response::error_response;
+use crate::front::control::response::bad_request;
 use crate::front::control::{ControlState, Shared};
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::journal::Turn;
@@ -35,7 +32,6 @@ use crate::model::journal::timeline::Timeline;
 use crate::model::wire::replay::{
     BackRequest, ForwardRequest, ReplayDirection, WentBack, WentForward,
 };
-use crate::model::wire::selection::from_object;
 
 /// A cluster that has yet to repeat the beginning of a run.
 pub(super) struct Replay {
@@ -46,25 +42,7 @@ pub(super) struct Replay {
     done: oneshot::Sender<WentBack>,
 }
 
-fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, String> {
-    let body = if body.is_empty() { b"{}" } else { body };
-    let explain = |error| format!("the body is not a request such as {{\"actions\":1}}: {error}");
-
-    // This comes first, because only its errors have a line and a column.
-    serde_json::from_slice::<T>(body).map_err(explain)?;
-
-    from_object(&mut serde_json::Deserializer::from_slice(body)).map_err(explain)
-}
-
-fn bad_request(message: String) -> Response {
-    error_response(StatusCode::BAD_REQUEST, ErrorCode::Usage, message, None)
-}
-
-pub(super) async fn back(State(shared): Shared, body: Bytes) -> Response {
-    let request: BackRequest = match parse(&body) {
-        Ok(request) => request,
-        Err(message) => return bad_request(message),
-    };
+pub(super) async fn back(State(shared): Shared, Json(request): Json<BackRequest>) -> Response {
     if request.actions.is_some() && request.to.is_some() {
         return bad_request("a request to go back takes actions or to, not both".to_owned());
     }
@@ -177,12 +155,10 @@ pub(super) async fn finish(shared: &ControlState, replay: Replay, announce: impl
     let _ = done.send(WentBack { undone, divergence });
 }
 
-pub(super) async fn forward(State(shared): Shared, body: Bytes) -> Response {
-    let request: ForwardRequest = match parse(&body) {
-        Ok(request) => request,
-        Err(message) => return bad_request(message),
-    };
-
+pub(super) async fn forward(
+    State(shared): Shared,
+    Json(request): Json<ForwardRequest>,
+) -> Response {
     // The requests of the replay need turns, so this change returns its own early.
     let takes_turn = false;
     let change = |shared: Arc<ControlState>, caller| {

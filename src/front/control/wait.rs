@@ -3,21 +3,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::{RawQuery, State};
+use axum::extract::State;
 use axum::response::Response;
 use http::StatusCode;
+use serde::Deserialize;
 use tokio::time::{Instant, sleep};
 
 use crate::base::error_code::ErrorCode;
-use crate::base::query;
 use crate::base::shell::unless_default;
+use crate::front::control::input::Query;
 use crate::front::control::response::{engine_error, error_response, json};
 use crate::front::control::status::{query_status, time_or_running};
 use crate::front::control::{ControlState, Shared, checks, roles};
 use crate::front::views::pace::pace_notice;
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::engine::EngineError;
-use crate::model::wire::key::decode_parameter;
 use crate::model::wire::time::TimePace;
 use crate::model::wire::visible::Visible;
 use crate::trials::harness::cluster_observation::ClusterObservation;
@@ -27,8 +27,17 @@ use crate::trials::harness::condition::{
 
 const MAX_TIMEOUT_MS: u64 = 86_400_000;
 
-pub(super) async fn wait(State(shared): Shared, RawQuery(query): RawQuery) -> Response {
-    match poll(&shared, &query.unwrap_or_default()).await {
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(super) struct WaitQuery {
+    /// Each has conditions that commas separate.
+    #[serde(default, rename = "for")]
+    lists: Vec<String>,
+    timeout_ms: Option<u64>,
+}
+
+pub(super) async fn wait(State(shared): Shared, Query(query): Query<WaitQuery>) -> Response {
+    match poll(&shared, &query).await {
         Ok(response) => response,
         Err(error) => engine_error(&shared, &error),
     }
@@ -59,40 +68,30 @@ pub(super) async fn resolve_nodes(
     Ok(())
 }
 
-fn parse(query: &str) -> Result<(Vec<Condition>, Option<Duration>), String> {
-    let mut conditions = Vec::new();
-    let mut limit = None;
-
-    for parameter in query::parameters(query) {
-        match (&*parameter.name, parameter.encoded_value()) {
-            ("for", Some(list)) => {
-                let list =
-                    decode_parameter(list).map_err(|_| "for is not percent-encoded UTF-8")?;
-                for text in list.split(',') {
-                    conditions.push(parse_condition(text)?);
-                }
-            }
-            ("timeoutMs", Some(number)) => {
-                let time = number.parse().ok().filter(|time| *time <= MAX_TIMEOUT_MS);
-                let time = time.ok_or(format!("timeoutMs is a number up to {MAX_TIMEOUT_MS}"))?;
-                limit = Some(Duration::from_millis(time));
-            }
-            _ => {
-                let text = parameter.text;
-                return Err(format!("unknown parameter {text:?}: use for and timeoutMs"));
-            }
+impl WaitQuery {
+    fn conditions(&self) -> Result<Vec<Condition>, String> {
+        if self.lists.is_empty() {
+            return Ok(vec![Condition::Leader]);
         }
+
+        let texts = self.lists.iter().flat_map(|list| list.split(','));
+        texts.map(parse_condition).collect()
     }
 
-    if conditions.is_empty() {
-        conditions.push(Condition::Leader);
+    fn timeout(&self) -> Result<Option<Duration>, String> {
+        if self.timeout_ms.is_some_and(|time| time > MAX_TIMEOUT_MS) {
+            return Err(format!("timeoutMs is a number up to {MAX_TIMEOUT_MS}"));
+        }
+
+        Ok(self.timeout_ms.map(Duration::from_millis))
     }
-    Ok((conditions, limit))
 }
 
 /// Answers with the status in which all conditions hold, or with a sentence that names the unmet ones.
-async fn poll(shared: &Arc<ControlState>, query: &str) -> Result<Response, EngineError> {
-    let (mut conditions, limit) = parse(query).map_err(EngineError::InvalidRequest)?;
+async fn poll(shared: &Arc<ControlState>, query: &WaitQuery) -> Result<Response, EngineError> {
+    let mut conditions = query.conditions().map_err(EngineError::InvalidRequest)?;
+    let limit = query.timeout().map_err(EngineError::InvalidRequest)?;
+
     let store = shared.other_store().and_then(NodeHost::store);
     if !Visible::of(store.as_ref()).roles && conditions.iter().any(Condition::needs_roles) {
         return Err(EngineError::Unsupported(NO_ROLES.to_owned()));

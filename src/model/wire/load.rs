@@ -13,6 +13,7 @@ pub(crate) struct LoadState {
 
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
 pub(crate) struct LoadRequest {
     /// Whether to start the traffic, or to stop it.
     pub(crate) running: bool,

@@ -47,6 +47,14 @@ pub(crate) fn from_object<'de, D: Deserializer<'de>, T: DeserializeOwned>(
     T::deserialize(object).map_err(D::Error::custom)
 }
 
+/// Reads a unit variant of a tagged enum. Serde would accept any field there, even with `deny_unknown_fields`.
+pub(crate) fn no_fields<'de, D: Deserializer<'de>>(deserializer: D) -> Result<(), D::Error> {
+    match Map::deserialize(deserializer)?.keys().next() {
+        Some(name) => Err(D::Error::unknown_field(name, &[])),
+        None => Ok(()),
+    }
+}
+
 /// A field that is missing fits any message.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

@@ -3,6 +3,7 @@
 pub(crate) mod access;
 pub(crate) mod body;
 pub(crate) mod client_faults;
+pub(crate) mod conditions;
 mod internal;
 pub(crate) mod listing;
 mod operation;
