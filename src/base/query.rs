@@ -11,7 +11,7 @@ pub(crate) struct Parameter<'a> {
     /// The name and the value as they were sent, for a message that quotes them.
     pub(crate) text: &'a str,
     pub(crate) name: Cow<'a, str>,
-    value: Cow<'a, str>,
+    pub(crate) value: Cow<'a, str>,
 }
 
 impl<'a> Parameter<'a> {

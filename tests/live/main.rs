@@ -45,6 +45,7 @@ mod multi_leader;
 mod narrow_status;
 mod next_chapters;
 mod node_data;
+mod node_input;
 mod node_numbers;
 mod open;
 mod output;

@@ -78,8 +78,11 @@ const NODE_API: &str = "\
     linearizable read gets 503, and any other request waits.\n\n\
     With `--leaders`, each site has a leader, and conditions, idempotency keys and linearizable reads get 501. \
     For siblings and contexts, see `cluster manual data`.\n\n\
-    A node ignores an unknown or repeated parameter, and explains that in the field `warning` and the header \
-    `X-Cluster-Warning`. If a client disconnects before the node begins its request, the node does not execute \
+    A node ignores an unknown parameter, and explains that in the field `warning` and the header \
+    `X-Cluster-Warning`. A known parameter gets 400 if its value is invalid, or if it has several values. So does a \
+    conditional header that the route does not list. Only a GET may have the `If-None-Match`, `If-Modified-Since` \
+    or `If-Range` of a cache, and then gets the whole answer. \
+    If a client disconnects before the node begins its request, the node does not execute \
     the request.\n\n\
     Limits: a key has at most 4,095 bytes (414), and a value at most `--max-value` bytes, by default 1 MiB \
     (413). A condition has at most 64 versions and 4 KiB (431), and a write has only one of `If-Match` and \

@@ -109,8 +109,6 @@ fn doubtful_input_is_accepted_with_a_warning() {
     }
     for (query, warns) in [
         ("consistancy=linearizable", true),
-        ("consistency", true),
-        ("consistency=local&consistency=leader", true),
         ("consistency=local&", false),
     ] {
         let (status, head, body) = ask(&up.url(1), "GET", &format!("/key/a?{query}"), b"");

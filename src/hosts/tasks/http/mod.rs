@@ -44,7 +44,7 @@ use crate::model::recording::{ResponseInFlight, WriteCounters};
 use crate::model::wire::data::OBSERVER_HEADER;
 
 pub use crate::model::wire::key;
-pub(crate) use reads::consistency;
+pub(crate) use reads::{INVALID_CONSISTENCY, consistency};
 pub(crate) use writes::invalid_key_response;
 
 /// What the request handlers share.
@@ -256,6 +256,10 @@ async fn answer(service: &Service, request: Request, client: &ClientConnection) 
     if path.starts_with("/internal/") {
         return internal::respond(service, request, client).await;
     }
+    if let Some(refusal) = query::refusal(&request) {
+        return refusal;
+    }
+
     match *request.method() {
         Method::GET | Method::HEAD if path == "/status" => reads::status(service, &request),
         Method::GET | Method::HEAD if path == "/openapi.json" => response::openapi(),

@@ -13,6 +13,7 @@ use http::{HeaderMap, StatusCode};
 
 use crate::base::types::{EntryId, Index};
 use crate::hosts::tasks::http::response;
+use crate::model::wire::siblings::CONTEXT_HEADER;
 use crate::replica::kv::{Condition, IdempotencyKey, MAX_IDEMPOTENCY_KEY, Preconditions};
 
 /// The most versions in a condition. All of them are written to the log with the value.
@@ -29,6 +30,8 @@ pub enum InvalidPreconditions {
 }
 
 pub const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
+
+const CONTEXT: HeaderName = HeaderName::from_static(CONTEXT_HEADER);
 
 /// Returns the id of the entry at an index of the node's log.
 type EntryAt<'a> = &'a dyn Fn(Index) -> Option<EntryId>;
@@ -58,11 +61,22 @@ fn parse_with_log(
     headers: &HeaderMap,
     entry_at: EntryAt,
 ) -> Result<Option<Preconditions>, InvalidPreconditions> {
-    // Most writes have none, and few headers: one pass is faster than three lookups.
-    let names = [header::IF_MATCH, header::IF_NONE_MATCH, IDEMPOTENCY_KEY];
+    // Most writes have none, and few headers: one pass is faster than four lookups.
+    let names = [
+        header::IF_MATCH,
+        header::IF_NONE_MATCH,
+        IDEMPOTENCY_KEY,
+        CONTEXT,
+    ];
     if !headers.keys().any(|name| names.contains(name)) {
         return Ok(None);
     }
+    if headers.contains_key(CONTEXT) {
+        return Err(InvalidPreconditions::Malformed(
+            "X-Cluster-Context needs several leaders; with one, send the ETag in If-Match",
+        ));
+    }
+
     let condition = parse_condition(headers, entry_at)?;
     let idempotency_key = parse_idempotency_key(headers)?;
     let preconditions = Preconditions {

@@ -1,48 +1,107 @@
-//! Warns of query parameters without effect. They are no error, since clients add some to bypass caches. But a
-//! misspelled `consistency` gives a weaker read than the client expects.
+//! Checks the parameters and the conditional headers of a client's request to a node.
+//!
+//! An unknown parameter is no error, since clients add some to bypass caches, and the course chapter's nodes ignore
+//! them. But a misspelled `consistency` gives a weaker read than the client expects, so the response has a warning. A
+//! known parameter is honoured or refused.
 
 use axum::body::{Body, to_bytes};
 use axum::extract::Request;
 use axum::response::Response;
-use http::{HeaderValue, Method};
+use http::{HeaderValue, Method, StatusCode};
 
 use crate::base::query;
+use crate::hosts::tasks::http::conditions::{self, Honoured};
+use crate::hosts::tasks::http::response;
 
 const WARNING_HEADER: &str = "x-cluster-warning";
 
 /// The longest quoted part of a parameter, in characters.
 const MAX_QUOTED: usize = 80;
 
-/// Returns a warning about the first parameter that the route ignores: an unknown one, or a repeated one.
-pub(crate) fn warning(request: &Request) -> Option<String> {
-    let (query, path) = (request.uri().query()?, request.uri().path());
-    let (known, advice): (&[&str], _) = match *request.method() {
-        Method::GET | Method::HEAD if path == "/status" => (&["keys"], "this route takes keys=no"),
-        Method::GET | Method::HEAD if path.starts_with("/key/") => (
-            &["consistency"],
-            "a read takes one consistency=local (the default), leader or linearizable",
-        ),
-        Method::GET | Method::HEAD if path == "/keys" => (
-            &["prefix", "after", "limit", "values", "consistency"],
-            "this route takes prefix, after, limit, values and consistency",
-        ),
-        Method::PUT | Method::DELETE if path.starts_with("/key/") => {
-            (&[], "a write takes no parameters")
-        }
-        _ => return None,
-    };
+/// The input that a route takes.
+struct Route {
+    parameters: &'static [&'static str],
+    /// Describes the parameters.
+    advice: &'static str,
+    conditions: Honoured,
+}
 
-    // Each known name may occur once.
-    let mut unused = known.to_vec();
-    let ignored = query::parameters(query).find(|parameter| {
-        let position = unused.iter().position(|name| *name == parameter.name);
-        let (Some(position), Some(_)) = (position, parameter.encoded_value()) else {
-            return true;
+impl Route {
+    /// Returns `None` for an unknown route, and for those of other nodes.
+    fn of(request: &Request) -> Option<Route> {
+        let path = request.uri().path();
+        let read = |parameters, advice| Route {
+            parameters,
+            advice,
+            conditions: Honoured::None,
         };
 
-        unused.remove(position);
-        false
-    })?;
+        Some(match *request.method() {
+            Method::PUT | Method::DELETE if path.starts_with("/key/") => Route {
+                parameters: &[],
+                advice: "a write takes no parameters",
+                conditions: Honoured::OfWrite,
+            },
+            Method::GET | Method::HEAD => match path {
+                _ if path.starts_with("/key/") => read(
+                    &["consistency"],
+                    "a read takes one consistency=local (the default), leader or linearizable",
+                ),
+                "/status" => read(&["keys"], "this route takes keys=no"),
+                "/keys" => read(
+                    &["prefix", "after", "limit", "values", "consistency"],
+                    "this route takes prefix, after, limit, values and consistency",
+                ),
+                "/openapi.json" => read(&[], "this route takes no parameters"),
+                _ => return None,
+            },
+            _ => return None,
+        })
+    }
+
+    /// The handler checks the values of the parameters other than `keys`.
+    fn check_parameters(&self, text: &str) -> Result<(), String> {
+        let known =
+            query::parameters(text).filter(|parameter| self.parameters.contains(&&*parameter.name));
+
+        for parameter in known {
+            let name = &*parameter.name;
+            let why = match parameter.encoded_value() {
+                None => "it has no value",
+                value if value != query::encoded(Some(text), name) => "it has several values",
+                Some(_) if name == "keys" && !["yes", "no"].contains(&&*parameter.value) => {
+                    "it is yes or no"
+                }
+                Some(_) => continue,
+            };
+            return Err(format!("Invalid {name}: {why}"));
+        }
+        Ok(())
+    }
+}
+
+/// Returns the response to a request with a known parameter or a conditional header that would have no effect.
+pub(crate) fn refusal(request: &Request) -> Option<Response> {
+    let route = Route::of(request)?;
+
+    let mut checked = conditions::check(request.method(), request.headers(), route.conditions);
+    if let Some(query) = request.uri().query() {
+        checked = checked.and_then(|()| route.check_parameters(query));
+    }
+
+    let why = checked.err()?;
+    Some(response::error(StatusCode::BAD_REQUEST, &why))
+}
+
+/// Returns a warning about the first parameter that the route does not know.
+pub(crate) fn warning(request: &Request) -> Option<String> {
+    let query = request.uri().query()?;
+    let Route {
+        parameters, advice, ..
+    } = Route::of(request)?;
+
+    let ignored =
+        query::parameters(query).find(|parameter| !parameters.contains(&&*parameter.name))?;
 
     let ignored: String = ignored.text.escape_default().take(MAX_QUOTED).collect();
     Some(format!("the parameter '{ignored}' is ignored: {advice}"))

@@ -28,7 +28,7 @@ use crate::model::wire::data::{
 };
 use crate::replica::protocol::{Reply, Status};
 
-pub(super) const INVALID_CONSISTENCY: &str =
+pub(crate) const INVALID_CONSISTENCY: &str =
     "Invalid consistency: it is local, leader or linearizable";
 
 /// Returns the read level that a request names, which may be invalid.
