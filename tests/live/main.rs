@@ -20,6 +20,7 @@ mod compare;
 mod complete_exports;
 mod conditional_writes;
 mod control;
+mod control_input;
 mod data_model;
 mod debug_log;
 mod differing_copies;
