@@ -41,3 +41,9 @@ pub mod runtime {
         setup, transport, view,
     };
 }
+
+#[cfg(not(feature = "simulator-only"))]
+#[doc(hidden)]
+pub mod postgres {
+    pub use crate::external::stores::postgres::protocol::{session::Session, statement::Statement};
+}

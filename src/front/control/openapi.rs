@@ -13,7 +13,7 @@ use crate::front::lessons::desk::{DeskState, LessonRequest};
 use crate::hosts::tasks::http::listing::Listed;
 use crate::hosts::tasks::http::response::{Error, KeyError, LimitError, VersionError};
 use crate::model::wire::control::{
-    ClusterStatus, ErrorBody, EventRecord, InfoWithOptions, KeptData, LeadershipTransferred,
+    ClusterInfo, ClusterStatus, ErrorBody, EventRecord, KeptData, LeadershipTransferred,
     NodeAddress, NodeChanged, NodeRemoved, Session, Ticket, Tip,
 };
 use crate::model::wire::data::{
@@ -456,7 +456,7 @@ fn control_document() -> String {
             "The name, the process id, the mode, the timing and the nodes. The server asks no \
              node for this answer.",
         )
-        .ok::<InfoWithOptions>();
+        .ok::<ClusterInfo>();
     api.control("status", "GET /api/status", "What the nodes answer now")
         .rules(
             "The server asks each node, and waits up to 1 second for its answer. `cluster \
