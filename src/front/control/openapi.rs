@@ -737,7 +737,8 @@ fn fault_routes(api: &mut Document) {
     api.control("inject", "POST /api/faults", "Inject a fault")
         .rules(
             "`kind` chooses the fault. Give nodes by name or by role, times in milliseconds, \
-             and probabilities in percent. An unknown field gets 400, and a fault that the \
+             and probabilities in percent. A field that the kind lacks gets 400, and so does \
+             `forMs` with `kill`, `jump` or `corrupt-tail`. A fault that the \
              store cannot have gets 501. A fault of the kind `links` selects messages with \
              `from`, `to`, `oneWay` and `only`. Then it does one of three things: `cut` lets \
              no message pass, `hold` lets the messages wait until you heal the fault, or the \

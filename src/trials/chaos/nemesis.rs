@@ -176,14 +176,15 @@ impl Nemesis {
         }
 
         let end = self.ends.get(&number).copied().unwrap_or_default();
-        let duration = end.saturating_sub(self.driver.now()) + EXTRA_DURATION;
+        let time_left = end.saturating_sub(self.driver.now());
+        let duration = fault.lasts().then_some(time_left + EXTRA_DURATION);
         let seed = mix(self.seed ^ mix(u64::from(number)));
         let extras = extras_of(self.driver.subject(), self.duplicates, fault);
         let request = fault.with_open_ends_of(planned);
 
         match self
             .driver
-            .inject_with(&request, &extras, seed, Some(duration))
+            .inject_with(&request, &extras, seed, duration)
             .await
         {
             Ok(injected) => {

@@ -397,6 +397,10 @@ impl ClusterCore {
             .wait_for(self.fault_registry.change_lock.lock())
             .await?;
         check_duration(request.for_ms)?;
+        if request.for_ms.is_some() && !request.fault.lasts() {
+            let why = "a kill, a torn log and a jump of a clock happen once, and have no duration; leave out --for (forMs)";
+            return Err(nodes::invalid_request(why));
+        }
         self.check_supported(&request.fault)?;
         extras
             .check(&request.fault)
