@@ -125,6 +125,7 @@ pub(crate) struct ExitList {
 /// the project.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
 pub(crate) struct Replacement {
     /// By their ids.
     pub(crate) services: Vec<NodeId>,
@@ -174,6 +175,7 @@ pub(crate) struct Entrance {
 /// The body of `POST /api/services/{id}/signal`.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
 pub(crate) struct SignalRequest {
     /// The number of the signal on this machine, such as 15 for SIGTERM.
     pub(crate) signal: i32,

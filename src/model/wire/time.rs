@@ -11,7 +11,7 @@ use crate::base::event::message_outcome::{MessageOutcome, Reason};
 use crate::base::rng::mix;
 use crate::base::types::NodeId;
 use crate::model::wire::log::LogItem;
-use crate::model::wire::selection::{MessageChoice, RequestSelection, from_object};
+use crate::model::wire::selection::{MessageChoice, RequestSelection, from_object, no_fields};
 use crate::model::wire::violation::SafetyViolation;
 use crate::model::wire::waiting::{ReadAnswer, RequestSummary, WriteAnswer};
 
@@ -164,10 +164,13 @@ pub(crate) struct NodeTimer {
 )]
 pub(crate) enum TimeRequest {
     /// Stops the time.
+    #[serde(deserialize_with = "no_fields")]
     Stop,
     /// Lets the cluster take small steps by itself.
+    #[serde(deserialize_with = "no_fields")]
     Slow,
     /// Lets the time run again.
+    #[serde(deserialize_with = "no_fields")]
     Run,
     /// Stops the time, and moves it on.
     Step {
