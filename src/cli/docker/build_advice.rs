@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use crate::base::shell::quote_path;
 use crate::base::text::join;
 use crate::external::compose::file_in;
+use crate::os::text_file;
 
 /// The next word is the value of each other option, unless `=` gives one.
 const SWITCHES: &str = "--check --compress --debug -D --force-rm --help --load --no-cache --pull --push --quiet -q --rm --squash";
@@ -96,7 +97,7 @@ impl<'a> BuildLine<'a> {
             return false;
         };
 
-        let text = fs::read_to_string(compose_file).unwrap_or_default();
+        let text = text_file::read_small(compose_file).unwrap_or_default();
         let mut images = text.split("image:").skip(1);
         images.any(|rest| {
             let name = rest.trim_start_matches([' ', '"', '\'']);

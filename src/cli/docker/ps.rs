@@ -220,7 +220,7 @@ fn record(cluster: &RunningCluster, row: &ServiceRow) -> Record {
         ("State", state_of(row).to_owned()),
         ("Status", status_of(row)),
         ("Health", String::new()),
-        // Docker has a number here, but scripts may rely on the text that we have released.
+        // Docker has a number here, but every field of a record is text.
         ("ExitCode", exit_code.unwrap_or_default().to_string()),
         ("Ports", join(ports, ", ")),
         ("Networks", row.networks.join(",")),

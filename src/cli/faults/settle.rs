@@ -45,7 +45,7 @@ pub(crate) async fn wait_until_settled(
 
     if !global.json {
         if let Some(gone) = &status.lost.gone {
-            let note = table::gone_entries_with(gone, &|command| global.format(command));
+            let note = table::gone_entries(gone, &|command| global.format(command));
             out::note(global, &note);
         }
 

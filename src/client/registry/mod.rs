@@ -205,13 +205,7 @@ impl StateFileLock {
         self.options = options;
     }
 
-    /// Writes the state file, so that other commands find the cluster.
-    pub fn publish(&self, state: &StateFile) -> Result<(), RegistryError> {
-        let may_replay = false;
-        self.publish_with(state, None, may_replay)
-    }
-
-    /// Like [`publish`](StateFileLock::publish), with the name of the engine, unless the store is the built-in one.
+    /// Writes the state file, so that other commands find the cluster. The built-in store has no `engine`.
     pub(crate) fn publish_with(
         &self,
         state: &StateFile,

@@ -47,7 +47,7 @@ pub(super) async fn time_or_running(shared: &ControlState) -> TimeState {
 pub(super) async fn query_status(shared: &ControlState) -> ClusterStatus {
     let info = shared.host.info();
     // Read before the rows, so that a client that follows events from this number misses no change.
-    let last_event = shared.host.last_event();
+    let last_event = shared.host.core().events.last();
     let other_store = shared.other_store();
     let rows = match other_store {
         Some(host) => gateway::rows(host).await,

@@ -85,7 +85,7 @@ pub(crate) fn status_with(
     for line in violation_lines(&time.violations, name_cluster) {
         text.push_str(&format!("\n{line}"));
     }
-    for line in lost_writes_with(status, name_cluster) {
+    for line in lost_writes(status, name_cluster) {
         text.push_str(&format!("\n{line}"));
     }
     text
@@ -414,11 +414,7 @@ fn lag(status: &ClusterStatus, row: &NodeRow) -> String {
 }
 
 /// Reports entries that only lost disks held, and how to use a disk that the user kept.
-pub fn gone_entries(gone: &GoneEntries) -> String {
-    gone_entries_with(gone, &|command| command.to_string())
-}
-
-pub(crate) fn gone_entries_with(gone: &GoneEntries, name_cluster: FormatCommand) -> String {
+pub(crate) fn gone_entries(gone: &GoneEntries, name_cluster: FormatCommand) -> String {
     let stop = name_cluster(CommandLine::new("stop"));
     let up = name_cluster(CommandLine::new("up").option("data-dir", "old"));
     let (first, nodes) = (gone.first, clean(&join(&gone.nodes, ", ")));
@@ -436,11 +432,7 @@ pub(crate) fn gone_entries_with(gone: &GoneEntries, name_cluster: FormatCommand)
 }
 
 /// Reports the acknowledged writes that are lost, and those that exist only on dead nodes.
-pub fn lost_writes(status: &ClusterStatus, name_cluster: impl Fn(&str) -> String) -> Vec<String> {
-    lost_writes_with(status, &|command| name_cluster(&command.to_string()))
-}
-
-pub(crate) fn lost_writes_with(status: &ClusterStatus, name_cluster: FormatCommand) -> Vec<String> {
+pub(crate) fn lost_writes(status: &ClusterStatus, name_cluster: FormatCommand) -> Vec<String> {
     let lost = &status.lost;
     const MAX_KEYS: usize = 8;
     let mut lines = Vec::new();
@@ -473,7 +465,7 @@ pub(crate) fn writes_on_absent_disks(
     lines.extend(
         lost.gone
             .as_ref()
-            .map(|gone| gone_entries_with(gone, name_cluster)),
+            .map(|gone| gone_entries(gone, name_cluster)),
     );
     if let Some(missing) = &lost.missing {
         let nodes: Vec<String> = missing.nodes.iter().map(|id| clean(id.as_str())).collect();

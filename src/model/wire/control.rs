@@ -73,9 +73,6 @@ impl ClusterInfo {
     }
 }
 
-#[cfg(test)]
-pub(crate) type InfoWithOptions = ClusterInfo;
-
 /// The options of `up` that decide how the nodes behave, besides their mode and their timers.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -204,8 +201,7 @@ pub struct RecordingReach {
     pub operations_ms: u64,
     /// How far back the messages between nodes reach, in milliseconds.
     pub messages_ms: u64,
-    /// How far back the inputs for an exact replay reach, in milliseconds; null without `--record-inputs`, or if they
-    /// do not fit.
+    /// Always null.
     pub inputs_ms: Option<u64>,
 }
 
@@ -394,18 +390,6 @@ pub fn damage_query(damage: DiskDamage) -> &'static str {
         DiskDamage::Wipe => "disk=wipe",
         DiskDamage::TearTail => "disk=tear-tail",
     }
-}
-
-/// Reads the query of [`damage_query`]. Returns `None` if it is unknown.
-pub fn parse_damage_query(query: &str) -> Option<DiskDamage> {
-    let all = [
-        DiskDamage::None,
-        DiskDamage::LoseUnsynced,
-        DiskDamage::Wipe,
-        DiskDamage::TearTail,
-    ];
-    all.into_iter()
-        .find(|damage| damage_query(*damage) == query)
 }
 
 /// The answer to `POST /api/nodes/{id}/kill`, `/revive`, `/pause` and `/resume`.

@@ -1,7 +1,5 @@
 //! Which facts about its nodes a store shows. Tables and sentences leave out the others.
 
-use serde::Serialize;
-
 use crate::base::types::{NodeId, Term};
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
@@ -61,13 +59,4 @@ impl Visible {
             node.to_string()
         }
     }
-}
-
-/// A JSON object with the further field `store`, unless the store is the built-in one.
-#[derive(Serialize)]
-pub(crate) struct WithStore<'a, T> {
-    #[serde(flatten)]
-    pub(crate) object: &'a T,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) store: Option<&'a StoreInfo>,
 }

@@ -156,7 +156,7 @@ fn make_plan(args: &Chaos, config: ClusterConfig) -> Result<(PlannedRun, Vec<Str
 
     let store = StoreOptions {
         store: config.store.as_ref(),
-        consistency: args.consistency,
+        consistency: args.consistency(),
         names_faults: format_kinds(&args.faults.0) != FAULTS,
     };
     let generated = plan_generator::for_store(&plan_options(args, &config), seed, store)
@@ -174,7 +174,7 @@ fn make_plan(args: &Chaos, config: ClusterConfig) -> Result<(PlannedRun, Vec<Str
         store: config.store,
         left_out: generated.left_out,
         has_clients: args.clients() > 0,
-        consistency: args.consistency,
+        consistency: args.consistency(),
         min_availability: args.min_availability,
         is_futile: false,
     };

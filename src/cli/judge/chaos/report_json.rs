@@ -76,7 +76,7 @@ impl ChaosReport<'_> {
             mode: store.is_none().then(|| planned.store_name()),
             without: planned.missing_rules,
             engine: store.map(|store| store.engine.as_str()),
-            consistency: args.consistency,
+            consistency: args.consistency(),
             nodes: planned.plan.nodes,
             seed: planned.plan.seed,
             simulated: args.sim,
