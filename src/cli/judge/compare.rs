@@ -49,11 +49,11 @@ pub(crate) struct Compare {
     /// Simulate everything in virtual time
     #[arg(long)]
     sim: bool,
-    /// Number of seeds per simulation
-    #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=10_000))]
-    seeds: u64,
-    /// Number of nodes, or a list such as 3,5
-    #[arg(long, value_name = "N", value_delimiter = ',', default_value = "3", value_parser = clap::value_parser!(u8).range(3..=9))]
+    /// Number of seeds per simulation [default: 20]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=10_000))]
+    seeds: Option<u64>,
+    /// Number of nodes, or a list such as 3,5 [default: 3]
+    #[arg(long, value_name = "N", value_delimiter = ',', value_parser = clap::value_parser!(u8).range(3..=9))]
     nodes: Vec<u8>,
     /// Compare only this mode, such as raft+quorum, or multi-leader for the last table (can be repeated)
     #[arg(long, value_name = "PAIR", value_parser = pair)]
@@ -67,6 +67,41 @@ pub(crate) struct Compare {
 }
 
 const MULTI_LEADER: &str = "multi-leader";
+const DEFAULT_NODES: u8 = 3;
+const DEFAULT_SEEDS: u64 = 20;
+
+impl Compare {
+    fn seeds(&self) -> u64 {
+        self.seeds.unwrap_or(DEFAULT_SEEDS)
+    }
+
+    fn nodes(&self) -> &[u8] {
+        if self.nodes.is_empty() {
+            return &[DEFAULT_NODES];
+        }
+        &self.nodes
+    }
+
+    /// Refuses the flags that only the modes with one leader use, if `--only` names none of these.
+    fn check_flags_of_pairs(&self) -> Result<(), CliError> {
+        let is_pair = |choice: &Choice| matches!(choice, Choice::Pair(_));
+        if self.only.is_empty() || self.only.iter().any(is_pair) {
+            return Ok(());
+        }
+
+        let flag = if !self.nodes.is_empty() {
+            "--nodes"
+        } else if self.seeds.is_some() {
+            "--seeds"
+        } else {
+            return Ok(());
+        };
+        let message = format!(
+            "{flag} has no effect with --only multi-leader, which measures four real nodes"
+        );
+        Err(CliError::usage(message).hint("leave it out"))
+    }
+}
 
 #[derive(Clone, PartialEq)]
 enum Choice {
@@ -105,6 +140,7 @@ pub(crate) async fn run(args: &Compare, global: &GlobalArgs) -> Result<(), CliEr
         let message = "a multi-leader cluster cannot be simulated: the simulator runs only the modes with one leader";
         return Err(CliError::usage(message).hint("leave --sim out"));
     }
+    args.check_flags_of_pairs()?;
     if let Some(file) = &args.html {
         output_file::reserve_descriptor(file)?;
     }
@@ -112,7 +148,7 @@ pub(crate) async fn run(args: &Compare, global: &GlobalArgs) -> Result<(), CliEr
     let stop = StopSignal::from_shutdown(ShutdownSignal::new()?);
     let mut all = Comparison {
         pairs: Vec::new(),
-        seeds: args.seeds,
+        seeds: args.seeds(),
         simulated: args.sim,
         load: args.time,
         repeat_command: repeat_command(args),
@@ -189,7 +225,7 @@ async fn measure_sites(
 
 /// Returns the clusters to measure, in the order of the table.
 fn setups(args: &Compare) -> Vec<Setup> {
-    let mut nodes = args.nodes.clone();
+    let mut nodes = args.nodes().to_vec();
     nodes.sort_unstable();
     nodes.dedup();
     let is_wanted = |mode: &Mode| args.only.is_empty() || args.only.contains(&Choice::Pair(*mode));
@@ -229,7 +265,7 @@ async fn measure(
 ) -> Result<MeasureResult, CliError> {
     let result = match args.sim {
         true => {
-            let (setup, seeds, flag) = (*setup, args.seeds, stop.flag.clone());
+            let (setup, seeds, flag) = (*setup, args.seeds(), stop.flag.clone());
             run_blocking(move || compare::simulated(&setup, 0..seeds, &flag)).await?
         }
         false => {
@@ -241,7 +277,7 @@ async fn measure(
         Ok(Some(findings)) => findings,
         no_findings => return Ok(no_findings),
     };
-    let (mode, nodes, seeds, flag) = (setup.mode, setup.nodes, args.seeds, stop.flag.clone());
+    let (mode, nodes, seeds, flag) = (setup.mode, setup.nodes, args.seeds(), stop.flag.clone());
     let partitions = run_blocking(move || partitions::play(mode, nodes, seeds, &flag)).await?;
     Ok(Ok(partitions.map(|partitions| {
         findings.partitions = partitions;
@@ -308,8 +344,8 @@ fn show(
 fn repeat_command(args: &Compare) -> String {
     let mut command = CommandLine::new("compare")
         .flag("sim", args.sim)
-        .option_unless_default("nodes", join(&args.nodes, ","), "3".to_owned())
-        .option_unless_default("seeds", args.seeds, 20);
+        .option_unless_default("nodes", join(args.nodes(), ","), DEFAULT_NODES.to_string())
+        .option_unless_default("seeds", args.seeds(), DEFAULT_SEEDS);
     for choice in &args.only {
         command = match choice {
             Choice::Pair(mode) => command.option("only", mode.to_string().replace(' ', "")),
