@@ -12,9 +12,9 @@ use crate::client::control::ControlClient;
 use crate::external::grade::traffic;
 use crate::external::processes::{EngineSpec, NodeFailure};
 use crate::trials::harness::recorded_run::RecordedRun;
+use crate::trials::scenario::Narration;
 use crate::trials::scenario::failure::{Concern, Failure};
-use crate::trials::scenario::findings::{PlayedSchedule, ScheduleOutcome};
-use crate::trials::scenario::script::Narration;
+use crate::trials::scenario::played::{PlayedSchedule, ScheduleOutcome};
 
 /// A node can answer with megabytes.
 const MAX_SEEN_CHARACTERS: usize = 4000;

@@ -28,7 +28,7 @@ use crate::trials::harness::temporary_cluster::{Booting, TemporaryCluster};
 use crate::trials::scenario::Setup;
 use crate::trials::scenario::check::{CheckVerdict, Level, PlayedCheck, play_check};
 use crate::trials::scenario::failure::Failure;
-use crate::trials::scenario::findings::describe_missed;
+use crate::trials::scenario::played::describe_missed;
 
 const RECORDING_BYTES: usize = 16 << 20;
 
@@ -211,7 +211,7 @@ impl<'a> Grader<'a> {
         check: &Check,
         program: &EngineSpec,
     ) -> Result<TemporaryCluster, StartError> {
-        let setup = &check.script.scenario.setup;
+        let setup = &check.scenario.setup;
         let recorder = match self.setup.lang {
             Lang::En => Recorder::new(RECORDING_BYTES, |event| Lang::En.recorded_sentence(event)),
             Lang::Fr => Recorder::new(RECORDING_BYTES, |event| Lang::Fr.recorded_sentence(event)),
@@ -235,12 +235,7 @@ impl<'a> Grader<'a> {
             // These parts describe the chapter's contract.
             (finding.done, finding.expected, finding.hint) = Default::default();
         }
-        if self.setup.jobs == 1
-            || !self
-                .booted
-                .borrow()
-                .contains(&check.script.scenario.setup.nodes)
-        {
+        if self.setup.jobs == 1 || !self.booted.borrow().contains(&check.scenario.setup.nodes) {
             return Graded::new(check, Verdict::Failed, finding);
         }
         finding.hint = Some(say!(
@@ -258,7 +253,7 @@ impl<'a> Grader<'a> {
         // The caller drops this future instead: a cluster that is about to end need not settle.
         let never = CancellationToken::new();
         let playing = play_check(
-            &check.script,
+            &check.scenario,
             control.clone(),
             cluster.host().store_clients(),
             self.setup.seed,
@@ -310,12 +305,12 @@ async fn passed<'a>(
     stalled: f64,
     lang: Lang,
 ) -> Graded<'a> {
-    let finding = Finding::of_pass(&played.schedules, lang);
+    let finding = Finding::of_pass(&played.played.schedules, lang);
     let mut passed = Graded::new(check, Verdict::Passed, finding);
     passed.limits = [&played.limits[..], &check.left_out].concat();
 
     // Late messages can hide the mistake for which a `given` prepares.
-    if check.script.has_given() && overload::is_heavy(stalled).await {
+    if check.scenario.has_given() && overload::is_heavy(stalled).await {
         passed.overload = Overload::Likely;
     }
     passed

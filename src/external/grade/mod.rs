@@ -17,15 +17,15 @@ use crate::base::event::event_text::{Lang, say};
 use crate::external::grade::finding::Finding;
 use crate::external::grade::overload::Overload;
 use crate::model::wire::data::Consistency;
+use crate::trials::scenario::Scenario;
 use crate::trials::scenario::check::{CheckTable, Limit};
 use crate::trials::scenario::engine::Lack;
-use crate::trials::scenario::full_script::Script;
 
 pub(crate) struct Check {
     /// The path of a teacher's file, or the name of a built-in one.
     pub(crate) file: String,
     pub(crate) table: CheckTable,
-    pub(crate) script: Script,
+    pub(crate) scenario: Scenario,
     pub(crate) exclusion: Option<Exclusion>,
     /// Otherwise only a pass, a crash or a wrong history counts.
     pub(crate) is_demanded: bool,

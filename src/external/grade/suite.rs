@@ -125,19 +125,19 @@ fn parse_one(
         }
     };
     let chapter = under_contract(&program.clone().without_routes(), table.level).store();
-    let mut script = source()?
+    let mut scenario = source()?
         .for_store(&chapter)
         .map_err(|it| it.error.to_string())?;
 
     let mut left_out = Vec::new();
     let exclusion = if !program.has_routes() {
         None
-    } else if script.remove_http() && !table.http_is_optional {
+    } else if scenario.remove_http() && !table.http_is_optional {
         Some(Exclusion::ChapterApi)
     } else {
         let offer = offer_of_routes(program, level, &table);
         if table.optional.contains(&Feature::Delete) && lacks_delete(&program.store()) {
-            script.remove_deleted_keys();
+            scenario.remove_deleted_keys();
             left_out.push(Limit::NoDelete);
         }
         let refused = source()?.for_store(&offer);
@@ -150,7 +150,7 @@ fn parse_one(
         file: file.to_owned(),
         is_demanded: !(table.beyond_raft && program.has_routes()),
         table,
-        script,
+        scenario,
         exclusion,
         left_out,
     })

@@ -8,8 +8,7 @@ use std::ops::Range;
 use serde::Serialize;
 
 use crate::front::lessons::period::Recorded;
-use crate::trials::scenario::full_script::Script;
-use crate::trials::scenario::script::StepAction;
+use crate::trials::scenario::{Action, Scenario};
 
 /// The positions of a card's steps in its scenario.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -21,16 +20,16 @@ pub(super) struct CardSteps {
     pub(super) conclusion: Option<usize>,
 }
 
-pub(super) fn cut_into_cards(script: &Script) -> Vec<CardSteps> {
-    let speaks = |position: usize| script.steps[position].narration.is_some();
-    let asks = |position: usize| script.question(position).is_some();
-    let first = (0..script.steps.len()).find(|position| speaks(*position) || asks(*position));
+pub(super) fn cut_into_cards(scenario: &Scenario) -> Vec<CardSteps> {
+    let speaks = |position: usize| scenario.steps[position].narration().is_some();
+    let asks = |position: usize| scenario.steps[position].question.is_some();
+    let first = (0..scenario.steps.len()).find(|position| speaks(*position) || asks(*position));
     let first = first.unwrap_or(0);
 
     let mut cards: Vec<CardSteps> = Vec::new();
-    for position in first..script.steps.len() {
-        let action = &script.steps[position].action;
-        let begins_card = asks(position) || (speaks(position) && is_deed(script, position));
+    for position in first..scenario.steps.len() {
+        let action = &scenario.steps[position].action;
+        let begins_card = asks(position) || (speaks(position) && is_deed(scenario, position));
         let is_open = cards.last().is_some_and(|card| card.conclusion.is_none());
         if begins_card || !is_open {
             cards.push(CardSteps {
@@ -40,7 +39,7 @@ pub(super) fn cut_into_cards(script: &Script) -> Vec<CardSteps> {
         }
 
         let card = cards.last_mut().expect("a card was added above");
-        if speaks(position) && !begins_card && *action == StepAction::Nothing {
+        if speaks(position) && !begins_card && action.only_waits() {
             card.conclusion = Some(position);
         } else {
             card.experiment.end = position + 1;
@@ -54,12 +53,12 @@ pub(super) fn cut_into_cards(script: &Script) -> Vec<CardSteps> {
 }
 
 /// Returns the keys of a card's operations, in the order of their first use.
-pub(super) fn keys_of(script: &Script, card: &CardSteps) -> Vec<String> {
+pub(super) fn keys_of(scenario: &Scenario, card: &CardSteps) -> Vec<String> {
     let mut keys = Vec::new();
 
     for position in card.set_up.clone().chain(card.experiment.clone()) {
-        let step = &script.steps[position];
-        if let StepAction::Operation(operation) = &step.action
+        let step = &scenario.steps[position];
+        if let Action::Operation(operation) = &step.action
             && !keys.contains(&operation.key.as_str())
         {
             keys.push(operation.key.as_str());
@@ -70,12 +69,11 @@ pub(super) fn keys_of(script: &Script, card: &CardSteps) -> Vec<String> {
 }
 
 /// Returns whether a step does something to the cluster, and does not only wait or look.
-pub(super) fn is_deed(script: &Script, position: usize) -> bool {
-    script.time(position).is_some()
-        || !matches!(
-            script.steps[position].action,
-            StepAction::Nothing | StepAction::Eventually(_) | StepAction::Always(_)
-        )
+pub(super) fn is_deed(scenario: &Scenario, position: usize) -> bool {
+    !matches!(
+        scenario.steps[position].action,
+        Action::Wait | Action::Eventually(_) | Action::Always(_)
+    )
 }
 
 /// What the student sees of a lesson at one time. All its texts are plain text in the lesson's language.

@@ -4,9 +4,8 @@ use crate::base::event::event_text::Lang;
 use crate::base::types::Mode;
 use crate::front::words::say;
 use crate::replica::multi_leader::Topology;
-use crate::trials::scenario::ParseError;
 use crate::trials::scenario::engine::ScenarioSource;
-use crate::trials::scenario::full_script::Script;
+use crate::trials::scenario::{ParseError, Scenario};
 
 macro_rules! file_text {
     ($name:literal) => {
@@ -51,7 +50,7 @@ pub(crate) struct Lesson {
 
 #[derive(Clone)]
 pub(crate) struct Part {
-    pub(crate) script: Script,
+    pub(crate) scenario: Scenario,
     pub(crate) sites: Option<Topology>,
     pub(crate) origin: Origin,
     /// Whether the rule on its first card must say who may lead.
@@ -82,14 +81,14 @@ impl Part {
         source.refuse_missing_rules()?;
 
         let sites = source.take_topology()?;
-        let script = match sites {
+        let scenario = match sites {
             Some(sites) if mode.is_none() => source.for_sites(sites)?,
             _ => source.for_built_in(mode)?,
         };
 
-        script.refuse_live_keys()?;
+        scenario.refuse_live_keys()?;
         Ok(Part {
-            script,
+            scenario,
             sites,
             origin: Origin::Exercise,
             needs_election_rule: true,
@@ -101,10 +100,10 @@ impl Part {
         source.take_topology()?;
         source.remove_sites();
 
-        let script = source.for_built_in(Some(Mode::RAFT))?;
-        script.refuse_live_keys()?;
+        let scenario = source.for_built_in(Some(Mode::RAFT))?;
+        scenario.refuse_live_keys()?;
         Ok(Part {
-            script,
+            scenario,
             sites: None,
             origin: Origin::ForeignRepeat,
             needs_election_rule: true,
@@ -112,7 +111,7 @@ impl Part {
     }
 
     pub(super) fn is_raft(&self) -> bool {
-        self.sites.is_none() && self.script.setup.mode.is_linearizable()
+        self.sites.is_none() && self.scenario.setup.mode.is_linearizable()
     }
 }
 
@@ -136,7 +135,7 @@ impl Lesson {
             origin: Origin::OwnFile,
             ..Part::read(text, mode)?
         };
-        let title = part.script.name.clone();
+        let title = part.scenario.name.clone();
 
         let mut parts = vec![part];
         if !parts[0].is_raft() {

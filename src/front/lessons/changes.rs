@@ -12,8 +12,7 @@ use crate::front::lessons::commands::as_typed;
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::recording::ClientWrite;
 use crate::model::wire::control::EventRecord;
-use crate::trials::scenario::Scenario;
-use crate::trials::scenario::script::{Call, Step, StepAction};
+use crate::trials::scenario::{Action, Call, Scenario, Step};
 
 /// A student with a load generator makes more changes than a card can show.
 const MAX_CHANGES: usize = 5;
@@ -37,7 +36,7 @@ pub(super) struct StudentChanges {
 impl StudentChanges {
     pub(super) fn watch(host: Arc<dyn NodeHost>, scenario: &Scenario) -> StudentChanges {
         let keys = scenario.steps.iter().filter_map(|step| match &step.action {
-            StepAction::Operation(operation) => Some(operation.key.clone()),
+            Action::Operation(operation) => Some(operation.key.clone()),
             _ => None,
         });
 
@@ -66,9 +65,9 @@ impl StudentChanges {
     }
 
     /// A write to a key of the student's own can change what a condition counts, but no answer to an operation.
-    pub(super) fn can_affect(&self, action: &StepAction) -> bool {
+    pub(super) fn can_affect(&self, action: &Action) -> bool {
         match action {
-            StepAction::Operation(_) => self.affects_operations,
+            Action::Operation(_) => self.affects_operations,
             _ => !self.commands.is_empty(),
         }
     }
@@ -79,9 +78,9 @@ impl StudentChanges {
     }
 
     /// Looks at what has happened since the last call, while the lesson did `action`.
-    pub(super) fn look(&mut self, action: &StepAction) {
+    pub(super) fn look(&mut self, action: &Action) {
         let mut writes = self.take_writes();
-        if let StepAction::Operation(operation) = action
+        if let Action::Operation(operation) = action
             && !matches!(operation.call, Call::Read(_))
         {
             writes.retain(|write| !write.has_key(&operation.key));
@@ -98,7 +97,7 @@ impl StudentChanges {
         }
 
         let nodes = self.host.desired_states().len();
-        if nodes > self.nodes && *action != StepAction::Add {
+        if nodes > self.nodes && !matches!(action, Action::Add) {
             found.push(CommandLine::new("add").to_string());
         }
         self.nodes = nodes;
@@ -170,12 +169,11 @@ impl StudentChanges {
     }
 }
 
-fn changes_nodes_or_links(action: &StepAction) -> bool {
+fn changes_nodes_or_links(action: &Action) -> bool {
     match action {
-        StepAction::Fault(_) | StepAction::Heal(_) | StepAction::Resume(_) => true,
-        StepAction::Revive(..) | StepAction::Add | StepAction::Remove(_) => true,
-        StepAction::Nothing | StepAction::Transfer(_) | StepAction::Operation(_) => false,
-        StepAction::Eventually(_) | StepAction::Always(_) => false,
+        Action::Fault(..) | Action::Heal(_) | Action::Resume(_) => true,
+        Action::Revive(..) | Action::Add | Action::Remove(_) => true,
+        _ => false,
     }
 }
 

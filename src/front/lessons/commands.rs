@@ -16,32 +16,37 @@ use crate::model::plan::Micros;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::time::TimePace;
 use crate::trials::harness::cluster_driver::OperationResult;
-use crate::trials::scenario::Reply;
-use crate::trials::scenario::format::ConditionTable;
-use crate::trials::scenario::script::{Call, ExpectedOperation, StepAction};
+use crate::trials::scenario::format::Condition;
 use crate::trials::scenario::time::TimeAction;
+use crate::trials::scenario::{Action, Call, ExpectedOperation, Reply};
 
 /// Returns the command that does the same as an action, if there is one.
-pub(crate) fn action(action: &StepAction) -> Option<CommandLine> {
+pub(crate) fn action(action: &Action) -> Option<CommandLine> {
     let with = |name: &str, targets: &[Target]| CommandLine::new(name).operands(targets);
     Some(match action {
-        StepAction::Nothing => return None,
-        StepAction::Operation(step) => return operation(step, step.node.as_str()),
-        StepAction::Heal(Some(name)) => CommandLine::new("heal").operand(name),
-        StepAction::Fault(fault) => return injection(fault),
-        StepAction::Resume(nodes) => with("resume", nodes),
-        StepAction::Heal(None) => with("heal", &[]),
-        StepAction::Revive(nodes, force_voter) => {
-            with("revive", nodes).flag("bootstrap", *force_voter)
-        }
-        StepAction::Add => with("add", &[]),
-        StepAction::Remove(node) => with("remove", std::slice::from_ref(node)),
-        StepAction::Transfer(node) => with("transfer", std::slice::from_ref(node)),
-        StepAction::Eventually(condition) | StepAction::Always(condition) => look(condition),
+        Action::Wait => return None,
+        Action::Operation(step) => return operation(step, step.node.as_str()),
+        Action::Heal(Some(name)) => CommandLine::new("heal").operand(name),
+        Action::Fault(fault, _) => return injection(fault),
+        Action::Resume(nodes) => with("resume", nodes),
+        Action::Heal(None) => with("heal", &[]),
+        Action::Revive(nodes, force_voter) => with("revive", nodes).flag("bootstrap", *force_voter),
+        Action::Add => with("add", &[]),
+        Action::Remove(node) => with("remove", std::slice::from_ref(node)),
+        Action::Transfer(node) => with("transfer", std::slice::from_ref(node)),
+        Action::Eventually(condition) | Action::Always(condition) => look(condition),
+        Action::Time(change) => time(change),
+        // A lesson has none of these.
+        Action::Trigger(_)
+        | Action::Pass(_)
+        | Action::Release(_)
+        | Action::Elects(_)
+        | Action::Http(_)
+        | Action::Clients(_) => return None,
     })
 }
 
-pub(super) fn time(action: &TimeAction) -> CommandLine {
+fn time(action: &TimeAction) -> CommandLine {
     let command = CommandLine::new("time");
 
     match action {
@@ -70,9 +75,9 @@ pub(crate) fn name_among_others(host: &dyn NodeHost) -> Option<String> {
 }
 
 /// Returns the command that shows whether a condition holds.
-fn look(condition: &ConditionTable) -> CommandLine {
+fn look(condition: &Condition) -> CommandLine {
     let Some(key) = &condition.key else {
-        return CommandLine::new("status").flag("entries", condition.log().is_some());
+        return CommandLine::new("status").flag("entries", condition.log.is_some());
     };
     if condition.lost.max(condition.min_lost) > Some(0) {
         return CommandLine::new("lost").operand(key);

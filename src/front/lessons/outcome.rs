@@ -15,7 +15,7 @@ use crate::model::wire::outcome::Outcome as WriteOutcome;
 use crate::trials::harness::cluster_driver::OperationResult;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::node_log::NodeLog;
-use crate::trials::scenario::script::{Call, ExpectedOperation};
+use crate::trials::scenario::{Call, ExpectedOperation};
 
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
 

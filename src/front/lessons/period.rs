@@ -11,7 +11,7 @@ use crate::hosts::cluster::host::NodeHost;
 use crate::model::recording::{Cutoff, WaitingMessage};
 use crate::model::wire::data::Consistency;
 use crate::trials::scenario::question::DecidingMoment;
-use crate::trials::scenario::script::{Call, ExpectedOperation};
+use crate::trials::scenario::{Call, ExpectedOperation};
 
 /// A node records its view up to 20 ms after a change.
 const VIEW_DELAY: Duration = Duration::from_millis(50);

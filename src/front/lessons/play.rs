@@ -226,7 +226,7 @@ impl Group<'_> {
     /// Returns where card `number` of the part at `position` is in the whole lesson, as in `6/10`.
     pub(super) fn progress(&self, position: usize, number: usize) -> String {
         let parts = self.lesson.groups.iter().flatten();
-        let counts = Vec::from_iter(parts.map(|part| cut_into_cards(&part.script).len()));
+        let counts = Vec::from_iter(parts.map(|part| cut_into_cards(&part.scenario).len()));
 
         let earlier: usize = counts[..self.first_part + position].iter().sum();
         let total: usize = counts.iter().sum();

@@ -15,7 +15,7 @@ pub(crate) fn mode_name(part: &Part, lang: Lang) -> String {
         return sites.conflicts.to_string();
     }
 
-    let setup = &part.script.setup;
+    let setup = &part.scenario.setup;
     match describe_missing(setup.safeguards, lang) {
         Some(without) => format!("{} {without}", setup.mode),
         None => setup.mode.to_string(),
@@ -26,8 +26,8 @@ pub(crate) fn mode_name(part: &Part, lang: Lang) -> String {
 pub(super) fn of_part(part: &Part, safeguards: Option<RaftOptions>, lang: Lang) -> String {
     match part.sites {
         Some(sites) => of_sites(sites.conflicts, lang),
-        None if part.needs_election_rule => of_mode(part.script.setup.mode, safeguards, lang),
-        None => of_replication(part.script.setup.mode.replication, lang),
+        None if part.needs_election_rule => of_mode(part.scenario.setup.mode, safeguards, lang),
+        None => of_replication(part.scenario.setup.mode.replication, lang),
     }
 }
 

@@ -30,8 +30,7 @@ use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::node_log::NodeLog;
 use crate::trials::scenario::failure::Mismatch;
 use crate::trials::scenario::question::Question;
-use crate::trials::scenario::script::StepAction;
-use crate::trials::scenario::{PlayedStep, Reply, Stepper, connect};
+use crate::trials::scenario::{Action, PlayedStep, Reply, Stepper, connect};
 
 /// Once a run has left its script, a step may wait for something that never comes. It then waits this long at most …
 const SHORT_WAIT: Duration = Duration::from_secs(4);
@@ -73,7 +72,7 @@ impl<'a> Run<'a> {
 
         let seed = random_seed().map_err(|error| error.to_string())?;
         let mut stepper = Stepper::connect(
-            &part.script,
+            &part.scenario,
             staged.control.clone(),
             staged.host.clone(),
             seed,
@@ -86,7 +85,7 @@ impl<'a> Run<'a> {
             position,
             part,
             stepper,
-            changes: StudentChanges::watch(staged.host.clone(), &part.script),
+            changes: StudentChanges::watch(staged.host.clone(), &part.scenario),
             time: LessonTime::of(staged.host.clone()),
             outcome: Outcome::new(staged.mode.clone(), part.sites.is_some(), term),
             staged,
@@ -101,7 +100,7 @@ impl<'a> Run<'a> {
     }
 
     pub(super) async fn play(&mut self) -> Result<Outcome, Interruption> {
-        let cards = cut_into_cards(&self.part.script);
+        let cards = cut_into_cards(&self.part.scenario);
 
         for (number, steps) in (1..).zip(&cards) {
             self.place = Some(format!("{number}/{}", cards.len()));
@@ -209,11 +208,11 @@ impl<'a> Run<'a> {
 
     fn question_of(&self, steps: &CardSteps) -> Option<&'a Question> {
         let first = steps.experiment.clone().next()?;
-        self.part.script.question(first)
+        self.part.scenario.steps[first].question.as_ref()
     }
 
     fn paragraphs_of(&self, position: usize) -> Vec<String> {
-        let narration = self.part.script.steps[position].narration.as_ref();
+        let narration = self.part.scenario.steps[position].narration();
         narration
             .map(|text| paragraphs(text.text(self.group.lang)))
             .unwrap_or_default()
@@ -236,7 +235,7 @@ impl<'a> Run<'a> {
             title.clone_into(&mut self.card.title);
         }
 
-        let keys = keys_of(&self.part.script, steps);
+        let keys = keys_of(&self.part.scenario, steps);
         if !keys.is_empty() {
             self.card.keys = keys;
         }
@@ -271,7 +270,7 @@ impl<'a> Run<'a> {
     fn rule(&self) -> String {
         // A user's own cluster does not tell which safeguards it has.
         let has_started_cluster = self.staged.up.is_some();
-        let safeguards = has_started_cluster.then_some(self.part.script.setup.safeguards);
+        let safeguards = has_started_cluster.then_some(self.part.scenario.setup.safeguards);
 
         rule::of_part(self.part, safeguards, self.group.lang)
     }
@@ -280,9 +279,9 @@ impl<'a> Run<'a> {
         let observed = self.stepper.observe().await?;
 
         for position in steps.experiment.clone() {
-            if is_deed(&self.part.script, position) {
+            if is_deed(&self.part.scenario, position) {
                 let command = self.command_of(position, &observed);
-                let would_block = self.would_block(&self.part.script.steps[position].action);
+                let would_block = self.would_block(&self.part.scenario.steps[position].action);
 
                 // How far the time must move is known only afterwards.
                 self.card.commands.extend(command.filter(|_| !would_block));
@@ -294,10 +293,8 @@ impl<'a> Run<'a> {
     }
 
     fn command_of(&self, position: usize, observed: &ClusterObservation) -> Option<String> {
-        let command = match self.stepper.named_time(position, observed) {
-            Some(time) => commands::time(&time),
-            None => commands::action(&self.stepper.named_action(position, observed))?,
-        };
+        let action = self.stepper.named_action(position, observed);
+        let command = commands::action(&action)?;
 
         Some(self.typed(command))
     }
@@ -333,8 +330,8 @@ impl<'a> Run<'a> {
     }
 
     /// Returns whether a typed `action` would wait for a time that does not move.
-    fn would_block(&self, action: &StepAction) -> bool {
-        let StepAction::Operation(operation) = action else {
+    fn would_block(&self, action: &Action) -> bool {
+        let Action::Operation(operation) = action else {
             return false;
         };
 
@@ -378,11 +375,11 @@ impl<'a> Run<'a> {
     }
 
     async fn play_step(&mut self, position: usize, kind: ResultKind) -> Result<(), Interruption> {
-        let step = &self.part.script.steps[position];
-        self.changes.look(&StepAction::Nothing);
+        let step = &self.part.scenario.steps[position];
+        self.changes.look(&Action::Wait);
 
         let observed = self.stepper.observe().await?;
-        let is_first_memory = !self.part.script.steps[..position]
+        let is_first_memory = !self.part.scenario.steps[..position]
             .iter()
             .any(|step| step.remember);
         if step.remember && is_first_memory {
@@ -397,13 +394,13 @@ impl<'a> Run<'a> {
         let mut played = self.perform(position).await;
         self.card.step_times.extend([began, self.now()]);
 
-        if let (StepAction::Operation(operation), Some(reply)) = (&action, &played.reply) {
+        if let (Action::Operation(operation), Some(reply)) = (&action, &played.reply) {
             let request = StepRequest::new(operation, &reply.node, began..self.now());
             self.requests.requests.push(request);
         }
         self.changes.look(&step.action);
 
-        let is_deed = is_deed(&self.part.script, position);
+        let is_deed = is_deed(&self.part.scenario, position);
         if was_stopped && is_deed {
             self.add_time_step(played.waited, kind).await?;
         } else if was_stopped {
@@ -430,7 +427,7 @@ impl<'a> Run<'a> {
     }
 
     /// Returns whether something explains that `action` goes otherwise than written.
-    fn is_excused(&self, action: &StepAction) -> bool {
+    fn is_excused(&self, action: &Action) -> bool {
         self.has_left_script
             || self.changes.can_affect(action)
             || self.part.origin == Origin::ForeignRepeat
@@ -440,27 +437,27 @@ impl<'a> Run<'a> {
         let may_await_student = self.part.origin == Origin::OwnFile
             && self.stepper.has_own_limit(position)
             && !self.has_left_script;
-        if may_await_student || !self.is_excused(&self.part.script.steps[position].action) {
+        if may_await_student || !self.is_excused(&self.part.scenario.steps[position].action) {
             return Micros::MAX;
         }
 
-        let elections = SHORT_WAIT_ELECTIONS * self.part.script.setup.election_timeout;
+        let elections = SHORT_WAIT_ELECTIONS * self.part.scenario.setup.election_timeout;
         SHORT_WAIT.max(elections).as_micros() as Micros
     }
 
     async fn report_step(
         &mut self,
         position: usize,
-        action: &StepAction,
+        action: &Action,
         command: Option<String>,
         played: &PlayedStep,
         kind: ResultKind,
     ) -> Result<(), Interruption> {
-        if matches!(action, StepAction::Operation(_)) {
+        if matches!(action, Action::Operation(_)) {
             self.last_reply.clone_from(&played.reply);
         }
 
-        if let (StepAction::Operation(operation), Some(reply)) = (action, &played.reply) {
+        if let (Action::Operation(operation), Some(reply)) = (action, &played.reply) {
             self.outcome.add_operation(operation, &reply.result);
 
             let command = commands::operation(operation, &reply.node).map(|command| {
@@ -479,12 +476,12 @@ impl<'a> Run<'a> {
         let Some(mut description) = played.description.clone() else {
             return Ok(());
         };
-        if let StepAction::Heal(Some(name)) = action {
+        if let Action::Heal(Some(name)) = action {
             // The step has the file's name of the fault, which the student never sees.
             description = format!("{name} is healed");
         }
 
-        match (is_deed(&self.part.script, position), kind) {
+        match (is_deed(&self.part.scenario, position), kind) {
             (true, _) => {
                 self.add_result(kind, command, description, played.took)
                     .await
@@ -501,7 +498,7 @@ impl<'a> Run<'a> {
     fn note_mismatch(
         &mut self,
         mismatch: Mismatch,
-        action: &StepAction,
+        action: &Action,
         reply: Option<&Reply>,
     ) -> Result<(), Interruption> {
         if !self.is_excused(action) && !self.group.audience.is_forgiving() {
@@ -524,7 +521,7 @@ impl<'a> Run<'a> {
         let lang = self.group.lang;
 
         if is_last && let Some(mismatch) = self.stepper.finish().await {
-            self.note_mismatch(mismatch, &StepAction::Nothing, None)?;
+            self.note_mismatch(mismatch, &Action::Wait, None)?;
         }
         if let Some(question) = question {
             self.answer(question).await?;
@@ -576,7 +573,7 @@ impl<'a> Run<'a> {
         let observed = self.stepper.observe().await?;
         let what = surprise::of_question(question, self.last_reply.as_ref(), &observed, lang);
 
-        if !self.is_excused(&StepAction::Nothing) && !self.group.audience.is_forgiving() {
+        if !self.is_excused(&Action::Wait) && !self.group.audience.is_forgiving() {
             return Err(LessonError::Unexpected(what).into());
         }
 
@@ -631,7 +628,7 @@ impl<'a> Run<'a> {
         let has_converged = self.part.sites.is_none() && observed.why_not_converged().is_none();
         let leader = observed.leader().filter(|_| has_converged)?;
 
-        let driver = connect(self.staged.control.clone(), &self.part.script.setup).await;
+        let driver = connect(self.staged.control.clone(), &self.part.scenario.setup).await;
         driver.ok()?.read_log(&leader.id).await
     }
 }

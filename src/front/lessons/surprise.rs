@@ -7,24 +7,26 @@ use crate::base::text::{cut, join};
 use crate::front::words::{say, say_with};
 use crate::trials::harness::cluster_driver::OperationResult;
 use crate::trials::harness::cluster_observation::ClusterObservation;
-use crate::trials::scenario::Reply;
 use crate::trials::scenario::failure::{Concern, Mismatch};
 use crate::trials::scenario::format::ExpectedReply;
 use crate::trials::scenario::question::{Choice, Question};
-use crate::trials::scenario::script::StepAction;
+use crate::trials::scenario::{Action, Reply};
 
 const MAX_VALUE: usize = 60;
 
 /// Returns two sentences: what the step expected, and what happened.
 pub(super) fn of_step(
     mismatch: &Mismatch,
-    action: &StepAction,
+    action: &Action,
     reply: Option<&Reply>,
     lang: Lang,
 ) -> String {
     let (expected, seen) = match (action, reply) {
-        (StepAction::Operation(operation), Some(reply)) if mismatch.concern == Concern::Answer => {
-            let expected = operation.expect.iter().map(|one| for_student(one, lang));
+        (Action::Operation(operation), Some(reply)) if mismatch.concern == Concern::Answer => {
+            let expected = operation
+                .expected()
+                .iter()
+                .map(|one| for_student(one, lang));
             let expected = join(expected, &say(lang, ", or else "));
             let seen = for_student(&as_expected(&reply.result), lang);
             (

@@ -25,8 +25,8 @@ use crate::model::faults::{DiskDamage, LinkFault, MessageClass, json};
 /// - **the stores that cannot have it**: `Capabilities` in `src/model/wire/store.rs`;
 /// - **faults of clients**: `check_client` in `src/hosts/cluster/faults/nodes.rs`, if it does not work between clients and
 ///   nodes;
-/// - **how users inject it**: `src/cli/faults/inject/links.rs` for `cluster link`, and for scenarios `src/trials/scenario/extras.rs`,
-///   `src/trials/scenario/actions.rs` and `src/manual/schemas/scenario.json`;
+/// - **how users inject it**: `src/cli/faults/inject/links.rs` for `cluster link`, and for scenarios `src/trials/scenario/step.rs`,
+///   `src/trials/scenario/format/actions.rs` and `src/manual/schemas/scenario.json`;
 /// - **random faults**, if `sim` and `chaos` should inject it: a `FaultKind` in `src/model/plan/mod.rs`, which
 ///   `src/sim/generate.rs` and `src/trials/chaos/fault_choice.rs` turn into faults;
 /// - the page `manual/faults.md`.

@@ -24,6 +24,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 
+use crate::base::rules::MissingRules;
 use crate::base::types::{Config, Mode, RaftOptions};
 use crate::client::control::ControlClient;
 use crate::model::plan::Expect;
@@ -52,6 +53,7 @@ pub fn setup(mode: Mode, nodes: usize) -> Setup {
         nodes,
         mode,
         safeguards: RaftOptions::default(),
+        missing_rules: MissingRules::default(),
         heartbeat,
         election_timeout: Config::default_election_timeout(heartbeat),
         write_timeout: WRITE_TIMEOUT,

@@ -26,10 +26,9 @@ use crate::trials::harness::temporary_cluster::{Booting, TemporaryCluster};
 use crate::trials::hunt::shapes::{SHAPES, Schedule, Shape, UNGUIDED};
 use crate::trials::record::{Cause, Claim, Entry, Evidence, Finding, Record, Verdict};
 use crate::trials::scenario::engine::{ScenarioSource, Unplayable};
-use crate::trials::scenario::findings::{Findings, ScheduleOutcome};
-use crate::trials::scenario::full_script::Script;
+use crate::trials::scenario::played::ScheduleOutcome;
 use crate::trials::scenario::verdict::{ScenarioJudge, ScenarioOutcome, shows_replication};
-use crate::trials::scenario::{PlayedScenario, Setup, plan, play_script};
+use crate::trials::scenario::{PlayedScenario, Scenario, Setup, plan, play_live};
 
 pub(crate) struct Hunt<'a> {
     /// The keys of a scenario that describe the promise and the cluster.
@@ -52,15 +51,19 @@ pub(crate) struct Hunt<'a> {
 
 /// A schedule that was played and judged.
 pub(crate) struct Run {
+    /// It has a recording if the promise is broken.
     pub(crate) played: PlayedScenario,
-    pub(crate) findings: Findings,
     pub(crate) outcome: ScenarioOutcome,
-    /// The text of the cluster's recording, if the promise is broken.
+    pub(crate) findings: Asked,
+    pub(crate) record: Record,
     pub(crate) recording: Option<String>,
     /// The promise broke, but that may come from connections that opened during a cut.
     is_doubted: bool,
-    pub(crate) record: Record,
     took: Duration,
+}
+
+pub(crate) struct Asked {
+    pub(crate) asked: BTreeMap<usize, crate::base::types::NodeId>,
 }
 
 /// What became of the schedules of one shape.
@@ -98,7 +101,7 @@ impl Hunt<'_> {
         format!("name = \"{name}\"\n{}{}", self.head, schedule.text(rounds))
     }
 
-    fn parse(&self, text: &str) -> Result<Script, Unplayable> {
+    fn parse(&self, text: &str) -> Result<Scenario, Unplayable> {
         let source = ScenarioSource::parse(text)?;
         match &self.store {
             Some(store) => source.for_store(store),
@@ -187,12 +190,12 @@ impl Hunt<'_> {
 
     /// An error means that no schedule can get a verdict on this cluster.
     async fn play(&self, schedule: &Schedule, rounds: usize, seed: u64) -> Result<Run, String> {
-        let (began, script) = (Instant::now(), self.parse(&self.text(schedule, rounds)));
-        let script = script.map_err(|it| it.error.message)?;
-        let cluster = (self.boot)(&script.setup)
+        let (began, scenario) = (Instant::now(), self.parse(&self.text(schedule, rounds)));
+        let scenario = scenario.map_err(|it| it.error.message)?;
+        let cluster = (self.boot)(&scenario.setup)
             .await
             .map_err(|error| error.to_string())?;
-        let run = self.play_on(&cluster, &script, seed).await;
+        let run = self.play_on(&cluster, &scenario, seed).await;
         cluster.stop().await;
         Ok(Run {
             took: began.elapsed(),
@@ -203,12 +206,19 @@ impl Hunt<'_> {
     async fn play_on(
         &self,
         cluster: &TemporaryCluster,
-        script: &Script,
+        scenario: &Scenario,
         seed: u64,
     ) -> Result<Run, String> {
-        let (played, findings) =
-            play_script(script, cluster.control.clone(), seed, self.log, self.stop).await?;
-        let plan = plan(script, seed);
+        let mut played = play_live(
+            scenario,
+            cluster.control.clone(),
+            None,
+            seed,
+            self.log,
+            self.stop,
+        )
+        .await?;
+        let plan = plan(scenario, seed);
         let store = store_after(&cluster.control, &played.run, Lang::En).await;
         let store = store.map_err(describe_error)?;
         let bypasses = store.as_ref().map_or(&[][..], |store| &store.bypasses);
@@ -216,34 +226,38 @@ impl Hunt<'_> {
             return Err(why);
         }
 
-        let judge = ScenarioJudge::new(script, &plan, store.as_ref(), &played, &findings);
-        let (mut record, losses) = judge.assess();
+        let judge = ScenarioJudge::new(scenario, &plan, store.as_ref(), &played);
+        let mut outcome = judge.assess();
+        let record = &mut outcome.record;
 
         let is_broken = matches!(record.verdict(), Verdict::Broken(_));
-        let is_kept = !is_broken && why_unobserved(&record).is_none();
+        let is_kept = !is_broken && why_unobserved(record).is_none();
         if is_kept
             && let Some(store) = &store
-            && shows_replication(script, &played)
+            && shows_replication(scenario, &played)
             && let Some(doubt) = find_doubt(&cluster.control, store, &played.run).await
         {
             return Err(doubt.describe(Lang::En));
         }
 
-        let is_doubted = is_broken && judge.weigh_openings(&mut record);
+        let is_doubted = is_broken && judge.weigh_openings(record);
         if is_doubted {
-            judge.withdraw_failure(&mut record);
+            judge.withdraw_failure(record);
         }
 
-        let outcome = ScenarioOutcome::of(&record, &played.run, losses);
+        played.recording = cluster
+            .recording(matches!(record.verdict(), Verdict::Broken(_)))
+            .await;
+        outcome.verdict = record.verdict();
         Ok(Run {
+            findings: Asked {
+                asked: played.asked.clone(),
+            },
+            record: outcome.record.clone(),
+            recording: played.recording.take(),
             is_doubted,
-            recording: cluster
-                .recording(matches!(outcome.verdict, Verdict::Broken(_)))
-                .await,
             played,
-            findings,
             outcome,
-            record,
             took: Duration::ZERO,
         })
     }
@@ -251,11 +265,11 @@ impl Hunt<'_> {
 
 impl Run {
     fn is_broken(&self) -> bool {
-        matches!(self.outcome.verdict, Verdict::Broken(_))
+        matches!(self.outcome.record.verdict(), Verdict::Broken(_))
     }
 
     fn came_about(&self) -> bool {
-        self.findings.count(&ScheduleOutcome::CameAbout) > 0
+        self.played.count(&ScheduleOutcome::CameAbout) > 0
     }
 
     /// Whether another node took over, and a write began afterwards that the first leader did not acknowledge.
@@ -268,7 +282,7 @@ impl Run {
             run.scheduled().any(|it| {
                 it.is_acknowledged()
                     && it.invoked_at > change.at
-                    && self.findings.asked.get(&it.invoked) != run.first_leader.as_ref()
+                    && self.played.asked.get(&it.invoked) != run.first_leader.as_ref()
             })
         })
     }
@@ -286,7 +300,7 @@ impl Run {
             return None;
         }
 
-        let why = why_unobserved(&self.record)?;
+        let why = why_unobserved(&self.outcome.record)?;
         Some(self.crash().unwrap_or(why))
     }
 
@@ -294,7 +308,7 @@ impl Run {
         match self.why_unknown() {
             Some(why) => format!("unknown: {why}"),
             None if self.is_broken() => "BROKEN".to_owned(),
-            None if matches!(self.outcome.verdict, Verdict::Unknown(_)) => {
+            None if matches!(self.outcome.record.verdict(), Verdict::Unknown(_)) => {
                 "no violation, but the promise was not tested".to_owned()
             }
             None if self.came_about() => "kept".to_owned(),
@@ -331,10 +345,10 @@ impl Search {
         self.tallies.entry(shape.name).or_default().add(run);
         self.first_crash = self.first_crash.take().or_else(|| run.crash());
         if run.is_doubted && self.first_doubt.is_none() {
-            self.first_doubt.clone_from(&run.outcome.undecided);
+            self.first_doubt = run.outcome.record.why_unknown();
         }
         if run.why_unknown().is_none() && !run.is_broken() {
-            self.shown.merge(&run.record.of_promise());
+            self.shown.merge(&run.outcome.record.of_promise());
         }
     }
 

@@ -22,8 +22,8 @@ use crate::trials::harness::cluster_driver::{ClusterDriver, OperationKind, Opera
 use crate::trials::harness::live::LiveDriver;
 use crate::trials::harness::recorded_run::RecordedOperation;
 use crate::trials::harness::recorder::SharedRecorder;
+use crate::trials::scenario::Call;
 use crate::trials::scenario::format::{NodeNames, Span};
-use crate::trials::scenario::script::Call;
 
 pub(super) const MAX_CLIENTS: usize = 32;
 pub(super) const MAX_READERS: usize = 8;
@@ -41,7 +41,7 @@ const SWITCH_PERMILLE: u16 = 50;
 /// `clients = { count = 4 }`
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub(super) struct ClientsTable {
+pub(crate) struct ClientsTable {
     pub(super) count: usize,
     /// Default: all nodes.
     pub(super) node: Option<NodeNames>,

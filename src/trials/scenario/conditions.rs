@@ -13,16 +13,15 @@ use crate::trials::harness::cluster_driver::{ClusterDriver, OperationKind, Opera
 use crate::trials::harness::cluster_observation::{Agreement, ClusterObservation};
 use crate::trials::harness::settle::{SettleError, compare};
 use crate::trials::scenario::failure::{Basis, Concern, Mismatch};
-use crate::trials::scenario::format::ConditionTable;
+use crate::trials::scenario::format::Condition;
 use crate::trials::scenario::log_condition::evaluate_log;
 use crate::trials::scenario::narration::Narration;
 use crate::trials::scenario::state_conditions::State;
 use crate::trials::scenario::truth::Truth;
-use crate::trials::scenario::written_condition::Flag;
 
 /// `keys` are all keys of the scenario.
 pub(super) async fn evaluate<D: ClusterDriver>(
-    condition: &ConditionTable,
+    condition: &Condition,
     state: State<'_>,
     driver: &D,
     keys: &[String],
@@ -42,12 +41,12 @@ pub(super) async fn evaluate<D: ClusterDriver>(
 }
 
 async fn evaluate_equal<D: ClusterDriver>(
-    condition: &ConditionTable,
+    condition: &Condition,
     state: State<'_>,
     driver: &D,
     keys: &[String],
 ) -> Truth {
-    let Some(is_expected) = condition.flag(Flag::Equal) else {
+    let Some(is_expected) = condition.equal else {
         return Truth::True;
     };
 
@@ -121,7 +120,7 @@ fn unequal_data(seen: &str) -> Mismatch {
 /// A program may serve reads only at its leader, or let a follower refuse them. If that leaves no node, the leader
 /// stands in for those that the condition names.
 async fn evaluate_key<D: ClusterDriver>(
-    condition: &ConditionTable,
+    condition: &Condition,
     state: State<'_>,
     driver: &D,
 ) -> Truth {
@@ -130,8 +129,8 @@ async fn evaluate_key<D: ClusterDriver>(
     };
     let wanted = WantedKey {
         key: Key::new(key),
-        value: condition.expected_value().map(ToString::to_string),
-        must_exist: !condition.absent,
+        value: condition.value.as_ref().map(ToString::to_string),
+        must_exist: condition.absent != Some(true),
     };
 
     if let Some(names) = &condition.node

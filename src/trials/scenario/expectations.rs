@@ -13,13 +13,10 @@ use crate::trials::chaos::reads::orders_reads;
 use crate::trials::record::{
     BrokenPromise, Claim, Entry, Evidence, Finding, Record, Role, Verdict,
 };
-use crate::trials::scenario::StepFailure;
-use crate::trials::scenario::extras::StepExtras;
-use crate::trials::scenario::findings::{Attempts, ScheduleOutcome, describe_missed};
-use crate::trials::scenario::format::ExpectedVerdict;
-use crate::trials::scenario::script::{Step, StepAction};
+use crate::trials::scenario::played::{Attempts, ScheduleOutcome, describe_missed};
 use crate::trials::scenario::state_conditions::ONLY_SOME_LOSSES;
 use crate::trials::scenario::verdict::ScenarioJudge;
+use crate::trials::scenario::{Action, ExpectedVerdict, Step, StepFailure};
 
 const ENDED_EARLIER: &str = "the run ended earlier";
 const ABANDONED: &str =
@@ -40,16 +37,16 @@ impl ScenarioJudge<'_> {
             let finding = Finding::unobserved("it was ended before its time");
             record.require(Claim::Completion, finding);
         }
-        if let Some(failed) = &self.played.failed {
+        if let Some(failed) = &self.played.failed() {
             record.require(Claim::Step(failed.line), self.failed_step(failed));
         }
 
         self.assess_schedules(promise, &mut record);
-        for (section, steps) in self.script.sections() {
+        for (section, steps) in self.scenario.sections() {
             if !section.schedule {
                 self.assess_steps(steps, &mut record);
             } else if !section.otherwise && !self.has_begun(&steps) {
-                let line = self.script.steps[steps.start].line;
+                let line = self.scenario.steps[steps.start].line;
                 record.note_untested(Claim::Schedule(line), ENDED_EARLIER);
             }
         }
@@ -59,7 +56,7 @@ impl ScenarioJudge<'_> {
     }
 
     fn failed_step(&self, StepFailure { line, what }: &StepFailure) -> Finding {
-        let failure = self.findings.failure.as_ref();
+        let failure = self.played.failure.as_ref();
 
         if failure.is_some_and(|failure| failure.mismatch.is_unobserved) {
             Finding::unobserved(format!("line {line}: {what}"))
@@ -69,7 +66,7 @@ impl ScenarioJudge<'_> {
     }
 
     fn has_begun(&self, steps: &Range<usize>) -> bool {
-        let mut begun = self.findings.sections.iter();
+        let mut begun = self.played.sections.iter();
         begun.any(|section| section.steps == *steps)
     }
 
@@ -80,7 +77,7 @@ impl ScenarioJudge<'_> {
             None => Role::Required,
         };
 
-        for schedule in &self.findings.schedules {
+        for schedule in &self.played.schedules {
             let claim = Claim::Schedule(schedule.line);
             match &schedule.outcome {
                 ScheduleOutcome::CameAbout => {
@@ -96,14 +93,14 @@ impl ScenarioJudge<'_> {
     }
 
     fn assess_steps(&self, positions: Range<usize>, record: &mut Record) {
-        let failed_line = self.played.failed.as_ref().map(|failed| failed.line);
+        let failed_line = self.played.failure.as_ref().map(|failure| failure.line);
 
         for position in positions {
-            let step = &self.script.steps[position];
-            let has_entry = failed_line == Some(step.line)
-                || self.findings.hidden_waits.contains_key(&step.line);
+            let step = &self.scenario.steps[position];
+            let has_entry =
+                failed_line == Some(step.line) || self.played.hidden_waits.contains_key(&step.line);
 
-            if !has_entry && expects(step, &self.script.extras[position]) {
+            if !has_entry && expects(step) {
                 let finding = self.played_step(step, position);
                 record.add(Claim::Step(step.line), Role::Optional, finding);
             }
@@ -111,13 +108,13 @@ impl ScenarioJudge<'_> {
     }
 
     fn played_step(&self, step: &Step, position: usize) -> Finding {
-        if !matches!(step.action, StepAction::Always(_)) {
-            let times = self.findings.times_played.get(&position).copied();
+        if !matches!(step.action, Action::Always(_)) {
+            let times = self.played.times_played.get(&position).copied();
             let evidence = Evidence::of(times.unwrap_or(0), "time", "times");
             return Finding::held_if(evidence, ENDED_EARLIER);
         }
 
-        let polls = self.findings.polls.get(&step.line).copied();
+        let polls = self.played.polls.get(&step.line).copied();
         let polls = polls.unwrap_or_default();
         let limit = (polls.hidden > 0).then(|| {
             let all = polls.shown + polls.hidden;
@@ -132,29 +129,34 @@ impl ScenarioJudge<'_> {
 
     /// Names what the file itself has taken out of the run, and what the store cannot show of it.
     fn note_exemptions(&self, record: &mut Record) {
-        let mode = self.script.setup.mode;
-        for line in &self.script.skipped_lines {
+        let mode = self.scenario.setup.mode;
+        for line in &self.scenario.skipped_lines {
             let why = format!("skipped by only-in, because the mode is {mode}");
             record.note_untested(Claim::Step(*line), why);
         }
-        for line in &self.script.unawaited_lines {
-            record.note_untested(Claim::Step(*line), UNAWAITED);
+        for step in self
+            .scenario
+            .steps
+            .iter()
+            .filter(|step| has_unawaited_expect(step))
+        {
+            record.note_untested(Claim::Step(step.line), UNAWAITED);
         }
-        for (line, node) in &self.findings.hidden_waits {
+        for (line, node) in &self.played.hidden_waits {
             let why = format!("{node} gave no status, so only the other nodes met the condition");
             record.add(Claim::Step(*line), Role::Optional, Finding::unobserved(why));
         }
-        for StepFailure { line, what } in &self.findings.retried {
+        for StepFailure { line, what } in &self.played.retried {
             let why = format!("an attempt failed, and its section began again: {what}");
             record.note_untested(Claim::Step(*line), why);
         }
-        if orders_reads(self.script.promise) {
-            for step in self.script.steps.iter().filter(|step| polls_key(step)) {
+        if orders_reads(self.scenario.promise) {
+            for step in self.scenario.steps.iter().filter(|step| polls_key(step)) {
                 record.note_untested(Claim::Step(step.line), POLLED_READS);
             }
         }
-        if self.findings.ignores_invariants {
-            let why = if self.script.missing_rules.is_empty() {
+        if self.played.ignores_invariants {
+            let why = if self.scenario.setup.missing_rules.is_empty() {
                 NO_INVARIANTS
             } else {
                 NO_INVARIANTS_WITHOUT_RULE
@@ -166,7 +168,12 @@ impl ScenarioJudge<'_> {
         if self.judge.subject().is_in_process() {
             return;
         }
-        for step in self.script.steps.iter().filter(|step| counts_losses(step)) {
+        for step in self
+            .scenario
+            .steps
+            .iter()
+            .filter(|step| counts_losses(step))
+        {
             let line = step.line;
             let why = format!("`lost` of the step in line {line} is not checked");
             record.require(Claim::Step(line), Finding::unsupported(why));
@@ -185,7 +192,7 @@ impl ScenarioJudge<'_> {
         losses: &Losses,
         promise: &mut Record,
     ) {
-        let expected = self.script.verdict;
+        let expected = self.scenario.verdict;
         let finding = match expected {
             ExpectedVerdict::Kept => return,
             ExpectedVerdict::Broken => self.expected_violation(promise),
@@ -220,7 +227,7 @@ impl ScenarioJudge<'_> {
         match promise.verdict() {
             Verdict::Unknown(why) => Finding::unobserved(why),
             Verdict::Broken(_) => Finding::untested("the cluster has violated an invariant"),
-            Verdict::Kept if self.script.promise == Expect::NoLostAcks => self.without_losses(
+            Verdict::Kept if self.scenario.promise == Expect::NoLostAcks => self.without_losses(
                 promise,
                 "expected the promise to be broken, but it was kept",
             ),
@@ -265,7 +272,7 @@ impl ScenarioJudge<'_> {
     fn is_unexpected(&self, entry: &Entry) -> bool {
         // While the nodes differ, a missing write may yet return.
         let hides_losses =
-            self.script.verdict == ExpectedVerdict::Lost && entry.claim == Claim::Convergence;
+            self.scenario.verdict == ExpectedVerdict::Lost && entry.claim == Claim::Convergence;
 
         entry.finding.is_violated() && (self.is_invariant(entry) || hides_losses)
     }
@@ -273,7 +280,7 @@ impl ScenarioJudge<'_> {
     /// Whether no file can expect a violation of this entry. Without a rule of Raft, a term can have two leaders.
     fn is_invariant(&self, entry: &Entry) -> bool {
         let is_unprotected =
-            entry.claim == Claim::OneLeader && !self.script.missing_rules.is_empty();
+            entry.claim == Claim::OneLeader && !self.scenario.setup.missing_rules.is_empty();
 
         entry.role == Role::Invariant && !is_unprotected
     }
@@ -303,18 +310,23 @@ fn completed_rounds(attempts: &Attempts) -> Finding {
 }
 
 /// Whether a step can fail because of what the nodes do.
-fn expects(step: &Step, extras: &StepExtras) -> bool {
+fn expects(step: &Step) -> bool {
     let expects_response = match &step.action {
-        StepAction::Operation(operation) => !operation.expect.is_empty() && !extras.background,
-        _ => extras.http.is_some(),
+        Action::Operation(operation) => !operation.expected().is_empty() && !step.background,
+        action => matches!(action, Action::Http(_)),
     };
-    let expects_event = extras.elects.is_some() || extras.awaits.is_some();
+    let expects_event = matches!(step.action, Action::Elects(_)) || step.awaits.is_some();
 
     step.conditions().next().is_some()
         || step.at_least.is_some()
         || expects_response
         || expects_event
-        || extras.one_leader_per_term
+        || step.one_leader_per_term
+}
+
+fn has_unawaited_expect(step: &Step) -> bool {
+    step.background
+        && matches!(&step.action, Action::Operation(operation) if operation.expect.is_some())
 }
 
 fn polls_key(step: &Step) -> bool {

@@ -28,7 +28,7 @@ const QUOTED_ANSWER: usize = 300;
 /// `http = { request = "PUT /key/name", body = '"Alice"', status = 200, json = { success = true } }`
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct HttpTable {
+pub(crate) struct HttpTable {
     /// Default: the leader. A group gets one request for each node.
     node: Option<Target>,
     pub(super) request: RequestLine,

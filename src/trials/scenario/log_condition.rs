@@ -1,6 +1,6 @@
 //! The condition on a node's log: `log = { key = "color", value = "green", is = "committed" }`.
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::Value as Json;
 
 use crate::base::event::event_text::{Lang, say};
@@ -10,21 +10,21 @@ use crate::model::recording::shorten;
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::node_log::NodeLog;
 use crate::trials::scenario::failure::{Concern, Mismatch};
-use crate::trials::scenario::format::ConditionTable;
+use crate::trials::scenario::format::Condition;
 use crate::trials::scenario::narration::Narration;
 use crate::trials::scenario::state_conditions::State;
 use crate::trials::scenario::truth::Truth;
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[serde(expecting = "a table with key, value and is")]
 pub(crate) struct LogCondition {
-    key: String,
+    pub(super) key: String,
     value: Json,
     is: EntryState,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 enum EntryState {
     Committed,
@@ -35,11 +35,11 @@ enum EntryState {
 
 /// Evaluates the entry `log` on the nodes that `condition` names, or else on the leader.
 pub(super) async fn evaluate_log(
-    condition: &ConditionTable,
+    condition: &Condition,
     state: State<'_>,
     driver: &impl ClusterDriver,
 ) -> Truth {
-    let Some(expected) = condition.log() else {
+    let Some(expected) = &condition.log else {
         return Truth::True;
     };
 

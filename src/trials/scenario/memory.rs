@@ -7,10 +7,8 @@ use rustix::process::{Resource, getrlimit};
 use toml_parser::Source;
 use toml_parser::lexer::TokenKind;
 
-use crate::trials::scenario::extras::StepExtras;
-use crate::trials::scenario::format::StepTable;
+use crate::trials::scenario::Step;
 use crate::trials::scenario::parse_error::{ParseError, line_at};
-use crate::trials::scenario::script::Step;
 
 /// The estimate adds up all stages of reading, so the real peak is lower.
 const MAX_BYTES: u64 = 3 << 30;
@@ -23,8 +21,8 @@ const ITEM_BYTES: usize = 96;
 const ARRAY_BYTES: usize = 256;
 /// One node of a B-tree.
 const TABLE_BYTES: usize = 1280;
-/// A step exists as a table and as a `Step`, and its extras move from one list to another.
-const STEP_BYTES: usize = size_of::<StepTable>() + size_of::<Step>() + 2 * size_of::<StepExtras>();
+/// The list of the steps doubles as it grows, and is then copied once.
+const STEP_BYTES: usize = 3 * size_of::<Step>();
 
 pub(super) fn check(text: &str) -> Result<(), ParseError> {
     let limit = limit();

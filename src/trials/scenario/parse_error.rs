@@ -3,6 +3,8 @@
 use std::fmt;
 use std::ops::Range;
 
+use toml::de::DeTable;
+
 use crate::base::pasted;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,22 +36,18 @@ impl ParseError {
         }
     }
 
-    /// Converts an error of the TOML parser, and finds the key in its line.
+    /// Converts an error of the TOML parser, which has a position but no key.
     pub(super) fn of_toml(text: &str, error: &toml::de::Error) -> ParseError {
-        let line = line_at(text, error.span().map_or(0, |span| span.start));
-        let written = text.lines().nth(line - 1).unwrap_or_default();
-        let key = written.split_once('=').map(|(key, _)| key.trim());
+        let offset = error.span().map_or(0, |span| span.start);
+        let line = line_at(text, offset);
+        let key = key_of_step(text, offset).or_else(|| key_of_line(text, line));
 
         let message = match pasted::behind_toml_error(text, error) {
             Some(mistake) => format!("this line has {}", mistake.advice),
             None => error.message().trim().replace('\n', ": "),
         };
 
-        ParseError {
-            line,
-            key: key.filter(|key| !key.is_empty()).map(str::to_owned),
-            message,
-        }
+        ParseError { line, key, message }
     }
 }
 
@@ -59,62 +57,33 @@ pub(super) fn line_at(text: &str, offset: usize) -> usize {
     before.filter(|byte| *byte == b'\n').count() + 1
 }
 
-/// A mistake in one key of a step. [`StepSource::locate`] adds its line.
-pub(super) struct KeyError {
-    key: &'static str,
-    message: String,
+/// Returns the key of a step that has the byte at `offset` in its name or its value. A line may have several keys.
+fn key_of_step(text: &str, offset: usize) -> Option<String> {
+    let root = DeTable::parse(text).ok()?;
+    let steps = root.get_ref().get("step")?.get_ref().as_array()?;
+
+    let tables = steps.iter().filter_map(|step| step.get_ref().as_table());
+    let mut entries = tables.flat_map(|table| table.iter());
+    let (key, _) = entries
+        .find(|(key, value)| key.span().contains(&offset) || value.span().contains(&offset))?;
+    Some(key.get_ref().to_string())
 }
 
-impl KeyError {
-    pub(super) fn new(key: &'static str, message: impl Into<String>) -> KeyError {
-        KeyError {
-            key,
-            message: message.into(),
-        }
-    }
-
-    /// Returns a function for `map_err` that blames `key` for a message.
-    pub(super) fn of<M: Into<String>>(key: &'static str) -> impl Fn(M) -> KeyError {
-        move |message| KeyError::new(key, message)
-    }
+fn key_of_line(text: &str, line: usize) -> Option<String> {
+    let (key, _) = text.lines().nth(line - 1)?.split_once('=')?;
+    let key = key.trim();
+    (!key.is_empty()).then(|| key.to_owned())
 }
 
-/// The position of a step in the file.
-pub(super) struct StepSource<'a> {
-    pub(super) text: &'a str,
-    pub(super) first_line: usize,
-}
+/// The offsets at which the lines of a text end. Calling [`line_at`] for each step would take quadratic time.
+pub(super) struct Lines(Vec<usize>);
 
-impl StepSource<'_> {
-    pub(super) fn locate(&self, error: KeyError) -> ParseError {
-        ParseError {
-            line: self.line_of(error.key).unwrap_or(self.first_line),
-            key: Some(error.key.to_owned()),
-            message: error.message,
-        }
+impl Lines {
+    pub(super) fn of(text: &str) -> Lines {
+        Lines(text.match_indices('\n').map(|(end, _)| end).collect())
     }
 
-    /// Returns an error about the step as a whole.
-    pub(super) fn error(&self, message: &str) -> ParseError {
-        ParseError {
-            line: self.first_line,
-            key: None,
-            message: message.to_owned(),
-        }
-    }
-
-    /// Searches the lines up to the next table for one that begins with `key`.
-    fn line_of(&self, key: &str) -> Option<usize> {
-        let numbered = (1..).zip(self.text.lines());
-
-        for (number, line) in numbered.skip(self.first_line - 1) {
-            if number > self.first_line && line.starts_with('[') {
-                break;
-            }
-            if line.split('=').next().map(str::trim) == Some(key) {
-                return Some(number);
-            }
-        }
-        None
+    pub(super) fn at(&self, offset: usize) -> usize {
+        self.0.partition_point(|end| *end < offset) + 1
     }
 }

@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::trials::scenario::format::{ConditionTable, ExpectedReplies, either};
+use crate::trials::scenario::format::{Condition, Either, ExpectedReplies};
 use crate::trials::scenario::narration::Narration;
 
 const MIN_CHOICES: usize = 2;
@@ -41,8 +41,7 @@ pub(crate) struct Choice {
     /// The answer to the last operation of the experiment.
     pub(super) reply: Option<ExpectedReplies>,
     /// The cluster at the end of the experiment.
-    #[serde(default, deserialize_with = "either")]
-    pub(super) state: Option<ConditionTable>,
+    state: Option<Either<Condition>>,
 }
 
 impl Question {
@@ -50,8 +49,8 @@ impl Question {
         narration(&self.ask, self.ask_fr.as_deref())
     }
 
-    pub(super) fn states(&self) -> impl Iterator<Item = &ConditionTable> {
-        self.choices.iter().flat_map(|choice| &choice.state)
+    pub(super) fn states(&self) -> impl Iterator<Item = &Condition> {
+        self.choices.iter().filter_map(Choice::state)
     }
 
     /// Returns why no run could answer the question.
@@ -75,6 +74,10 @@ impl Choice {
 
     pub(crate) fn reason(&self) -> Narration {
         narration(&self.why, self.why_fr.as_deref())
+    }
+
+    pub(super) fn state(&self) -> Option<&Condition> {
+        self.state.as_ref().map(|state| &state.0)
     }
 
     pub(crate) fn depends_on_state(&self) -> bool {

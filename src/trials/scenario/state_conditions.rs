@@ -19,11 +19,10 @@ use crate::base::types::{NodeId, Term};
 use crate::model::faults::target::Target;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::scenario::failure::Mismatch;
-use crate::trials::scenario::format::{ConditionTable, ExpectedTerm};
+use crate::trials::scenario::format::{Condition, ExpectedTerm};
 use crate::trials::scenario::narration::Narration;
 use crate::trials::scenario::selectors::Selectors;
 use crate::trials::scenario::truth::Truth;
-use crate::trials::scenario::written_condition::Flag;
 
 pub(super) const ONLY_SOME_LOSSES: &str =
     "cluster sees only some losses while an external store runs";
@@ -38,9 +37,9 @@ pub(super) struct State<'a> {
 }
 
 impl State<'_> {
-    pub(super) fn evaluate(&self, condition: &ConditionTable) -> Truth {
+    pub(super) fn evaluate(&self, condition: &Condition) -> Truth {
         let mut entries = Vec::new();
-        entries.extend(condition.flag(Flag::Settled).map(|is| self.settled(is)));
+        entries.extend(condition.settled.map(|is| self.settled(is)));
         entries.extend(condition.leaders.map(|count| self.leaders(count)));
         entries.extend(condition.max_leaders.map(|max| self.max_leaders(max)));
 

@@ -1,4 +1,4 @@
-//! Judges a scenario: fills the `Record` of its run, and gives the released [`ScenarioOutcome`] as a view of it.
+//! Judges a scenario: fills the `Record` of its run.
 //!
 //! A failure must not blame a correct store, so one that may come from the test is taken back. `cluster run` takes
 //! these stages, of which hunts and checks use only some:
@@ -19,43 +19,32 @@ use crate::trials::chaos::measures::{Measures, measure};
 use crate::trials::chaos::openings::describe_doubt;
 use crate::trials::chaos::verdict::{Judge, ScenarioFacts};
 use crate::trials::harness::recorded_run::RecordedRun;
-use crate::trials::record::{Claim, Record, Verdict};
+use crate::trials::record::{Claim, Record};
 use crate::trials::scenario::check::Level;
-use crate::trials::scenario::findings::Findings;
-use crate::trials::scenario::format::{ConditionTable, ExpectedVerdict};
-use crate::trials::scenario::full_script::Script;
-use crate::trials::scenario::script::{Step, StepAction};
-use crate::trials::scenario::written_condition::Flag;
-use crate::trials::scenario::{PlayedScenario, Scenario, StepFailure};
+use crate::trials::scenario::{
+    Action, Condition, ExpectedVerdict, PlayedScenario, Scenario, Step, StepFailure,
+};
 
 /// The line of a failure that belongs to no step.
 pub(super) const END_OF_RUN: usize = 0;
 
-#[derive(Debug)]
-pub struct ScenarioOutcome {
-    pub verdict: Verdict,
-    pub losses: Losses,
-    pub measures: Measures,
-    /// The step whose expectation was not met, if any.
-    pub failed: Option<StepFailure>,
-    /// Why the run cannot be judged, if so.
-    pub undecided: Option<String>,
+/// A judged run.
+pub(crate) struct ScenarioOutcome {
+    pub(crate) verdict: crate::trials::record::Verdict,
+    pub(crate) record: Record,
+    pub(crate) losses: Losses,
+    pub(crate) measures: Measures,
 }
 
 impl ScenarioOutcome {
-    pub(crate) fn of(record: &Record, run: &RecordedRun, losses: Losses) -> ScenarioOutcome {
-        ScenarioOutcome {
-            verdict: record.verdict(),
-            losses,
-            measures: measure(run),
-            failed: describe_failure(record),
-            undecided: record.why_unknown(),
-        }
+    /// Returns the expectation that was not met, if any.
+    pub(crate) fn failed(&self) -> Option<StepFailure> {
+        describe_failure(&self.record)
     }
 
     /// Returns `None` if the run cannot be judged.
-    pub fn is_as_expected(&self) -> Option<bool> {
-        match (&self.failed, &self.undecided) {
+    pub(crate) fn is_as_expected(&self) -> Option<bool> {
+        match (self.record.failure(), self.record.why_unknown()) {
             (Some(_), _) => Some(false),
             (None, None) => Some(true),
             (None, Some(_)) => None,
@@ -79,14 +68,6 @@ fn describe_failure(record: &Record) -> Option<StepFailure> {
     Some(StepFailure { line, what })
 }
 
-pub fn judge(scenario: &Scenario, plan: &Plan, played: &PlayedScenario) -> ScenarioOutcome {
-    let script = Script::from(scenario);
-    let findings = Findings::default();
-
-    let (record, losses) = ScenarioJudge::new(&script, plan, None, played, &findings).assess();
-    ScenarioOutcome::of(&record, &played.run, losses)
-}
-
 /// Returns the judge of a scenario's promise. `None` is the built-in store.
 pub(super) fn judge_for<'a>(plan: &'a Plan, store: Option<&'a StoreInfo>) -> Judge<'a> {
     Judge {
@@ -96,26 +77,24 @@ pub(super) fn judge_for<'a>(plan: &'a Plan, store: Option<&'a StoreInfo>) -> Jud
     }
 }
 
-/// Judges one run of a script.
+/// Judges one run of a scenario.
 pub(crate) struct ScenarioJudge<'a> {
-    pub(super) script: &'a Script,
+    pub(super) scenario: &'a Scenario,
     pub(super) judge: Judge<'a>,
     pub(super) played: &'a PlayedScenario,
-    pub(super) findings: &'a Findings,
 }
 
 impl<'a> ScenarioJudge<'a> {
     /// `store` must be fetched after the run. `None` is the built-in store.
     pub(crate) fn new(
-        script: &'a Script,
+        scenario: &'a Scenario,
         plan: &'a Plan,
         store: Option<&'a StoreInfo>,
         played: &'a PlayedScenario,
-        findings: &'a Findings,
     ) -> ScenarioJudge<'a> {
         let facts = ScenarioFacts {
-            asked: &findings.asked,
-            clock: &findings.clock,
+            asked: &played.asked,
+            clock: &played.clock,
         };
         let judge = Judge {
             scenario: Some(facts),
@@ -123,14 +102,13 @@ impl<'a> ScenarioJudge<'a> {
         };
 
         ScenarioJudge {
-            script,
+            scenario,
             judge,
             played,
-            findings,
         }
     }
 
-    pub(crate) fn assess(&self) -> (Record, Losses) {
+    pub(crate) fn assess(&self) -> ScenarioOutcome {
         let run = &self.played.run;
         let losses = self.judge.losses(run);
         let mut promise = self.judge.assess(run, &losses);
@@ -143,31 +121,37 @@ impl<'a> ScenarioJudge<'a> {
         if let Some(why) = self.judge.bypass() {
             record.doubt(Claim::Reach, why);
         }
-        (record, losses)
+
+        ScenarioOutcome {
+            verdict: record.verdict(),
+            record,
+            losses,
+            measures: measure(run),
+        }
     }
 
     /// Returns whether the failure may come from connections that opened during a cut, which a real network would not
     /// allow (see `trials/chaos/openings.rs`). There are three cases:
     ///
     /// - Nothing has failed, or no such connection can explain the failure: returns `false`.
-    /// - The run has a violation that the script forbids, and that they cannot explain: makes that violation the
+    /// - The run has a violation that the scenario forbids, and that they cannot explain: makes that violation the
     ///   verdict, and returns `false`.
     /// - Otherwise: returns `true`, and changes nothing. The caller decides whether to withdraw the failure.
     pub(crate) fn weigh_openings(&self, record: &mut Record) -> bool {
         let run = &self.played.run;
-        let failed_step = self.findings.failure.as_ref();
+        let failed_step = self.played.failure.as_ref();
 
         // A check also fails at a step that could not observe the nodes.
-        let fails_check = self.script.check.is_some() && failed_step.is_some();
+        let fails_check = self.scenario.check.is_some() && failed_step.is_some();
         let has_failed = record.failure().is_some() || fails_check;
         let is_final = failed_step.is_some_and(|failure| failure.is_final);
         if !has_failed || is_final || !self.judge.has_doubtful_openings(run) {
             return false;
         }
 
-        // A violation upholds the failure only if it would fail the script by itself.
+        // A violation upholds the failure only if it would fail the scenario by itself.
         let forbids_violations =
-            self.script.is_judged() && self.script.verdict == ExpectedVerdict::Kept;
+            self.scenario.is_judged() && self.scenario.verdict == ExpectedVerdict::Kept;
         if forbids_violations && let Some((claim, sure)) = self.judge.sure_violation(run, record) {
             record.uphold(claim, sure);
             return false;
@@ -189,14 +173,14 @@ impl<'a> ScenarioJudge<'a> {
         record.doubt(Claim::Connecting, format!("{seen}; but {doubt}"));
     }
 
-    /// Adds to a failure that a repeated request may be its cause, if the script allows that.
+    /// Adds to a failure that a repeated request may be its cause, if the scenario allows that.
     pub(crate) fn doubt_duplicates(&self, record: &mut Record) {
         let repeats_requests = self
             .judge
             .store
             .is_some_and(StoreInfo::duplicates_are_requests);
 
-        if repeats_requests && self.script.may_repeat_forwarded() {
+        if repeats_requests && self.scenario.may_repeat_forwarded() {
             let doubt = duplicates::doubt(Lang::En);
             record.annotate_violation(&format!(
                 "{doubt}; in a step with duplicate, spare-leader = true rules that out"
@@ -205,7 +189,7 @@ impl<'a> ScenarioJudge<'a> {
     }
 }
 
-impl Script {
+impl Scenario {
     /// Returns whether the history counts. Otherwise the run needs no final reads.
     pub(super) fn is_judged(&self) -> bool {
         let Some(check) = &self.check else {
@@ -217,62 +201,65 @@ impl Script {
 
         // Below the level `raft`, a program promises nothing about its history, so only the file's own expectation
         // counts.
-        self.scenario.promise != Expect::Promised || self.scenario.verdict != ExpectedVerdict::Kept
+        self.promise != Expect::Promised || self.verdict != ExpectedVerdict::Kept
     }
 
     /// Whether a step may make the proxy repeat a write that a follower forwards.
     pub(super) fn may_repeat_forwarded(&self) -> bool {
-        self.steps_with_extras().any(|(step, extras)| {
-            let duplicates = matches!(&step.action, StepAction::Fault(fault) if fault.duplicates());
+        self.steps.iter().any(|step| {
+            let Action::Fault(fault, extras) = &step.action else {
+                return false;
+            };
+
             // A check holds copies of the leader's requests, to test late replication.
-            let copies = extras.of_links().hold == Some(Hold::Copies) && self.check.is_none();
-            (duplicates && !extras.spare_leader) || copies
+            let copies = extras.hold == Some(Hold::Copies) && self.check.is_none();
+            (fault.duplicates() && !extras.spares_leader) || copies
         })
     }
 }
 
 /// Whether a pass of `played` would say that writes reach other nodes. Nodes that only share a folder would pass, too,
 /// so the caller must then check that the traffic between the nodes can have carried the writes.
-pub(crate) fn shows_replication(script: &Script, played: &PlayedScenario) -> bool {
-    if played.failed.is_some() {
+pub(crate) fn shows_replication(scenario: &Scenario, played: &PlayedScenario) -> bool {
+    if played.failure.is_some() {
         return false;
     }
 
-    let mut conditions = script.steps.iter().flat_map(Step::conditions);
-    conditions.any(expects_write_at_node) || relies_on_replicated_write(script, &played.run)
+    let mut conditions = scenario.steps.iter().flat_map(Step::conditions);
+    conditions.any(expects_write_at_node) || relies_on_replicated_write(scenario, &played.run)
 }
 
 /// Returns how long a check lets a write take to reach the other nodes, or `None` if it claims no copies there.
-pub(super) fn allowed_lag(script: &Script) -> Option<Micros> {
-    let check = script.check.as_ref()?;
-    let is_about_copies = |condition: &ConditionTable| {
+pub(super) fn allowed_lag(scenario: &Scenario) -> Option<Micros> {
+    let check = scenario.check.as_ref()?;
+    let is_about_copies = |condition: &Condition| {
         expects_write_at_node(condition)
-            || condition.flag(Flag::Equal) == Some(true)
+            || condition.equal == Some(true)
             || (check.title_if_forwarded.is_some() && condition.key.is_some())
     };
 
-    let steps = script.steps.iter();
+    let steps = scenario.steps.iter();
     let waits = steps.filter(|step| step.conditions().any(is_about_copies));
     waits.map(|step| step.timeout).max()
 }
 
 /// Whether a condition looks for a value or a log entry at nodes that it names.
-fn expects_write_at_node(condition: &ConditionTable) -> bool {
-    let expects_write = condition.expected_value().is_some() || condition.log().is_some();
+fn expects_write_at_node(condition: &Condition) -> bool {
+    let expects_write = condition.value.is_some() || condition.log.is_some();
     expects_write && condition.node.is_some()
 }
 
 /// Whether a write was acknowledged, and the run may have looked for it at another node.
-fn relies_on_replicated_write(script: &Script, run: &RecordedRun) -> bool {
+fn relies_on_replicated_write(scenario: &Scenario, run: &RecordedRun) -> bool {
     let has_write = run
         .operations
         .iter()
         .any(|operation| operation.is_acknowledged());
 
-    let has_final_reads = script.is_judged();
+    let has_final_reads = scenario.is_judged();
     let may_have_changed_leader = !run.faults.is_empty();
-    let mut conditions = script.steps.iter().flat_map(Step::conditions);
-    let compares_replicas = conditions.any(|condition| condition.flag(Flag::Equal) == Some(true));
+    let mut conditions = scenario.steps.iter().flat_map(Step::conditions);
+    let compares_replicas = conditions.any(|condition| condition.equal == Some(true));
     let has_read_at_one_node = run
         .scheduled()
         .any(|operation| !operation.is_write() && operation.asked_one_node);

@@ -62,9 +62,22 @@ fn section_begins_again_only_if_its_remembered_leader_has_changed() {
 }
 
 #[test]
+fn simulator_refuses_a_live_key_in_its_line() {
+    let home = TempDir::new().expect("a directory");
+    let file = written(
+        &home,
+        "name = 'x'\n[[step]]\nafter = 'leader'\nclients.count = 1",
+    );
+
+    let refused = run(&home, &["--sim", &file]).assert().code(2);
+    refused.stderr(predicates::str::contains(
+        "line 4, clients: only `cluster run` without --sim",
+    ));
+}
+
+#[test]
 fn wrong_keys_are_refused_with_the_reason() {
     for (step, why) in [
-        ("clients.count = 1", "without --sim"),
         ("clients.count = 33", "from 0 to 32"),
         ("clients = { count = 1, keys = [] }", "at least one key"),
         (

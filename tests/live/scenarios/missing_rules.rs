@@ -90,13 +90,6 @@ fn mistakes_name_the_key_and_what_is_expected() {
 }
 
 #[test]
-fn library_refuses_the_key_that_it_cannot_carry() {
-    let read = cluster::scenario::Scenario::read(&restart_without("no-op", ""));
-
-    assert_eq!(read.expect_err("a refusal").key.as_deref(), Some("without"));
-}
-
-#[test]
 fn chaos_that_passes_names_the_missing_rule() {
     let home = TempDir::new().expect("a directory");
     let up = "--raft --without no-op";

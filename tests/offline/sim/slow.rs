@@ -11,7 +11,7 @@ fn assert_plays(mode: &str, steps: &str) {
     for seed in 1..=5 {
         let played = play_simulated(&scenario, seed, &|_| {});
         let steps: Vec<String> = played.steps.iter().map(|step| step.what.clone()).collect();
-        assert_eq!(played.failed, None, "{mode}, seed {seed}: {steps:#?}");
+        assert_eq!(played.failed(), None, "{mode}, seed {seed}: {steps:#?}");
     }
 }
 

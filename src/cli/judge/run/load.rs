@@ -10,16 +10,15 @@ use crate::cli::judge::run::Run;
 use crate::cli::shared::{CliError, GlobalArgs, notices};
 use crate::external::launch::Nodes;
 use crate::external::processes::EngineSpec;
-use crate::trials::scenario::ParseError;
 use crate::trials::scenario::engine::ScenarioSource;
-use crate::trials::scenario::full_script::Script;
+use crate::trials::scenario::{ParseError, Scenario};
 
 /// Reads the scenario for the store that the command line or the file chooses.
 pub(super) fn read_scenario(
     args: &Run,
     file: &Path,
     global: &GlobalArgs,
-) -> Result<(Script, Nodes), CliError> {
+) -> Result<(Scenario, Nodes), CliError> {
     let invalid = |mistake| invalid(file, &mistake);
     let text = read_argument(file)?;
     let mut source = ScenarioSource::parse(&text).map_err(invalid)?;
@@ -33,8 +32,8 @@ pub(super) fn read_scenario(
     match (sites, engine) {
         (None, None) => Ok((source.for_built_in(None).map_err(invalid)?, Nodes::BuiltIn)),
         (None, Some(engine)) => {
-            let script = for_engine(source, &engine, global).map_err(invalid)?;
-            Ok((script, engine.into()))
+            let scenario = for_engine(source, &engine, global).map_err(invalid)?;
+            Ok((scenario, engine.into()))
         }
         (Some(_), _) if args.sim => {
             let message = "--sim is not possible with leaders: \
@@ -47,8 +46,8 @@ pub(super) fn read_scenario(
             Err(CliError::usage(message).hint("leave out --engine, --exec and --compose"))
         }
         (Some(sites), None) => {
-            let script = source.for_sites(sites).map_err(invalid)?;
-            Ok((script, Nodes::Sites(sites)))
+            let scenario = source.for_sites(sites).map_err(invalid)?;
+            Ok((scenario, Nodes::Sites(sites)))
         }
     }
 }
@@ -68,12 +67,12 @@ fn for_engine(
     mut source: ScenarioSource,
     engine: &EngineSpec,
     global: &GlobalArgs,
-) -> Result<Script, ParseError> {
+) -> Result<Scenario, ParseError> {
     if let Some(nodes) = engine.listed_nodes() {
         source.set_ids(nodes.iter().map(|node| node.id.clone()).collect());
     }
     let ignored = source.built_in_keys().join(", ");
-    let script = source
+    let scenario = source
         .for_store(&engine.store())
         .map_err(|unplayable| unplayable.error)?;
 
@@ -81,7 +80,7 @@ fn for_engine(
         let note = format!("note: only the built-in store uses {ignored} in [cluster]");
         notices::note(global, &note);
     }
-    Ok(script)
+    Ok(scenario)
 }
 
 fn load_engine(

@@ -34,9 +34,7 @@ use crate::trials::chaos::reach::store_after;
 use crate::trials::chaos::replication;
 use crate::trials::harness::observer::describe_error;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
-use crate::trials::scenario::findings::Findings;
-use crate::trials::scenario::full_script::Script;
-use crate::trials::scenario::verdict::{ScenarioJudge, ScenarioOutcome, shows_replication};
+use crate::trials::scenario::verdict::{ScenarioJudge, shows_replication};
 use crate::trials::scenario::{self, LogFn, PlayedScenario, Scenario};
 
 const DEFAULT_SIM_SEED: u64 = 1;
@@ -125,14 +123,14 @@ async fn play(
     global: &GlobalArgs,
     ending: &Ending<'_>,
 ) -> Result<(), CliError> {
-    let (script, nodes) = load::read_scenario(args, file, global)?;
+    let (scenario, nodes) = load::read_scenario(args, file, global)?;
     if args.sim {
-        script
+        scenario
             .refuse_live_keys()
             .map_err(|mistake| invalid(file, &mistake))?;
     }
     if args.check {
-        return print_checked(file, &script, global);
+        return print_checked(file, &scenario, global);
     }
     output_file::check_writable(args.html.as_ref())?;
 
@@ -140,8 +138,8 @@ async fn play(
     let experiment = Experiment {
         args,
         file,
-        plan: scenario::plan(&script, seed),
-        script,
+        plan: scenario::plan(&scenario, seed),
+        scenario,
         seed,
     };
     experiment.announce(&nodes, global);
@@ -153,7 +151,7 @@ async fn play(
         && let Some(private) = temporary_cluster::in_private_networks(&nodes, global).await
     {
         report = experiment.run(private, global).await?;
-        report.record.note_first_run();
+        report.outcome.record.note_first_run();
     }
 
     ending.name_network(report.store.as_ref(), Lang::En);
@@ -176,7 +174,7 @@ fn print_checked(file: &Path, scenario: &Scenario, global: &GlobalArgs) -> Resul
 struct Experiment<'a> {
     args: &'a Run,
     file: &'a Path,
-    script: Script,
+    scenario: Scenario,
     plan: Arc<Plan>,
     seed: u64,
 }
@@ -184,8 +182,6 @@ struct Experiment<'a> {
 /// One run, before it is judged.
 struct RawRun {
     played: PlayedScenario,
-    findings: Findings,
-    recording: Option<String>,
     /// The description of the store after the run; `None` for the built-in one.
     store: Option<StoreInfo>,
 }
@@ -193,16 +189,18 @@ struct RawRun {
 impl Experiment<'_> {
     fn announce(&self, nodes: &Nodes, global: &GlobalArgs) {
         let store = match nodes {
-            Nodes::BuiltIn | Nodes::Servers(_) => {
-                self.script.missing_rules.describe_mode(self.plan.mode)
-            }
+            Nodes::BuiltIn | Nodes::Servers(_) => self
+                .scenario
+                .setup
+                .missing_rules
+                .describe_mode(self.plan.mode),
             Nodes::Sites(sites) => sites.to_string(),
             Nodes::Processes(spec) => spec.recipe.name.clone(),
         };
         let run = run_name(&store, self.plan.nodes, self.seed, self.args.sim);
 
-        out::note(global, &format!("{}\n{run}", self.script.name));
-        if let Some(source) = &self.script.source {
+        out::note(global, &format!("{}\n{run}", self.scenario.name));
+        if let Some(source) = &self.scenario.source {
             out::note(global, &format!("after {source}"));
         }
     }
@@ -219,14 +217,8 @@ impl Experiment<'_> {
     }
 
     fn simulate(&self, log: LogFn<'_>) -> RawRun {
-        let words = Lang::En.recorded_words(self.plan.mode, self.plan.raft_options);
-        let (played, findings, recording) =
-            scenario::record_with_findings(&self.script, self.seed, log, words);
-
         RawRun {
-            played,
-            findings,
-            recording: Some(recording),
+            played: scenario::play_simulated(&self.scenario, self.seed, log),
             store: None,
         }
     }
@@ -238,7 +230,7 @@ impl Experiment<'_> {
         global: &GlobalArgs,
         log: LogFn<'_>,
     ) -> Result<RawRun, CliError> {
-        let directory = temporary_cluster::directory_for(&self.script)?;
+        let directory = temporary_cluster::directory_for(&self.scenario)?;
         let data_dir = directory
             .as_ref()
             .map(|directory| directory.path().to_owned());
@@ -248,9 +240,9 @@ impl Experiment<'_> {
         let remove = move || _ = to_remove.map(std::fs::remove_dir_all);
         let interrupted = ShutdownSignal::new()?.into_token_with_message(remove);
 
-        let needs_recording = self.args.html.is_some() || self.script.reads_logs();
-        let mut launch = temporary_cluster::launch(nodes, Some(&self.script.setup), global);
-        launch.extras.missing_rules = self.script.missing_rules;
+        let needs_recording = self.args.html.is_some() || self.scenario.reads_logs();
+        let mut launch = temporary_cluster::launch(nodes, Some(&self.scenario.setup), global);
+        launch.extras.missing_rules = self.scenario.setup.missing_rules;
         launch.options.data_dir = data_dir;
         launch.options.recorder = temporary_cluster::recorder(&launch.options, needs_recording);
 
@@ -270,55 +262,43 @@ impl Experiment<'_> {
     ) -> Result<RawRun, String> {
         let control = &cluster.control;
         let result =
-            scenario::play_script(&self.script, control.clone(), self.seed, log, stop).await;
+            scenario::play_live(&self.scenario, control.clone(), None, self.seed, log, stop).await;
         let recording = cluster.recording(self.args.html.is_some()).await;
-        let (played, findings) = result?;
+        let mut played = result?;
+        played.recording = recording;
 
         let mut store = store_after(control, &played.run, Lang::En)
             .await
             .map_err(describe_error)?;
         if let Some(store) = &mut store
-            && shows_replication(&self.script, &played)
+            && shows_replication(&self.scenario, &played)
         {
             replication::examine(control, store, &played.run).await;
         }
 
-        Ok(RawRun {
-            played,
-            findings,
-            recording,
-            store,
-        })
+        Ok(RawRun { played, store })
     }
 
     fn judge(&self, run: RawRun) -> ScenarioReport<'_> {
-        let Experiment { script, plan, .. } = self;
-        let RawRun {
-            played,
-            findings,
-            recording,
-            store,
-        } = run;
+        let Experiment { scenario, plan, .. } = self;
+        let RawRun { played, store } = run;
 
-        let judge = ScenarioJudge::new(script, plan, store.as_ref(), &played, &findings);
-        let (mut record, losses) = judge.assess();
+        let judge = ScenarioJudge::new(scenario, plan, store.as_ref(), &played);
+        let mut outcome = judge.assess();
+        let record = &mut outcome.record;
 
-        let is_doubted = judge.weigh_openings(&mut record);
+        let is_doubted = judge.weigh_openings(record);
         if is_doubted {
-            judge.withdraw_failure(&mut record);
+            judge.withdraw_failure(record);
         }
-        judge.doubt_duplicates(&mut record);
-        record.note_missing_rules(script.missing_rules);
+        judge.doubt_duplicates(record);
+        record.note_missing_rules(scenario.setup.missing_rules);
 
-        let outcome = ScenarioOutcome::of(&record, &played.run, losses);
         ScenarioReport {
             experiment: self,
             played,
-            findings,
-            recording,
             store,
             outcome,
-            record,
             is_doubted,
         }
     }

@@ -18,22 +18,15 @@ use crate::model::plan::Expect;
 use crate::model::wire::store::StoreInfo;
 use crate::sim::Simulation;
 use crate::trials::chaos::verdict::Judge;
-use crate::trials::record::{Gap, Record, Verdict};
-use crate::trials::scenario::findings::Findings;
-use crate::trials::scenario::format::ExpectedVerdict;
+use crate::trials::record::{Gap, Verdict};
 use crate::trials::scenario::verdict::ScenarioOutcome;
-use crate::trials::scenario::{PlayedScenario, StepFailure, StepReport};
+use crate::trials::scenario::{ExpectedVerdict, PlayedScenario, StepFailure, StepReport};
 
 pub(super) struct ScenarioReport<'a> {
     pub(super) experiment: &'a Experiment<'a>,
     pub(super) played: PlayedScenario,
-    pub(super) findings: Findings,
-    /// The text of the cluster's recording, if there is one.
-    pub(super) recording: Option<String>,
     /// `None`: the built-in store.
     pub(super) store: Option<StoreInfo>,
-    pub(super) record: Record,
-    /// The released view of the record.
     pub(super) outcome: ScenarioOutcome,
     /// The run failed, but that may come from connections that opened during a cut.
     pub(super) is_doubted: bool,
@@ -43,7 +36,10 @@ impl ScenarioReport<'_> {
     /// Writes the page, if the user has asked for one, and returns what the command prints.
     pub(super) fn write(&self, global: &GlobalArgs) -> Summary {
         let Experiment {
-            args, script, plan, ..
+            args,
+            scenario,
+            plan,
+            ..
         } = self.experiment;
 
         let mut errors = Vec::new();
@@ -51,21 +47,21 @@ impl ScenarioReport<'_> {
             errors.extend(report::write_page(file, &self.page(), global).err());
         }
 
-        let not_tried = if script.verdict == ExpectedVerdict::Kept {
+        let not_tried = if scenario.verdict == ExpectedVerdict::Kept {
             report::no_power_failure(self.store.as_ref(), plan.expect)
         } else {
             None
         };
         Summary {
-            name: script.name.clone(),
+            name: scenario.name.clone(),
             not_tried,
             errors,
-            ..Summary::of_record(&self.record, self.text(), &self.json())
+            ..Summary::of_record(&self.outcome.record, self.text(), &self.json())
         }
     }
 
     pub(super) fn is_interrupted(&self) -> bool {
-        self.record.is_interrupted()
+        self.outcome.record.is_interrupted()
     }
 
     fn promise(&self) -> String {
@@ -79,8 +75,8 @@ impl ScenarioReport<'_> {
     /// Returns a headline about lost writes if the scenario does not mention them, but went as written. This happens
     /// with weak modes, which keep their promise although writes are lost.
     fn unexpected_losses(&self) -> Option<String> {
-        let expects_kept = self.experiment.script.verdict == ExpectedVerdict::Kept;
-        if !expects_kept || !self.record.has_passed() {
+        let expects_kept = self.experiment.scenario.verdict == ExpectedVerdict::Kept;
+        if !expects_kept || !self.outcome.record.has_passed() {
             return None;
         }
 
@@ -92,15 +88,14 @@ impl ScenarioReport<'_> {
 
     /// Returns the reasons for the verdict, and all lost writes.
     fn reasons(&self) -> Vec<String> {
-        let ScenarioOutcome {
-            verdict, losses, ..
-        } = &self.outcome;
+        let verdict = &self.outcome.record.verdict();
+        let losses = &self.outcome.losses;
 
         let mut reasons = Vec::from_iter(verdict_reason(verdict));
         reasons.extend(losses.lost.iter().map(|number| self.describe_loss(*number)));
 
         let judge = Judge::new(&self.experiment.plan, self.store.as_ref());
-        reasons.extend(judge.witness(&self.played.run, losses, verdict, &self.findings.asked));
+        reasons.extend(judge.witness(&self.played.run, losses, verdict, &self.played.asked));
 
         // A reason can quote values that clients read, so control characters are escaped.
         reasons.iter().map(|why| clean(why)).collect()
@@ -108,18 +103,18 @@ impl ScenarioReport<'_> {
 
     /// Returns what was checked, and what was not.
     fn checks(&self) -> Vec<String> {
-        let reason = verdict_reason(&self.outcome.verdict);
+        let reason = verdict_reason(&self.outcome.record.verdict());
 
-        let mut lines = self.record.describe_checks();
+        let mut lines = self.outcome.record.describe_checks();
         lines.retain(|line| Some(line) != reason.as_ref());
         lines.iter().map(|line| clean(line)).collect()
     }
 
     /// Returns the verdict on the promise, which a run that ended early has only for its part.
     fn verdict_words(&self) -> &'static str {
-        let is_cut_short = self.is_interrupted() || self.played.failed.is_some();
+        let is_cut_short = self.is_interrupted() || self.played.failure.is_some();
 
-        match &self.outcome.verdict {
+        match &self.outcome.record.verdict() {
             Verdict::Kept if is_cut_short => "kept so far",
             verdict => verdict_name(verdict),
         }
@@ -143,12 +138,12 @@ impl ScenarioReport<'_> {
     }
 
     fn text(&self) -> String {
-        let verdict = &self.outcome.verdict;
+        let verdict = &self.outcome.record.verdict();
         let facts = self.facts().join(", ");
 
         let mut lines = vec![self.headline()];
         lines.extend(report::describe_missing_rules(
-            self.experiment.script.missing_rules,
+            self.experiment.scenario.setup.missing_rules,
         ));
         lines.push(match self.unexpected_losses() {
             Some(_) => format!("  all steps went as written: {facts}"),
@@ -161,12 +156,13 @@ impl ScenarioReport<'_> {
 
         // The headline has the reason for an unknown result.
         let mut reasons = self.reasons();
-        reasons.retain(|why| Some(why) != self.outcome.undecided.as_ref());
+        let why_unknown = self.outcome.record.why_unknown();
+        reasons.retain(|why| Some(why) != why_unknown.as_ref());
         lines.extend(reasons.iter().map(|why| format!("  {why}")));
         lines.extend(report::operations(
             verdict,
             &self.played.run,
-            &self.findings.asked,
+            &self.played.asked,
         ));
 
         lines.extend(self.checks().iter().map(|line| format!("  {line}")));
@@ -176,9 +172,9 @@ impl ScenarioReport<'_> {
 
     /// Says whether the run went as written. If not, a second line says why.
     fn headline(&self) -> String {
-        let name = &self.experiment.script.name;
+        let name = &self.experiment.scenario.name;
 
-        if let Some(StepFailure { line, what }) = &self.outcome.failed {
+        if let Some(StepFailure { line, what }) = &self.outcome.failed() {
             let file = self.experiment.file.display();
             return match line {
                 // The failure belongs to the end of the run.
@@ -187,7 +183,7 @@ impl ScenarioReport<'_> {
             };
         }
 
-        if let Some(why) = &self.outcome.undecided {
+        if let Some(why) = &self.outcome.record.why_unknown() {
             let head = if self.is_interrupted() {
                 "INTERRUPTED"
             } else {
@@ -205,23 +201,24 @@ impl ScenarioReport<'_> {
     }
 
     fn page(&self) -> String {
-        let Experiment { script, plan, .. } = self.experiment;
+        let Experiment { scenario, plan, .. } = self.experiment;
 
         let mut why = Vec::from_iter(
-            script
+            scenario
                 .source
                 .iter()
                 .map(|source| format!("After {source}.")),
         );
-        let missing = report::describe_missing_rules(script.missing_rules);
+        let missing = report::describe_missing_rules(scenario.setup.missing_rules);
         why.extend(missing.map(|line| to_sentence(line.trim_start())));
         why.extend(self.reasons().iter().map(|reason| to_sentence(reason)));
         why.extend(self.checks().iter().map(|line| to_sentence(line)));
 
         let steps = Vec::from_iter(self.played.steps.iter().map(describe_step));
-        let broken = broken_promise(&self.outcome.verdict);
+        let verdict = self.outcome.record.verdict();
+        let broken = broken_promise(&verdict);
         let page = RunPage {
-            name: &script.name,
+            name: &scenario.name,
             verdict: &self.page_headline(),
             tone: match self.outcome.is_as_expected() {
                 Some(true) if self.unexpected_losses().is_none() => Tone::Good,
@@ -240,16 +237,16 @@ impl ScenarioReport<'_> {
 
         let simulation = Simulation {
             plan: plan.clone(),
-            missing_rules: script.missing_rules,
+            missing_rules: scenario.setup.missing_rules,
         };
-        let recording = self.recording.clone();
+        let recording = self.played.recording.clone();
         page.saved(recording.unwrap_or_else(|| simulation.record_without_views()))
     }
 
     fn page_headline(&self) -> String {
         let promise = self.verdict_words();
 
-        match (&self.outcome.failed, &self.outcome.undecided) {
+        match (&self.outcome.failed(), &self.outcome.record.why_unknown()) {
             (Some(failed), _) => format!("not as written: {}", failed.what),
             (None, Some(why)) => format!("{why}; the promise is {promise}"),
             (None, None) => match self.unexpected_losses() {
@@ -275,7 +272,7 @@ impl ScenarioReport<'_> {
     fn json(&self) -> serde_json::Value {
         let Experiment {
             args,
-            script,
+            scenario,
             plan,
             seed,
             ..
@@ -283,16 +280,21 @@ impl ScenarioReport<'_> {
         let measures = &self.outcome.measures;
 
         let mut why = self.reasons();
-        let gaps = self.record.gaps().into_iter().filter(Gap::is_released);
+        let gaps = self
+            .outcome
+            .record
+            .gaps()
+            .into_iter()
+            .filter(Gap::is_released);
         why.extend(gaps.map(|gap| clean(&gap.to_string())));
         why.dedup();
 
         let mut json = json!({
-            "scenario": script.name,
+            "scenario": scenario.name,
             "asWritten": self.outcome.is_as_expected(),
             "interrupted": self.is_interrupted(),
-            "failed": self.outcome.failed,
-            "verdict": verdict_name(&self.outcome.verdict),
+            "failed": self.outcome.failed(),
+            "verdict": verdict_name(&self.outcome.record.verdict()),
             "why": why,
             "acknowledged": measures.acknowledged,
             "lost": self.outcome.losses.lost.len(),
@@ -300,15 +302,15 @@ impl ScenarioReport<'_> {
             "leaderChanges": measures.leader_changes,
             "mode": self.store.is_none().then(|| plan.mode.to_string()),
             "engine": self.store.as_ref().map(|store| &store.engine),
-            "notChecked": self.record.released_gaps(),
+            "notChecked": self.outcome.record.released_gaps(),
             "nodes": plan.nodes,
             "seed": seed,
             "sim": args.sim,
             "steps": self.played.steps,
-            "schedules": self.findings.schedules,
+            "schedules": self.played.schedules,
         });
-        if !script.missing_rules.is_empty() {
-            json["without"] = json!(script.missing_rules);
+        if !scenario.setup.missing_rules.is_empty() {
+            json["without"] = json!(scenario.setup.missing_rules);
         }
         json
     }

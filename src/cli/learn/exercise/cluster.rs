@@ -131,11 +131,11 @@ impl Stage for ExerciseCluster {
         boxed_local(async move {
             self.down().await;
 
-            let setup = &part.script.setup;
+            let setup = &part.scenario.setup;
             let nodes = part.sites.map_or(Nodes::BuiltIn, Nodes::Sites);
             let mut launch = temporary_cluster::launch(nodes, Some(setup), &named());
 
-            let directory = temporary_cluster::directory_for(&part.script);
+            let directory = temporary_cluster::directory_for(&part.scenario);
             let directory = directory.map_err(|error| LessonError::Cluster(error.line()))?;
             launch.options.data_dir = directory
                 .as_ref()

@@ -395,8 +395,8 @@ mod tests {
     use crate::cli::Cli;
     use crate::front::lessons::catalog::Part;
     use crate::front::lessons::commands;
+    use crate::trials::scenario::Narration;
     use crate::trials::scenario::play_simulated;
-    use crate::trials::scenario::script::Narration;
 
     fn parts_of(name: &str, mode: Option<Mode>) -> Vec<Part> {
         let lesson = Lesson::built_in(name, mode, Lang::En).expect("a lesson");
@@ -413,8 +413,8 @@ mod tests {
         for mode in Mode::all() {
             let parts = parts_of("1", Some(mode));
             for seed in 1..=4 {
-                let played = play_simulated(&parts[0].script, seed, &|_| ());
-                assert_eq!(played.failed, None, "{mode}, seed {seed}");
+                let played = play_simulated(&parts[0].scenario, seed, &|_| ());
+                assert_eq!(played.failed(), None, "{mode}, seed {seed}");
             }
         }
     }
@@ -422,10 +422,10 @@ mod tests {
     #[test]
     fn exercises_show_commands_that_exist() {
         for part in built_in() {
-            let actions = part.script.steps.iter().map(|step| &step.action);
+            let actions = part.scenario.steps.iter().map(|step| &step.action);
             let typed = actions
                 .filter_map(commands::action)
-                .chain([cluster::up(&part.script.setup, part.sites)]);
+                .chain([cluster::up(&part.scenario.setup, part.sites)]);
             for command in typed {
                 let words = shlex::split(&command.to_string()).expect("words");
                 let parsed = Cli::try_parse_from(words);
@@ -437,16 +437,12 @@ mod tests {
     #[test]
     fn each_part_asks_a_question_and_exists_in_both_languages() {
         for part in built_in() {
-            let steps = &part.script.steps;
-            let questions = Vec::from_iter(
-                (0..steps.len()).filter_map(|position| part.script.question(position)),
-            );
-            assert!(!questions.is_empty(), "{}", part.script.name);
+            let steps = &part.scenario.steps;
+            let questions = Vec::from_iter(steps.iter().filter_map(|step| step.question.as_ref()));
+            assert!(!questions.is_empty(), "{}", part.scenario.name);
 
-            let mut texts: Vec<Narration> = steps
-                .iter()
-                .filter_map(|step| step.narration.clone())
-                .collect();
+            let mut texts: Vec<Narration> =
+                steps.iter().filter_map(|step| step.narration()).collect();
             for question in questions {
                 texts.push(question.text());
                 texts.extend(

@@ -17,7 +17,8 @@ pub(super) fn draw(
     recording: String,
 ) -> String {
     let (Graded { check, finding, .. }, lang) = (graded, args.lang);
-    let broken = match &played.outcome.verdict {
+    let verdict = played.outcome.record.verdict();
+    let broken = match &verdict {
         HistoryVerdict::Broken(broken) if finding.line.is_none() => Some(broken),
         _ => None,
     };

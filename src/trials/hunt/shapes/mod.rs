@@ -116,8 +116,9 @@ mod tests {
                 "name = 'all'\n[cluster]\nelection = 'raft'\n{}",
                 one_of_each(seed)
             );
-            let script = ScenarioSource::parse(&text).and_then(|source| source.for_built_in(None));
-            assert!(script.is_ok(), "{script:?}\n{text}");
+            let scenario =
+                ScenarioSource::parse(&text).and_then(|source| source.for_built_in(None));
+            assert!(scenario.is_ok(), "{scenario:?}\n{text}");
         }
         assert_eq!(one_of_each(7), one_of_each(7));
         assert_ne!(one_of_each(7), one_of_each(8));

@@ -4,8 +4,7 @@
 use crate::base::event::event_text::{Lang, say};
 use crate::model::wire::store::StoreInfo;
 use crate::trials::chaos::replication::Unprobed;
-use crate::trials::scenario::findings::Findings;
-use crate::trials::scenario::full_script::Script;
+use crate::trials::scenario::{PlayedScenario, Scenario};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Limit {
@@ -26,19 +25,20 @@ pub(crate) enum Limit {
 
 impl Limit {
     /// Returns the exemptions that the player has used.
-    pub(super) fn of_steps(script: &Script, findings: &Findings, store: &StoreInfo) -> Vec<Limit> {
-        let has_hidden_polls = findings.polls.values().any(|polls| polls.hidden > 0);
+    pub(super) fn of_steps(
+        scenario: &Scenario,
+        played: &PlayedScenario,
+        store: &StoreInfo,
+    ) -> Vec<Limit> {
+        let has_hidden_polls = played.polls.values().any(|polls| polls.hidden > 0);
         let has_terms = store.client().is_some_and(|client| client.terms);
-        let needs_terms = script
-            .extras
-            .iter()
-            .any(|extras| extras.one_leader_per_term);
+        let needs_terms = scenario.steps.iter().any(|step| step.one_leader_per_term);
 
         let mut limits = Vec::new();
-        if has_hidden_polls || !findings.hidden_waits.is_empty() {
+        if has_hidden_polls || !played.hidden_waits.is_empty() {
             limits.push(Limit::SilentNode);
         }
-        if findings.has_excused_failure {
+        if played.has_excused_failure {
             limits.push(Limit::RepeatedSection);
         }
         if needs_terms && !has_terms {

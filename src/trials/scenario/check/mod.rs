@@ -29,13 +29,12 @@ use crate::trials::harness::observer::describe_error;
 use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::record::Claim;
 use crate::trials::scenario::check::verdict::Evidence;
-use crate::trials::scenario::findings::{Candidates, PlayedSchedule};
-use crate::trials::scenario::full_script::Script;
 use crate::trials::scenario::narration::Narration;
+use crate::trials::scenario::played::Candidates;
 use crate::trials::scenario::verdict::{
     ScenarioJudge, ScenarioOutcome, allowed_lag, shows_replication,
 };
-use crate::trials::scenario::{LogFn, PlayedScenario, plan, play_with_clients};
+use crate::trials::scenario::{LogFn, PlayedScenario, Scenario, plan, play_live};
 
 /// Each level includes those before it.
 #[derive(
@@ -109,17 +108,15 @@ pub(crate) struct PlayedCheck {
     pub(crate) premises: Vec<String>,
     /// What a pass has not seen.
     pub(crate) limits: Vec<Limit>,
-    pub(crate) schedules: Vec<PlayedSchedule>,
     /// The nodes report no terms, and showed each election only when it was won.
     pub(crate) lacks_candidates: bool,
-    /// This and `outcome` serve the page of the run.
     pub(crate) played: PlayedScenario,
     pub(crate) outcome: ScenarioOutcome,
 }
 
 /// Plays and judges a check, from `ScenarioSource::for_store`, on a new cluster that need not have a leader yet.
 pub(crate) async fn play_check(
-    script: &Script,
+    scenario: &Scenario,
     control: ControlClient,
     clients: Option<StoreClients>,
     seed: u64,
@@ -133,42 +130,40 @@ pub(crate) async fn play_check(
         clients.observer.log_responses(&responses);
     }
 
-    let (played, findings) =
-        play_with_clients(script, control.clone(), clients, seed, log, stop).await?;
+    let played = play_live(scenario, control.clone(), clients, seed, log, stop).await?;
     let store = store_after(&control, &played.run, lang)
         .await
         .map_err(describe_error)?;
     let store = store.ok_or("a check needs nodes that run as processes")?;
 
     // A long search must not hold up the checks that run beside this one.
-    let own_script = script.clone();
+    let own_scenario = scenario.clone();
     let judging = task::run_blocking(move || {
-        let plan = plan(&own_script, seed);
-        let judge = ScenarioJudge::new(&own_script, &plan, Some(&store), &played, &findings);
-        let (mut record, losses) = judge.assess();
+        let plan = plan(&own_scenario, seed);
+        let judge = ScenarioJudge::new(&own_scenario, &plan, Some(&store), &played);
+        let mut outcome = judge.assess();
 
         // A check has its own rule for missed schedules.
-        record.waive(|entry| matches!(entry.claim, Claim::Schedule(_)));
-        let is_doubted = judge.weigh_openings(&mut record);
+        outcome
+            .record
+            .waive(|entry| matches!(entry.claim, Claim::Schedule(_)));
+        let is_doubted = judge.weigh_openings(&mut outcome.record);
 
-        let outcome = ScenarioOutcome::of(&record, &played.run, losses);
-        (played, findings, store, outcome, is_doubted)
+        (played, store, outcome, is_doubted)
     });
-    let (played, findings, store, outcome, is_doubted) =
-        judging.await.map_err(|error| error.to_string())?;
+    let (played, store, outcome, is_doubted) = judging.await.map_err(|error| error.to_string())?;
 
     let evidence = Evidence {
-        script,
+        scenario,
         played: &played,
         outcome: &outcome,
-        findings: &findings,
         store: &store,
     };
     let mut verdict = evidence.verdict(lang);
 
-    let mut limits = Limit::of_steps(script, &findings, &store);
-    if matches!(verdict, CheckVerdict::Passed) && shows_replication(script, &played) {
-        match probe_replication(script, &control, &store, &played.run, lang).await {
+    let mut limits = Limit::of_steps(scenario, &played, &store);
+    if matches!(verdict, CheckVerdict::Passed) && shows_replication(scenario, &played) {
+        match probe_replication(scenario, &control, &store, &played.run, lang).await {
             Ok(unseen) => limits.extend(unseen),
             Err(doubt) => verdict = CheckVerdict::Unknown(doubt),
         }
@@ -177,7 +172,7 @@ pub(crate) async fn play_check(
     let premises = match &verdict {
         CheckVerdict::Failed(failure) => {
             let basis = &failure.mismatch.basis;
-            premises::describe(basis, &played.run, &findings, &responses.requests(), lang)
+            premises::describe(basis, &played, &responses.requests(), lang)
         }
         _ => Vec::new(),
     };
@@ -187,8 +182,7 @@ pub(crate) async fn play_check(
         is_doubted,
         premises,
         limits,
-        lacks_candidates: findings.candidates == Candidates::NeverSeen && !script.is_hunt(),
-        schedules: findings.schedules,
+        lacks_candidates: played.candidates == Candidates::NeverSeen && !scenario.is_hunt(),
         played,
         outcome,
     })
@@ -197,7 +191,7 @@ pub(crate) async fn play_check(
 /// Nodes that only share a folder, and followers that forward each read, would pass without any replication. Returns
 /// what the probes could not rule out, or else the sign of such nodes that they have seen.
 async fn probe_replication(
-    script: &Script,
+    scenario: &Scenario,
     control: &ControlClient,
     store: &StoreInfo,
     run: &RecordedRun,
@@ -210,7 +204,7 @@ async fn probe_replication(
     };
     let mut limits = Vec::from_iter(unprobed.map(Limit::Unprobed));
 
-    let Some(lag) = allowed_lag(script).filter(|_| run.nodes.len() > 1) else {
+    let Some(lag) = allowed_lag(scenario).filter(|_| run.nodes.len() > 1) else {
         return Ok(limits);
     };
     if !store.offered_reads().contains(&Consistency::Local) {

@@ -13,8 +13,8 @@ use crate::check::history::Call;
 use crate::stores::responses::{LoggedRequest, Meaning, Method, Response, Rule};
 use crate::trials::chaos::verdict::advise_on_not_done;
 use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
+use crate::trials::scenario::PlayedScenario;
 use crate::trials::scenario::failure::Basis;
-use crate::trials::scenario::findings::Findings;
 
 const MAX_VALUE_CHARACTERS: usize = 60;
 
@@ -24,16 +24,15 @@ type Premise<'a> = (&'a LoggedRequest, &'a Response);
 /// Returns one line for each distinct response. A value that a read has found needs no interpretation, and gets none.
 pub(super) fn describe(
     basis: &Basis,
-    run: &RecordedRun,
-    findings: &Findings,
+    played: &PlayedScenario,
     log: &[LoggedRequest],
     lang: Lang,
 ) -> Vec<String> {
     let positions = match basis {
         Basis::Nothing => Vec::new(),
         Basis::LastRequest { node, key } => of_step(node, key, log),
-        Basis::LastReads(key) => last_reads(key, &run.nodes, log),
-        Basis::Operations(invocations) => of_history(invocations, run, findings, log),
+        Basis::LastReads(key) => last_reads(key, &played.run.nodes, log),
+        Basis::Operations(invocations) => of_history(invocations, played, log),
     };
 
     let mut premises: Vec<Premise> = Vec::new();
@@ -80,18 +79,13 @@ fn last_reads(key: &Key, nodes: &[NodeId], log: &[LoggedRequest]) -> Vec<usize> 
     nodes.iter().filter_map(last_at).collect()
 }
 
-fn of_history(
-    invocations: &[usize],
-    run: &RecordedRun,
-    findings: &Findings,
-    log: &[LoggedRequest],
-) -> Vec<usize> {
+fn of_history(invocations: &[usize], played: &PlayedScenario, log: &[LoggedRequest]) -> Vec<usize> {
     let mut positions = Vec::new();
 
-    for operation in &run.operations {
-        let node = findings.asked.get(&operation.invoked);
+    for operation in &played.run.operations {
+        let node = played.asked.get(&operation.invoked);
         if invocations.contains(&operation.invoked)
-            && let Some(position) = find_request(operation, node, run, log)
+            && let Some(position) = find_request(operation, node, &played.run, log)
         {
             positions.push(position);
             positions.extend(refused_source(position, log));

@@ -15,11 +15,10 @@ use crate::trials::chaos::reach::describe_bypasses;
 use crate::trials::chaos::verdict::{BrokenPromise, Verdict};
 use crate::trials::scenario::check::CheckTable;
 use crate::trials::scenario::failure::{Concern, Failure, Mismatch};
-use crate::trials::scenario::findings::{Findings, ScheduleOutcome};
-use crate::trials::scenario::full_script::Script;
 use crate::trials::scenario::narration::Narration;
+use crate::trials::scenario::played::ScheduleOutcome;
 use crate::trials::scenario::verdict::{END_OF_RUN, ScenarioOutcome};
-use crate::trials::scenario::{PlayedScenario, StepFailure};
+use crate::trials::scenario::{PlayedScenario, Scenario, StepFailure};
 
 pub(crate) enum CheckVerdict {
     Passed,
@@ -32,10 +31,9 @@ pub(crate) enum CheckVerdict {
 
 /// All that is known after the run of a check.
 pub(super) struct Evidence<'a> {
-    pub(super) script: &'a Script,
+    pub(super) scenario: &'a Scenario,
     pub(super) played: &'a PlayedScenario,
     pub(super) outcome: &'a ScenarioOutcome,
-    pub(super) findings: &'a Findings,
     pub(super) store: &'a StoreInfo,
 }
 
@@ -45,23 +43,23 @@ impl Evidence<'_> {
             return CheckVerdict::Unknown(bypass);
         }
         if self.played.run.final_state.is_interrupted {
-            return CheckVerdict::Unknown(self.outcome.undecided.clone().unwrap_or_default());
+            return CheckVerdict::Unknown(self.outcome.record.why_unknown().unwrap_or_default());
         }
 
-        if let Some(failure) = &self.findings.failure {
+        if let Some(failure) = &self.played.failure {
             return self.verdict_of_failed_step(failure.clone(), lang);
         }
 
-        if self.script.is_judged() {
-            if let Some(failed) = &self.outcome.failed {
+        if self.scenario.is_judged() {
+            if let Some(failed) = &self.outcome.failed() {
                 return self.failed(self.failure_of_history(failed));
             }
-            if let Some(why) = &self.outcome.undecided {
-                return CheckVerdict::Unknown(why.clone());
+            if let Some(why) = self.outcome.record.why_unknown() {
+                return CheckVerdict::Unknown(why);
             }
         }
 
-        match self.findings.missed() {
+        match self.played.missed() {
             Some(why) if !self.is_sufficient_hunt() => CheckVerdict::Missed(why.to_owned()),
             _ => CheckVerdict::Passed,
         }
@@ -74,7 +72,7 @@ impl Evidence<'_> {
 
         if is_players_fault
             && has_violation
-            && let Some(failed) = &self.outcome.failed
+            && let Some(failed) = &self.outcome.failed()
         {
             return self.failed(self.failure_of_history(failed));
         }
@@ -93,22 +91,22 @@ impl Evidence<'_> {
     fn have_clients_seen_a_violation(&self) -> bool {
         let violation = self.violation();
 
-        self.script.is_judged() && violation.is_some_and(|broken| !broken.events.is_empty())
+        self.scenario.is_judged() && violation.is_some_and(|broken| !broken.events.is_empty())
     }
 
     fn failure_of_history(&self, failed: &StepFailure) -> Failure {
         let cited = self
             .violation()
-            .and_then(|broken| Mismatch::history(&self.played.run, broken, &self.findings.asked));
+            .and_then(|broken| Mismatch::history(&self.played.run, &broken, &self.played.asked));
         let mismatch = cited.unwrap_or_else(|| self.mismatch_without_operations(failed));
 
         let steps_played = self
             .end_of_violating_section()
-            .unwrap_or(self.script.steps.len());
+            .unwrap_or(self.scenario.steps.len());
         Failure {
             line: END_OF_RUN,
-            done: self.script.said_before(steps_played),
-            hint: self.script.check.as_ref().and_then(CheckTable::hint),
+            done: self.scenario.said_before(steps_played),
+            hint: self.scenario.check.as_ref().and_then(CheckTable::hint),
             is_final: !mismatch.is_timeout,
             mismatch,
             since: 0,
@@ -138,13 +136,14 @@ impl Evidence<'_> {
     fn end_of_violating_section(&self) -> Option<usize> {
         let events = self
             .violation()
-            .map_or(&[][..], |broken| &broken.events[..]);
+            .map(|broken| broken.events)
+            .unwrap_or_default();
         let scheduled = self.played.run.scheduled();
         let last = scheduled
             .filter(|operation| events.contains(&operation.invoked))
             .last();
 
-        let mut sections = self.findings.sections.iter();
+        let mut sections = self.played.sections.iter();
         let section = match last {
             Some(operation) => sections.rfind(|section| section.at <= operation.invoked_at),
             None => sections.next_back(),
@@ -152,8 +151,8 @@ impl Evidence<'_> {
         Some(section?.steps.end)
     }
 
-    fn violation(&self) -> Option<&BrokenPromise> {
-        match &self.outcome.verdict {
+    fn violation(&self) -> Option<BrokenPromise> {
+        match self.outcome.record.verdict() {
             Verdict::Broken(broken) => Some(broken),
             _ => None,
         }
@@ -161,7 +160,7 @@ impl Evidence<'_> {
 
     /// Adds a note to the hint if the proxy may have repeated a forwarded write.
     fn failed(&self, mut failure: Failure) -> CheckVerdict {
-        if self.store.duplicates_are_requests() && self.script.may_repeat_forwarded() {
+        if self.store.duplicates_are_requests() && self.scenario.may_repeat_forwarded() {
             let mut hints = Vec::from_iter(failure.hint.take());
             hints.push(Narration::new(|lang| {
                 let doubt = duplicates::doubt(lang);
@@ -174,7 +173,7 @@ impl Evidence<'_> {
 
     /// The schedules of a hunt are not made for one mistake each, so it is enough if half of them come about.
     fn is_sufficient_hunt(&self) -> bool {
-        let came_about = self.findings.count(&ScheduleOutcome::CameAbout);
-        self.script.is_hunt() && 2 * came_about >= self.findings.schedules.len()
+        let came_about = self.played.count(&ScheduleOutcome::CameAbout);
+        self.scenario.is_hunt() && 2 * came_about >= self.played.schedules.len()
     }
 }

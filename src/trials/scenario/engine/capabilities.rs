@@ -8,12 +8,10 @@ use crate::model::faults::Fault;
 use crate::model::faults::target::Target;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::{ClientCapabilities, LinkControl, StoreInfo};
-use crate::trials::scenario::extras::StepExtras;
-use crate::trials::scenario::format::ConditionTable;
-use crate::trials::scenario::parse_error::KeyError;
+use crate::trials::scenario::format::Condition;
 use crate::trials::scenario::question::Question;
-use crate::trials::scenario::script::{Call, ExpectedOperation, Step, StepAction};
-use crate::trials::scenario::written_condition::Flag;
+use crate::trials::scenario::step::StepKey;
+use crate::trials::scenario::{Action, Call, ExpectedOperation, Step};
 
 /// What a step needs, and the store does not offer.
 pub(crate) enum Lack {
@@ -58,25 +56,27 @@ impl Lack {
 
 /// A key of a step that the store cannot play.
 pub(super) struct Refusal {
-    pub(super) key: &'static str,
+    pub(super) key: StepKey,
     pub(super) lack: Lack,
 }
 
 impl Refusal {
     pub(super) fn of_modes() -> Refusal {
         Refusal {
-            key: "only-in",
+            key: StepKey::OnlyIn,
             lack: other("only the built-in store has modes"),
         }
     }
 
-    pub(super) fn explain(&self, store: &StoreInfo) -> KeyError {
+    pub(super) fn explain(&self, store: &StoreInfo) -> String {
         let advice = match (&self.lack, self.key) {
             (Lack::Leaders, _) => ": name the nodes",
-            (Lack::Terms, "after" | "eventually" | "always") => ": use leads or not-leading",
+            (Lack::Terms, StepKey::After | StepKey::Eventually | StepKey::Always) => {
+                ": use leads or not-leading"
+            }
             _ => "",
         };
-        KeyError::new(self.key, self.lack.describe(store) + advice)
+        self.lack.describe(store) + advice
     }
 }
 
@@ -86,74 +86,65 @@ pub(super) struct Offer<'a> {
 }
 
 impl Offer<'_> {
-    pub(super) fn check_step(&self, step: &Step, extras: &StepExtras) -> Result<(), Refusal> {
-        let refuse = |key| move |lack| Refusal { key, lack };
-
-        if let Some(after) = &step.after {
-            self.check_condition(after).map_err(refuse("after"))?;
-        }
-        if step.remember {
-            self.check_leaders().map_err(refuse("remember"))?;
-        }
-        if let Some(key) = step.action.key() {
-            self.check_action(&step.action).map_err(refuse(key))?;
-        }
-        for key in &extras.keys {
-            self.check_extra(key.name, extras)
-                .map_err(refuse(key.name))?;
+    pub(super) fn check_step(&self, step: &Step) -> Result<(), Refusal> {
+        for key in step.keys() {
+            let checked = self.check_key(key, step);
+            checked.map_err(|lack| Refusal { key, lack })?;
         }
         Ok(())
     }
 
-    fn check_action(&self, action: &StepAction) -> Result<(), Lack> {
-        match action {
-            StepAction::Nothing | StepAction::Heal(_) => Ok(()),
-            StepAction::Fault(fault) => self.check_fault(fault),
-            StepAction::Revive(_, true) => Err(other("only the built-in store has bootstrap")),
-            StepAction::Resume(nodes) | StepAction::Revive(nodes, false) => {
-                self.check_targets(nodes)
-            }
-            StepAction::Add | StepAction::Remove(_) => Err(other(
-                "cluster does not change the members of an external store",
-            )),
-            StepAction::Transfer(_) => require(self.client()?.transfer, Lack::Transfer),
-            StepAction::Operation(operation) => self.check_operation(operation),
-            StepAction::Eventually(condition) | StepAction::Always(condition) => {
-                self.check_condition(condition)
-            }
-        }
-    }
+    fn check_key(&self, key: StepKey, step: &Step) -> Result<(), Lack> {
+        let check_condition = |condition| self.check_condition(condition);
 
-    /// Checks one of the keys that `extras` has.
-    fn check_extra(&self, key: &str, extras: &StepExtras) -> Result<(), Lack> {
         match key {
-            "bind" | "elects" => self.check_leaders(),
-            "max-terms" | "one-leader-per-term" => require(self.client()?.terms, Lack::Terms),
-            "clients" => self.client().map(drop),
-            "paths" => require(
+            StepKey::After => step.after.iter().try_for_each(check_condition),
+            StepKey::Given => step.given.iter().try_for_each(check_condition),
+            StepKey::Remember if step.remember => self.check_leaders(),
+            StepKey::Bind => self.check_leaders(),
+            StepKey::MaxTerms | StepKey::OneLeaderPerTerm => {
+                require(self.client()?.terms, Lack::Terms)
+            }
+            StepKey::Paths => require(
                 self.store.capabilities.links == LinkControl::Messages,
                 other("its links carry no HTTP messages"),
             ),
-            "time" => Err(other(
-                "only the built-in store with one leader can stop its time",
-            )),
-            "trigger" => {
-                let trigger = extras.trigger.as_ref();
-                unless_refused(trigger.and_then(|table| self.store.trigger_refusal(table.at)))
-            }
-            "hold" => {
-                let hold = extras.hold.as_ref();
-                unless_refused(hold.and_then(|table| self.store.hold_refusal(table.messages)))
-            }
-            "given" => extras
-                .given
-                .iter()
-                .try_for_each(|given| self.check_condition(given)),
-            "question" => {
-                let mut states = extras.question.iter().flat_map(Question::states);
+            StepKey::Question => {
+                let mut states = step.question.iter().flat_map(Question::states);
                 states.try_for_each(check_no_log)
             }
+            key if key.is_action() => self.check_action(&step.action),
             _ => Ok(()),
+        }
+    }
+
+    fn check_action(&self, action: &Action) -> Result<(), Lack> {
+        match action {
+            Action::Wait
+            | Action::Heal(_)
+            | Action::Pass(_)
+            | Action::Release(_)
+            | Action::Http(_) => Ok(()),
+            Action::Fault(fault, extras) => {
+                self.check_fault(fault)?;
+                unless_refused(extras.hold.and_then(|hold| self.store.hold_refusal(hold)))
+            }
+            Action::Trigger(table) => unless_refused(self.store.trigger_refusal(table.at)),
+            Action::Elects(_) => self.check_leaders(),
+            Action::Clients(_) => self.client().map(drop),
+            Action::Time(_) => Err(other(
+                "only the built-in store with one leader can stop its time",
+            )),
+            Action::Revive(_, true) => Err(other("only the built-in store has bootstrap")),
+            Action::Resume(nodes) | Action::Revive(nodes, false) => self.check_targets(nodes),
+            Action::Add | Action::Remove(_) => Err(other(
+                "cluster does not change the members of an external store",
+            )),
+            Action::Transfer(_) => require(self.client()?.transfer, Lack::Transfer),
+            Action::Operation(operation) => self.check_operation(operation),
+            Action::Eventually(condition) | Action::Always(condition) => {
+                self.check_condition(condition)
+            }
         }
     }
 
@@ -182,13 +173,13 @@ impl Offer<'_> {
         self.check_target(&operation.node)
     }
 
-    fn check_condition(&self, condition: &ConditionTable) -> Result<(), Lack> {
+    fn check_condition(&self, condition: &Condition) -> Result<(), Lack> {
         check_no_log(condition)?;
 
         let counts_leaders = condition.leaders.is_some() || condition.max_leaders.is_some();
         let names_leaders = condition.leads.is_some() || condition.not_leading.is_some();
         let reads_at_leader = condition.key.is_some() && condition.node.is_none();
-        let is_about_settling = condition.flag(Flag::Settled).is_some();
+        let is_about_settling = condition.settled.is_some();
         if is_about_settling || counts_leaders || names_leaders || reads_at_leader {
             self.check_leaders()?;
         }
@@ -196,7 +187,7 @@ impl Offer<'_> {
         if condition.term.is_some() {
             require(self.client()?.terms, Lack::Terms)?;
         }
-        if condition.flag(Flag::Equal).is_some() || condition.key.is_some() {
+        if condition.equal.is_some() || condition.key.is_some() {
             check_read(self.client()?, Consistency::Local)?;
         }
         if let Some(names) = &condition.node {
@@ -236,9 +227,9 @@ fn check_read(client: &ClientCapabilities, level: Consistency) -> Result<(), Lac
     )
 }
 
-fn check_no_log(condition: &ConditionTable) -> Result<(), Lack> {
+fn check_no_log(condition: &Condition) -> Result<(), Lack> {
     require(
-        condition.log().is_none(),
+        condition.log.is_none(),
         other("only the built-in store with one leader shows its log: use key and value"),
     )
 }

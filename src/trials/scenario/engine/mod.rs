@@ -23,13 +23,15 @@ use crate::hosts::sites;
 use crate::model::wire::store::StoreInfo;
 use crate::replica::multi_leader::Topology;
 use crate::trials::scenario::check::CheckTable;
-use crate::trials::scenario::document::{Document, StoreKeys};
 use crate::trials::scenario::engine::capabilities::{Offer, Refusal};
 use crate::trials::scenario::format::Span;
-use crate::trials::scenario::full_script::Script;
-use crate::trials::scenario::parse_error::{ParseError, StepSource, line_at};
-use crate::trials::scenario::read::read_script;
-use crate::trials::scenario::script::DEFAULT_TIMEOUT;
+use crate::trials::scenario::parse_error::Lines;
+use crate::trials::scenario::setup::{ClusterTable, span, value};
+use crate::trials::scenario::step::StepKey;
+use crate::trials::scenario::{ParseError, Scenario, Step, memory, validate};
+
+/// How long a step may wait, unless the scenario says otherwise. A healthy cluster needs much less.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The keys of the built-in store that also apply with several leaders.
 const TIMER_KEYS: [&str; 2] = ["heartbeat", "election-timeout"];
@@ -43,7 +45,8 @@ const PERMISSIVE_MODE: Mode = Mode {
 /// A parsed file whose store is not chosen yet.
 pub(crate) struct ScenarioSource<'a> {
     text: &'a str,
-    document: Document,
+    /// Its setup and the timeouts of its steps are still missing.
+    scenario: Scenario,
     /// The ids of the nodes; empty if they are node-1, node-2 and so on.
     ids: Vec<NodeId>,
 }
@@ -63,46 +66,53 @@ impl From<ParseError> for Unplayable {
 
 impl<'a> ScenarioSource<'a> {
     pub(crate) fn parse(text: &'a str) -> Result<ScenarioSource<'a>, ParseError> {
-        let document = Document::parse(text)?;
+        memory::check(text)?;
+        let mut scenario: Scenario =
+            toml::from_str(text).map_err(|error| ParseError::of_toml(text, &error))?;
 
-        if document.store.engine.is_some()
-            && let Some(key) = document.store.built_in.first()
+        let lines = Lines::of(text);
+        for step in &mut scenario.steps {
+            step.find_lines(&lines);
+        }
+
+        if scenario.cluster.engine.is_some()
+            && let Some((key, span)) = scenario.cluster.built_in_keys().next()
         {
             let why = "only the built-in store has this key: \
                 give an engine settings = [\"NAME=VALUE\"]";
-            return Err(ParseError::at(text, key.span(), key.get_ref(), why));
+            return Err(ParseError::at(text, span, key, why));
         }
 
         Ok(ScenarioSource {
             text,
-            document,
+            scenario,
             ids: Vec::new(),
         })
     }
 
     pub(crate) fn check(&self) -> Option<&CheckTable> {
-        self.document.check.as_ref()
+        self.scenario.check.as_ref()
     }
 
     pub(crate) fn engine(&self) -> Option<&str> {
-        let name = self.document.store.engine.as_ref()?;
+        let name = self.scenario.cluster.engine.as_ref()?;
         Some(name.get_ref())
     }
 
     pub(crate) fn settings(&self) -> &[String] {
-        let settings = self.document.store.settings.as_ref();
+        let settings = self.scenario.cluster.settings.as_ref();
         settings.map_or(&[], |list| list.get_ref())
     }
 
     /// Returns the keys of `[cluster]` that another store ignores.
-    pub(crate) fn built_in_keys(&self) -> Vec<String> {
-        let keys = self.document.store.built_in.iter();
-        keys.map(|key| key.get_ref().clone()).collect()
+    pub(crate) fn built_in_keys(&self) -> Vec<&'static str> {
+        let keys = self.scenario.cluster.built_in_keys();
+        keys.map(|(key, _)| key).collect()
     }
 
     /// Fails if the file removes a rule of Raft, for a caller that cannot start such a cluster.
     pub(crate) fn refuse_missing_rules(&self) -> Result<(), ParseError> {
-        match &self.document.store.without {
+        match &self.scenario.cluster.without {
             Some(without) if !without.get_ref().is_empty() => {
                 let why = "only `cluster run` supports this key";
                 Err(ParseError::at(self.text, without.span(), "without", why))
@@ -113,7 +123,7 @@ impl<'a> ScenarioSource<'a> {
 
     /// Replaces the number of nodes, for a store that has a fixed one.
     pub(crate) fn set_nodes(&mut self, nodes: usize) {
-        self.document.file.cluster.nodes = Some(Spanned::new(0..0, nodes));
+        self.scenario.cluster.nodes = Some(Spanned::new(0..0, nodes));
     }
 
     /// The same for nodes with names of their own, which the steps may then use.
@@ -124,37 +134,37 @@ impl<'a> ScenarioSource<'a> {
 
     /// Turns a file for several leaders into one for a single leader, with the same nodes.
     pub(crate) fn remove_sites(&mut self) {
-        self.document.store.leaders = None;
-        self.document.store.conflicts = None;
+        self.scenario.cluster.leaders = None;
+        self.scenario.cluster.conflicts = None;
     }
 
     /// Returns the sites that the file asks for, and fixes the number of its nodes.
     pub(crate) fn take_topology(&mut self) -> Result<Option<Topology>, ParseError> {
-        let Document { file, store, .. } = &mut self.document;
-        check_keys_of_sites(self.text, store)?;
-        let Some(leaders) = &store.leaders else {
+        let cluster = &mut self.scenario.cluster;
+        check_keys_of_sites(self.text, cluster)?;
+        let Some(leaders) = &cluster.leaders else {
             return Ok(None);
         };
 
-        let nodes = file.cluster.nodes.as_ref().map(|nodes| *nodes.get_ref());
-        let conflicts = store.conflicts.as_ref().map(|rule| *rule.get_ref());
+        let nodes = value(&cluster.nodes);
+        let conflicts = value(&cluster.conflicts);
         let topology = Topology::new(nodes, *leaders.get_ref(), conflicts.unwrap_or_default())
             .map_err(|why| ParseError::at(self.text, leaders.span(), "leaders", &why))?;
 
         let nodes = Spanned::new(leaders.span(), topology.nodes);
-        file.cluster.nodes.get_or_insert(nodes);
+        cluster.nodes.get_or_insert(nodes);
         Ok(Some(topology))
     }
 
     /// Returns the scenario for the built-in store, in another mode than its own if there is a `mode`.
-    pub(crate) fn for_built_in(self, mode: Option<Mode>) -> Result<Script, ParseError> {
-        check_keys_of_built_in(self.text, &self.document.store)?;
-        read_script(self.text, self.document, mode, &[])
+    pub(crate) fn for_built_in(self, mode: Option<Mode>) -> Result<Scenario, ParseError> {
+        check_keys_of_built_in(self.text, &self.scenario.cluster)?;
+        self.finish(mode)
     }
 
     /// Returns the scenario for the multi-leader cluster of [`ScenarioSource::take_topology`].
-    pub(crate) fn for_sites(self, topology: Topology) -> Result<Script, ParseError> {
-        let timeout = self.document.file.cluster.election_timeout.as_ref();
+    pub(crate) fn for_sites(self, topology: Topology) -> Result<Scenario, ParseError> {
+        let timeout = self.scenario.cluster.election_timeout.as_ref();
         let failover = timeout.map_or(Duration::ZERO, |timeout| timeout.get_ref().0);
 
         let store = sites::store_info(topology, failover);
@@ -163,31 +173,51 @@ impl<'a> ScenarioSource<'a> {
     }
 
     /// Returns the scenario with the timeouts that `store` needs, or the first step that it cannot play.
-    pub(crate) fn for_store(mut self, store: &StoreInfo) -> Result<Script, Unplayable> {
-        let text = self.text;
-        let unplayable = |first_line, refusal: Refusal| Unplayable {
-            error: StepSource { text, first_line }.locate(refusal.explain(store)),
+    pub(crate) fn for_store(mut self, store: &StoreInfo) -> Result<Scenario, Unplayable> {
+        let unplayable = |step: &Step, refusal: Refusal| Unplayable {
+            error: step.error(refusal.key, refusal.explain(store)),
             lack: Some(refusal.lack),
         };
 
-        let mut tables = self.document.file.steps.iter();
-        if let Some(table) = tables.find(|table| !table.get_ref().only_in.is_empty()) {
-            let line = line_at(text, table.span().start);
-            return Err(unplayable(line, Refusal::of_modes()));
+        let mut steps = self.scenario.steps.iter();
+        if let Some(step) = steps.find(|step| !step.only_in.is_empty()) {
+            return Err(unplayable(step, Refusal::of_modes()));
         }
 
         // Like the other keys of the built-in store, this one does not apply.
-        self.document.store.without = None;
+        self.scenario.cluster.without = None;
 
         self.default_timeouts_for(store);
-        let script = read_script(text, self.document, Some(PERMISSIVE_MODE), &self.ids)?;
+        let scenario = self.finish(Some(PERMISSIVE_MODE))?;
 
         let offer = Offer { store };
-        for (step, extras) in script.steps_with_extras() {
-            let checked = offer.check_step(step, extras);
-            checked.map_err(|refusal| unplayable(step.line, refusal))?;
+        for step in &scenario.steps {
+            let checked = offer.check_step(step);
+            checked.map_err(|refusal| unplayable(step, refusal))?;
         }
-        Ok(script)
+        Ok(scenario)
+    }
+
+    /// Applies the defaults, leaves out the steps for other modes, and validates the rest.
+    fn finish(self, mode: Option<Mode>) -> Result<Scenario, ParseError> {
+        let mut scenario = self.scenario;
+        scenario.setup = scenario.cluster.setup(self.text, mode)?;
+
+        let mode = scenario.setup.mode;
+        let skipped = scenario
+            .steps
+            .extract_if(.., |step| !step.is_played_in(mode));
+        scenario.skipped_lines = skipped.map(|step| step.line).collect();
+
+        let timeout = scenario.within.unwrap_or(Span(DEFAULT_TIMEOUT));
+        for step in &mut scenario.steps {
+            if !step.has(StepKey::Within) {
+                step.timeout = timeout.micros();
+            }
+        }
+
+        validate::check(self.text, &scenario, &self.ids)?;
+        Ok(scenario)
     }
 
     /// Unless the file says otherwise, a step outlasts a failover and the settling, and a write two failovers.
@@ -197,54 +227,53 @@ impl<'a> ScenarioSource<'a> {
         let step_timeout = DEFAULT_TIMEOUT.max(failover + settle);
         let write_timeout = Config::WRITE_TIMEOUT.max(2 * failover);
 
-        let file = &mut self.document.file;
-        file.within.get_or_insert(Span(step_timeout));
-        file.cluster
+        let scenario = &mut self.scenario;
+        scenario.within.get_or_insert(Span(step_timeout));
+        scenario
+            .cluster
             .write_timeout
             .get_or_insert(Span(write_timeout));
     }
 }
 
 /// Refuses the keys that do not go with `leaders`, or that need it.
-fn check_keys_of_sites(text: &str, store: &StoreKeys) -> Result<(), ParseError> {
-    let Some(leaders) = &store.leaders else {
-        if let Some(conflicts) = &store.conflicts {
+fn check_keys_of_sites(text: &str, cluster: &ClusterTable) -> Result<(), ParseError> {
+    let Some(leaders) = &cluster.leaders else {
+        if let Some(conflicts) = &cluster.conflicts {
             let why = "only several leaders have conflicts: expected leaders, too";
             return Err(ParseError::at(text, conflicts.span(), "conflicts", why));
         }
         return Ok(());
     };
 
-    if store.engine.is_some() || store.settings.is_some() {
+    if cluster.engine.is_some() || cluster.settings.is_some() {
         let why = "an engine chooses its own leaders: remove leaders, or engine and settings";
         return Err(ParseError::at(text, leaders.span(), "leaders", why));
     }
 
-    let mut keys = store.built_in.iter();
-    if let Some(key) = keys.find(|key| !TIMER_KEYS.contains(&key.get_ref().as_str())) {
+    let mut keys = cluster.built_in_keys();
+    if let Some((key, span)) = keys.find(|(key, _)| !TIMER_KEYS.contains(key)) {
         let why = "with leaders, the lowest living id of each site leads \
             and acknowledges writes alone: remove this key";
-        return Err(ParseError::at(text, key.span(), key.get_ref(), why));
+        return Err(ParseError::at(text, span, key, why));
     }
     Ok(())
 }
 
 /// Refuses the keys that choose another store than the built-in one with one leader.
-fn check_keys_of_built_in(text: &str, store: &StoreKeys) -> Result<(), ParseError> {
-    if let Some(engine) = &store.engine {
+fn check_keys_of_built_in(text: &str, cluster: &ClusterTable) -> Result<(), ParseError> {
+    if let Some(engine) = &cluster.engine {
         let why = "only `cluster run` can run a scenario on an engine";
         return Err(ParseError::at(text, engine.span(), "engine", why));
     }
 
-    let leaders = store.leaders.as_ref().map(Spanned::span);
-    let conflicts = store.conflicts.as_ref().map(Spanned::span);
-    if let Some(span) = leaders.or(conflicts) {
+    if let Some(span) = span(&cluster.leaders).or(span(&cluster.conflicts)) {
         let why = "only `cluster run` and `cluster exercise` can run a scenario \
             with several leaders, in its own mode";
         return Err(ParseError::at(text, span, "leaders", why));
     }
 
-    if let Some(settings) = &store.settings {
+    if let Some(settings) = &cluster.settings {
         let why = "only an engine has settings: expected engine, too";
         return Err(ParseError::at(text, settings.span(), "settings", why));
     }

@@ -8,13 +8,14 @@ use serde_json::Value as Json;
 
 use crate::model::faults::target::Target;
 use crate::trials::scenario::format::values::{FromShorthand, NodeNames, Shorthand};
-use crate::trials::scenario::written_condition::WrittenCondition;
+use crate::trials::scenario::log_condition::LogCondition;
 
 /// A condition on the cluster. All of its entries must hold.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub struct ConditionTable {
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct Condition {
     /// There is one leader, and all running nodes follow it.
-    pub settled: bool,
+    pub settled: Option<bool>,
     /// The number of nodes that lead or believe that they do.
     pub leaders: Option<usize>,
     pub max_leaders: Option<usize>,
@@ -25,7 +26,7 @@ pub struct ConditionTable {
     /// The number of running nodes.
     pub up: Option<usize>,
     /// All running nodes hold the same data.
-    pub equal: bool,
+    pub equal: Option<bool>,
     /// The number of acknowledged writes that were lost.
     pub lost: Option<u64>,
     pub min_lost: Option<u64>,
@@ -33,35 +34,35 @@ pub struct ConditionTable {
     pub key: Option<String>,
     /// Default: the leader.
     pub node: Option<NodeNames>,
-    /// Also holds the file's table `log`, and its entries that are `false`.
     pub value: Option<Json>,
-    pub absent: bool,
+    pub absent: Option<bool>,
+    /// An entry in the log of all nodes in `node`.
+    pub log: Option<LogCondition>,
 }
 
-impl ConditionTable {
+impl Condition {
     /// Returns the targets of `leads`, `not-leading` and `node`.
     pub(in crate::trials::scenario) fn targets(&self) -> impl Iterator<Item = &Target> {
         let lists = [&self.leads, &self.not_leading, &self.node];
         lists.into_iter().flatten().flat_map(|names| &names.0)
     }
-}
 
-impl<'de> Deserialize<'de> for ConditionTable {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<ConditionTable, D::Error> {
-        let written = WrittenCondition::deserialize(deserializer)?;
-        written.into_table().map_err(D::Error::custom)
+    /// Returns the key that the condition looks for, in the data or in the log.
+    pub(in crate::trials::scenario) fn key_mut(&mut self) -> Option<&mut String> {
+        let of_log = self.log.as_mut().map(|log| &mut log.key);
+        self.key.as_mut().or(of_log)
     }
 }
 
-impl FromShorthand for ConditionTable {
+impl FromShorthand for Condition {
     const EXPECTED: &'static str = "\"leader\", \"no-leader\", \"equal\", or a table";
 
-    fn from_shorthand(shorthand: Shorthand) -> Result<ConditionTable, String> {
-        let mut condition = ConditionTable::default();
+    fn from_shorthand(shorthand: Shorthand) -> Result<Condition, String> {
+        let mut condition = Condition::default();
         match shorthand {
-            Shorthand::Text(word) if word == "leader" => condition.settled = true,
+            Shorthand::Text(word) if word == "leader" => condition.settled = Some(true),
             Shorthand::Text(word) if word == "no-leader" => condition.leaders = Some(0),
-            Shorthand::Text(word) if word == "equal" => condition.equal = true,
+            Shorthand::Text(word) if word == "equal" => condition.equal = Some(true),
             _ => return Err(format!("expected {}", Self::EXPECTED)),
         }
         Ok(condition)

@@ -1,10 +1,12 @@
-//! The tables of the steps that inject and heal faults. `actions` turns them into faults.
+//! The tables of the steps that inject, await and heal faults.
 
 use serde::Deserialize;
 
-use crate::model::faults::MessageClass;
-use crate::model::faults::selector::deserialize_classes;
+use crate::model::faults::selector::{deserialize_classes, deserialize_selectors};
 use crate::model::faults::target::Target;
+use crate::model::faults::{Hold, MessageClass, MessageSelector};
+use crate::model::plan::Micros;
+use crate::model::wire::triggers::{self, Moment, RequestFault, Trigger};
 use crate::trials::scenario::format::values::{
     Chance, FromShorthand, NodeNames, Rate, Shorthand, Span,
 };
@@ -237,5 +239,70 @@ impl FromShorthand for ReviveTable {
             node: NodeNames::from_shorthand(shorthand)?,
             force_voter: false,
         })
+    }
+}
+
+/// `hold = { from = "follower", to = "leader", messages = "answers" }`
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+#[serde(expecting = "a table, such as {{ to = \"leader\", messages = \"answers\" }}")]
+pub struct HoldTable {
+    pub from: Option<NodeNames>,
+    pub to: Option<NodeNames>,
+    pub messages: Hold,
+    #[serde(deserialize_with = "deserialize_classes")]
+    pub only: Vec<MessageClass>,
+}
+
+/// `await = "its name"`
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct AwaitTable {
+    pub name: String,
+    /// The trigger must fire at one of these nodes.
+    pub node: Option<NodeNames>,
+}
+
+impl FromShorthand for AwaitTable {
+    const EXPECTED: &'static str = "the name of a trigger or a hold, or a table";
+
+    fn from_shorthand(shorthand: Shorthand) -> Result<AwaitTable, String> {
+        match shorthand {
+            Shorthand::Text(name) => Ok(AwaitTable { name, node: None }),
+            _ => Err(format!("expected {}", Self::EXPECTED)),
+        }
+    }
+}
+
+/// A [`Trigger`] whose duration is that of its step.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TriggerTable {
+    fault: Option<RequestFault>,
+    #[serde(default)]
+    pub at: Moment,
+    method: Option<String>,
+    pub key: Option<String>,
+    #[serde(default = "triggers::first")]
+    nth: u64,
+    node: Option<NodeNames>,
+    from: Option<NodeNames>,
+    #[serde(default)]
+    #[serde(deserialize_with = "deserialize_selectors")]
+    only: Vec<MessageSelector>,
+}
+
+impl TriggerTable {
+    pub fn trigger(&self, duration: Option<Micros>) -> Trigger {
+        Trigger {
+            node: self.node.clone().unwrap_or_default().0,
+            from: self.from.clone().unwrap_or_default().0,
+            only: self.only.clone(),
+            method: self.method.clone(),
+            key: self.key.clone(),
+            nth: self.nth,
+            for_ms: duration.map(|time| time.div_ceil(1000)),
+            ..Trigger::new(self.fault.unwrap_or(RequestFault::None), self.at)
+        }
     }
 }

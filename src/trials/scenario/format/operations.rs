@@ -29,7 +29,7 @@ pub struct GetTable {
     /// Default: the leader.
     pub node: Option<Target>,
     /// Default: `local`.
-    pub consistency: Option<ReadLevel>,
+    pub consistency: Option<Consistency>,
     /// Default: any result.
     pub expect: Option<ExpectedReplies>,
 }
@@ -57,26 +57,6 @@ pub struct CasTable {
     pub node: Option<Target>,
     /// Default: `done`.
     pub expect: Option<ExpectedReplies>,
-}
-
-/// `consistency = "linearizable"`
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum ReadLevel {
-    Local,
-    /// The value on a node that leads or believes that it does.
-    Leader,
-    Linearizable,
-}
-
-impl From<ReadLevel> for Consistency {
-    fn from(read: ReadLevel) -> Consistency {
-        match read {
-            ReadLevel::Local => Consistency::Local,
-            ReadLevel::Leader => Consistency::Leader,
-            ReadLevel::Linearizable => Consistency::Linearizable,
-        }
-    }
 }
 
 #[derive(Debug, Clone, PartialEq)]

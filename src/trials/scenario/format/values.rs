@@ -7,7 +7,7 @@ use std::marker::PhantomData;
 use std::time::Duration;
 
 use serde::de::value::MapAccessDeserializer;
-use serde::de::{DeserializeOwned, Error, MapAccess, SeqAccess, Visitor};
+use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
 use crate::model::faults::fault_text::parse_bandwidth;
@@ -68,16 +68,15 @@ impl<'de, T: FromShorthand + Deserialize<'de>> Visitor<'de> for ShorthandVisitor
     }
 }
 
-/// Deserializes the short or the long form.
-pub(in crate::trials::scenario) fn either<'de, D: Deserializer<'de>, T>(
-    deserializer: D,
-) -> Result<Option<T>, D::Error>
-where
-    T: FromShorthand + DeserializeOwned,
-{
-    deserializer
-        .deserialize_any(ShorthandVisitor(PhantomData))
-        .map(Some)
+/// A table that is read from its short or its long form.
+#[derive(Debug, Clone)]
+pub(crate) struct Either<T>(pub(crate) T);
+
+impl<'de, T: FromShorthand + Deserialize<'de>> Deserialize<'de> for Either<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Either<T>, D::Error> {
+        let table = deserializer.deserialize_any(ShorthandVisitor(PhantomData))?;
+        Ok(Either(table))
+    }
 }
 
 /// Names or roles of nodes: `"node-1"`, `"node-1,node-2"`, `["node-1", "leader"]`.

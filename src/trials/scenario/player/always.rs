@@ -12,17 +12,17 @@ use crate::base::event::event_text::say;
 use crate::model::plan::Micros;
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::ClusterObservation;
+use crate::trials::scenario::Step;
 use crate::trials::scenario::failure::Mismatch;
-use crate::trials::scenario::findings::Polls;
-use crate::trials::scenario::format::ConditionTable;
+use crate::trials::scenario::format::Condition;
 use crate::trials::scenario::narration::Narration;
+use crate::trials::scenario::played::Polls;
 use crate::trials::scenario::player::{Player, StepError, seconds};
-use crate::trials::scenario::script::Step;
 use crate::trials::scenario::truth::Truth;
 
 pub(super) struct Always {
     line: usize,
-    condition: ConditionTable,
+    condition: Condition,
     began: Micros,
     seen: RefCell<Seen>,
 }
@@ -111,7 +111,7 @@ impl<D: ClusterDriver> Player<'_, D> {
     /// Begins to check a condition. If the step has a duration, this waits for its end, and describes the step.
     pub(super) async fn always(
         &mut self,
-        condition: &ConditionTable,
+        condition: &Condition,
         step: &Step,
     ) -> Result<Option<String>, StepError> {
         let began = self.node_time();
@@ -188,7 +188,7 @@ impl<D: ClusterDriver> Player<'_, D> {
 
         for always in self.always.split_off(earlier) {
             let polls = always.end(now)?;
-            let all = self.findings.polls.entry(always.line).or_default();
+            let all = self.played.polls.entry(always.line).or_default();
             all.shown += polls.shown;
             all.hidden += polls.hidden;
         }

@@ -10,10 +10,10 @@ use crate::model::plan::Micros;
 use crate::stores::{BadAnswer, Badness};
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::ClusterObservation;
+use crate::trials::scenario::Call;
 use crate::trials::scenario::failure::{Concern, Mismatch};
 use crate::trials::scenario::narration::Narration;
 use crate::trials::scenario::player::{Player, StepError};
-use crate::trials::scenario::script::Call;
 
 /// How long suspect answers may last. The test of the routes, which precedes all checks, waits equally long.
 const SUSPECT_TIME: Micros = 3_000_000;

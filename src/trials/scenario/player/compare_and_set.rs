@@ -17,8 +17,8 @@ use crate::trials::harness::cluster_driver::{
     ClusterDriver, OperationKind, OperationResult, Precondition,
 };
 use crate::trials::harness::recorded_run::RecordedOperation;
+use crate::trials::scenario::ExpectedOperation;
 use crate::trials::scenario::player::Player;
-use crate::trials::scenario::script::ExpectedOperation;
 
 /// A number, because the versions of some stores are.
 const UNUSED_VERSION: &str = "4611686018427387904";

@@ -1,7 +1,7 @@
 //! Why a step did not go as written. A section decides from these errors whether it begins again, or ends the run.
 
+use crate::trials::scenario::Scenario;
 use crate::trials::scenario::failure::Mismatch;
-use crate::trials::scenario::full_script::Script;
 
 pub(super) struct StepError {
     /// The line of an earlier step whose demand lasts, such as `always`; `None` for the current step.
@@ -62,7 +62,9 @@ pub(super) struct FailedStep {
 
 impl FailedStep {
     /// Returns the line of the file whose demand was not met.
-    pub(super) fn line(&self, script: &Script) -> usize {
-        self.error.line.unwrap_or(script.steps[self.position].line)
+    pub(super) fn line(&self, scenario: &Scenario) -> usize {
+        self.error
+            .line
+            .unwrap_or(scenario.steps[self.position].line)
     }
 }

@@ -8,9 +8,8 @@ use std::time::Duration;
 use crate::model::faults::Fault;
 use crate::model::plan::Micros;
 use crate::trials::harness::cluster_driver::ClusterDriver;
-use crate::trials::scenario::extras::StepExtras;
 use crate::trials::scenario::player::Player;
-use crate::trials::scenario::script::{Step, StepAction};
+use crate::trials::scenario::{Action, Step};
 
 /// The failover for which scaled times are written.
 const NOMINAL_FAILOVER: Micros = 1_000_000;
@@ -41,8 +40,8 @@ impl<D: ClusterDriver> Player<'_, D> {
     }
 
     /// Returns a time that a step has written, scaled if the step asks for that.
-    pub(super) fn step_time(&self, written: Micros, extras: &StepExtras) -> Micros {
-        if extras.scaled {
+    pub(super) fn step_time(&self, written: Micros, step: &Step) -> Micros {
+        if step.scaled {
             self.scale(written)
         } else {
             written
@@ -50,25 +49,24 @@ impl<D: ClusterDriver> Player<'_, D> {
     }
 
     /// Scales the duration of a step and the delays of its fault, if the step asks for that.
-    pub(super) fn scale_step(&self, step: &mut Step, extras: &mut StepExtras) {
-        if !extras.scaled {
+    pub(super) fn scale_step(&self, step: &mut Step) {
+        if !step.scaled {
             return;
         }
 
         step.duration = step.duration.map(|time| self.scale(time));
-        if let Some(grow) = &mut extras.grow {
-            grow.0 = self.scale_to_millis(grow.0);
-        }
 
-        let StepAction::Fault(Fault::Links { fault, .. }) = &mut step.action else {
+        let Action::Fault(Fault::Links { fault, .. }, links) = &mut step.action else {
             return;
         };
+        links.grow = links.grow.map(|time| self.scale_to_millis(time));
+
         for delay in [&mut fault.delay, &mut fault.jitter] {
             let limit = MAX_SCALED_DELAY.max(*delay);
             *delay = self.scale_to_millis(*delay);
 
             // A delay that grows has no limit.
-            if extras.grow.is_none() {
+            if links.grow.is_none() {
                 *delay = limit.min(*delay);
             }
         }

@@ -20,8 +20,8 @@ use crate::model::plan::{AdminOperation, Micros};
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::{ClusterObservation, Liveness, NodeObservation};
 use crate::trials::harness::recorded_run::RecordedFault;
+use crate::trials::scenario::Step;
 use crate::trials::scenario::player::{Player, StepError};
-use crate::trials::scenario::script::Step;
 
 /// The usual limit for the start of a process. A node that waits for dead peers may never listen.
 const START_TIMEOUT: Duration = Duration::from_secs(25);

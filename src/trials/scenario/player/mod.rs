@@ -50,11 +50,8 @@ use crate::trials::harness::live::LiveDriver;
 use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::harness::recorder::{OperationRecorder, SharedRecorder};
 use crate::trials::harness::settle::{FinalReader, record_final_state};
-use crate::trials::scenario::LogFn;
 use crate::trials::scenario::clients::Processes;
 use crate::trials::scenario::failure::Failure;
-use crate::trials::scenario::findings::Findings;
-use crate::trials::scenario::full_script::Script;
 use crate::trials::scenario::player::always::Always;
 use crate::trials::scenario::player::error::StepError;
 use crate::trials::scenario::player::faults::StepFault;
@@ -66,32 +63,8 @@ use crate::trials::scenario::player::time::PlayerTime;
 use crate::trials::scenario::player::triggered_faults::TriggeredFault;
 use crate::trials::scenario::player::triggers::ArmedTrigger;
 use crate::trials::scenario::player::workload::Workload;
-use crate::trials::scenario::script::{Scenario, Setup, StepAction};
 use crate::trials::scenario::selectors::Selectors;
-
-#[derive(Debug)]
-pub struct PlayedScenario {
-    pub run: RecordedRun,
-    pub steps: Vec<StepReport>,
-    /// The step that did not go as written. The remaining steps were skipped.
-    pub failed: Option<StepFailure>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
-pub struct StepReport {
-    /// Line number in the scenario file.
-    pub line: usize,
-    /// When the step began, in milliseconds since the cluster was ready.
-    pub at_ms: u64,
-    pub what: String,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
-pub struct StepFailure {
-    /// Line number in the scenario file, or 0 for the end of the run.
-    pub line: usize,
-    pub what: String,
-}
+use crate::trials::scenario::{Action, LogFn, PlayedScenario, Scenario, Setup};
 
 struct Player<'l, D> {
     // What stays the same during a run.
@@ -142,8 +115,8 @@ struct Player<'l, D> {
     process: usize,
     /// The answer to the latest operation.
     reply: Option<Reply>,
-    steps: Vec<StepReport>,
-    findings: Findings,
+    /// The recorder has its `run` until the end.
+    played: PlayedScenario,
 }
 
 /// How the steps of a run ended.
@@ -156,21 +129,21 @@ enum Ending {
 /// Plays a scenario until `stop`. Then it heals all faults, waits until the cluster settles, and
 /// reads every key, unless a check has its verdict without that.
 pub(super) async fn play<D: ClusterDriver>(
-    script: &Script,
+    scenario: &Scenario,
     driver: D,
     store_clients: Option<StoreClients>,
     seed: u64,
     log: LogFn<'_>,
     stop: &CancellationToken,
-) -> (PlayedScenario, Findings, D) {
-    let mut player = Player::new(script, driver, seed, log);
+) -> (PlayedScenario, D) {
+    let mut player = Player::new(scenario, driver, seed, log);
     player.store_clients = store_clients;
     player.record_initial_state().await;
 
-    let ending = player.play_until(script, stop).await;
+    let ending = player.play_until(scenario, stop).await;
     player.workload.stop_clients().await;
     player.workload.stop_background().await;
-    let recorder = player.record_end(script, &ending).await;
+    let recorder = player.record_end(scenario, &ending).await;
 
     let failure = match ending {
         Ending::Failed(failure) => Some(*failure),
@@ -178,34 +151,30 @@ pub(super) async fn play<D: ClusterDriver>(
     };
     let played = PlayedScenario {
         run: recorder.run,
-        steps: player.steps,
-        failed: failure.as_ref().map(summary),
-    };
-    let findings = Findings {
         failure,
         asked: recorder.asked,
         clock: player.time.clock.take(),
-        ..player.findings
+        ..player.played
     };
-    (played, findings, player.driver)
+    (played, player.driver)
 }
 
 impl<'l, D: ClusterDriver> Player<'l, D> {
-    fn new(script: &Script, driver: D, seed: u64, log: LogFn<'l>) -> Player<'l, D> {
+    fn new(scenario: &Scenario, driver: D, seed: u64, log: LogFn<'l>) -> Player<'l, D> {
         let run = RecordedRun {
-            keys: keys(script),
-            nodes: (1..=script.setup.nodes).map(NodeId::nth).collect(),
+            keys: keys(scenario),
+            nodes: (1..=scenario.setup.nodes).map(NodeId::nth).collect(),
             ..RecordedRun::default()
         };
 
         Player {
             driver,
             store_clients: None,
-            setup: script.setup,
+            setup: scenario.setup,
             seed,
             log,
-            is_check: script.check.is_some(),
-            promise: script.promise,
+            is_check: scenario.check.is_some(),
+            promise: scenario.promise,
             waits_for_takeover: false,
             lost_before: 0,
 
@@ -231,8 +200,7 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             processes: Processes::default(),
             process: 0,
             reply: None,
-            steps: Vec::new(),
-            findings: Findings::default(),
+            played: PlayedScenario::default(),
         }
     }
 
@@ -246,26 +214,26 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
         self.time.known_stops = self.time_state().await.map_or(0, |time| time.stops);
     }
 
-    async fn play_until(&mut self, script: &Script, stop: &CancellationToken) -> Ending {
+    async fn play_until(&mut self, scenario: &Scenario, stop: &CancellationToken) -> Ending {
         // Interrupting a step is safe, because all of its faults are healed afterwards.
-        let played = stop.run_until_cancelled(self.play_sections(script)).await;
+        let played = stop.run_until_cancelled(self.play_sections(scenario)).await;
         let mut ending = match played {
             Some(Ok(())) => Ending::Completed,
-            Some(Err(failed)) => Ending::Failed(self.report_failure(script, failed)),
+            Some(Err(failed)) => Ending::Failed(self.report_failure(scenario, failed)),
             None => Ending::Interrupted,
         };
 
         // If another program has stopped the time, neither a success nor a failure of the steps counts.
         if let Err(error) = self.end_time().await
             && !matches!(ending, Ending::Interrupted)
-            && let Some(last) = script.steps.len().checked_sub(1)
+            && let Some(last) = scenario.steps.len().checked_sub(1)
         {
-            ending = Ending::Failed(self.report_failure(script, error.at(last)));
+            ending = Ending::Failed(self.report_failure(scenario, error.at(last)));
         }
         ending
     }
 
-    async fn record_end(&mut self, script: &Script, ending: &Ending) -> OperationRecorder {
+    async fn record_end(&mut self, scenario: &Scenario, ending: &Ending) -> OperationRecorder {
         let schedule_end = self.driver.now();
         self.adopt_fired_triggers()
             .await
@@ -273,7 +241,7 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             .or_log("read the triggers");
 
         let is_completed = matches!(ending, Ending::Completed);
-        let needs_final_reads = !self.is_check || (is_completed && script.is_judged());
+        let needs_final_reads = !self.is_check || (is_completed && scenario.is_judged());
         let mut recorder = if needs_final_reads {
             self.settle().await
         } else {
@@ -339,18 +307,11 @@ fn seconds(time: Micros) -> f64 {
     time as f64 / 1e6
 }
 
-fn summary(failure: &Failure) -> StepFailure {
-    StepFailure {
-        line: failure.line,
-        what: failure.mismatch.what.clone(),
-    }
-}
-
 /// Returns the keys of all operations, in the order of their first use.
 fn keys(scenario: &Scenario) -> Vec<String> {
     let mut keys: Vec<String> = Vec::new();
     for step in &scenario.steps {
-        if let StepAction::Operation(operation) = &step.action
+        if let Action::Operation(operation) = &step.action
             && !keys.iter().any(|key| key == operation.key.as_str())
         {
             keys.push(operation.key.as_str().to_owned());

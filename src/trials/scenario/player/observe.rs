@@ -14,13 +14,12 @@ use crate::trials::harness::final_reads::readable_keys;
 use crate::trials::scenario::claims::Claims;
 use crate::trials::scenario::conditions;
 use crate::trials::scenario::failure::{Concern, Mismatch};
-use crate::trials::scenario::format::ConditionTable;
+use crate::trials::scenario::format::Condition;
 use crate::trials::scenario::leaders::TermLeaders;
 use crate::trials::scenario::narration::Narration;
 use crate::trials::scenario::player::{Player, StepError};
 use crate::trials::scenario::state_conditions::State;
 use crate::trials::scenario::truth::Truth;
-use crate::trials::scenario::written_condition::Flag;
 
 /// What the observations so far have shown about leaders.
 #[derive(Default)]
@@ -186,10 +185,10 @@ impl<D: ClusterDriver> Player<'_, D> {
 
     pub(super) async fn evaluate(
         &self,
-        condition: &ConditionTable,
+        condition: &Condition,
         observed: &ClusterObservation,
     ) -> Truth {
-        let keys = match condition.flag(Flag::Equal) {
+        let keys = match condition.equal {
             Some(_) => readable_keys(&self.driver, &self.recorder.lock()),
             None => Vec::new(),
         };

@@ -23,7 +23,7 @@ use crate::trials::scenario::player::bad_answers::Suspicion;
 use crate::trials::scenario::player::compare_and_set::write_of;
 use crate::trials::scenario::player::retry::{self, Attempt, Cause, Policy, Retry, Routing};
 use crate::trials::scenario::player::{Player, StepError, seconds};
-use crate::trials::scenario::script::{Call, ExpectedOperation};
+use crate::trials::scenario::{Call, ExpectedOperation};
 
 /// The pause of [`Retry::AfterBackoff`].
 const BACKOFF: Micros = 200_000;
@@ -91,7 +91,7 @@ impl<D: ClusterDriver> Player<'_, D> {
                 }
             };
             self.reply = Some(reply.clone());
-            if operation.expect.is_empty() || reply.is_one_of(&operation.expect) {
+            if operation.expected().is_empty() || reply.is_one_of(operation.expected()) {
                 return Ok(describe_reply(operation, &reply));
             }
             if may_have_taken_effect && confirms_delete(operation, &reply) {
@@ -171,7 +171,7 @@ impl<D: ClusterDriver> Player<'_, D> {
             && self.is_definite(&answer, suspicion, observed)
         {
             let request = describe_request(operation, reply);
-            let expected = describe_expected(&operation.expect);
+            let expected = describe_expected(operation.expected());
             return Err(StepError::of_wrong_answer(&request, expected, answer));
         }
 
@@ -297,7 +297,7 @@ impl<D: ClusterDriver> Player<'_, D> {
 /// Whether a delete that is to succeed finds no key, as it does if an earlier attempt has taken effect.
 fn confirms_delete(operation: &ExpectedOperation, reply: &Reply) -> bool {
     operation.call == Call::Delete
-        && operation.expect.contains(&ExpectedReply::Applied)
+        && operation.expected().contains(&ExpectedReply::Applied)
         && matches!(reply.result, OperationResult::NotFound)
 }
 
@@ -319,7 +319,7 @@ fn matches_expected(expected: &ExpectedReply, result: &OperationResult) -> bool 
 }
 
 fn unexpected_reply(operation: &ExpectedOperation, reply: &Reply, cause: Cause) -> Mismatch {
-    let expected = describe_expected(&operation.expect);
+    let expected = describe_expected(operation.expected());
     let what = format!(
         "{}; expected {}",
         describe_reply(operation, reply),

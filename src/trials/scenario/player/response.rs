@@ -15,7 +15,6 @@ use crate::client::data::NO_ANSWER;
 use crate::model::plan::Micros;
 use crate::trials::harness::cluster_driver::{ClusterDriver, OperationKind, OperationResult};
 use crate::trials::scenario::player::Player;
-use crate::trials::scenario::response_timeout;
 
 /// The most real time that the strides may take beyond the timeout.
 const MAX_STRIDING_TIME: Duration = Duration::from_secs(60);
@@ -42,7 +41,7 @@ impl<D: ClusterDriver> Player<'_, D> {
             }
         };
 
-        let timeout = response_timeout(&self.setup);
+        let timeout = self.setup.response_timeout();
         let patient = match live.for_another_client(timeout + MAX_STRIDING_TIME) {
             Ok(patient) => patient,
             Err(error) => return OperationResult::Refused(error.to_string()),

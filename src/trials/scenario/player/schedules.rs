@@ -16,16 +16,14 @@ use crate::base::value::Key;
 use crate::model::plan::Micros;
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::{Agreement, ClusterObservation, Liveness};
-use crate::trials::scenario::extras::{Section, StepExtras};
-use crate::trials::scenario::findings::{Attempts, PlayedSchedule, ScheduleOutcome};
-use crate::trials::scenario::format::ConditionTable;
-use crate::trials::scenario::full_script::Script;
-use crate::trials::scenario::plan;
+use crate::trials::scenario::format::Condition;
+use crate::trials::scenario::played::{Attempts, PlayedSchedule, ScheduleOutcome};
 use crate::trials::scenario::player::error::FailedStep;
 use crate::trials::scenario::player::waits::Silence;
 use crate::trials::scenario::player::{Player, StepError};
-use crate::trials::scenario::script::{Step, StepAction};
+use crate::trials::scenario::step::{Section, StepKey};
 use crate::trials::scenario::verdict::judge_for;
+use crate::trials::scenario::{Action, Scenario, Step, plan};
 
 /// A step of a schedule times out after so many failovers, because the next attempt is cheaper than a long wait.
 const TIMEOUT_FAILOVERS: Micros = 4;
@@ -79,11 +77,11 @@ impl<D: ClusterDriver> Player<'_, D> {
     /// Returns `Break` once the history violates the guarantee, because no later step can undo that.
     pub(super) async fn play_schedule(
         &mut self,
-        script: &Script,
+        scenario: &Scenario,
         section: Section,
         steps: Range<usize>,
     ) -> Result<ControlFlow<()>, FailedStep> {
-        let first_step = &script.steps[steps.start];
+        let first_step = &scenario.steps[steps.start];
         let mut tally = Attempts {
             rounds: section.rounds,
             ..Attempts::default()
@@ -92,9 +90,9 @@ impl<D: ClusterDriver> Player<'_, D> {
 
         for _ in 0..section.attempts.max(section.rounds) {
             let had_clients = self.workload.has_clients();
-            tally.add(self.play_attempt(script, steps.clone()).await?);
+            tally.add(self.play_attempt(scenario, steps.clone()).await?);
 
-            if self.has_broken_promise(script).await {
+            if self.has_broken_promise(scenario).await {
                 self.report(
                     "the operations so far violate the guarantee, \
                     so the remaining steps are skipped",
@@ -129,21 +127,21 @@ impl<D: ClusterDriver> Player<'_, D> {
 
         let played = PlayedSchedule {
             line: first_step.line,
-            say: first_step.narration.clone(),
+            say: first_step.narration(),
             outcome,
             attempts: tally,
         };
         if section.otherwise {
-            self.findings.add_fallback(played);
+            self.played.add_fallback(played);
         } else {
-            self.findings.schedules.push(played);
+            self.played.schedules.push(played);
         }
     }
 
     /// Plays the steps once. Fails only with an error that counts against the nodes.
     async fn play_attempt(
         &mut self,
-        script: &Script,
+        scenario: &Scenario,
         steps: Range<usize>,
     ) -> Result<ScheduleOutcome, FailedStep> {
         self.attempts += 1;
@@ -154,7 +152,7 @@ impl<D: ClusterDriver> Player<'_, D> {
 
         let earlier_conditions = self.always.len();
         let earlier_triggers = self.triggers.len();
-        let mut played = self.play_steps(script, steps.clone()).await;
+        let mut played = self.play_steps(scenario, steps.clone()).await;
         if played.is_ok() {
             let shown = self.end_always(earlier_conditions);
             let fired = self.check_triggers(earlier_triggers).await;
@@ -171,7 +169,7 @@ impl<D: ClusterDriver> Player<'_, D> {
             Err(failed) => {
                 let why = format!(
                     "line {}: {}",
-                    failed.line(script),
+                    failed.line(scenario),
                     failed.error.mismatch.what
                 );
                 self.report(&format!("{why}; this attempt ends"));
@@ -181,20 +179,20 @@ impl<D: ClusterDriver> Player<'_, D> {
     }
 
     /// Shortens the waits of a step, and gives each attempt keys of its own, so that it hides no earlier loss.
-    pub(super) fn adapt_to_attempt(&self, step: &mut Step, extras: &mut StepExtras) {
+    pub(super) fn adapt_to_attempt(&self, step: &mut Step) {
         let Some(attempt) = &self.attempt else {
             return;
         };
 
         let timeout = MIN_TIMEOUT.max(TIMEOUT_FAILOVERS * self.failover());
-        step.timeout = if extras.has_within {
+        step.timeout = if step.has(StepKey::Within) {
             timeout.max(step.timeout)
         } else {
             timeout
         };
 
         if attempt.number > 1 {
-            append_to_keys(step, extras, &format!("-{}", attempt.number));
+            append_to_keys(step, &format!("-{}", attempt.number));
         }
     }
 
@@ -212,22 +210,22 @@ impl<D: ClusterDriver> Player<'_, D> {
             self.revive_nodes(dead, &observed, false).await?;
         }
 
-        let recovered = ConditionTable {
-            settled: observed.agreement != Agreement::Nothing,
+        let recovered = Condition {
+            settled: (observed.agreement != Agreement::Nothing).then_some(true),
             up: Some(observed.nodes.len()),
-            ..ConditionTable::default()
+            ..Condition::default()
         };
         self.wait_for(&recovered, within, Silence::Blocks).await?;
         Ok(())
     }
 
     /// Judges the operations so far. Those that still run count as unknown, so later events cannot undo a violation.
-    async fn has_broken_promise(&self, script: &Script) -> bool {
-        if !script.is_judged() {
+    async fn has_broken_promise(&self, scenario: &Scenario) -> bool {
+        if !scenario.is_judged() {
             return false;
         }
 
-        let plan = plan(script, self.seed);
+        let plan = plan(scenario, self.seed);
         let store = self.driver.store().cloned();
         let run = self.recorder.lock().run.clone();
 
@@ -237,30 +235,20 @@ impl<D: ClusterDriver> Player<'_, D> {
 }
 
 /// Appends `suffix` to the keys of a step's operation, `after`, `given`, `eventually`, `always`, trigger and clients.
-fn append_to_keys(step: &mut Step, extras: &mut StepExtras, suffix: &str) {
+fn append_to_keys(step: &mut Step, suffix: &str) {
     let mut keys: Vec<&mut String> = Vec::new();
-    keys.extend(step.after.as_mut().and_then(ConditionTable::key_mut));
-    keys.extend(extras.given.as_mut().and_then(ConditionTable::key_mut));
-    keys.extend(
-        extras
-            .trigger
-            .iter_mut()
-            .flat_map(|trigger| &mut trigger.key),
-    );
-    keys.extend(
-        extras
-            .clients
-            .iter_mut()
-            .flat_map(|clients| &mut clients.keys),
-    );
+    keys.extend(step.after.as_mut().and_then(Condition::key_mut));
+    keys.extend(step.given.as_mut().and_then(Condition::key_mut));
 
     match &mut step.action {
-        StepAction::Operation(operation) => {
+        Action::Operation(operation) => {
             operation.key = Key::new(&format!("{}{suffix}", operation.key.as_str()));
         }
-        StepAction::Eventually(condition) | StepAction::Always(condition) => {
+        Action::Eventually(condition) | Action::Always(condition) => {
             keys.extend(condition.key_mut());
         }
+        Action::Trigger(trigger) => keys.extend(&mut trigger.key),
+        Action::Clients(clients) => keys.extend(&mut clients.keys),
         _ => {}
     }
 

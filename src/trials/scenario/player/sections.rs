@@ -11,39 +11,43 @@ use std::ops::Range;
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::scenario::check::CheckTable;
 use crate::trials::scenario::failure::{Concern, Failure, Mismatch};
-use crate::trials::scenario::findings::SectionStart;
-use crate::trials::scenario::full_script::Script;
 use crate::trials::scenario::narration::Narration;
+use crate::trials::scenario::played::SectionStart;
 use crate::trials::scenario::player::error::FailedStep;
 use crate::trials::scenario::player::observe::RememberedLeader;
-use crate::trials::scenario::player::{Player, StepError, StepFailure};
+use crate::trials::scenario::player::{Player, StepError};
+use crate::trials::scenario::{Scenario, StepFailure};
 
 impl<D: ClusterDriver> Player<'_, D> {
     /// Plays all steps, or those up to the first one that does not go as written.
-    pub(super) async fn play_sections(&mut self, script: &Script) -> Result<(), FailedStep> {
-        for (section, steps) in script.sections() {
-            if section.otherwise && self.findings.last_schedule_came_about() {
+    pub(super) async fn play_sections(&mut self, scenario: &Scenario) -> Result<(), FailedStep> {
+        for (section, steps) in scenario.sections() {
+            if section.otherwise && self.played.last_schedule_came_about() {
                 continue;
             }
-            self.findings.sections.push(SectionStart {
+            self.played.sections.push(SectionStart {
                 at: self.driver.now(),
                 steps: steps.clone(),
             });
 
             if section.schedule {
-                if self.play_schedule(script, section, steps).await?.is_break() {
+                if self
+                    .play_schedule(scenario, section, steps)
+                    .await?
+                    .is_break()
+                {
                     return Ok(());
                 }
             } else {
                 for _ in 0..section.rounds {
-                    self.play_round(script, steps.clone(), section.attempts)
+                    self.play_round(scenario, steps.clone(), section.attempts)
                         .await?;
                 }
             }
         }
 
         let evidence = self.check_evidence().await;
-        evidence.map_err(|error| error.at(script.steps.len() - 1))
+        evidence.map_err(|error| error.at(scenario.steps.len() - 1))
     }
 
     /// Fails if an `always` condition, the concurrent clients or a trigger have shown nothing by the last step.
@@ -56,7 +60,7 @@ impl<D: ClusterDriver> Player<'_, D> {
 
     async fn play_round(
         &mut self,
-        script: &Script,
+        scenario: &Scenario,
         steps: Range<usize>,
         mut attempts_left: usize,
     ) -> Result<(), FailedStep> {
@@ -65,7 +69,8 @@ impl<D: ClusterDriver> Player<'_, D> {
 
         loop {
             self.leadership.remembered = RememberedLeader::None;
-            let Err(FailedStep { position, error }) = self.play_steps(script, steps.clone()).await
+            let Err(FailedStep { position, error }) =
+                self.play_steps(scenario, steps.clone()).await
             else {
                 return Ok(());
             };
@@ -87,9 +92,9 @@ impl<D: ClusterDriver> Player<'_, D> {
                 "{}; the leader or the term has changed, so the section begins again",
                 error.mismatch.what
             ));
-            self.findings.has_excused_failure |= !error.mismatch.is_missed;
-            self.findings.retried.push(StepFailure {
-                line: error.line.unwrap_or(script.steps[position].line),
+            self.played.has_excused_failure |= !error.mismatch.is_missed;
+            self.played.retried.push(StepFailure {
+                line: error.line.unwrap_or(scenario.steps[position].line),
                 what: error.mismatch.what,
             });
 
@@ -102,16 +107,14 @@ impl<D: ClusterDriver> Player<'_, D> {
     /// Plays the steps at these positions once.
     pub(super) async fn play_steps(
         &mut self,
-        script: &Script,
+        scenario: &Scenario,
         steps: Range<usize>,
     ) -> Result<(), FailedStep> {
         for position in steps {
-            let played = self
-                .play_step(&script.steps[position], &script.extras[position])
-                .await;
+            let played = self.play_step(&scenario.steps[position]).await;
             played.map_err(|error| error.at(position))?;
 
-            *self.findings.times_played.entry(position).or_default() += 1;
+            *self.played.times_played.entry(position).or_default() += 1;
         }
         Ok(())
     }
@@ -134,8 +137,8 @@ impl<D: ClusterDriver> Player<'_, D> {
     }
 
     /// Logs the failure that ends the run, and adds its context.
-    pub(super) fn report_failure(&self, script: &Script, failed: FailedStep) -> Box<Failure> {
-        let line = failed.line(script);
+    pub(super) fn report_failure(&self, scenario: &Scenario, failed: FailedStep) -> Box<Failure> {
+        let line = failed.line(scenario);
         let FailedStep { position, error } = failed;
         self.report(&format!("line {line}: {}", error.mismatch.what));
 
@@ -146,8 +149,8 @@ impl<D: ClusterDriver> Player<'_, D> {
         };
         Box::new(Failure {
             line,
-            done: script.said_before(steps_begun),
-            hint: hint(script, line, &error.mismatch),
+            done: scenario.said_before(steps_begun),
+            hint: hint(scenario, line, &error.mismatch),
             mismatch: *error.mismatch,
             since: self.acted_at,
             is_final: error.is_final,
@@ -167,17 +170,15 @@ fn may_come_from_delays(error: &StepError, leader: RememberedLeader) -> bool {
 }
 
 /// Returns the cause that the roles show, followed by the hint of the step in `line`, or else that of the check.
-fn hint(script: &Script, line: usize, mismatch: &Mismatch) -> Option<Narration> {
+fn hint(scenario: &Scenario, line: usize, mismatch: &Mismatch) -> Option<Narration> {
     // The hints of a file are about the protocol, and would mislead after a crash.
     if matches!(mismatch.concern, Concern::Crash(_)) {
         return None;
     }
 
-    let step = script
-        .steps_with_extras()
-        .find(|(step, _)| step.line == line);
-    let of_step = step.and_then(|(_, extras)| Narration::of(&extras.hint, &extras.hint_fr));
-    let of_check = script.check.as_ref().and_then(CheckTable::hint);
+    let step = scenario.steps.iter().find(|step| step.line == line);
+    let of_step = step.and_then(|step| Narration::of(&step.hint, &step.hint_fr));
+    let of_check = scenario.check.as_ref().and_then(CheckTable::hint);
 
     let mut hints = Vec::from_iter(mismatch.cause.clone());
     hints.extend(of_step.or(of_check));

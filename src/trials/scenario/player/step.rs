@@ -9,44 +9,39 @@ use crate::model::faults::target::Target;
 use crate::model::plan::{AdminOperation, Micros};
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::ClusterObservation;
-use crate::trials::scenario::extras::{ExtraAction, StepExtras};
 use crate::trials::scenario::failure::{Concern, Mismatch};
-use crate::trials::scenario::format::ConditionTable;
+use crate::trials::scenario::format::Condition;
 use crate::trials::scenario::narration::Narration;
-use crate::trials::scenario::player::{Player, StepError, StepReport, seconds};
-use crate::trials::scenario::script::{Step, StepAction};
+use crate::trials::scenario::player::{Player, StepError, seconds};
 use crate::trials::scenario::truth::Truth;
+use crate::trials::scenario::{Action, Step, StepReport};
 
 impl<D: ClusterDriver> Player<'_, D> {
-    pub(super) async fn play_step(
-        &mut self,
-        step: &Step,
-        extras: &StepExtras,
-    ) -> Result<(), StepError> {
+    pub(super) async fn play_step(&mut self, step: &Step) -> Result<(), StepError> {
         // The step may be played again, so only a copy is adapted.
         let mut step = step.clone();
-        let mut extras = extras.clone();
-        self.scale_step(&mut step, &mut extras);
-        self.adapt_to_attempt(&mut step, &mut extras);
+        self.scale_step(&mut step);
+        self.adapt_to_attempt(&mut step);
 
-        if let Some(narration) = &step.narration {
+        if let Some(narration) = step.narration() {
             (self.log)(&format!("\n{}", narration.english.trim()));
         }
-        if let Err(mut error) = self.prepare(&step, &extras).await {
-            error.is_before_action = step.action != StepAction::Nothing;
+        if let Err(mut error) = self.prepare(&step).await {
+            error.is_before_action =
+                step.action.is_fault_or_operation() || step.action.condition().is_some();
             return Err(error);
         }
 
         let began = self.driver.now();
         self.action_began = self.node_time();
-        if is_fault_or_operation(&step.action) {
+        if step.action.is_fault_or_operation() {
             self.acted_at = began;
         }
-        let performed = self.perform(&step, &extras).await;
+        let performed = self.perform(&step).await;
         self.check_watched()?;
         let description = performed?;
 
-        if extras.measure {
+        if step.measure {
             self.measure_failover();
         }
         if let Some(at_least) = step.at_least {
@@ -55,7 +50,7 @@ impl<D: ClusterDriver> Player<'_, D> {
 
         if let Some(what) = description {
             self.report(&what);
-            self.steps.push(StepReport {
+            self.played.steps.push(StepReport {
                 line: step.line,
                 at_ms: began / 1000,
                 what,
@@ -65,25 +60,25 @@ impl<D: ClusterDriver> Player<'_, D> {
     }
 
     /// Does what comes before the action of a step.
-    async fn prepare(&mut self, step: &Step, extras: &StepExtras) -> Result<(), StepError> {
-        if extras.one_leader_per_term {
+    async fn prepare(&mut self, step: &Step) -> Result<(), StepError> {
+        if step.one_leader_per_term {
             self.leadership.demand_one_leader_per_term(step.line);
         }
 
         if let Some(at) = step.at {
             self.wait_until(at).await?;
         }
-        if let Some(table) = &extras.awaits {
+        if let Some(table) = &step.awaits {
             self.await_named(table, step.timeout).await?;
         }
-        if let Some(wait) = extras.wait {
-            self.wait_until(self.node_time() + self.step_time(wait.micros(), extras))
+        if let Some(wait) = step.wait {
+            self.wait_until(self.node_time() + self.step_time(wait, step))
                 .await?;
         }
 
         // Without an action, `after` asserts its condition, as `eventually` does.
-        let has_action = step.action != StepAction::Nothing || extras.action().is_some();
-        let names_nodes = step.remember || !extras.bind.is_empty();
+        let has_action = !step.action.only_waits();
+        let names_nodes = step.remember || !step.bind.is_empty();
         let silence = self.silence(step, !has_action && !names_nodes);
         let awaited = match &step.after {
             Some(after) => Some(self.wait_for(after, step.timeout, silence).await?),
@@ -91,9 +86,9 @@ impl<D: ClusterDriver> Player<'_, D> {
         };
 
         if names_nodes {
-            self.name_nodes(step, extras, awaited).await?;
+            self.name_nodes(step, awaited).await?;
         }
-        if let Some(given) = &extras.given {
+        if let Some(given) = &step.given {
             self.check_given(given, step.line).await?;
         }
         Ok(())
@@ -103,13 +98,12 @@ impl<D: ClusterDriver> Player<'_, D> {
     async fn name_nodes(
         &mut self,
         step: &Step,
-        extras: &StepExtras,
         awaited: Option<ClusterObservation>,
     ) -> Result<(), StepError> {
         let observed = match awaited {
             // The awaited state may already be over, so the names go to the nodes that were seen then.
             Some(observed) => observed,
-            None if extras.bind.is_empty() => self.observe().await?,
+            None if step.bind.is_empty() => self.observe().await?,
             None => {
                 self.wait_for_election(&[Target::All], None, step.timeout)
                     .await?
@@ -124,18 +118,18 @@ impl<D: ClusterDriver> Player<'_, D> {
             .attempt
             .as_mut()
             .map(|attempt| &mut attempt.named_alone);
-        Ok(self.selectors.bind(&extras.bind, &observed, named_alone)?)
+        Ok(self.selectors.bind(&step.bind, &observed, named_alone)?)
     }
 
     /// Fails if the cluster is not in the state that the step assumes.
-    async fn check_given(&mut self, given: &ConditionTable, line: usize) -> Result<(), StepError> {
+    async fn check_given(&mut self, given: &Condition, line: usize) -> Result<(), StepError> {
         let observed = self.observe().await?;
         let unmet = match self.evaluate(given, &observed).await {
             Truth::True => return Ok(()),
             // A correct program may give no status while one of its own requests waits.
             Truth::Unobserved(_) if self.is_check && !observed.silent.is_empty() => {
                 let silent = observed.silent[0].clone();
-                self.findings.hidden_waits.insert(line, silent);
+                self.played.hidden_waits.insert(line, silent);
                 return Ok(());
             }
             Truth::False(unmet) | Truth::Unobserved(unmet) => unmet,
@@ -147,76 +141,50 @@ impl<D: ClusterDriver> Player<'_, D> {
     }
 
     /// Performs the action of a step, and describes it. A step that only waits has no description.
-    async fn perform(
-        &mut self,
-        step: &Step,
-        extras: &StepExtras,
-    ) -> Result<Option<String>, StepError> {
+    async fn perform(&mut self, step: &Step) -> Result<Option<String>, StepError> {
         let description = match &step.action {
-            StepAction::Nothing => return self.perform_extra(step, extras).await,
-            StepAction::Fault(Fault::Kill { nodes, disk }) => self.kill(nodes, *disk).await?,
-            StepAction::Fault(fault) => self.inject_fault(fault, step, &extras.of_links()).await?,
-            StepAction::Resume(nodes) => self.resume(nodes).await?,
-            StepAction::Heal(name) => self.heal(name.as_deref()).await?,
-            StepAction::Revive(nodes, force_voter) => self.revive(nodes, *force_voter).await?,
-            StepAction::Add => {
+            Action::Wait => return Ok(None),
+            Action::Fault(Fault::Kill { nodes, disk }, _) => self.kill(nodes, *disk).await?,
+            Action::Fault(fault, links) => self.inject_fault(fault, step, links).await?,
+            Action::Resume(nodes) => self.resume(nodes).await?,
+            Action::Heal(name) => self.heal(name.as_deref()).await?,
+            Action::Revive(nodes, force_voter) => self.revive(nodes, *force_voter).await?,
+            Action::Add => {
                 self.operate(AdminOperation::Add, None).await?;
                 "a node is added".to_owned()
             }
-            StepAction::Remove(target) => {
+            Action::Remove(target) => {
                 let node = self.resolve_one(target).await?;
                 self.operate(AdminOperation::Remove, Some(&node)).await?;
                 format!("{node} is removed")
             }
-            StepAction::Transfer(target) => {
+            Action::Transfer(target) => {
                 let node = self.resolve_one(target).await?;
                 self.operate(AdminOperation::Transfer, Some(&node)).await?;
                 format!("leadership is handed over to {node}")
             }
-            StepAction::Operation(operation) if extras.background => {
+            Action::Operation(operation) if step.background => {
                 self.start_operation(operation).await?
             }
-            StepAction::Operation(operation) => self.run_operation(operation, step.timeout).await?,
-            StepAction::Eventually(condition) => self.eventually(condition, step).await?,
-            StepAction::Always(condition) => return self.always(condition, step).await,
-        };
-        Ok(Some(description))
-    }
-
-    /// Performs an action for which [`StepAction`] has no variant. A step has at most one.
-    async fn perform_extra(
-        &mut self,
-        step: &Step,
-        extras: &StepExtras,
-    ) -> Result<Option<String>, StepError> {
-        let Some(action) = extras.action() else {
-            return Ok(None);
-        };
-
-        let description = match action {
-            ExtraAction::Time(change) => self.change_time(change).await?,
-            ExtraAction::Trigger(table) => self.arm(table, step).await?,
-            ExtraAction::Pass(label) => self.let_pass(label).await?,
-            ExtraAction::Release(label) => self.release(label, step.timeout).await?,
-            ExtraAction::Elects(nodes) => {
-                let elected = self.wait_for_election(&nodes.0, extras.max_terms, step.timeout);
+            Action::Operation(operation) => self.run_operation(operation, step.timeout).await?,
+            Action::Eventually(condition) => self.eventually(condition, step).await?,
+            Action::Always(condition) => return self.always(condition, step).await,
+            Action::Time(change) => self.change_time(change).await?,
+            Action::Trigger(table) => self.arm(table, step).await?,
+            Action::Pass(label) => self.let_pass(label).await?,
+            Action::Release(label) => self.release(label, step.timeout).await?,
+            Action::Elects(nodes) => {
+                let elected = self.wait_for_election(nodes, step.max_terms, step.timeout);
                 elected.await?.describe()
             }
-            ExtraAction::Http(http) => self.run_http(http, step.timeout).await?,
-            ExtraAction::Clients(clients) => {
-                let pause = self.step_time(clients.pause(), extras);
+            Action::Http(http) => self.run_http(http, step.timeout).await?,
+            Action::Clients(clients) => {
+                let pause = self.step_time(clients.pause(), step);
                 self.start_clients(clients, pause, step.timeout).await?
             }
         };
         Ok(Some(description))
     }
-}
-
-fn is_fault_or_operation(action: &StepAction) -> bool {
-    !matches!(
-        action,
-        StepAction::Nothing | StepAction::Eventually(_) | StepAction::Always(_)
-    )
 }
 
 /// Checks the key `at-least`.

@@ -12,22 +12,21 @@ use crate::model::wire::time::TimePace;
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::live::LiveDriver;
-use crate::trials::scenario::connect_as;
 use crate::trials::scenario::failure::Mismatch;
-use crate::trials::scenario::full_script::Script;
 use crate::trials::scenario::player::Player;
 use crate::trials::scenario::player::operations::Reply;
 use crate::trials::scenario::question::{Choice, Question};
-use crate::trials::scenario::script::{Call, StepAction};
 use crate::trials::scenario::selectors::OLD_LEADER;
+use crate::trials::scenario::step::StepKey;
 use crate::trials::scenario::time::TimeAction;
 use crate::trials::scenario::truth::Truth;
+use crate::trials::scenario::{Action, Call, Scenario};
 
 /// A node that is still silent after so many observations in a row counts as silent.
 const MAX_OBSERVATIONS: u32 = 3;
 
 pub(crate) struct Stepper<'s> {
-    script: &'s Script,
+    scenario: &'s Scenario,
     player: Player<'static, LiveDriver>,
 }
 
@@ -44,33 +43,32 @@ pub(crate) struct PlayedStep {
 
 impl<'s> Stepper<'s> {
     pub(crate) async fn connect(
-        script: &'s Script,
+        scenario: &'s Scenario,
         control: ControlClient,
         host: Arc<dyn NodeHost>,
         seed: u64,
     ) -> Result<Stepper<'s>, String> {
-        let driver = connect_as("cluster exercise", control, &script.setup).await?;
+        let timeout = scenario.setup.response_timeout();
+        let driver = LiveDriver::connect(control, "cluster exercise", timeout).await;
+        let driver = driver.map_err(|error| error.to_string())?;
         let lost_before = driver.observe().await?.lost;
 
-        let mut player = Player::new(script, driver, seed, &|_| {});
+        let mut player = Player::new(scenario, driver, seed, &|_| {});
         player.lost_before = lost_before;
         player.waits_for_takeover = true;
         player.time.host = Some(host);
-        Ok(Stepper { script, player })
+        Ok(Stepper { scenario, player })
     }
 
     /// Plays the step at `position`. It waits at most `limit`, even if the file allows more.
     pub(crate) async fn play(&mut self, position: usize, limit: Micros) -> PlayedStep {
-        let mut step = self.script.steps[position].clone();
+        let mut step = self.scenario.steps[position].clone();
         step.timeout = step.timeout.min(limit);
 
         let began = self.player.node_time();
         self.player.action_began = began;
-        let played = self
-            .player
-            .play_step(&step, &self.script.extras[position])
-            .await;
-        let report = self.player.steps.pop();
+        let played = self.player.play_step(&step).await;
+        let report = self.player.played.steps.pop();
 
         if played.is_err() {
             // A broken `always` would fail each later step again.
@@ -102,7 +100,8 @@ impl<'s> Stepper<'s> {
 
     /// Returns whether the step at `position` relies on a time that runs by itself.
     pub(crate) fn needs_running_time(&self, position: usize) -> bool {
-        self.player.time.pace == TimePace::Running && self.script.time(position).is_none()
+        self.player.time.pace == TimePace::Running
+            && !self.scenario.steps[position].has(StepKey::Time)
     }
 
     /// Returns whether a node responds to `call` only after messages of other nodes.
@@ -115,7 +114,7 @@ impl<'s> Stepper<'s> {
 
     /// Returns whether the file says how long the step at `position` may take.
     pub(crate) fn has_own_limit(&self, position: usize) -> bool {
-        self.script.extras[position].has_within
+        self.scenario.steps[position].has(StepKey::Within)
     }
 
     /// Ends the conditions that last until the last step.
@@ -167,7 +166,7 @@ impl<'s> Stepper<'s> {
             return false;
         }
 
-        match &choice.state {
+        match choice.state() {
             Some(state) => matches!(self.player.evaluate(state, observed).await, Truth::True),
             None => choice.can_be_right(),
         }
@@ -175,48 +174,31 @@ impl<'s> Stepper<'s> {
 
     /// Returns the action at `position` with the names that a command needs. A command knows neither `old-leader` nor
     /// the file's name of a fault, and could choose another `follower`.
-    pub(crate) fn named_action(
-        &self,
-        position: usize,
-        observed: &ClusterObservation,
-    ) -> StepAction {
-        let mut action = self.script.steps[position].action.clone();
+    pub(crate) fn named_action(&self, position: usize, observed: &ClusterObservation) -> Action {
+        let mut action = self.scenario.steps[position].action.clone();
 
         let targets: Vec<&mut Target> = match &mut action {
-            StepAction::Heal(Some(label)) => {
+            Action::Heal(Some(label)) => {
                 let name = self.player.fault_name(label);
-                return name.map_or(StepAction::Nothing, |name| StepAction::Heal(Some(name)));
+                return name.map_or(Action::Wait, |name| Action::Heal(Some(name)));
             }
-            StepAction::Fault(fault) => fault.targets_mut(),
-            StepAction::Resume(nodes) | StepAction::Revive(nodes, _) => nodes.iter_mut().collect(),
-            StepAction::Remove(node) | StepAction::Transfer(node) => vec![node],
-            StepAction::Operation(operation) => vec![&mut operation.node],
-            StepAction::Eventually(condition) | StepAction::Always(condition) => condition
+            Action::Fault(fault, _) => fault.targets_mut(),
+            Action::Resume(nodes) | Action::Revive(nodes, _) => nodes.iter_mut().collect(),
+            Action::Remove(node) | Action::Transfer(node) => vec![node],
+            Action::Operation(operation) => vec![&mut operation.node],
+            Action::Eventually(condition) | Action::Always(condition) => condition
                 .node
                 .iter_mut()
                 .flat_map(|names| &mut names.0)
                 .collect(),
-            StepAction::Nothing | StepAction::Heal(None) | StepAction::Add => Vec::new(),
+            Action::Time(TimeAction::Expire(node)) => vec![node],
+            _ => Vec::new(),
         };
         for target in targets {
             self.name_node(target, observed);
         }
 
         action
-    }
-
-    /// Does the same as [`Stepper::named_action`] for the key `time`.
-    pub(crate) fn named_time(
-        &self,
-        position: usize,
-        observed: &ClusterObservation,
-    ) -> Option<TimeAction> {
-        let mut action = self.script.time(position)?.clone();
-
-        if let TimeAction::Expire(target) = &mut action {
-            self.name_node(target, observed);
-        }
-        Some(action)
     }
 
     fn name_node(&self, target: &mut Target, observed: &ClusterObservation) {

@@ -12,11 +12,11 @@ use crate::model::wire::faults::HoldState;
 use crate::model::wire::triggers::{ClientRequest, OF_CANDIDATE, OF_LEADER, TriggerState};
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::observer::describe_error;
-use crate::trials::scenario::extras::{AwaitTable, TriggerTable};
-use crate::trials::scenario::findings::Candidates;
+use crate::trials::scenario::Step;
+use crate::trials::scenario::format::{AwaitTable, TriggerTable};
+use crate::trials::scenario::played::Candidates;
 use crate::trials::scenario::player::schedules::CLOSED;
 use crate::trials::scenario::player::{Player, StepError, seconds};
-use crate::trials::scenario::script::Step;
 
 /// The next step should follow an event before a node gives up on its request.
 const EVENT_INTERVAL: Micros = 3_000;
@@ -75,7 +75,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         table: &TriggerTable,
         step: &Step,
     ) -> Result<String, StepError> {
-        let mut trigger = table.trigger(step);
+        let mut trigger = table.trigger(step.duration);
         for names in [&mut trigger.node, &mut trigger.from] {
             if !names.is_empty() {
                 *names = targets(&self.resolve(names).await?);
@@ -192,10 +192,10 @@ impl<D: ClusterDriver> Player<'_, D> {
     /// that a schedule wanted to interrupt is over.
     fn check_fired_in_time(&mut self, label: &str, event: &ClientRequest) -> Result<(), StepError> {
         match event.term {
-            Some(OF_CANDIDATE) => self.findings.candidates = Candidates::Seen,
+            Some(OF_CANDIDATE) => self.played.candidates = Candidates::Seen,
             Some(OF_LEADER) if self.attempt.is_some() => {
-                if self.findings.candidates == Candidates::Untested {
-                    self.findings.candidates = Candidates::NeverSeen;
+                if self.played.candidates == Candidates::Untested {
+                    self.played.candidates = Candidates::NeverSeen;
                 }
                 return Err(format!("{} had already won when {label} fired", event.node).into());
             }

@@ -11,15 +11,14 @@ use crate::model::wire::time::TimePace;
 use crate::stores::Badness;
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::ClusterObservation;
+use crate::trials::scenario::Step;
 use crate::trials::scenario::conditions::reads_only_at_leader;
 use crate::trials::scenario::failure::Mismatch;
-use crate::trials::scenario::format::ConditionTable;
+use crate::trials::scenario::format::Condition;
 use crate::trials::scenario::player::bad_answers::Suspicion;
 use crate::trials::scenario::player::pace::POLL_INTERVAL;
 use crate::trials::scenario::player::time::STRIDE;
 use crate::trials::scenario::player::{Player, StepError};
-use crate::trials::scenario::script::Step;
-use crate::trials::scenario::written_condition::Flag;
 
 /// In a schedule, a shorter wait does not observe the nodes, which could make it several times as long.
 const BRIEF_WAIT: Micros = 50_000;
@@ -83,7 +82,7 @@ impl<D: ClusterDriver> Player<'_, D> {
     /// Performs the step `eventually`, and describes it.
     pub(super) async fn eventually(
         &mut self,
-        condition: &ConditionTable,
+        condition: &Condition,
         step: &Step,
     ) -> Result<String, StepError> {
         let is_about_replicas = condition.key.is_some() && condition.node.is_some();
@@ -109,7 +108,7 @@ impl<D: ClusterDriver> Player<'_, D> {
     /// Waits until a condition holds, and returns the state at that time.
     pub(super) async fn wait_for(
         &mut self,
-        condition: &ConditionTable,
+        condition: &Condition,
         within: Micros,
         silence: Silence,
     ) -> Result<ClusterObservation, StepError> {
@@ -121,8 +120,9 @@ impl<D: ClusterDriver> Player<'_, D> {
             self.forget_bad_answers();
 
             // All nodes may follow a `bully` leader that a node with a higher id is about to replace.
-            let awaits_takeover =
-                self.waits_for_takeover && condition.settled && observed.has_successor;
+            let awaits_takeover = self.waits_for_takeover
+                && condition.settled == Some(true)
+                && observed.has_successor;
             if awaits_takeover && self.node_time() < deadline {
                 self.poll().await?;
                 continue;
@@ -136,7 +136,7 @@ impl<D: ClusterDriver> Player<'_, D> {
                 && self.holds_for_other_nodes(condition, &observed).await
             {
                 let silent = observed.silent[0].clone();
-                self.findings.hidden_waits.insert(line, silent);
+                self.played.hidden_waits.insert(line, silent);
                 return Ok(observed);
             }
 
@@ -151,10 +151,10 @@ impl<D: ClusterDriver> Player<'_, D> {
     /// Whether some nodes are silent, and the others fulfil the condition. `equal` needs the data of all.
     async fn holds_for_other_nodes(
         &self,
-        condition: &ConditionTable,
+        condition: &Condition,
         observed: &ClusterObservation,
     ) -> bool {
-        if observed.silent.is_empty() || condition.flag(Flag::Equal).is_some() {
+        if observed.silent.is_empty() || condition.equal.is_some() {
             return false;
         }
 
@@ -171,7 +171,7 @@ impl<D: ClusterDriver> Player<'_, D> {
     /// A suspect answer continues the series in `suspicion`. Any other result of the poll ends that series.
     fn check_read_answer(
         &self,
-        condition: &ConditionTable,
+        condition: &Condition,
         unmet: &Mismatch,
         observed: &ClusterObservation,
         suspicion: &mut Suspicion,

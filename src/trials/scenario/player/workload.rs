@@ -19,7 +19,7 @@ use crate::trials::scenario::clients::{Client, ClientsTable, Kinds, Request, Ses
 use crate::trials::scenario::conditions::has_linearizable_reads_only;
 use crate::trials::scenario::player::operations::describe_call;
 use crate::trials::scenario::player::{Player, StepError};
-use crate::trials::scenario::script::{Call, ExpectedOperation};
+use crate::trials::scenario::{Call, ExpectedOperation};
 
 const MIN_CLIENT_TIMEOUT: Duration = Duration::from_secs(1);
 

@@ -2,13 +2,42 @@
 
 use crate::model::faults::{Fault, MessageSelector};
 use crate::trials::scenario::clients::{ClientsTable, MAX_CLIENTS, MAX_READERS};
-use crate::trials::scenario::extras::StepExtras;
-use crate::trials::scenario::parse_error::KeyError;
-use crate::trials::scenario::script::{Call, Step, StepAction};
+use crate::trials::scenario::step::StepKey;
+use crate::trials::scenario::{Action, Call, ParseError, Step};
 
-pub(super) fn check_hint(extras: &StepExtras) -> Result<(), KeyError> {
-    if extras.hint_fr.is_some() && extras.hint.is_none() {
-        return Err(KeyError::new("hint-fr", "expected hint, too"));
+/// A step has at most one action. Without any, it must speak, wait, or give names.
+pub(super) fn check_action_count(step: &Step) -> Result<(), ParseError> {
+    let mut actions = step.keys().filter(|key| key.is_action());
+    if let (Some(first), Some(second)) = (actions.next(), actions.next()) {
+        let why = format!(
+            "a step does one thing, and this one already has {first}: begin another [[step]]"
+        );
+        return Err(step.error(second, why));
+    }
+
+    let waits =
+        step.at.is_some() || step.awaits.is_some() || step.wait.is_some() || step.after.is_some();
+    let notes =
+        step.remember || !step.bind.is_empty() || step.given.is_some() || step.one_leader_per_term;
+    if step.action.only_waits() && step.say.is_none() && !waits && !notes {
+        let why = "this step does nothing: expected a fault, an operation, eventually or always";
+        return Err(ParseError {
+            line: step.line,
+            key: None,
+            message: why.to_owned(),
+        });
+    }
+    Ok(())
+}
+
+pub(super) fn check_translations(step: &Step) -> Result<(), ParseError> {
+    for (french, english) in [
+        (StepKey::SayFr, StepKey::Say),
+        (StepKey::HintFr, StepKey::Hint),
+    ] {
+        if step.has(french) && !step.has(english) {
+            return Err(step.error(french, format!("expected {english}, too")));
+        }
     }
     Ok(())
 }
@@ -26,35 +55,37 @@ pub(super) fn check_clients(clients: &ClientsTable) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks `background`, `spare-leader` and `grow`, each of which changes a certain action.
-pub(super) fn check_modifiers(step: &Step, extras: &StepExtras) -> Result<(), KeyError> {
-    if extras.background && !is_get_or_put(&step.action) {
+/// Checks the keys that change a certain action.
+pub(super) fn check_modifiers(step: &Step) -> Result<(), ParseError> {
+    if step.background && !is_get_or_put(&step.action) {
         let why = "only put and get can run in the background";
-        return Err(KeyError::new("background", why));
+        return Err(step.error(StepKey::Background, why));
+    }
+    if step.max_terms.is_some() && !matches!(step.action, Action::Elects(_)) {
+        return Err(step.error(StepKey::MaxTerms, "expected elects, too"));
     }
 
-    let duplicates = matches!(&step.action, StepAction::Fault(fault) if fault.duplicates());
-    if extras.spare_leader && !duplicates {
-        let why = "expected link with duplicate, too";
-        return Err(KeyError::new("spare-leader", why));
+    let duplicates = step.action.fault().is_some_and(Fault::duplicates);
+    if step.has(StepKey::SpareLeader) && !duplicates {
+        return Err(step.error(StepKey::SpareLeader, "expected link with duplicate, too"));
     }
 
-    if let StepAction::Fault(fault) = &step.action {
-        extras
-            .of_links()
-            .check(fault)
-            .map_err(KeyError::of("grow"))?;
-    } else if extras.grow.is_some() {
-        return Err(KeyError::new("grow", "expected link with a delay, too"));
+    if let Action::Fault(fault, extras) = &step.action {
+        extras.check(fault).map_err(step.blame(StepKey::Grow))?;
+    } else if step.has(StepKey::Grow) {
+        return Err(step.error(StepKey::Grow, "expected link with a delay, too"));
+    }
+
+    if step.has(StepKey::Paths) {
+        check_paths(&step.action).map_err(step.blame(StepKey::Paths))?;
     }
     Ok(())
 }
 
-pub(super) fn check_paths(step: &Step, extras: &StepExtras) -> Result<(), String> {
-    let is_of_links = matches!(step.action, StepAction::Fault(Fault::Links { .. }));
-    if !extras.paths.is_empty() && !is_of_links {
+fn check_paths(action: &Action) -> Result<(), String> {
+    let Action::Fault(Fault::Links { .. }, extras) = action else {
         return Err("only link and cut select messages by path, and so does hold".to_owned());
-    }
+    };
 
     for path in &extras.paths {
         if let MessageSelector::Class(_) = path.parse::<MessageSelector>()? {
@@ -65,36 +96,36 @@ pub(super) fn check_paths(step: &Step, extras: &StepExtras) -> Result<(), String
 }
 
 /// Checks `at-least` and `for`. A trigger has its own rules, which include the duration of its fault.
-pub(super) fn check_durations(step: &Step, extras: &StepExtras) -> Result<(), KeyError> {
-    let only_waits = step.action == StepAction::Nothing && extras.actions().next().is_none();
-    if step.at_least.is_some() && only_waits {
+pub(super) fn check_durations(step: &Step) -> Result<(), ParseError> {
+    if step.at_least.is_some() && step.action.only_waits() {
         let why = "this step only waits: expected an action that takes this long";
-        return Err(KeyError::new("at-least", why));
+        return Err(step.error(StepKey::AtLeast, why));
     }
 
-    if let Some(table) = &extras.trigger {
-        return table.trigger(step).check().map_err(KeyError::of("trigger"));
+    if let Action::Trigger(table) = &step.action {
+        let trigger = table.trigger(step.duration);
+        return trigger.check().map_err(step.blame(StepKey::Trigger));
     }
 
-    let can_last = is_healable(&step.action) || matches!(step.action, StepAction::Always(_));
+    let can_last = is_healable(&step.action) || matches!(step.action, Action::Always(_));
     if step.duration.is_some() && !can_last {
         let why = "only a fault or always can have a duration";
-        return Err(KeyError::new("for", why));
+        return Err(step.error(StepKey::For, why));
     }
     Ok(())
 }
 
 /// Returns whether the action is a fault that `heal` ends. A kill ends with `revive`.
-pub(super) fn is_healable(action: &StepAction) -> bool {
+pub(super) fn is_healable(action: &Action) -> bool {
     match action {
-        StepAction::Fault(fault) => !matches!(fault, Fault::Kill { .. }),
+        Action::Fault(fault, _) => !matches!(fault, Fault::Kill { .. }),
         _ => false,
     }
 }
 
-fn is_get_or_put(action: &StepAction) -> bool {
+fn is_get_or_put(action: &Action) -> bool {
     match action {
-        StepAction::Operation(operation) => matches!(operation.call, Call::Read(_) | Call::Put(_)),
+        Action::Operation(operation) => matches!(operation.call, Call::Read(_) | Call::Put(_)),
         _ => false,
     }
 }

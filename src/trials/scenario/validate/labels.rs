@@ -10,11 +10,11 @@ use std::collections::BTreeSet;
 
 use crate::base::text::join;
 use crate::model::wire::triggers::RequestFault;
-use crate::trials::scenario::extras::{AwaitTable, StepExtras};
-use crate::trials::scenario::parse_error::KeyError;
-use crate::trials::scenario::script::{Step, StepAction};
+use crate::trials::scenario::format::AwaitTable;
+use crate::trials::scenario::step::StepKey;
 use crate::trials::scenario::validate::keys::is_healable;
 use crate::trials::scenario::validate::nodes::{KnownNodes, check_free_name};
+use crate::trials::scenario::{Action, ParseError, Step};
 
 #[derive(Default)]
 pub(super) struct Labels {
@@ -29,25 +29,26 @@ impl Labels {
     pub(super) fn check_uses(
         &mut self,
         step: &Step,
-        extras: &StepExtras,
         nodes: &mut KnownNodes,
-    ) -> Result<(), KeyError> {
-        if let Some(table) = &extras.awaits {
+    ) -> Result<(), ParseError> {
+        if let Some(table) = &step.awaits {
             self.check_await(table, nodes)
-                .map_err(KeyError::of("await"))?;
-        }
-        if let Some(label) = &extras.pass {
-            self.check_hold(label, nodes)
-                .map_err(KeyError::of("pass"))?;
+                .map_err(step.blame(StepKey::Await))?;
         }
 
-        if let Some(label) = &extras.release {
-            self.check_hold(label, nodes)
-                .map_err(KeyError::of("release"))?;
-            self.holds.remove(label);
-        }
-        if let StepAction::Heal(Some(label)) = &step.action {
-            self.holds.remove(label);
+        match &step.action {
+            Action::Pass(label) => self
+                .check_hold(label, nodes)
+                .map_err(step.blame(StepKey::Pass))?,
+            Action::Release(label) => {
+                self.check_hold(label, nodes)
+                    .map_err(step.blame(StepKey::Release))?;
+                self.holds.remove(label);
+            }
+            Action::Heal(Some(label)) => {
+                self.holds.remove(label);
+            }
+            _ => {}
         }
         Ok(())
     }
@@ -101,23 +102,24 @@ impl Labels {
     pub(super) fn add_hold_or_trigger(
         &mut self,
         step: &Step,
-        extras: &StepExtras,
         nodes: &KnownNodes,
-    ) -> Result<(), KeyError> {
-        if extras.hold.is_some() {
+    ) -> Result<(), ParseError> {
+        if step.has(StepKey::Hold) {
             self.holds.extend(step.name.clone());
         }
-        let Some(table) = &extras.trigger else {
+        let Action::Trigger(table) = &step.action else {
             return Ok(());
         };
 
-        let trigger = table.trigger(step);
+        let trigger = table.trigger(step.duration);
         for targets in [&trigger.node, &trigger.from] {
-            nodes.check_all(targets).map_err(KeyError::of("trigger"))?;
+            nodes
+                .check_all(targets)
+                .map_err(step.blame(StepKey::Trigger))?;
         }
 
         if let Some(label) = &step.name {
-            check_free_name(label).map_err(KeyError::of("name"))?;
+            check_free_name(label).map_err(step.blame(StepKey::Name))?;
             self.triggers.insert(label.clone());
             if trigger.fault == RequestFault::Hold {
                 self.holds.insert(label.clone());
@@ -127,12 +129,12 @@ impl Labels {
     }
 
     /// Adds the step's label, which must be new.
-    pub(super) fn add_name(&mut self, step: &Step, extras: &StepExtras) -> Result<(), String> {
+    pub(super) fn add_name(&mut self, step: &Step) -> Result<(), String> {
         let Some(label) = &step.name else {
             return Ok(());
         };
 
-        if !is_healable(&step.action) && extras.trigger.is_none() {
+        if !is_healable(&step.action) && !step.has(StepKey::Trigger) {
             return Err("only a fault has a name, and so may a trigger".to_owned());
         }
         if !self.all.insert(label.clone()) {

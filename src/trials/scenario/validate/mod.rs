@@ -17,22 +17,21 @@ use crate::base::types::{Mode, NodeId};
 use crate::base::value::{Key, Value};
 use crate::model::plan::Micros;
 use crate::model::wire::data::Consistency;
-use crate::trials::scenario::extras::{Section, StepExtras};
-use crate::trials::scenario::full_script::Script;
-use crate::trials::scenario::parse_error::{KeyError, ParseError, StepSource};
-use crate::trials::scenario::question::Question;
-use crate::trials::scenario::script::{Call, ExpectedOperation, Step, StepAction};
+use crate::trials::scenario::setup::span;
+use crate::trials::scenario::step::Section;
+use crate::trials::scenario::step::StepKey;
 use crate::trials::scenario::time::TimeAction;
 use crate::trials::scenario::validate::labels::Labels;
 use crate::trials::scenario::validate::nodes::KnownNodes;
+use crate::trials::scenario::{Action, Call, ExpectedOperation, ParseError, Scenario, Step};
 
 /// The limit for the `rounds` and the `attempts` of a section.
 const MAX_ROUNDS: usize = 100;
 
 /// `ids` is empty if the nodes are node-1, node-2 and so on.
-pub(super) fn check(text: &str, script: &Script, ids: &[NodeId]) -> Result<(), ParseError> {
+pub(super) fn check(text: &str, scenario: &Scenario, ids: &[NodeId]) -> Result<(), ParseError> {
     // A scenario without steps would always succeed.
-    if script.steps.is_empty() {
+    if scenario.steps.is_empty() {
         let why = "it has no steps: add one, as in [[step]] put = { key = \"name\", value = 1 }";
         return Err(ParseError {
             line: text.lines().count().max(1),
@@ -41,27 +40,38 @@ pub(super) fn check(text: &str, script: &Script, ids: &[NodeId]) -> Result<(), P
         });
     }
 
-    let locate = |step: &Step, error| {
-        let first_line = step.line;
-        StepSource { text, first_line }.locate(error)
-    };
+    check_missing_rules(text, scenario)?;
 
-    let mut validator = Validator::new(script, ids);
-    for (step, extras) in script.steps_with_extras() {
-        validator
-            .check_step(step, extras)
-            .map_err(|error| locate(step, error))?;
+    let mut validator = Validator::new(scenario, ids);
+    for step in &scenario.steps {
+        validator.check_step(step)?;
     }
 
     // The questions come last, because a choice may use a name that a later step gives.
-    for (step, extras) in script.steps_with_extras() {
-        if let Some(question) = &extras.question {
-            validator
-                .check_question(question)
-                .map_err(|error| locate(step, error))?;
-        }
+    for step in &scenario.steps {
+        validator
+            .check_question(step)
+            .map_err(step.blame(StepKey::Question))?;
     }
     Ok(())
+}
+
+fn check_missing_rules(text: &str, scenario: &Scenario) -> Result<(), ParseError> {
+    let mode = scenario.setup.mode;
+    let span = span(&scenario.cluster.without).unwrap_or_default();
+    let refuse = |why: &str| Err(ParseError::at(text, span, "without", why));
+
+    if scenario.setup.missing_rules.is_empty() {
+        Ok(())
+    } else if !mode.is_linearizable() {
+        refuse(&format!(
+            "the mode is {mode}: expected election = \"raft\", with replication = \"quorum\" or \"sync\""
+        ))
+    } else if scenario.needs_disks() {
+        refuse("a cluster that lacks a rule stores nothing on disk, so no step can tear its log")
+    } else {
+        Ok(())
+    }
 }
 
 /// What the steps so far have defined.
@@ -77,10 +87,10 @@ struct Validator {
 }
 
 impl Validator {
-    fn new(script: &Script, ids: &[NodeId]) -> Validator {
+    fn new(scenario: &Scenario, ids: &[NodeId]) -> Validator {
         Validator {
-            mode: script.setup.mode,
-            nodes: KnownNodes::new(script.setup.nodes, ids),
+            mode: scenario.setup.mode,
+            nodes: KnownNodes::new(scenario.setup.nodes, ids),
             labels: Labels::default(),
             time: 0,
             has_schedule: false,
@@ -90,51 +100,51 @@ impl Validator {
 
     /// Mostly follows the order in which the player carries out the keys. So `after` cannot use a name that its own
     /// step binds, but the action can.
-    fn check_step(&mut self, step: &Step, extras: &StepExtras) -> Result<(), KeyError> {
-        self.check_preparation(step, extras)?;
-        self.check_extra_actions(extras)?;
-        if let Some(given) = &extras.given {
+    fn check_step(&mut self, step: &Step) -> Result<(), ParseError> {
+        keys::check_translations(step)?;
+        keys::check_action_count(step)?;
+
+        self.check_preparation(step)?;
+        if let Some(given) = &step.given {
             self.nodes
                 .check_condition(given)
-                .map_err(KeyError::of("given"))?;
+                .map_err(step.blame(StepKey::Given))?;
         }
-        self.labels.check_uses(step, extras, &mut self.nodes)?;
+        self.labels.check_uses(step, &mut self.nodes)?;
 
-        keys::check_modifiers(step, extras)?;
-        self.labels.add_hold_or_trigger(step, extras, &self.nodes)?;
-        keys::check_paths(step, extras).map_err(KeyError::of("paths"))?;
-        keys::check_durations(step, extras)?;
+        keys::check_modifiers(step)?;
+        self.labels.add_hold_or_trigger(step, &self.nodes)?;
+        keys::check_durations(step)?;
         self.labels
-            .add_name(step, extras)
-            .map_err(KeyError::of("name"))?;
+            .add_name(step)
+            .map_err(step.blame(StepKey::Name))?;
 
-        if let Some(key) = step.action.key() {
-            self.check_action(&step.action).map_err(KeyError::of(key))?;
+        if let Some(key) = step.action_key() {
+            self.check_action(&step.action).map_err(step.blame(key))?;
         }
         Ok(())
     }
 
     /// Checks the keys that begin a section, wait, or give names to nodes.
-    fn check_preparation(&mut self, step: &Step, extras: &StepExtras) -> Result<(), KeyError> {
-        if let Some(section) = extras.section {
+    fn check_preparation(&mut self, step: &Step) -> Result<(), ParseError> {
+        if let Some(section) = step.section {
             self.begin_section(section)
-                .map_err(KeyError::of("section"))?;
+                .map_err(step.blame(StepKey::Section))?;
         }
         if let Some(at) = step.at {
-            self.advance_to(at).map_err(KeyError::of("at"))?;
+            self.advance_to(at).map_err(step.blame(StepKey::At))?;
         }
         if let Some(after) = &step.after {
             self.nodes
                 .check_condition(after)
-                .map_err(KeyError::of("after"))?;
+                .map_err(step.blame(StepKey::After))?;
         }
-        keys::check_hint(extras)?;
 
         if step.remember {
             self.nodes.remember_leader();
         }
-        for name in extras.bind.keys() {
-            self.nodes.bind(name).map_err(KeyError::of("bind"))?;
+        for name in step.bind.keys() {
+            self.nodes.bind(name).map_err(step.blame(StepKey::Bind))?;
         }
         Ok(())
     }
@@ -167,53 +177,33 @@ impl Validator {
         Ok(())
     }
 
-    /// Checks `elects`, `time`, `http` and `clients`.
-    fn check_extra_actions(&self, extras: &StepExtras) -> Result<(), KeyError> {
-        if let Some(names) = &extras.elects {
-            self.nodes
-                .check_all(&names.0)
-                .map_err(KeyError::of("elects"))?;
-        } else if extras.max_terms.is_some() {
-            return Err(KeyError::new("max-terms", "expected elects, too"));
-        }
-
-        if let Some(TimeAction::Expire(node)) = &extras.time {
-            self.nodes.check_one(node).map_err(KeyError::of("time"))?;
-        }
-        if let Some(http) = &extras.http {
-            self.nodes
-                .check_all(&[http.node()])
-                .map_err(KeyError::of("http"))?;
-        }
-
-        if let Some(clients) = &extras.clients {
-            keys::check_clients(clients).map_err(KeyError::of("clients"))?;
-            if let Some(names) = &clients.node {
-                self.nodes
-                    .check_all(&names.0)
-                    .map_err(KeyError::of("clients"))?;
-            }
-        }
-        Ok(())
-    }
-
-    fn check_action(&mut self, action: &StepAction) -> Result<(), String> {
+    fn check_action(&mut self, action: &Action) -> Result<(), String> {
         match action {
-            StepAction::Nothing | StepAction::Heal(None) => Ok(()),
-            StepAction::Heal(Some(label)) => self.labels.check_fault(label),
-            StepAction::Fault(fault) => self.nodes.check_fault(fault),
-            StepAction::Resume(nodes) | StepAction::Revive(nodes, _) => self.nodes.check_all(nodes),
-            StepAction::Add => {
+            Action::Time(TimeAction::Expire(node)) => self.nodes.check_one(node),
+            Action::Wait | Action::Heal(None) | Action::Time(_) => Ok(()),
+            // `labels` has checked these.
+            Action::Trigger(_) | Action::Pass(_) | Action::Release(_) => Ok(()),
+            Action::Elects(nodes) => self.nodes.check_all(nodes),
+            Action::Http(http) => self.nodes.check_all(&[http.node()]),
+            Action::Clients(clients) => {
+                keys::check_clients(clients)?;
+                self.nodes
+                    .check_all(&clients.node.clone().unwrap_or_default().0)
+            }
+            Action::Heal(Some(label)) => self.labels.check_fault(label),
+            Action::Fault(fault, _) => self.nodes.check_fault(fault),
+            Action::Resume(nodes) | Action::Revive(nodes, _) => self.nodes.check_all(nodes),
+            Action::Add => {
                 self.check_membership_change()?;
                 self.nodes.add_node();
                 Ok(())
             }
-            StepAction::Remove(node) | StepAction::Transfer(node) => {
+            Action::Remove(node) | Action::Transfer(node) => {
                 self.check_membership_change()?;
                 self.nodes.check_one(node)
             }
-            StepAction::Operation(operation) => self.check_operation(operation),
-            StepAction::Eventually(condition) | StepAction::Always(condition) => {
+            Action::Operation(operation) => self.check_operation(operation),
+            Action::Eventually(condition) | Action::Always(condition) => {
                 self.nodes.check_condition(condition)
             }
         }
@@ -236,7 +226,7 @@ impl Validator {
         match &operation.call {
             // Without `expect`, the step would accept the refusal, and read nothing.
             Call::Read(Consistency::Linearizable)
-                if !mode.is_linearizable() && operation.expect.is_empty() =>
+                if !mode.is_linearizable() && operation.expected().is_empty() =>
             {
                 Err(format!(
                     "{mode} has no linearizable reads: \
@@ -262,15 +252,17 @@ impl Validator {
         Ok(())
     }
 
-    fn check_question(&self, question: &Question) -> Result<(), KeyError> {
+    fn check_question(&self, step: &Step) -> Result<(), String> {
+        let Some(question) = &step.question else {
+            return Ok(());
+        };
         if let Some(mistake) = question.mistake() {
-            return Err(KeyError::new("question", mistake));
+            return Err(mistake);
         }
 
         for state in question.states() {
-            self.nodes
-                .check_condition(state)
-                .map_err(KeyError::of("state"))?;
+            let checked = self.nodes.check_condition(state);
+            checked.map_err(|why| format!("in the state of a choice, {why}"))?;
         }
         Ok(())
     }

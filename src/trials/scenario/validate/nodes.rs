@@ -10,9 +10,9 @@ use crate::base::text::join;
 use crate::base::types::NodeId;
 use crate::model::faults::Fault;
 use crate::model::faults::target::Target;
-use crate::trials::scenario::format::{ConditionTable, ExpectedTerm};
+use crate::trials::scenario::format::{Condition, ExpectedTerm};
+use crate::trials::scenario::log_condition::LogCondition;
 use crate::trials::scenario::selectors::OLD_LEADER;
-use crate::trials::scenario::written_condition::Flag;
 
 /// The names that a step may use for nodes.
 pub(super) struct KnownNodes {
@@ -166,8 +166,8 @@ impl KnownNodes {
         Ok(())
     }
 
-    pub(super) fn check_condition(&self, condition: &ConditionTable) -> Result<(), String> {
-        if *condition == ConditionTable::default() {
+    pub(super) fn check_condition(&self, condition: &Condition) -> Result<(), String> {
+        if *condition == Condition::default() {
             let why =
                 "the condition is empty: expected leaders, leads, term, up, equal, lost, key …";
             return Err(why.to_owned());
@@ -183,9 +183,9 @@ impl KnownNodes {
             return Err(why.to_owned());
         }
 
-        // `log` has a key and a value of its own, which the parser has checked.
-        if condition.log().is_none() {
-            check_key_and_value(condition)?;
+        match &condition.log {
+            Some(log) => check_log(condition, log)?,
+            None => check_key_and_value(condition)?,
         }
         Ok(())
     }
@@ -202,16 +202,26 @@ pub(super) fn check_free_name(name: &str) -> Result<(), String> {
     Ok(())
 }
 
-fn check_key_and_value(condition: &ConditionTable) -> Result<(), &'static str> {
-    let has_value = condition.expected_value().is_some();
+fn check_log(condition: &Condition, log: &LogCondition) -> Result<(), &'static str> {
+    if condition.key.is_some() || condition.value.is_some() || condition.absent.is_some() {
+        return Err("log has its own key and value: check key, value and absent in another step");
+    }
+    if !log.fits_recording() {
+        return Err("log takes a key and a value of at most 40 characters, as JSON");
+    }
+    Ok(())
+}
+
+fn check_key_and_value(condition: &Condition) -> Result<(), &'static str> {
+    let has_value = condition.value.is_some();
 
     if condition.key.is_none() {
-        if has_value || condition.absent || condition.node.is_some() {
+        if has_value || condition.absent.is_some() || condition.node.is_some() {
             return Err("expected a key beside node, value and absent");
         }
-    } else if has_value && condition.absent {
+    } else if has_value && condition.absent == Some(true) {
         return Err("expected a value, or absent = true, not both");
-    } else if !has_value && condition.flag(Flag::Absent).is_none() {
+    } else if !has_value && condition.absent.is_none() {
         return Err("a key needs a value, or absent = true");
     }
     Ok(())

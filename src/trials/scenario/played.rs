@@ -1,4 +1,4 @@
-//! What the player learns besides the public [`PlayedScenario`](super::PlayedScenario), which can gain no field.
+//! What has happened in one run of a scenario, before it is judged.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -9,14 +9,18 @@ use crate::base::event::event_text::{Lang, say};
 use crate::base::types::NodeId;
 use crate::model::plan::Micros;
 use crate::trials::harness::node_clock::NodeClock;
-use crate::trials::scenario::StepFailure;
+use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::scenario::failure::Failure;
 use crate::trials::scenario::narration::Narration;
 
 #[derive(Debug, Default)]
-pub(crate) struct Findings {
+pub struct PlayedScenario {
+    pub(crate) run: RecordedRun,
+    pub steps: Vec<StepReport>,
+    /// The text of the cluster's recording, if there is one.
+    pub(crate) recording: Option<String>,
     pub(super) candidates: Candidates,
-    /// The step that did not go as written.
+    /// The step that did not go as written. The remaining steps were skipped.
     pub(crate) failure: Option<Failure>,
     /// One for each schedule that was played, together with those that stand in for it.
     pub(crate) schedules: Vec<PlayedSchedule>,
@@ -36,6 +40,22 @@ pub(crate) struct Findings {
     pub(super) has_excused_failure: bool,
     /// The simulator has not checked the invariants inside the nodes.
     pub(super) ignores_invariants: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct StepReport {
+    /// Line number in the scenario file.
+    pub line: usize,
+    /// When the step began, in milliseconds since the cluster was ready.
+    pub at_ms: u64,
+    pub what: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct StepFailure {
+    /// Line number in the scenario file, or 0 for the end of the run.
+    pub line: usize,
+    pub what: String,
 }
 
 /// How often a condition was seen to hold, and how often it could not be observed.
@@ -96,7 +116,16 @@ pub(crate) enum ScheduleOutcome {
     CameAbout,
 }
 
-impl Findings {
+impl PlayedScenario {
+    /// Returns the line and the text of `failure`.
+    pub fn failed(&self) -> Option<StepFailure> {
+        let failure = self.failure.as_ref()?;
+        Some(StepFailure {
+            line: failure.line,
+            what: failure.mismatch.what.clone(),
+        })
+    }
+
     /// Returns what stopped the first schedule that the file has and the run lacks.
     pub(crate) fn missed(&self) -> Option<&str> {
         self.schedules
