@@ -7,6 +7,7 @@ use crate::model::plan::Micros;
 use crate::trials::chaos::measures::percentile;
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Findings {
     /// Such as `raft + quorum`.
     pub pair: String,
@@ -44,6 +45,7 @@ impl Findings {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Speed {
     /// Responses per second of all clients together. Missing in virtual time.
     pub per_second: Option<f64>,
@@ -66,6 +68,7 @@ impl Speed {
 
 /// Times without an acknowledged write after a leader died.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Failover {
     pub took_ms: Vec<f64>,
     /// How often no write was acknowledged until the dead leader was revived.
@@ -88,6 +91,7 @@ impl Failover {
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct FailoverLosses {
     pub deaths: usize,
     pub acknowledged: usize,
@@ -96,6 +100,7 @@ pub struct FailoverLosses {
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Staleness {
     /// Local reads from followers.
     pub reads: usize,
@@ -107,6 +112,7 @@ pub struct Staleness {
 
 /// Operations that were tried, and how many of them succeeded.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Availability {
     pub writes_tried: usize,
     pub writes: usize,
@@ -119,6 +125,7 @@ pub struct Availability {
 
 /// Results of simulated runs with partitions.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Partitions {
     pub seeds: usize,
     /// Runs that lost an acknowledged write.

@@ -43,6 +43,7 @@ pub struct PlayedScenario {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct StepReport {
     /// Line number in the scenario file.
     pub line: usize,

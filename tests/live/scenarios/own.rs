@@ -88,7 +88,7 @@ fn started_at(report: &Json, what: &str) -> u64 {
             .is_some_and(|text| text.contains(what))
     };
     let step = steps.iter().find(matches).expect(what);
-    step["at_ms"].as_u64().expect("a time")
+    step["atMs"].as_u64().expect("a time")
 }
 
 const SYNC: &str = r#"
