@@ -65,9 +65,10 @@ enum Awaited {
 }
 
 /// `POST /api/lesson`.
+// Serde would accept any field beside a variant without braces.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(tag = "do", rename_all = "kebab-case")]
+#[serde(tag = "do", rename_all = "kebab-case", deny_unknown_fields)]
 pub(crate) enum LessonRequest {
     /// Begins a lesson of the menu.
     Begin {
@@ -87,9 +88,9 @@ pub(crate) enum LessonRequest {
         card: u64,
     },
     /// Begins the present part again.
-    Again,
+    Again {},
     /// Ends the lesson.
-    Leave,
+    Leave {},
 }
 
 /// A request that interrupts whatever the lesson does.
@@ -137,9 +138,9 @@ impl DeskState {
                 self.waiting_card(card, Awaited::Next)?;
                 self.awaits = Awaited::Cluster;
             }
-            LessonRequest::Again if self.card.is_none() => return Err("no part has begun"),
-            LessonRequest::Again => self.interrupt(Order::Again),
-            LessonRequest::Leave => {
+            LessonRequest::Again {} if self.card.is_none() => return Err("no part has begun"),
+            LessonRequest::Again {} => self.interrupt(Order::Again),
+            LessonRequest::Leave {} => {
                 self.title = None;
                 self.interrupt(Order::Leave);
             }
