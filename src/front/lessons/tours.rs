@@ -23,10 +23,6 @@ const MIN_NODES: usize = 3;
 
 /// Returns a desk with the tours that work on `host`, which may be none.
 pub(in crate::front) fn desk_for(host: &dyn NodeHost) -> Desk {
-    if !host.uses_core() {
-        return Desk::new(Vec::new(), false, Lang::En);
-    }
-
     let info = host.info();
     let is_known_mode = [Mode::default(), Mode::RAFT].contains(&info.mode.mode());
     let has_tours = host.store().is_none() && is_known_mode && info.nodes.len() >= MIN_NODES;

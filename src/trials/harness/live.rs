@@ -258,10 +258,8 @@ impl ClusterDriver for LiveDriver {
     }
 
     async fn missing_rules(&self) -> MissingRules {
-        let info = self.observer.control.info_with_options().await;
-        let options = info.ok().and_then(|info| info.options);
-
-        options.map(|options| options.without).unwrap_or_default()
+        let info = self.observer.control.info().await;
+        info.map(|info| info.missing_rules()).unwrap_or_default()
     }
 
     fn now(&self) -> Micros {
