@@ -24,7 +24,7 @@ pub struct Setup {
     pub nodes: usize,
     pub mode: Mode,
     pub safeguards: RaftOptions,
-    pub missing_rules: MissingRules,
+    pub(crate) missing_rules: MissingRules,
     pub heartbeat: Duration,
     pub election_timeout: Duration,
     pub write_timeout: Duration,
