@@ -97,10 +97,6 @@ impl ControlClient {
         self.call(Method::GET, "/api/info").await
     }
 
-    pub(crate) async fn info_with_options(&self) -> Result<ClusterInfo, ControlError> {
-        self.call(Method::GET, "/api/info").await
-    }
-
     pub async fn status(&self) -> Result<ClusterStatus, ControlError> {
         self.call(Method::GET, "/api/status").await
     }
