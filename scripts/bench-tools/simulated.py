@@ -23,7 +23,7 @@ def sim(options):
         runs = [simulated("--raft", "--nodes", "5", *flags.split()) for _ in range(options.pairs)]
         found, took = min(runs, key=lambda run: run[1])
         assert not found["violations"], "a promise was broken"
-        rate, faster = found["events"] / took, found["virtual_seconds"] / took
+        rate, faster = found["events"] / took, found["virtualSeconds"] / took
         value = f"{rate / 1e6:.2f} million events/s, {faster:,.0f} times real time"
         asked = f"{events / 1e6} million, {times:,} times" if events else f"{times:,} times"
         met = faster >= times and rate >= (events or 0)

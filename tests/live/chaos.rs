@@ -139,7 +139,7 @@ fn raft_keeps_its_promise_while_leaders_are_killed() {
     assert_eq!(report["verdict"], "kept", "{report:#}");
     assert_eq!(report["lost"], 0, "{report:#}");
     assert!(report["acknowledged"].as_u64() > Some(20), "{report:#}");
-    assert!(report["leader_changes"].as_u64() >= Some(1), "{report:#}");
+    assert!(report["leaderChanges"].as_u64() >= Some(1), "{report:#}");
     let first = &report["faults"][0];
     assert_eq!(
         first["planned"].as_str().map(|p| p.starts_with("leader: ")),
@@ -162,7 +162,7 @@ fn time_without_a_leader_counts_as_unavailable() {
 
     let report = report(&home, &flags);
 
-    assert!(report["unavailable_ms"].as_f64() > Some(0.0), "{report:#}");
+    assert!(report["unavailableMs"].as_f64() > Some(0.0), "{report:#}");
 }
 
 #[test]
@@ -209,10 +209,7 @@ fn same_seed_gives_the_same_schedule() {
     assert_eq!(one["acknowledged"], again["acknowledged"]);
     assert_ne!(planned(&one), planned(&other));
     assert_eq!(one["verdict"], "kept", "{one:#}");
-    assert!(
-        one["messages_per_operation"].as_f64() > Some(1.0),
-        "{one:#}"
-    );
+    assert!(one["messagesPerOperation"].as_f64() > Some(1.0), "{one:#}");
 }
 
 #[test]
@@ -255,11 +252,11 @@ fn skipped_operations_count_as_unanswered() {
             "were never invoked, because their client was still waiting",
         ));
     let report = report(&home, &flags);
-    let outside = &report["outside_faults"];
-    assert!(report["left_out"].as_u64() >= outside["left_out"].as_u64());
-    assert!(outside["left_out"].as_u64() > Some(10_000), "{report:#}");
+    let outside = &report["outsideFaults"];
+    assert!(report["leftOut"].as_u64() >= outside["leftOut"].as_u64());
+    assert!(outside["leftOut"].as_u64() > Some(10_000), "{report:#}");
     assert!(
-        outside["due"].as_u64() > outside["left_out"].as_u64(),
+        outside["due"].as_u64() > outside["leftOut"].as_u64(),
         "{report:#}"
     );
 }
@@ -333,7 +330,7 @@ fn chaos_and_status_count_the_same_lost_writes() {
 
     assert!(report["lost"].as_u64() > Some(0), "{report:#}");
     assert_eq!(report["lost"].as_u64(), lost(), "{report:#}");
-    assert_eq!(report["lost_unreported"], 0, "{report:#}");
+    assert_eq!(report["lostUnreported"], 0, "{report:#}");
 }
 
 #[test]
@@ -574,7 +571,7 @@ fn messages_of(nodes: usize, more: &[&str]) -> (f64, u64, u64) {
     let report = report(&home, &[&flags[..], &[&up], more].concat());
 
     let count = |what: &str| report["messages"][what].as_u64().expect("a number");
-    let per_operation = report["messages_per_operation"].as_f64();
+    let per_operation = report["messagesPerOperation"].as_f64();
     (
         per_operation.expect("a number"),
         count("others"),
@@ -700,7 +697,7 @@ fn faults_target_existing_nodes_if_names_have_gaps() {
     let faults = report["faults"].as_array().expect("faults");
     assert!(!faults.is_empty(), "{report:#}");
     for fault in faults {
-        assert_eq!(fault["took_effect"], true, "{fault:#}");
+        assert_eq!(fault["tookEffect"], true, "{fault:#}");
         assert!(!fault.to_string().contains("node-1"), "{fault:#}");
     }
     assert_eq!(

@@ -623,17 +623,6 @@ fn logs_and_wait_take_roles() {
 }
 
 #[test]
-fn sim_reports_its_counts_under_their_old_names_too() {
-    let home = Home::new();
-    let mut sim = cluster_in(home.path(), &["sim", "--seed=1", "--for=2s", "--json"]);
-    let report = sim.assert().success().get_output().stdout.clone();
-
-    let met = &serde_json::from_slice::<serde_json::Value>(&report).expect("JSON")["met"];
-    assert!(met["a message doubled"].is_u64());
-    assert_eq!(met["a message doubled"], met["a duplicated message"]);
-}
-
-#[test]
 fn only_a_build_without_optimization_advises_release() {
     let home = tempfile::TempDir::new().expect("a directory");
     let search = ["sim", "--raft", "--seeds", "1", "--for", "1s"];

@@ -88,32 +88,32 @@ fn simulated_results_differ_between_pairs() {
     }
     assert_eq!(number(sync, "/failover/never"), 6, "{sync}");
     assert!(
-        raft["failover"]["median_ms"]
+        raft["failover"]["medianMs"]
             .as_f64()
             .is_some_and(|ms| ms > 50.0),
         "{raft}"
     );
     // Dead nodes.
     let writes = |pair: &Value, dead: &str| number(pair, &format!("/{dead}/writes"));
-    assert!(writes(lowest, "one_gone") > 0 && writes(lowest, "majority_gone") > 0);
-    assert!(writes(raft, "one_gone") > 0 && writes(raft, "majority_gone") == 0);
-    assert!(writes(sync, "one_gone") == 0 && writes(sync, "majority_gone") == 0);
+    assert!(writes(lowest, "oneGone") > 0 && writes(lowest, "majorityGone") > 0);
+    assert!(writes(raft, "oneGone") > 0 && writes(raft, "majorityGone") == 0);
+    assert!(writes(sync, "oneGone") == 0 && writes(sync, "majorityGone") == 0);
     // Reads.
     assert!(number(lowest, "/stale/stale") > 0 && number(raft, "/stale/stale") > 0);
     assert_eq!(number(sync, "/stale/stale"), 0, "{sync}");
-    assert!(number(raft, "/stale/strongest_reads") > 0, "{raft}");
-    assert_eq!(number(raft, "/stale/strongest_stale"), 0, "{raft}");
+    assert!(number(raft, "/stale/strongestReads") > 0, "{raft}");
+    assert_eq!(number(raft, "/stale/strongestStale"), 0, "{raft}");
     // Partitions.
     assert!(number(lowest, "/partitions/lost") > 0, "{lowest}");
     assert_eq!(number(raft, "/partitions/lost"), 0, "{raft}");
-    assert_eq!(number(raft, "/partitions/not_linearizable"), 0, "{raft}");
+    assert_eq!(number(raft, "/partitions/notLinearizable"), 0, "{raft}");
     for pair in [lowest, raft, sync] {
         assert_eq!(number(pair, "/partitions/broken"), 0, "{pair}");
         assert_eq!(number(pair, "/partitions/seeds"), 6, "{pair}");
         assert!(number(pair, "/partitions/answered") > 0, "{pair}");
     }
     // Waiting for a quorum takes longer.
-    let latency = |pair: &Value| pair["put"]["p50_ms"].as_f64().expect("a number");
+    let latency = |pair: &Value| pair["put"]["p50Ms"].as_f64().expect("a number");
     assert!(latency(raft) > latency(lowest), "{raft} beside {lowest}");
 }
 
@@ -142,16 +142,16 @@ fn live_comparison_measures_speed_and_lost_writes() {
     );
     for pair in [lowest, raft] {
         for kind in ["put", "get"] {
-            let rate = pair[kind]["per_second"].as_f64();
+            let rate = pair[kind]["perSecond"].as_f64();
             assert!(rate.is_some_and(|rate| rate > 0.0), "{pair}");
         }
         assert_eq!(number(pair, "/deaths/deaths"), 3, "{pair}");
         assert!(number(pair, "/deaths/acknowledged") > 0, "{pair}");
-        assert!(number(pair, "/one_gone/reads") > 0, "{pair}");
+        assert!(number(pair, "/oneGone/reads") > 0, "{pair}");
     }
     assert_eq!(number(raft, "/deaths/lost"), 0, "{raft}");
-    assert_eq!(number(raft, "/stale/strongest_stale"), 0, "{raft}");
-    assert_eq!(number(raft, "/majority_gone/writes"), 0, "{raft}");
+    assert_eq!(number(raft, "/stale/strongestStale"), 0, "{raft}");
+    assert_eq!(number(raft, "/majorityGone/writes"), 0, "{raft}");
     let html = std::fs::read_to_string(page).expect("it is drawn");
     assert!(html.contains("raft + quorum") && html.contains("lowest-id + async"));
     assert!(!html.contains("times as long"), "a ratio from one run");

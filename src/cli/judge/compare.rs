@@ -335,7 +335,7 @@ fn show(
         (false, true) => 0,
     };
     let printed = match global.json {
-        true => out::print_report(&summary),
+        true => out::print_json(&summary),
         false => out::print(&text_with(all, sites, out::width())),
     };
     CliError::after_verdict(exit, global.json, [printed])

@@ -296,7 +296,7 @@ impl Ending<'_> {
         };
         let printed = if self.global.json {
             self.mask_json(&mut summary.json);
-            out::print_report(&summary.json)
+            out::print_json(&summary.json)
         } else if summary.text.is_empty() {
             Ok(())
         } else {

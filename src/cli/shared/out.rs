@@ -8,7 +8,6 @@ use std::os::fd::AsFd;
 use std::path::Path;
 
 use serde::Serialize;
-use serde_json::{Map, Value};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
@@ -130,45 +129,6 @@ pub(crate) fn print_result(
     }
 }
 
-/// Prints a report as one line of JSON. Fields have camel-case names (`leaderChanges`), as in all other JSON. Their old
-/// names (`leader_changes`) remain beside them for good.
-pub(crate) fn print_report(report: &impl Serialize) -> Result<(), CliError> {
-    let report = serde_json::to_value(report)
-        .map_err(|error| CliError::system("cannot write the output", &error))?;
-    print_json(&with_new_names(report))
-}
-
-fn with_new_names(value: Value) -> Value {
-    match value {
-        Value::Object(fields) => {
-            let mut named = Map::new();
-            for (name, value) in fields {
-                let value = with_new_names(value);
-                let new = camel_case(&name);
-                if new != name {
-                    named.insert(name, value.clone());
-                }
-                named.insert(new, value);
-            }
-            Value::Object(named)
-        }
-        Value::Array(values) => values.into_iter().map(with_new_names).collect(),
-        other => other,
-    }
-}
-
-/// Converts `leader_changes` to `leaderChanges`.
-fn camel_case(name: &str) -> String {
-    let mut words = name.split('_');
-    let mut joined = words.next().unwrap_or_default().to_owned();
-    for word in words {
-        let mut letters = word.chars();
-        joined.extend(letters.next().map(|first| first.to_ascii_uppercase()));
-        joined.push_str(letters.as_str());
-    }
-    joined
-}
-
 /// Writes a page with a new name into `directory` or the temporary directory, and returns its path.
 pub(crate) fn write_new_page(
     directory: Option<&Path>,
@@ -244,18 +204,4 @@ pub(crate) async fn stdout_closed() {
         }
     }
     std::future::pending().await
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn report_has_old_field_names_beside_new_ones() {
-        let report = json!({"verdict": "kept", "faults": [{"from_ms": 1}]});
-        let named = json!({"verdict": "kept", "faults": [{"fromMs": 1, "from_ms": 1}]});
-        assert_eq!(with_new_names(report), named);
-    }
 }

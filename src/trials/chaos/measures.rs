@@ -22,12 +22,11 @@ const OUTAGE_FACTOR: u64 = 12;
 /// The times of faults are not exact, so a fault can cause an outage that begins this much before it or after its end.
 const CAUSE_SLACK: Micros = 100_000;
 
-#[derive(Debug, Clone, Default, Serialize)]
+#[derive(Debug, Clone, Default)]
 pub struct Measures {
     /// Operations of the schedule that were invoked.
     pub operations: usize,
     /// Operations that were due but never invoked, because their client was busy.
-    #[serde(rename = "left_out")]
     pub skipped: usize,
     /// Answered operations, in percent of those that were due.
     pub availability: f64,
@@ -51,12 +50,13 @@ pub struct OutsideFaults {
     pub due: usize,
     pub answered: usize,
     /// Operations that were not invoked because their client was busy.
-    #[serde(rename = "left_out")]
+    #[serde(rename = "leftOut")]
     pub skipped: usize,
 }
 
 /// A period without an acknowledged write, while a client waited for one.
 #[derive(Debug, Clone, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Outage {
     /// Start, in milliseconds since the start of the run.
     pub from_ms: f64,
@@ -67,6 +67,7 @@ pub struct Outage {
 
 /// Time from when an operation was due to its response.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Latency {
     pub answers: usize,
     /// Median, in milliseconds.

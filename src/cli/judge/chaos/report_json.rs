@@ -1,4 +1,4 @@
-//! The result of `chaos --json`. Scripts read these names, so they stay as they are, although their styles differ.
+//! The result of `chaos --json`.
 
 use serde::Serialize;
 use serde_json::{Value as Json, json};
@@ -16,10 +16,11 @@ use crate::trials::harness::recorded_run::RecordedFault;
 use crate::trials::record::Claim;
 
 #[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 pub(super) struct ChaosJson<'a> {
     /// For the part of the run that was played. `result` says whether the run has passed.
     verdict: &'a str,
-    #[serde(rename = "commandExitCode", skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     command_exit_code: Option<u8>,
     expect: String,
     /// Only the built-in store has a mode. Any other store has an `engine`.
@@ -48,9 +49,7 @@ pub(super) struct ChaosJson<'a> {
     broken: Option<Json>,
     /// Why the verdict is unknown.
     unknown: Option<String>,
-    #[serde(rename = "notChecked")]
     not_checked: Json,
-    #[serde(rename = "faultsLeftOut")]
     faults_left_out: Vec<Json>,
     losses: Option<Vec<LossGroup>>,
     example: Vec<String>,
@@ -122,13 +121,13 @@ fn measures_json(measures: &Measures) -> Json {
     let [before, during, after] = measures.latency;
     json!({
         "operations": measures.operations,
-        "left_out": measures.skipped,
-        "outside_faults": measures.outside_faults,
-        "availability_percent": measures.availability,
+        "leftOut": measures.skipped,
+        "outsideFaults": measures.outside_faults,
+        "availabilityPercent": measures.availability,
         "outages": measures.outages,
         "latency": {"before": before, "during": during, "after": after},
         "messages": measures.messages,
-        "messages_per_operation": measures.messages_per_operation,
+        "messagesPerOperation": measures.messages_per_operation,
     })
 }
 
@@ -139,10 +138,10 @@ fn fault_json(fault: &RecordedFault) -> Json {
         "planned": fault.planned,
         "what": fault.description,
         "whom": fault.nodes,
-        "from_ms": millis(fault.from),
-        "until_ms": fault.until.map(millis),
-        "took_effect": fault.skip_reason.is_none(),
-        "why_not": fault.skip_reason,
+        "fromMs": millis(fault.from),
+        "untilMs": fault.until.map(millis),
+        "tookEffect": fault.skip_reason.is_none(),
+        "whyNot": fault.skip_reason,
     })
 }
 

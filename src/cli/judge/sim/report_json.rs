@@ -9,23 +9,8 @@ use crate::cli::judge::sim::inspected_run::InspectedRun;
 use crate::cli::judge::sim::report::{SearchReport, verdict_of};
 use crate::sim::{Coverage, SeedViolation, Stats};
 
-/// Programs also read the counts in `met` by these names.
-const OLD_NAMES: [(Coverage, &str); 9] = [
-    (Coverage::Duplicated, "a message doubled"),
-    (
-        Coverage::NamedRepeat,
-        "a named write repeated, and done once",
-    ),
-    (Coverage::Paused, "a node standing still"),
-    (Coverage::Resumed, "a node that noticed it had stood still"),
-    (Coverage::Restored, "a node whose disk was lost votes again"),
-    (Coverage::TransferRefused, "a transfer that came to nothing"),
-    (Coverage::OutcomeUnknown, "a write of which nobody knows"),
-    (Coverage::Mismatch, "an append that did not fit"),
-    (Coverage::Truncated, "entries taken back"),
-];
-
 #[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 pub(super) struct SearchSummary<'a> {
     version: &'a str,
     command: String,
@@ -60,6 +45,7 @@ pub(super) struct SearchSummary<'a> {
 }
 
 #[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 struct Median {
     acknowledged: u32,
     leader_changes: u32,
@@ -68,6 +54,7 @@ struct Median {
 
 /// A failing seed. Only the first one is shrunk and explained.
 #[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 struct ViolationSummary<'a> {
     seed: u64,
     verdict: &'a str,
@@ -186,10 +173,8 @@ impl SearchReport<'_> {
 }
 
 fn coverage_by_name(stats: &Stats) -> BTreeMap<&'static str, u64> {
-    let names = Coverage::ALL.iter().map(|case| (*case, case.text()));
-
-    names
-        .chain(OLD_NAMES)
-        .map(|(case, name)| (name, stats.count(case)))
+    let cases = Coverage::ALL.iter();
+    cases
+        .map(|case| (case.text(), stats.count(*case)))
         .collect()
 }
