@@ -1,47 +1,9 @@
 //! Drives the reader of PostgreSQL's protocol with any bytes in both directions. It must make progress, and end each
 //! request at most once.
 
-#[path = "../../../src/external/stores/postgres/protocol/command.rs"]
-#[allow(dead_code, unused_imports, reason = "the proxy uses the rest of it")]
-mod command;
-#[path = "../../../src/external/stores/postgres/protocol/commits.rs"]
-#[allow(dead_code, unused_imports, reason = "the proxy uses the rest of it")]
-mod commits;
-#[path = "../../../src/external/stores/postgres/protocol/framing.rs"]
-#[allow(dead_code, unused_imports, reason = "the proxy uses the rest of it")]
-mod framing;
-#[path = "../../../src/external/stores/postgres/protocol/letters.rs"]
-#[allow(dead_code, unused_imports, reason = "the proxy uses the rest of it")]
-mod letters;
-#[path = "../../../src/external/stores/postgres/protocol/lexer.rs"]
-#[allow(dead_code, unused_imports, reason = "the proxy uses the rest of it")]
-mod lexer;
-#[path = "../../../src/external/stores/postgres/protocol/outcome.rs"]
-#[allow(dead_code, unused_imports, reason = "the proxy uses the rest of it")]
-mod outcome;
-#[path = "../../../src/external/stores/postgres/protocol/pipeline.rs"]
-#[allow(dead_code, unused_imports, reason = "the proxy uses the rest of it")]
-mod pipeline;
-#[path = "../../../src/external/stores/postgres/protocol/prepared.rs"]
-#[allow(dead_code, unused_imports, reason = "the proxy uses the rest of it")]
-mod prepared;
-#[path = "../../../src/external/stores/postgres/protocol/session.rs"]
-#[allow(dead_code, unused_imports, reason = "the proxy uses the rest of it")]
-mod session;
-#[path = "../../../src/external/stores/postgres/protocol/statement.rs"]
-#[allow(dead_code, unused_imports, reason = "the proxy uses the rest of it")]
-mod statement;
-#[path = "../../../src/external/stores/postgres/protocol/tag.rs"]
-#[allow(dead_code, unused_imports, reason = "the proxy uses the rest of it")]
-mod tag;
-#[path = "../../../src/external/stores/postgres/protocol/transaction.rs"]
-#[allow(dead_code, unused_imports, reason = "the proxy uses the rest of it")]
-mod transaction;
-
 use std::collections::BTreeSet;
 
-use session::Session;
-use statement::Statement;
+use cluster::postgres::{Session, Statement};
 
 const STARTUP: &[u8] = b"\0\0\0\x08\0\x03\0\0";
 
