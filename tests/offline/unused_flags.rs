@@ -126,6 +126,14 @@ fn flag_is_refused_if_another_excludes_what_it_needs() {
 }
 
 #[test]
+fn chaos_takes_the_names_of_consistency_that_the_nodes_take() {
+    for name in ["strong", "eventual", "read_your_writes"] {
+        let line = format!("chaos --sim --raft --for 1s --seed 1 --consistency {name}");
+        cluster(&line).stdout(contains("seed 1"));
+    }
+}
+
+#[test]
 fn chaos_without_clients_refuses_their_workload() {
     let flags = ["--rate 9", "--keys 9", "--history out.jsonl"];
     refuses("chaos --raft --clients 0 FLAG -- true", &flags);

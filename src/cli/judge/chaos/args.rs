@@ -13,7 +13,7 @@ use crate::cli::shared::ending::JunitArg;
 use crate::cli::shared::subject_args::SubjectArgs;
 use crate::model::faults::target::Target;
 use crate::model::plan::Expect;
-use crate::model::wire::data::Consistency;
+use crate::model::wire::data::{Consistency, WantedConsistency};
 use crate::model::wire::subject::Subject;
 use crate::trials::chaos::store_plan::default_rate;
 
@@ -105,7 +105,7 @@ pub(crate) struct Chaos {
     pub(super) expect: Expect,
     /// Consistency level of reads [default: the strongest that the store supports]
     #[arg(long, value_enum, value_name = "LEVEL")]
-    pub(super) consistency: Option<Consistency>,
+    consistency: Option<WantedConsistency>,
     /// Fail unless at least this percentage of operations is served, and not rejected, such as 99%
     #[arg(long, value_name = "PERCENT", value_parser = percent)]
     pub(super) min_availability: Option<f64>,
@@ -152,7 +152,10 @@ impl Chaos {
 
     /// Returns `None` for the strongest level that the store has.
     pub(super) fn consistency(&self) -> Option<Consistency> {
-        self.consistency
+        match self.consistency? {
+            WantedConsistency::Level(level) => Some(level),
+            WantedConsistency::ReadYourWrites => None,
+        }
     }
 
     /// On a user's server or service, only the command sends requests.
