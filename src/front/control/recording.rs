@@ -6,10 +6,11 @@ use std::future::pending;
 use std::time::Duration;
 
 use axum::body::{Body, Bytes};
-use axum::extract::{RawQuery, State};
+use axum::extract::State;
 use axum::response::Response;
 use futures_util::stream::{self, StreamExt};
 use http::{StatusCode, header};
+use serde::Deserialize;
 use tokio::sync::{Notify, broadcast, watch};
 use tokio::time::{Instant, timeout, timeout_at};
 use tracing::debug;
@@ -17,11 +18,11 @@ use tracing::debug;
 use crate::base::error_code::ErrorCode;
 use crate::base::event::event_text::Lang;
 use crate::base::event::{Event, Loss};
-use crate::base::query;
 use crate::base::sync::Mutex;
 use crate::base::task;
 use crate::base::types::NodeId;
-use crate::front::control::response::error_response;
+use crate::front::control::input::Query;
+use crate::front::control::response::{bad_request, error_response};
 use crate::front::control::{ControlState, Shared};
 use crate::front::page;
 use crate::front::sequence::{self, DiagramOptions};
@@ -169,7 +170,11 @@ async fn record(shared: &ControlState, recorder: &Recorder) {
         set_cluster(&cluster);
         let poll = Instant::now() + POLL_INTERVAL;
         let mut has_changed = false;
-        while !has_changed && timeout_at(poll, host.wait_for_event(seq)).await.is_ok() {
+        while !has_changed
+            && timeout_at(poll, host.core().events.wait_after(seq))
+                .await
+                .is_ok()
+        {
             for mut record in host.core().events.timed_after(seq, MAX_EVENTS) {
                 seq = record.seq;
                 recorder.find_fault(&mut record);
@@ -284,7 +289,7 @@ pub(super) async fn page(State(shared): Shared) -> Response {
 
 /// Lets a reader see all that has happened before its request, although other tasks record it.
 async fn catch_up(shared: &ControlState, recorder: &Recorder) {
-    let last_event = shared.host.last_event();
+    let last_event = shared.host.core().events.last();
     let mut recorded = shared.feed.last_event.subscribe();
 
     let caught_up = async {
@@ -297,16 +302,21 @@ async fn catch_up(shared: &ControlState, recorder: &Recorder) {
     recorder.collect();
 }
 
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct DiagramQuery {
+    until: Option<u64>,
+}
+
 /// Sends the diagram of `cluster save`, up to the moment that a page shows.
-pub(super) async fn diagram(State(shared): Shared, RawQuery(query): RawQuery) -> Response {
+pub(super) async fn diagram(State(shared): Shared, Query(query): Query<DiagramQuery>) -> Response {
     let Some(recorder) = shared.host.recorder() else {
         return no_recording();
     };
     catch_up(&shared, recorder).await;
 
-    let until = query::number(query.as_deref(), "until");
     let options = DiagramOptions {
-        period: until.map(|until| 0..until.saturating_add(1)),
+        period: query.until.map(|until| 0..until.saturating_add(1)),
         ..DiagramOptions::default()
     };
     let text = sequence::draw(recorder, &shared.host.info(), options).await;
@@ -318,16 +328,30 @@ pub(super) async fn diagram(State(shared): Shared, RawQuery(query): RawQuery) ->
         .expect("constant headers are valid")
 }
 
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct RecordingQuery {
+    after: Option<u64>,
+    last: Option<u64>,
+    from: Option<u64>,
+    traffic: Option<bool>,
+    follow: Option<bool>,
+}
+
 /// Sends the recording as lines of JSON, and then what follows.
-pub(super) async fn stream(State(shared): Shared, RawQuery(query): RawQuery) -> Response {
+pub(super) async fn stream(State(shared): Shared, Query(query): Query<RecordingQuery>) -> Response {
+    let starts = [query.after, query.last, query.from];
+    if starts.iter().flatten().count() > 1 {
+        return bad_request("give only one of from, last and after".to_owned());
+    }
+
     let Some(recorder) = shared.host.recorder() else {
         return no_recording();
     };
     catch_up(&shared, recorder).await;
-    let query = query.as_deref();
-    let number = |name| query::number(query, name);
+
     let (lines, updates) = shared.feed.open(recorder, |recording| {
-        match (number("after"), number("last"), number("from")) {
+        match (query.after, query.last, query.from) {
             (Some(known), _, _) => recording.after(known),
             (_, Some(seconds), _) => {
                 let now = recording.reach().1;
@@ -336,7 +360,7 @@ pub(super) async fn stream(State(shared): Shared, RawQuery(query): RawQuery) -> 
             (_, _, from) => recording.from(from.unwrap_or(0)),
         }
     });
-    let lines = if query::says_no(query, "traffic") {
+    let lines = if query.traffic == Some(false) {
         lines.without_traffic()
     } else {
         lines
@@ -349,8 +373,7 @@ pub(super) async fn stream(State(shared): Shared, RawQuery(query): RawQuery) -> 
         lines.unwrap_or_default(),
     ];
     let present = stream::iter(present).map(Bytes::from);
-    let mut parameters = query::parameters(query.unwrap_or_default());
-    let is_followed = !parameters.any(|parameter| parameter.text == "follow=no");
+    let is_followed = query.follow.unwrap_or(true);
     let stop = shared.stop.clone();
     let later = stream::unfold(updates, |mut updates| async move {
         // A page that is too slow, or the end of the cluster, ends the stream.

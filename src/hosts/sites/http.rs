@@ -24,8 +24,8 @@ use crate::hosts::sites::node::{Node, role};
 use crate::hosts::sites::node_id;
 use crate::hosts::tasks::http::listing::{Listing, NodeFacts};
 use crate::hosts::tasks::http::{
-    access, body, client_faults, consistency, invalid_key_response, key, note_client, query,
-    response, triggers,
+    INVALID_CONSISTENCY, access, body, client_faults, consistency, invalid_key_response, key,
+    note_client, query, response, triggers,
 };
 use crate::model::recording::PortReport;
 use crate::model::wire::data::{
@@ -129,6 +129,10 @@ async fn receive(node: &Node, request: Request, client: &ClientConnection) -> Re
 }
 
 async fn answer(node: &Node, request: Request, client: &ClientConnection) -> Response {
+    if let Some(refusal) = query::refusal(&request) {
+        return refusal;
+    }
+
     let path = request.uri().path();
     match *request.method() {
         Method::OPTIONS => preflight(),
@@ -178,7 +182,10 @@ async fn keys(node: &Node, request: Request) -> Response {
         Ok(listing) => listing,
         Err(why) => return response::error(StatusCode::BAD_REQUEST, why),
     };
-    if !["local", "eventual"].contains(&&*consistency(&request)) {
+    let Ok(level) = Consistency::of_query(&consistency(&request), Consistency::Leader) else {
+        return response::error(StatusCode::BAD_REQUEST, INVALID_CONSISTENCY);
+    };
+    if level != Consistency::Local {
         let why = "with several leaders, a node can list only its own keys";
         return response::failed(
             StatusCode::NOT_IMPLEMENTED,
