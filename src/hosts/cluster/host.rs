@@ -11,9 +11,7 @@ use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::prediction::Baseline;
 use crate::model::faults::{DiskDamage, Fault};
 use crate::model::recording::Recorder;
-use crate::model::wire::control::{
-    ClusterInfo, EventRecord, KeptData, LostTotals, NodeAddress, NodeOptions,
-};
+use crate::model::wire::control::{ClusterInfo, KeptData, LostTotals, NodeAddress, NodeOptions};
 use crate::model::wire::entries::LogTails;
 use crate::model::wire::faults::ActiveFault;
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
@@ -230,22 +228,6 @@ impl dyn NodeHost {
     /// Returns the recorder of the cluster, unless it runs without one.
     pub(crate) fn recorder(&self) -> Option<&Recorder> {
         self.core().recorder.as_ref()
-    }
-
-    pub(crate) fn uses_core(&self) -> bool {
-        true
-    }
-
-    pub(crate) fn events_after(&self, seq: u64, limit: usize) -> Vec<EventRecord> {
-        self.core().events.after(seq, limit)
-    }
-
-    pub(crate) async fn wait_for_event(&self, seq: u64) {
-        self.core().events.wait_after(seq).await;
-    }
-
-    pub(crate) fn last_event(&self) -> u64 {
-        self.core().events.last()
     }
 
     /// Checks that a fault of links would reach all traffic between the nodes. Only a process can bypass the links.
