@@ -3,7 +3,8 @@
 //! In `?prefix=a+b%FF&values=y%65s`, [`word`] gives `yes` for `values`, and [`encoded`] gives `a+b%FF` for `prefix`. A
 //! key needs the second form: `form_urlencoded` replaces invalid UTF-8, so it would name another key.
 //!
-//! If a name is repeated, its first value counts. A name without `=` has no value.
+//! These functions return the first value of a name. A name without `=` has no value. Each server refuses other values
+//! before it reads one.
 
 use std::borrow::Cow;
 
@@ -48,11 +49,6 @@ pub(crate) fn encoded<'a>(query: Option<&'a str>, name: &str) -> Option<&'a str>
     find(query, name)?.encoded_value()
 }
 
-/// In a number, `+` is a sign and no space.
-pub(crate) fn number(query: Option<&str>, name: &str) -> Option<u64> {
-    encoded(query, name)?.parse().ok()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -76,11 +72,5 @@ mod tests {
             assert_eq!(word(Some(query), "a").as_deref(), decoded, "{query}");
             assert_eq!(encoded(Some(query), "a"), sent, "{query}");
         }
-    }
-
-    #[test]
-    fn plus_before_a_number_is_its_sign() {
-        assert_eq!(number(Some("from=+5"), "from"), Some(5));
-        assert_eq!(number(Some("from=5s"), "from"), None);
     }
 }

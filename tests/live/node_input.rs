@@ -34,6 +34,9 @@ fn check_input(up: &Up) {
         ("GET /key/k", "If-None-Match: *", "If-None-Match"),
         ("GET /status", "Idempotency-Key: a", "Idempotency-Key"),
         ("PUT /key/k", &unmodified, "If-Unmodified-Since"),
+        ("PUT /key/k", "If-None-Match:", "If-None-Match"),
+        ("PUT /key/k", "If-None-Match: *, \"a\"", "If-None-Match"),
+        ("GET /key/k", "X-Cluster-Context: a", "X-Cluster-Context"),
         ("PUT /key/k", &modified, "If-Modified-Since"),
         (
             "PUT /key/k",

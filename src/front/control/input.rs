@@ -160,10 +160,6 @@ impl<T> Argument for Query<T> {
     const READS: Option<Part> = Some(Part::Query);
 }
 
-impl Argument for axum::extract::RawQuery {
-    const READS: Option<Part> = Some(Part::Query);
-}
-
 impl<T> Argument for Json<T> {
     const READS: Option<Part> = Some(Part::Body);
 }

@@ -5,13 +5,16 @@
 //! the whole response, and never 304: the response has more than the version names, such as the role of the node, and
 //! versions are used again after `time back`.
 
-use http::{HeaderMap, Method};
+use http::{HeaderMap, HeaderValue, Method};
+
+use crate::hosts::tasks::http::preconditions::split_etags;
+use crate::model::wire::siblings::CONTEXT_HEADER;
 
 /// The conditional headers that the handler of a route reads.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Honoured {
     None,
-    /// `If-Match`, `If-None-Match` and `Idempotency-Key`.
+    /// `If-Match`, `If-None-Match`, `Idempotency-Key` and `X-Cluster-Context`. A mode may still refuse them.
     OfWrite,
 }
 
@@ -28,6 +31,9 @@ pub(crate) fn check(
     for (name, value) in headers {
         let (name, is_accepted) = match name.as_str() {
             "if-match" => ("If-Match", is_write_of_key),
+            "if-none-match" if is_write_of_key && !is_star_or_tags(value) => {
+                return Err("the header If-None-Match takes either * or a list of ETags".to_owned());
+            }
             "if-none-match" => (
                 "If-None-Match",
                 is_write_of_key || (is_read && value != "*"),
@@ -41,6 +47,7 @@ pub(crate) fn check(
                 return Err("the header Idempotency-Key has several values; send one".to_owned());
             }
             "idempotency-key" => ("Idempotency-Key", is_write_of_key),
+            CONTEXT_HEADER => ("X-Cluster-Context", is_write_of_key),
             _ => continue,
         };
 
@@ -49,6 +56,14 @@ pub(crate) fn check(
         }
     }
     Ok(())
+}
+
+/// An empty list, or a star in a list, matches no version, and would make the write unconditional.
+fn is_star_or_tags(value: &HeaderValue) -> bool {
+    let text = String::from_utf8_lossy(value.as_bytes());
+    let tags = Vec::from_iter(split_etags(&text).filter(|tag| !tag.is_empty()));
+
+    text == "*" || !(tags.is_empty() || tags.contains(&"*"))
 }
 
 fn not_supported(header: &str, honoured: Honoured) -> String {
