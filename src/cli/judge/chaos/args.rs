@@ -105,7 +105,7 @@ pub(crate) struct Chaos {
     pub(super) expect: Expect,
     /// Consistency level of reads [default: the strongest that the store supports]
     #[arg(long, value_enum, value_name = "LEVEL")]
-    consistency: Option<WantedConsistency>,
+    pub(super) consistency: Option<WantedConsistency>,
     /// Fail unless at least this percentage of operations is served, and not rejected, such as 99%
     #[arg(long, value_name = "PERCENT", value_parser = percent)]
     pub(super) min_availability: Option<f64>,
