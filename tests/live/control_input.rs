@@ -267,6 +267,9 @@ fn input_that_the_rest_of_its_request_rules_out_is_refused() {
         api.assert_refused(&format!("POST {path}"), "", &body.to_string(), name);
     }
 
+    let repeated = r#"{"do":"drop","message":{"to":"node-1","to":"node-2"}}"#;
+    api.assert_refused("POST /api/time", "", repeated, "`to` is repeated");
+
     let heads = [
         ("GET /api/recording?from=0&last=1", "", "last"),
         (

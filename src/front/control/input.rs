@@ -31,18 +31,13 @@ use crate::base::encoding::without_byte_order_mark;
 use crate::base::query;
 use crate::base::server::READ_TIMEOUT;
 use crate::front::control::ControlState;
+use crate::front::control::json_body::parse_object;
 use crate::front::control::parameters::from_query;
 use crate::front::control::response::bad_request;
 use crate::hosts::tasks::http::conditions::{self, Honoured};
 
 /// How much of an unexpected body is read to name its fields, in bytes.
 const MAX_UNREAD_BODY: usize = 64 << 10;
-
-/// The fields that choose the variant of a body.
-const TAGS: [&str; 2] = ["do", "kind"];
-
-/// No body of the API has more fields. The search for the invalid one parses the body once for each.
-const MAX_SEARCHED_FIELDS: usize = 32;
 
 /// The parameters of a request.
 pub(super) struct Query<T>(pub(super) T);
@@ -93,50 +88,6 @@ impl<S: Sync> FromRequestParts<S> for Conditions {
     async fn from_request_parts(head: &mut Parts, _: &S) -> Result<Self, Infallible> {
         Ok(Conditions(head.headers.clone()))
     }
-}
-
-fn parse_object<T: DeserializeOwned>(body: &[u8]) -> Result<T, String> {
-    let body = if body.trim_ascii().is_empty() {
-        b"{}"
-    } else {
-        body
-    };
-
-    // Serde would also fill the fields of a struct from a list.
-    let fields: Map<String, Value> =
-        serde_json::from_slice(body).map_err(|error| error.to_string())?;
-
-    serde_json::from_slice(body).map_err(|error| match invalid_field::<T>(&fields) {
-        Some(name) => format!("`{name}`: {error}"),
-        None => error.to_string(),
-    })
-}
-
-/// Returns the field without which the error of parsing `fields` is gone or is another one.
-///
-/// Serde does not name a field whose value is invalid. It buffers the fields of a tagged enum, so neither the position
-/// of the error nor `serde_path_to_error` can find that field.
-fn invalid_field<T: DeserializeOwned>(fields: &Map<String, Value>) -> Option<&str> {
-    let error_of = |fields| {
-        T::deserialize(Value::Object(fields))
-            .err()
-            .map(|error| error.to_string())
-    };
-
-    let error = error_of(fields.clone())?;
-    if fields.len() > MAX_SEARCHED_FIELDS || error.starts_with("missing field") {
-        return None;
-    }
-
-    // Without its tag, any body has another error.
-    let mut names = Vec::from_iter(fields.keys().map(String::as_str));
-    names.sort_by_key(|name| TAGS.contains(name));
-
-    names.into_iter().find(|name| {
-        let mut others = fields.clone();
-        others.remove(*name);
-        error_of(others).as_ref() != Some(&error)
-    })
 }
 
 /// A part of a request that a route refuses unless its handler reads it.

@@ -16,6 +16,7 @@ mod gateway;
 mod history;
 mod if_match;
 mod input;
+mod json_body;
 mod lesson;
 mod lifetime;
 mod load;
