@@ -3,13 +3,13 @@
 //! `--exec` and `--compose` come first, then `--engine`, and then the file's own `engine`. Without any of them, the
 //! built-in store plays it, with several leaders if the file has `leaders`.
 
-use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use crate::cli::judge::run::Run;
 use crate::cli::shared::{CliError, GlobalArgs, notices};
 use crate::external::launch::Nodes;
 use crate::external::processes::EngineSpec;
+use crate::os::text_file;
 use crate::trials::scenario::engine::ScenarioSource;
 use crate::trials::scenario::{ParseError, Scenario};
 
@@ -119,7 +119,7 @@ pub(super) fn recipe_of(file: &Path) -> Option<PathBuf> {
         return None;
     }
 
-    let text = read_text(file).ok()?;
+    let text = text_file::read(file).ok()?;
     let source = ScenarioSource::parse(&text).ok()?;
     recipe_path(file, source.engine()?)
 }
@@ -137,21 +137,5 @@ pub(crate) fn invalid(path: &Path, mistake: &ParseError) -> CliError {
 }
 
 pub(crate) fn read_file(path: &Path) -> Result<String, CliError> {
-    read_text(path)
-        .map_err(|error| CliError::usage(format!("cannot read {}: {error}", path.display())))
-}
-
-fn read_text(path: &Path) -> std::io::Result<String> {
-    const MAX_BYTES: usize = 64 << 20;
-    let mut bytes = Vec::new();
-    std::fs::File::open(path)?
-        .take(MAX_BYTES as u64 + 1)
-        .read_to_end(&mut bytes)?;
-    if bytes.len() > MAX_BYTES {
-        return Err(std::io::Error::other(format!(
-            "it has more than {MAX_BYTES} bytes; split it into several scenarios"
-        )));
-    }
-    String::from_utf8(bytes)
-        .map_err(|_| std::io::Error::other("TOML must be UTF-8; save the file in that encoding"))
+    text_file::read(path).map_err(CliError::usage)
 }
