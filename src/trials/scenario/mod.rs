@@ -21,6 +21,7 @@ pub(crate) mod failure;
 mod file;
 pub(crate) mod format;
 mod http;
+mod json_values;
 mod leaders;
 mod log_condition;
 mod memory;

@@ -1,6 +1,7 @@
 //! Invalid scenarios are rejected before anything runs, with the line, the key and the expected
 //! value.
 
+use cluster::scenario::Scenario;
 use predicates::prelude::*;
 use tempfile::TempDir;
 
@@ -221,4 +222,30 @@ fn missing_file_is_named() {
         .assert()
         .code(2)
         .stderr(predicate::str::contains("cannot read nowhere.toml"));
+}
+
+#[test]
+fn values_that_json_lacks_are_refused_wherever_they_are() {
+    for value in [
+        "2024-01-01",
+        "07:32:00",
+        "1979-05-27T07:32:00Z",
+        "nan",
+        "-inf",
+    ] {
+        let quoted = format!("write \"{value}\"");
+
+        for place in [
+            "put = { key = 'a', value = VALUE }",
+            "cas = { key = 'a', from = [1, { at = VALUE }], value = 1 }",
+            "get = { key = 'a', expect = [404, { value = VALUE }] }",
+            "eventually.log = { key = 'a', value = VALUE, is = 'absent' }",
+            "http = { request = 'GET /status', status = 200, json.at = VALUE }",
+        ] {
+            let error = Scenario::read(&step(&place.replace("VALUE", value))).expect_err(place);
+
+            assert_eq!(error.line, 7, "{error}");
+            assert!(error.message.contains(&quoted), "{error}");
+        }
+    }
 }

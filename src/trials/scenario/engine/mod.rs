@@ -14,7 +14,9 @@ mod capabilities;
 
 use std::time::Duration;
 
+use serde::Deserialize;
 use toml::Spanned;
+use toml::de::{DeTable, Deserializer};
 
 pub(crate) use capabilities::Lack;
 
@@ -28,7 +30,7 @@ use crate::trials::scenario::format::Span;
 use crate::trials::scenario::parse_error::Lines;
 use crate::trials::scenario::setup::{ClusterTable, span, value};
 use crate::trials::scenario::step::StepKey;
-use crate::trials::scenario::{ParseError, Scenario, Step, memory, validate};
+use crate::trials::scenario::{ParseError, Scenario, Step, json_values, memory, validate};
 
 /// How long a step may wait, unless the scenario says otherwise. A healthy cluster needs much less.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -66,9 +68,12 @@ impl From<ParseError> for Unplayable {
 
 impl<'a> ScenarioSource<'a> {
     pub(crate) fn parse(text: &'a str) -> Result<ScenarioSource<'a>, ParseError> {
+        let mistake = |error| ParseError::of_toml(text, &error);
+
         memory::check(text)?;
-        let mut scenario: Scenario =
-            toml::from_str(text).map_err(|error| ParseError::of_toml(text, &error))?;
+        let root = DeTable::parse(text).map_err(mistake)?;
+        json_values::check_table(text, root.get_ref())?;
+        let mut scenario = Scenario::deserialize(Deserializer::from(root)).map_err(mistake)?;
 
         let lines = Lines::of(text);
         for step in &mut scenario.steps {
