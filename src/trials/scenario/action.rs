@@ -44,6 +44,8 @@ pub(crate) struct ExpectedOperation {
     pub(crate) key: Key,
     pub(crate) node: Target,
     pub(crate) call: Call,
+    /// The read asks for `read_your_writes`, so the store chooses the level in `call`.
+    pub(super) wants_strongest_read: bool,
     pub(super) expect: Option<Vec<ExpectedReply>>,
 }
 

@@ -278,3 +278,22 @@ within = "2s"
     };
     assert!((1..=40).any(|seed| outcome_was_unknown(&seed)));
 }
+
+#[test]
+fn reads_take_the_names_of_consistency_that_http_takes() {
+    let raft = "cluster = { election = 'raft', replication = 'quorum' }";
+
+    for (cluster, name, read) in [
+        (raft, "eventual", "get a at"),
+        (raft, "strong", "get a, linearizable at"),
+        (raft, "read_your_writes", "get a, linearizable at"),
+        ("", "read_your_writes", "get a, leader at"),
+    ] {
+        let home = TempDir::new().expect("a directory");
+        let step = format!("get = {{ key = 'a', consistency = '{name}', expect = 404 }}");
+        let file = written(&home, &format!("name = 'x'\n{cluster}\n[[step]]\n{step}"));
+
+        let played = run(&home, &["--sim", &file]).assert().success();
+        played.stderr(predicates::str::contains(read));
+    }
+}

@@ -22,6 +22,7 @@ pub(crate) use capabilities::Lack;
 
 use crate::base::types::{Config, Election, Mode, NodeId, Replication};
 use crate::hosts::sites;
+use crate::model::wire::data::Consistency;
 use crate::model::wire::store::StoreInfo;
 use crate::replica::multi_leader::Topology;
 use crate::trials::scenario::check::CheckTable;
@@ -30,7 +31,9 @@ use crate::trials::scenario::format::Span;
 use crate::trials::scenario::parse_error::Lines;
 use crate::trials::scenario::setup::{ClusterTable, span, value};
 use crate::trials::scenario::step::StepKey;
-use crate::trials::scenario::{ParseError, Scenario, Step, json_values, memory, validate};
+use crate::trials::scenario::{
+    Action, Call, ParseError, Scenario, Step, json_values, memory, validate,
+};
 
 /// How long a step may wait, unless the scenario says otherwise. A healthy cluster needs much less.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -164,7 +167,12 @@ impl<'a> ScenarioSource<'a> {
     /// Returns the scenario for the built-in store, in another mode than its own if there is a `mode`.
     pub(crate) fn for_built_in(self, mode: Option<Mode>) -> Result<Scenario, ParseError> {
         check_keys_of_built_in(self.text, &self.scenario.cluster)?;
-        self.finish(mode)
+
+        let mut scenario = self.finish(mode)?;
+        if scenario.setup.mode.is_linearizable() {
+            make_strongest_reads_linearizable(&mut scenario);
+        }
+        Ok(scenario)
     }
 
     /// Returns the scenario for the multi-leader cluster of [`ScenarioSource::take_topology`].
@@ -193,7 +201,10 @@ impl<'a> ScenarioSource<'a> {
         self.scenario.cluster.without = None;
 
         self.default_timeouts_for(store);
-        let scenario = self.finish(Some(PERMISSIVE_MODE))?;
+        let mut scenario = self.finish(Some(PERMISSIVE_MODE))?;
+        if store.offered_reads().contains(&Consistency::Linearizable) {
+            make_strongest_reads_linearizable(&mut scenario);
+        }
 
         let offer = Offer { store };
         for step in &scenario.steps {
@@ -238,6 +249,17 @@ impl<'a> ScenarioSource<'a> {
             .cluster
             .write_timeout
             .get_or_insert(Span(write_timeout));
+    }
+}
+
+/// `read_your_writes` asks the leader, unless the store has linearizable reads.
+fn make_strongest_reads_linearizable(scenario: &mut Scenario) {
+    for step in &mut scenario.steps {
+        if let Action::Operation(operation) = &mut step.action
+            && operation.wants_strongest_read
+        {
+            operation.call = Call::Read(Consistency::Linearizable);
+        }
     }
 }
 

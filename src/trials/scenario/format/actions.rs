@@ -10,6 +10,7 @@ use serde::{Deserialize, Deserializer};
 use crate::base::value::{Key, Value};
 use crate::model::faults::target::{Target, parse_targets};
 use crate::model::faults::{Direction, DiskDamage, Fault, LinkExtras, LinkFault};
+use crate::model::wire::data::{Consistency, WantedConsistency};
 use crate::trials::scenario::format::faults::{
     ClientTable, CutTable, DiskTable, HealTable, HoldTable, IsolateTable, KillTable, KilledDisk,
     LinkTable, PartitionTable, ReviveTable, SkewTable,
@@ -35,6 +36,12 @@ impl<'de, T: Deserialize<'de>, U> DeserializeSeed<'de> for Conversion<T, U> {
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<U, D::Error> {
         let written = T::deserialize(deserializer)?;
         self.0(written).map_err(D::Error::custom)
+    }
+}
+
+impl From<ExpectedOperation> for Action {
+    fn from(operation: ExpectedOperation) -> Action {
+        Action::Operation(operation)
     }
 }
 
@@ -247,17 +254,25 @@ fn one_node(names: NodeNames) -> Result<Target, String> {
     }
 }
 
-pub(crate) fn put(table: PutTable) -> Result<Action, String> {
+pub(crate) fn put(table: PutTable) -> Result<ExpectedOperation, String> {
     let call = Call::Put(value(&table.value)?);
     Ok(operation(call, &table.key, table.node, table.expect))
 }
 
-pub(crate) fn get(table: GetTable) -> Result<Action, String> {
-    let call = Call::Read(table.consistency.unwrap_or_default());
-    Ok(operation(call, &table.key, table.node, table.expect))
+pub(crate) fn get(table: GetTable) -> Result<ExpectedOperation, String> {
+    let (level, wants_strongest_read) = match table.consistency.map(|level| level.0) {
+        None => (Consistency::Local, false),
+        Some(WantedConsistency::Level(level)) => (level, false),
+        Some(WantedConsistency::ReadYourWrites) => (Consistency::Leader, true),
+    };
+
+    Ok(ExpectedOperation {
+        wants_strongest_read,
+        ..operation(Call::Read(level), &table.key, table.node, table.expect)
+    })
 }
 
-pub(crate) fn delete(table: DeleteTable) -> Result<Action, String> {
+pub(crate) fn delete(table: DeleteTable) -> Result<ExpectedOperation, String> {
     Ok(operation(
         Call::Delete,
         &table.key,
@@ -266,7 +281,7 @@ pub(crate) fn delete(table: DeleteTable) -> Result<Action, String> {
     ))
 }
 
-pub(crate) fn cas(table: CasTable) -> Result<Action, String> {
+pub(crate) fn cas(table: CasTable) -> Result<ExpectedOperation, String> {
     let from = table.from.as_ref().map(value).transpose()?;
     let call = Call::Cas(from, value(&table.value)?);
     Ok(operation(call, &table.key, table.node, table.expect))
@@ -278,13 +293,14 @@ fn operation(
     key: &str,
     node: Option<Target>,
     expect: Option<ExpectedReplies>,
-) -> Action {
-    Action::Operation(ExpectedOperation {
+) -> ExpectedOperation {
+    ExpectedOperation {
         key: Key::new(key),
         node: node.unwrap_or(Target::Leader),
         call,
+        wants_strongest_read: false,
         expect: expect.map(|replies| replies.0),
-    })
+    }
 }
 
 fn value(json: &serde_json::Value) -> Result<Value, String> {

@@ -2,12 +2,13 @@
 
 use std::fmt;
 
+use clap::ValueEnum;
 use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value as Json;
 
 use crate::model::faults::target::Target;
-use crate::model::wire::data::Consistency;
+use crate::model::wire::data::WantedConsistency;
 
 /// `put = { key = "name", value = "Alice" }`
 #[derive(Debug, Clone, Deserialize)]
@@ -29,7 +30,7 @@ pub struct GetTable {
     /// Default: the leader.
     pub node: Option<Target>,
     /// Default: `local`.
-    pub consistency: Option<Consistency>,
+    pub consistency: Option<ReadLevel>,
     /// Default: any result.
     pub expect: Option<ExpectedReplies>,
 }
@@ -57,6 +58,25 @@ pub struct CasTable {
     pub node: Option<Target>,
     /// Default: `done`.
     pub expect: Option<ExpectedReplies>,
+}
+
+/// The names that the query `?consistency=` of a node accepts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "String")]
+pub(crate) struct ReadLevel(pub(crate) WantedConsistency);
+
+impl TryFrom<String> for ReadLevel {
+    type Error = String;
+
+    fn try_from(name: String) -> Result<ReadLevel, String> {
+        let wanted = WantedConsistency::from_str(&name, false);
+        wanted.map(ReadLevel).map_err(|_| {
+            format!(
+                "{name} is no consistency: expected local (or eventual), leader, \
+                linearizable (or strong), or read_your_writes"
+            )
+        })
+    }
 }
 
 #[derive(Debug, Clone, PartialEq)]
