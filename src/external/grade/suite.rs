@@ -117,12 +117,10 @@ fn parse_one(
         if let Some(nodes) = program.listed_nodes() {
             source.set_nodes(nodes.len());
         }
-        match source.engine() {
-            Some(_) => {
-                Err("a check runs the student's program, so [cluster] takes no engine".to_owned())
-            }
-            None => Ok(source),
-        }
+        source
+            .refuse_store_keys()
+            .map_err(|error| error.to_string())?;
+        Ok::<_, String>(source)
     };
     let chapter = under_contract(&program.clone().without_routes(), table.level).store();
     let mut scenario = source()?
@@ -212,6 +210,9 @@ fn validate(check: &Check, all: &[Check]) -> Result<(), String> {
     }
     if let Some(other) = find(all, id).filter(|other| other.file != check.file) {
         return Err(format!("{} has the id {id}, too", other.file));
+    }
+    if let Some(key) = check.table.missing_original() {
+        return Err(format!("[check] has {key}-fr: expected {key}, too"));
     }
     needs.iter().try_for_each(|need| match find(all, need) {
         None => Err(format!(

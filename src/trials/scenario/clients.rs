@@ -25,8 +25,8 @@ use crate::trials::harness::recorder::SharedRecorder;
 use crate::trials::scenario::Call;
 use crate::trials::scenario::format::{NodeNames, Span};
 
-pub(super) const MAX_CLIENTS: usize = 32;
-pub(super) const MAX_READERS: usize = 8;
+const MAX_CLIENTS: usize = 32;
+const MAX_READERS: usize = 8;
 const MAX_OPERATIONS: usize = 10_000;
 /// A later write hides the loss of an earlier one, so each client also writes keys that nothing overwrites.
 const MAX_OWN_KEYS: usize = 12;
@@ -58,6 +58,37 @@ pub(crate) struct ClientsTable {
 }
 
 impl ClientsTable {
+    pub(super) fn check(&self) -> Result<(), String> {
+        if self.count > MAX_CLIENTS {
+            return Err(format!("expected a count from 0 to {MAX_CLIENTS}"));
+        }
+        if self.readers > MAX_READERS {
+            return Err(format!("expected 0 to {MAX_READERS} readers"));
+        }
+        if self.operations > Some(MAX_OPERATIONS) {
+            return Err(format!("expected at most {MAX_OPERATIONS} operations"));
+        }
+        if self.keys.is_empty() || self.keys.iter().any(String::is_empty) {
+            return Err("expected at least one key, and no empty one".to_owned());
+        }
+
+        if self.count == 0 && self.only == Some(Only::Put) {
+            return Err("only = \"put\" needs a count, because readers only read".to_owned());
+        }
+        let describes_clients = self.node.is_some()
+            || self.keys != default_keys()
+            || self.every.is_some()
+            || self.only.is_some()
+            || self.operations.is_some();
+        if self.count + self.readers == 0 && describes_clients {
+            return Err(
+                "count = 0 only stops the clients: remove node, keys, every, only and operations"
+                    .to_owned(),
+            );
+        }
+        Ok(())
+    }
+
     pub(super) fn pause(&self) -> Micros {
         self.every.map_or(DEFAULT_PAUSE, Span::micros)
     }
@@ -68,10 +99,7 @@ impl ClientsTable {
             nodes: nodes.to_vec(),
             keys: self.keys.clone(),
             only: self.only,
-            operations: self
-                .operations
-                .unwrap_or(MAX_OPERATIONS)
-                .min(MAX_OPERATIONS),
+            operations: self.operations.unwrap_or(MAX_OPERATIONS),
         };
         let mut assignments = vec![roaming.clone(); self.count];
 

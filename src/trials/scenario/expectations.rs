@@ -21,8 +21,6 @@ use crate::trials::scenario::{Action, ExpectedVerdict, Step, StepFailure};
 const ENDED_EARLIER: &str = "the run ended earlier";
 const ABANDONED: &str =
     "the nodes always closed their connections before the held messages arrived";
-const UNAWAITED: &str =
-    "an operation in the background is not awaited, so its expect has no effect";
 const POLLED_READS: &str = "the promise does not cover the polls of a condition; use get";
 const NO_INVARIANTS: &str = "the file expects a violation after a disk is wiped, \
     so the simulator did not check the invariants inside the nodes";
@@ -133,14 +131,6 @@ impl ScenarioJudge<'_> {
         for line in &self.scenario.skipped_lines {
             let why = format!("skipped by only-in, because the mode is {mode}");
             record.note_untested(Claim::Step(*line), why);
-        }
-        for step in self
-            .scenario
-            .steps
-            .iter()
-            .filter(|step| has_unawaited_expect(step))
-        {
-            record.note_untested(Claim::Step(step.line), UNAWAITED);
         }
         for (line, node) in &self.played.hidden_waits {
             let why = format!("{node} gave no status, so only the other nodes met the condition");
@@ -322,11 +312,6 @@ fn expects(step: &Step) -> bool {
         || expects_response
         || expects_event
         || step.one_leader_per_term
-}
-
-fn has_unawaited_expect(step: &Step) -> bool {
-    step.background
-        && matches!(&step.action, Action::Operation(operation) if operation.expect.is_some())
 }
 
 fn polls_key(step: &Step) -> bool {

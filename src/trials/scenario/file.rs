@@ -93,6 +93,14 @@ impl Scenario {
         conditions.any(|condition| condition.log.is_some())
     }
 
+    /// Returns what a failure in `line` usually means: the hint of its step, or else that of the check.
+    pub(crate) fn hint(&self, line: usize) -> Option<Narration> {
+        let step = self.steps.iter().find(|step| step.line == line);
+        let of_step = step.and_then(|step| Narration::of(&step.hint, &step.hint_fr));
+
+        of_step.or_else(|| self.check.as_ref()?.hint())
+    }
+
     pub(super) fn is_hunt(&self) -> bool {
         self.check.as_ref().is_some_and(|check| check.hunt)
     }

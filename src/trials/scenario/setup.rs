@@ -73,6 +73,18 @@ impl ClusterTable {
         written.filter_map(|(name, span)| Some((name, span?)))
     }
 
+    /// The same for the keys that choose another store.
+    pub(super) fn choosing_keys(&self) -> impl Iterator<Item = (&'static str, Range<usize>)> {
+        let keys = [
+            ("engine", span(&self.engine)),
+            ("settings", span(&self.settings)),
+            ("leaders", span(&self.leaders)),
+            ("conflicts", span(&self.conflicts)),
+        ];
+        let written = keys.into_iter();
+        written.filter_map(|(name, span)| Some((name, span?)))
+    }
+
     /// Applies the defaults. `mode` replaces that of the file.
     pub(super) fn setup(&self, text: &str, mode: Option<Mode>) -> Result<Setup, ParseError> {
         let nodes = value(&self.nodes).unwrap_or(DEFAULT_NODES);
@@ -99,6 +111,10 @@ impl ClusterTable {
             election: value(&self.election).unwrap_or_default(),
             replication: value(&self.replication).unwrap_or_default(),
         };
+        if mode.is_none() && own_mode.election != Election::Raft {
+            self.refuse_switches_of_raft(text)?;
+        }
+
         Ok(Setup {
             nodes,
             mode: mode.unwrap_or(own_mode),
@@ -114,6 +130,23 @@ impl ClusterTable {
                 .write_timeout
                 .map_or(Config::WRITE_TIMEOUT, |time| time.0),
         })
+    }
+
+    /// The defaults are allowed, because the hunt writes all three keys into each of its files.
+    fn refuse_switches_of_raft(&self, text: &str) -> Result<(), ParseError> {
+        for (key, written, default) in [
+            ("fixed-timeout", &self.fixed_timeout, false),
+            ("pre-vote", &self.pre_vote, true),
+            ("check-quorum", &self.check_quorum, true),
+        ] {
+            if let Some(written) = written
+                && *written.get_ref() != default
+            {
+                let why = "only Raft has this switch: expected election = \"raft\", too";
+                return Err(ParseError::at(text, written.span(), key, why));
+            }
+        }
+        Ok(())
     }
 }
 

@@ -6,6 +6,7 @@ use predicates::prelude::*;
 use tempfile::TempDir;
 
 use super::{folder, run, shipped, written};
+use crate::support::cluster_in;
 
 fn assert_rejected(text: &str, line: usize, expected: &[&str]) {
     let home = TempDir::new().expect("a directory");
@@ -247,5 +248,89 @@ fn values_that_json_lacks_are_refused_wherever_they_are() {
             assert_eq!(error.line, 7, "{error}");
             assert!(error.message.contains(&quoted), "{error}");
         }
+    }
+}
+
+#[test]
+fn keys_that_would_have_no_effect_are_refused() {
+    let jump = "skew = { node = 'leader', jump = '1s' }";
+
+    for (text, key) in [
+        (step("within = '1s'\nalways = 'leader'"), "within"),
+        (step("within = '1s'\nkill = 'leader'"), "within"),
+        (step("scaled = true\nkill = 'leader'"), "scaled"),
+        (step(&format!("for = '1s'\n{jump}")), "for"),
+        (step(&format!("name = 'n'\n{jump}")), "name"),
+        (
+            step("for = '1s'\ndisk = { node = 'leader', corrupt-tail = true }"),
+            "for",
+        ),
+        (
+            step("background = true\nget = { key = 'a', expect = 404 }"),
+            "background",
+        ),
+        (
+            step("get = { key = 'a', expect = { value = 1, version = 2 } }"),
+            "get",
+        ),
+        (
+            step("eventually = { up = 3, absent = false }"),
+            "eventually",
+        ),
+        (
+            step("clients = { count = 1, operations = 10001 }"),
+            "clients",
+        ),
+        (step("clients = { count = 0, node = 'leader' }"), "clients"),
+        (
+            step("only-in = ['raft']\nsection.rounds = 2\nkill = 'leader'"),
+            "only-in",
+        ),
+        (
+            "name = 'x'\n[[step]]\nkill = 'leader'\n\n\n[cluster]\npre-vote = false".to_owned(),
+            "pre-vote",
+        ),
+    ] {
+        let error = Scenario::read(&text).expect_err(&text);
+
+        assert_eq!(
+            (error.line, error.key.as_deref()),
+            (7, Some(key)),
+            "{error}"
+        );
+    }
+}
+
+#[test]
+fn own_program_refuses_the_settings_of_an_engine() {
+    let home = TempDir::new().expect("a directory");
+    let file = written(
+        &home,
+        "name = 'x'\ncluster.settings = ['a=1']\n[[step]]\nkill = 'node-1'",
+    );
+
+    let refused = run(&home, &["--check", "--exec", "true", &file])
+        .assert()
+        .code(2);
+    refused.stderr(predicate::str::contains("line 2, settings"));
+}
+
+#[test]
+fn check_refuses_the_keys_of_other_stores() {
+    let home = TempDir::new().expect("a directory");
+    let check = "check = { id = 'a', level = 'chapter', title = 'a' }";
+
+    for (key, value) in [("election", "'raft'"), ("leaders", "2"), ("settings", "[]")] {
+        written(
+            &home,
+            &format!("name = 'x'\ncluster.{key} = {value}\n{check}\n[[step]]\nafter = 'leader'"),
+        );
+        let folder = home.path().to_str().expect("a path");
+
+        let mut grade = cluster_in(home.path(), &["grade", "--list", "--checks", folder]);
+        grade
+            .assert()
+            .code(2)
+            .stderr(predicate::str::contains(format!("line 2, {key}")));
     }
 }

@@ -297,3 +297,15 @@ fn reads_take_the_names_of_consistency_that_http_takes() {
         played.stderr(predicates::str::contains(read));
     }
 }
+
+#[test]
+fn failure_shows_the_hint_of_its_step() {
+    let home = TempDir::new().expect("a directory");
+    let file = written(
+        &home,
+        "name = 'x'\n[[step]]\nalways.up = 2\nhint = 'Kill a node first.'",
+    );
+
+    let failed = run(&home, &["--sim", &file]).assert().code(1);
+    failed.stdout(predicates::str::contains("hint: Kill a node first."));
+}

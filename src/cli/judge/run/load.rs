@@ -24,7 +24,10 @@ pub(super) fn read_scenario(
     let mut source = ScenarioSource::parse(&text).map_err(invalid)?;
 
     let engine = match args.store.program(false, global)? {
-        Some(program) => Some(program),
+        Some(program) => {
+            source.refuse_settings().map_err(invalid)?;
+            Some(program)
+        }
         None => load_engine(args, file, &source)?,
     };
     let sites = source.take_topology().map_err(invalid)?;
@@ -69,6 +72,13 @@ fn for_engine(
     global: &GlobalArgs,
 ) -> Result<Scenario, ParseError> {
     if let Some(nodes) = engine.listed_nodes() {
+        if source.nodes().is_some_and(|count| count != nodes.len()) {
+            let count = nodes.len();
+            let note = format!(
+                "note: the Compose file has {count} nodes, which replace nodes in [cluster]"
+            );
+            notices::note(global, &note);
+        }
         source.set_ids(nodes.iter().map(|node| node.id.clone()).collect());
     }
     let ignored = source.built_in_keys().join(", ");

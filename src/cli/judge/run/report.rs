@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use crate::base::event::event_text::Lang;
 use crate::base::text::clean;
 use crate::check::history::Call;
 use crate::cli::judge::run::Experiment;
@@ -142,6 +143,7 @@ impl ScenarioReport<'_> {
         let facts = self.facts().join(", ");
 
         let mut lines = vec![self.headline()];
+        lines.extend(self.hint());
         lines.extend(report::describe_missing_rules(
             self.experiment.scenario.setup.missing_rules,
         ));
@@ -168,6 +170,14 @@ impl ScenarioReport<'_> {
         lines.extend(self.checks().iter().map(|line| format!("  {line}")));
         lines.push(repeat_line(&self.repeat_command()));
         lines.join("\n")
+    }
+
+    /// Returns the file's own explanation of its failure.
+    fn hint(&self) -> Option<String> {
+        let failed = self.outcome.failed()?;
+        let hint = self.experiment.scenario.hint(failed.line)?;
+
+        Some(format!("  hint: {}", clean(hint.text(Lang::En))))
     }
 
     /// Says whether the run went as written. If not, a second line says why.

@@ -95,6 +95,17 @@ pub(crate) enum Feature {
 }
 
 impl CheckTable {
+    /// Returns an English key that is missing beside its translation.
+    pub(crate) fn missing_original(&self) -> Option<&'static str> {
+        if self.hint_fr.is_some() && self.hint.is_none() {
+            return Some("hint");
+        }
+        if self.title_if_forwarded_fr.is_some() && self.title_if_forwarded.is_none() {
+            return Some("title-if-forwarded");
+        }
+        None
+    }
+
     pub(super) fn hint(&self) -> Option<Narration> {
         Narration::of(&self.hint, &self.hint_fr)
     }

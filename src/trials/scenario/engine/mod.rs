@@ -129,6 +129,36 @@ impl<'a> ScenarioSource<'a> {
         }
     }
 
+    /// Fails if the file has settings, for a caller that replaces its engine by a user's program.
+    pub(crate) fn refuse_settings(&self) -> Result<(), ParseError> {
+        let Some(span) = span(&self.scenario.cluster.settings) else {
+            return Ok(());
+        };
+
+        let why = "your own program takes no settings: remove this key, or leave out --exec and --compose";
+        Err(ParseError::at(self.text, span, "settings", why))
+    }
+
+    /// Fails at a key of `[cluster]` that chooses or configures a store, for a check of a user's program.
+    pub(crate) fn refuse_store_keys(&self) -> Result<(), ParseError> {
+        let cluster = &self.scenario.cluster;
+        let Some((key, span)) = cluster
+            .choosing_keys()
+            .chain(cluster.built_in_keys())
+            .next()
+        else {
+            return Ok(());
+        };
+
+        let why = format!("a check runs the student's program, so [cluster] takes no {key}");
+        Err(ParseError::at(self.text, span, key, &why))
+    }
+
+    /// Returns the number of nodes, if the file states it.
+    pub(crate) fn nodes(&self) -> Option<usize> {
+        value(&self.scenario.cluster.nodes)
+    }
+
     /// Replaces the number of nodes, for a store that has a fixed one.
     pub(crate) fn set_nodes(&mut self, nodes: usize) {
         self.scenario.cluster.nodes = Some(Spanned::new(0..0, nodes));
@@ -218,6 +248,14 @@ impl<'a> ScenarioSource<'a> {
     fn finish(self, mode: Option<Mode>) -> Result<Scenario, ParseError> {
         let mut scenario = self.scenario;
         scenario.setup = scenario.cluster.setup(self.text, mode)?;
+
+        // Without its first step, a section would silently become a part of the one before it.
+        let mut steps = scenario.steps.iter();
+        if let Some(step) = steps.find(|step| step.section.is_some() && !step.only_in.is_empty()) {
+            let why =
+                "the first step of a section runs in every mode: begin the section in another step";
+            return Err(step.error(StepKey::OnlyIn, why));
+        }
 
         let mode = scenario.setup.mode;
         let skipped = scenario

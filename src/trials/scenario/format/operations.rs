@@ -3,6 +3,7 @@
 use std::fmt;
 
 use clap::ValueEnum;
+use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value as Json;
@@ -97,6 +98,13 @@ pub enum ExpectedReply {
 #[derive(Debug, Clone, PartialEq)]
 pub struct ExpectedReplies(pub Vec<ExpectedReply>);
 
+/// `expect = { value = "Alice" }`
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ValueTable {
+    value: Json,
+}
+
 const REPLIES: &str = "\"done\", 404, \"unmet\", \"not-leader\", \"refused\", \
     \"unreachable\", \"unknown\", { value = … }, or a list of them";
 
@@ -149,13 +157,9 @@ impl<'de> Deserialize<'de> for ExpectedReplies {
                 Ok(ExpectedReplies(replies))
             }
 
-            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<ExpectedReplies, A::Error> {
-                match map.next_key::<String>()?.as_deref() {
-                    Some("value") => Ok(ExpectedReplies(vec![ExpectedReply::Value(
-                        map.next_value()?,
-                    )])),
-                    _ => Err(A::Error::custom(format!("expected {REPLIES}"))),
-                }
+            fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<ExpectedReplies, A::Error> {
+                let table = ValueTable::deserialize(MapAccessDeserializer::new(map))?;
+                Ok(ExpectedReplies(vec![ExpectedReply::Value(table.value)]))
             }
         }
         deserializer.deserialize_any(ExpectedRepliesVisitor)

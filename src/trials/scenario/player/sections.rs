@@ -9,7 +9,6 @@
 use std::ops::Range;
 
 use crate::trials::harness::cluster_driver::ClusterDriver;
-use crate::trials::scenario::check::CheckTable;
 use crate::trials::scenario::failure::{Concern, Failure, Mismatch};
 use crate::trials::scenario::narration::Narration;
 use crate::trials::scenario::played::SectionStart;
@@ -176,12 +175,8 @@ fn hint(scenario: &Scenario, line: usize, mismatch: &Mismatch) -> Option<Narrati
         return None;
     }
 
-    let step = scenario.steps.iter().find(|step| step.line == line);
-    let of_step = step.and_then(|step| Narration::of(&step.hint, &step.hint_fr));
-    let of_check = scenario.check.as_ref().and_then(CheckTable::hint);
-
     let mut hints = Vec::from_iter(mismatch.cause.clone());
-    hints.extend(of_step.or(of_check));
+    hints.extend(scenario.hint(line));
     if hints.is_empty() {
         return None;
     }

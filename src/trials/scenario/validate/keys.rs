@@ -1,7 +1,6 @@
 //! The rules about one step alone: which of its keys need another key, or a certain action.
 
 use crate::model::faults::{Fault, MessageSelector};
-use crate::trials::scenario::clients::{ClientsTable, MAX_CLIENTS, MAX_READERS};
 use crate::trials::scenario::step::StepKey;
 use crate::trials::scenario::{Action, Call, ParseError, Step};
 
@@ -42,24 +41,21 @@ pub(super) fn check_translations(step: &Step) -> Result<(), ParseError> {
     Ok(())
 }
 
-pub(super) fn check_clients(clients: &ClientsTable) -> Result<(), String> {
-    if clients.count > MAX_CLIENTS {
-        return Err(format!("expected a count from 0 to {MAX_CLIENTS}"));
-    }
-    if clients.readers > MAX_READERS {
-        return Err(format!("expected 0 to {MAX_READERS} readers"));
-    }
-    if clients.keys.is_empty() || clients.keys.iter().any(String::is_empty) {
-        return Err("expected at least one key, and no empty one".to_owned());
-    }
-    Ok(())
-}
-
 /// Checks the keys that change a certain action.
 pub(super) fn check_modifiers(step: &Step) -> Result<(), ParseError> {
     if step.background && !is_get_or_put(&step.action) {
         let why = "only put and get can run in the background";
         return Err(step.error(StepKey::Background, why));
+    }
+    if step.background
+        && matches!(&step.action, Action::Operation(operation) if operation.expect.is_some())
+    {
+        let why = "nothing waits for the result: remove background, or expect";
+        return Err(step.error(StepKey::Background, why));
+    }
+    if step.scaled && !has_scalable_time(step) {
+        let why = "expected a time to scale: wait, for, the delay or jitter of a link, or clients";
+        return Err(step.error(StepKey::Scaled, why));
     }
     if step.max_terms.is_some() && !matches!(step.action, Action::Elects(_)) {
         return Err(step.error(StepKey::MaxTerms, "expected elects, too"));
@@ -95,8 +91,12 @@ fn check_paths(action: &Action) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks `at-least` and `for`. A trigger has its own rules, which include the duration of its fault.
+/// Checks `within`, `at-least` and `for`. A trigger has its own rules, which include the duration of its fault.
 pub(super) fn check_durations(step: &Step) -> Result<(), ParseError> {
+    if step.has(StepKey::Within) && !uses_timeout(step) {
+        let why = "this step waits for nothing: remove within; a fault or always lasts for the time in for";
+        return Err(step.error(StepKey::Within, why));
+    }
     if step.at_least.is_some() && step.action.only_waits() {
         let why = "this step only waits: expected an action that takes this long";
         return Err(step.error(StepKey::AtLeast, why));
@@ -109,18 +109,37 @@ pub(super) fn check_durations(step: &Step) -> Result<(), ParseError> {
 
     let can_last = is_healable(&step.action) || matches!(step.action, Action::Always(_));
     if step.duration.is_some() && !can_last {
-        let why = "only a fault or always can have a duration";
+        let why = "only always, or a fault that can be healed, can have a duration";
         return Err(step.error(StepKey::For, why));
     }
     Ok(())
 }
 
-/// Returns whether the action is a fault that `heal` ends. A kill ends with `revive`.
+/// Returns whether the action is a fault that `heal` ends. A kill ends with `revive`, and a clock jump is over at once.
 pub(super) fn is_healable(action: &Action) -> bool {
-    match action {
-        Action::Fault(fault, _) => !matches!(fault, Fault::Kill { .. }),
+    action.fault().is_some_and(Fault::lasts)
+}
+
+fn uses_timeout(step: &Step) -> bool {
+    let in_action = match &step.action {
+        Action::Operation(_) => !step.background,
+        Action::Clients(clients) => clients.operations.is_some(),
+        Action::Eventually(_) | Action::Elects(_) | Action::Release(_) | Action::Http(_) => true,
         _ => false,
-    }
+    };
+    let before_action = step.after.is_some() || step.awaits.is_some() || !step.bind.is_empty();
+    // The first step of a schedule also limits the recovery after each attempt.
+    let begins_schedule = step.section.is_some_and(|section| section.schedule);
+
+    in_action || before_action || begins_schedule
+}
+
+fn has_scalable_time(step: &Step) -> bool {
+    let in_action = match step.action.fault() {
+        Some(Fault::Links { fault, .. }) => !fault.delay.is_zero() || !fault.jitter.is_zero(),
+        _ => matches!(step.action, Action::Clients(_)),
+    };
+    in_action || step.wait.is_some() || step.duration.is_some()
 }
 
 fn is_get_or_put(action: &Action) -> bool {

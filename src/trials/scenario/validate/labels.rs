@@ -135,7 +135,9 @@ impl Labels {
         };
 
         if !is_healable(&step.action) && !step.has(StepKey::Trigger) {
-            return Err("only a fault has a name, and so may a trigger".to_owned());
+            return Err(
+                "only a fault has a name, if it can be healed, and so may a trigger".to_owned(),
+            );
         }
         if !self.all.insert(label.clone()) {
             return Err(format!("an earlier fault is already called {label}"));

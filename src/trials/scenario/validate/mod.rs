@@ -82,6 +82,7 @@ struct Validator {
     /// The latest `at`.
     time: Micros,
     has_schedule: bool,
+    demands_one_leader: bool,
     /// The key and the value of each write.
     writes: BTreeSet<(String, String)>,
 }
@@ -94,6 +95,7 @@ impl Validator {
             labels: Labels::default(),
             time: 0,
             has_schedule: false,
+            demands_one_leader: false,
             writes: BTreeSet::new(),
         }
     }
@@ -138,6 +140,14 @@ impl Validator {
             self.nodes
                 .check_condition(after)
                 .map_err(step.blame(StepKey::After))?;
+        }
+
+        if step.has(StepKey::OneLeaderPerTerm) {
+            if self.demands_one_leader && !step.one_leader_per_term {
+                let why = "the demand of an earlier step lasts until the end: remove this line";
+                return Err(step.error(StepKey::OneLeaderPerTerm, why));
+            }
+            self.demands_one_leader = step.one_leader_per_term;
         }
 
         if step.remember {
@@ -186,7 +196,7 @@ impl Validator {
             Action::Elects(nodes) => self.nodes.check_all(nodes),
             Action::Http(http) => self.nodes.check_all(&[http.node()]),
             Action::Clients(clients) => {
-                keys::check_clients(clients)?;
+                clients.check()?;
                 self.nodes
                     .check_all(&clients.node.clone().unwrap_or_default().0)
             }
