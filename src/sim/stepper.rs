@@ -128,38 +128,6 @@ impl Stepper {
         self.world.play_until(end);
     }
 
-    /// Moves the clock of a node to the end of its election timeout. Returns `None` if the node is dead or paused,
-    /// if no timeout runs there, or if the node dies on the way.
-    ///
-    /// The clock stops at each deadline on the way. After one long jump, the node would think that it was paused.
-    pub(crate) fn expire(&mut self, node_index: NodeIndex) -> Option<()> {
-        let replica = self.world.replica(node_index);
-        if replica.is_paused {
-            return None;
-        }
-        let end = replica.node.as_ref()?.timeout()?;
-
-        loop {
-            let now = self.world.now;
-            let replica = self.world.replica_mut(node_index);
-            let shown = replica.clock.time(now);
-            let deadline = replica.node.as_ref()?.next_deadline();
-
-            // A deadline may have passed already, and the clock must not jump back.
-            let next_stop = deadline.unwrap_or(end).min(end);
-            let target = next_stop.max(shown);
-            replica.clock.jump(nanos(target - shown));
-            self.world.reschedule_wake(node_index);
-
-            // The node handles its expired timers only when the world runs.
-            self.advance(1);
-
-            if target >= end || self.violation().is_some() {
-                return Some(());
-            }
-        }
-    }
-
     pub fn violation(&self) -> Option<&Violation> {
         self.world.violation.as_ref()
     }

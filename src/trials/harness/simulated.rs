@@ -101,14 +101,6 @@ impl SimulatedDriver {
         self.log.lock().views.as_ref().map(RunRecorder::text)
     }
 
-    /// Moves the clock of a node to the end of its election timeout.
-    pub(crate) fn expire(&self, node: &NodeId) -> Result<(), String> {
-        let index = self.index_of(node.as_str())?;
-        let expired = self.stepper().expire(index);
-
-        expired.ok_or_else(|| format!("{node} leads, is paused or is dead; name another node"))
-    }
-
     pub(crate) fn ignore_invariants(&self) {
         self.stepper().ignore_invariants();
     }

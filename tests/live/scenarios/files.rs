@@ -31,6 +31,20 @@ fn goes_as_written(name: &str, more: &[&str]) -> Json {
     report
 }
 
+/// A scenario that stops the time must be refused instead.
+fn goes_as_written_in_the_simulator(name: &str, seed: u64) {
+    let scenario = text(name);
+    if !scenario.contains("\ntime = ") {
+        goes_as_written(name, &["--sim", "--seed", &seed.to_string()]);
+        return;
+    }
+
+    let home = TempDir::new().expect("a directory");
+    run(&home, &["--sim", &written(&home, &scenario)])
+        .assert()
+        .code(2);
+}
+
 macro_rules! scenarios {
     ($($test:ident: $name:literal,)*) => {
         const TESTED: &[&str] = &[$($name),*];
@@ -40,7 +54,7 @@ macro_rules! scenarios {
         }
 
         mod simulated {
-            $(#[test] fn $test() { super::goes_as_written($name, &["--sim", "--seed", "1"]); })*
+            $(#[test] fn $test() { super::goes_as_written_in_the_simulator($name, 1); })*
         }
     };
 }
@@ -77,7 +91,7 @@ scenarios! {
 fn scenarios_go_as_written_at_length() {
     for name in TESTED {
         for seed in 2..=10 {
-            goes_as_written(name, &["--sim", "--seed", &seed.to_string()]);
+            goes_as_written_in_the_simulator(name, seed);
         }
     }
 }

@@ -309,3 +309,30 @@ fn failure_shows_the_hint_of_its_step() {
     let failed = run(&home, &["--sim", &file]).assert().code(1);
     failed.stdout(predicates::str::contains("hint: Kill a node first."));
 }
+
+#[test]
+fn first_step_finds_a_leader() {
+    as_written("name = 'x'\ncluster.election = 'raft'\n[[step]]\nisolate = 'leader'");
+}
+
+#[test]
+fn simulator_refuses_what_it_would_play_otherwise_than_live_nodes() {
+    let long_key = "k".repeat(4096);
+    let large_value = "v".repeat(1 << 20);
+
+    for (key, value) in [
+        ("time", "'stop'".to_owned()),
+        ("time", "'expire node-2'".to_owned()),
+        ("revive", "{ node = 'node-1', bootstrap = true }".to_owned()),
+        ("disk", "{ node = 'node-1', full = true }".to_owned()),
+        ("get", format!("{{ key = '{long_key}' }}")),
+        ("after", format!("{{ key = '{long_key}', absent = true }}")),
+        ("put", format!("{{ key = 'k', value = '{large_value}' }}")),
+    ] {
+        let home = TempDir::new().expect("a directory");
+        let file = written(&home, &format!("name = 'x'\n[[step]]\n{key} = {value}"));
+
+        let refused = run(&home, &["--sim", &file]).assert().code(2);
+        refused.stderr(predicates::str::contains(format!("line 3, {key}")));
+    }
+}

@@ -1,22 +1,20 @@
-//! The step `time`, live and in the simulator.
+//! The step `time`.
 
 use tempfile::TempDir;
 
-use super::{run, text, written};
+use super::{run, written};
 
-/// Runs a scenario live and in the simulator. Both runs must end with `code`, and print `words`.
+/// Runs a scenario, which must end with `code`, and print `words`.
 fn check(scenario: &str, code: i32, words: &str) {
     let home = TempDir::new().expect("a directory");
     let file = written(&home, scenario);
 
-    for arguments in [&[file.as_str()][..], &[file.as_str(), "--sim"]] {
-        let ended = run(&home, arguments).assert().code(code);
-        let output = ended.get_output();
+    let ended = run(&home, &[&file]).assert().code(code);
+    let output = ended.get_output();
 
-        let printed = [output.stdout.clone(), output.stderr.clone()].concat();
-        let printed = String::from_utf8_lossy(&printed);
-        assert!(printed.contains(words), "{printed}");
-    }
+    let printed = [output.stdout.clone(), output.stderr.clone()].concat();
+    let printed = String::from_utf8_lossy(&printed);
+    assert!(printed.contains(words), "{printed}");
 }
 
 #[test]
@@ -67,23 +65,4 @@ fn several_leaders_refuse_the_step() {
     );
 
     run(&home, &[&file]).assert().code(2);
-}
-
-/// `next_chapters` plays these lessons live.
-#[test]
-fn lessons_in_stopped_time_go_as_written_in_the_simulator() {
-    let home = TempDir::new().expect("a directory");
-
-    for name in [
-        "cap-raft",
-        "consistency-follower",
-        "consistency-old-leader",
-        "log-commit",
-        "log-repair",
-    ] {
-        let file = written(&home, &text(&format!("lessons/{name}")));
-
-        let played = run(&home, &[&file, "--sim"]).assert().success();
-        played.stdout(predicates::str::contains("AS WRITTEN"));
-    }
 }

@@ -126,7 +126,7 @@ async fn play(
     let (scenario, nodes) = load::read_scenario(args, file, global)?;
     if args.sim {
         scenario
-            .refuse_live_keys()
+            .check_for_simulator()
             .map_err(|mistake| invalid(file, &mistake))?;
     }
     if args.check {

@@ -11,6 +11,7 @@
 //! | an engine, or a user's program | `engine`, `settings` | [`ScenarioSource::for_store`] |
 
 mod capabilities;
+mod simulator;
 
 use std::time::Duration;
 

@@ -50,10 +50,11 @@ use crate::trials::harness::live::LiveDriver;
 use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::harness::recorder::{OperationRecorder, SharedRecorder};
 use crate::trials::harness::settle::{FinalReader, record_final_state};
+use crate::trials::harness::temporary_cluster::BOOT_TIMEOUT;
 use crate::trials::scenario::clients::Processes;
 use crate::trials::scenario::failure::Failure;
 use crate::trials::scenario::player::always::Always;
-use crate::trials::scenario::player::error::StepError;
+use crate::trials::scenario::player::error::{FailedStep, StepError};
 use crate::trials::scenario::player::faults::StepFault;
 use crate::trials::scenario::player::observe::Leadership;
 use crate::trials::scenario::player::operations::Reply;
@@ -62,9 +63,10 @@ use crate::trials::scenario::player::schedules::ScheduleAttempt;
 use crate::trials::scenario::player::time::PlayerTime;
 use crate::trials::scenario::player::triggered_faults::TriggeredFault;
 use crate::trials::scenario::player::triggers::ArmedTrigger;
+use crate::trials::scenario::player::waits::Silence;
 use crate::trials::scenario::player::workload::Workload;
 use crate::trials::scenario::selectors::Selectors;
-use crate::trials::scenario::{Action, LogFn, PlayedScenario, Scenario, Setup};
+use crate::trials::scenario::{Action, Condition, LogFn, PlayedScenario, Scenario, Setup};
 
 struct Player<'l, D> {
     // What stays the same during a run.
@@ -216,7 +218,9 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
 
     async fn play_until(&mut self, scenario: &Scenario, stop: &CancellationToken) -> Ending {
         // Interrupting a step is safe, because all of its faults are healed afterwards.
-        let played = stop.run_until_cancelled(self.play_sections(scenario)).await;
+        let played = stop
+            .run_until_cancelled(self.play_when_ready(scenario))
+            .await;
         let mut ending = match played {
             Some(Ok(())) => Ending::Completed,
             Some(Err(failed)) => Ending::Failed(self.report_failure(scenario, failed)),
@@ -231,6 +235,21 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             ending = Ending::Failed(self.report_failure(scenario, error.at(last)));
         }
         ending
+    }
+
+    /// A live cluster is handed over with a leader. A simulated one has only just started, so it gets that time here.
+    async fn play_when_ready(&mut self, scenario: &Scenario) -> Result<(), FailedStep> {
+        if self.driver.simulated().is_some() {
+            let has_leader = Condition {
+                settled: Some(true),
+                ..Condition::default()
+            };
+            let limit = BOOT_TIMEOUT.as_micros() as Micros;
+
+            let ready = self.wait_for(&has_leader, limit, Silence::Blocks).await;
+            ready.map_err(|error| error.at(0))?;
+        }
+        self.play_sections(scenario).await
     }
 
     async fn record_end(&mut self, scenario: &Scenario, ending: &Ending) -> OperationRecorder {

@@ -1,12 +1,11 @@
 //! The step `time`, and how the other steps wait while the time is stopped.
 //!
-//! A step that waits moves a stopped time itself, as each step does in the simulator. So the durations of a file count
+//! A step that waits moves a stopped time itself. So the durations of a file count
 //! the time of the nodes, which [`Player::node_time`] returns. The history and the reports keep the time of the driver,
 //! and a [`NodeClock`] lets the judge convert it.
 //!
 //! A step advances a stopped time by up to 50 ms at once. `add`, `remove` and `transfer` fail while the time is
-//! stopped. The time runs again at the end of the scenario. In the simulator, a request takes about 1 ms, so a scenario
-//! must delay a link to keep messages in flight.
+//! stopped. The time runs again at the end of the scenario.
 
 use std::cell::{Cell, RefCell};
 use std::pin::pin;
@@ -15,7 +14,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use crate::base::types::{NodeId, Replication};
+use crate::base::types::Replication;
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::engine::Caller;
 use crate::model::plan::Micros;
@@ -35,11 +34,6 @@ const SHORT_STRIDE: Micros = 10_000;
 const STRIDE_DIVISOR: Micros = 10;
 /// The real time that an answer gets before each stride.
 const ANSWER_TIME: Duration = Duration::from_millis(2);
-
-/// In the simulator, `time = "step"` polls for a change at this interval.
-const SIMULATED_STRIDE: Micros = 100;
-/// It gives up after so many election timeouts.
-const HORIZON: u32 = 10;
 
 #[derive(Default)]
 pub(super) struct PlayerTime {
@@ -122,12 +116,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         live.observer.control.time().await.ok()
     }
 
-    /// The simulator has no pace: its time moves only while a step waits.
     pub(super) async fn set_pace(&mut self, pace: TimePace) -> Result<(), StepError> {
-        if self.driver.live().is_none() {
-            return Ok(());
-        }
-
         let before = std::mem::replace(&mut self.time.pace, pace);
         if before == TimePace::Running && pace != TimePace::Running {
             self.time.known_stops += 1;
@@ -222,33 +211,13 @@ impl<D: ClusterDriver> Player<'_, D> {
             TimeAction::Pace(TimePace::Stopped) => return Ok("the time is stopped".to_owned()),
             TimeAction::Expire(target) => {
                 let node = self.resolve_one(target).await?;
-                self.expire(&node).await?;
+                self.request_time(TimeRequest::expire(node.clone())).await?;
                 return Ok(format!("{node} reaches its timeout"));
             }
             TimeAction::Step(Some(span)) => self.wait_until(began + span.micros()).await?,
-            TimeAction::Step(None) => self.step_to_change().await?,
+            TimeAction::Step(None) => self.request_time(TimeRequest::quiet_step(None)).await?,
         }
 
         Ok(format!("+{} ms", (self.node_time() - began) / 1000))
-    }
-
-    async fn expire(&self, node: &NodeId) -> Result<(), StepError> {
-        match self.driver.simulated() {
-            Some(simulated) => Ok(simulated.expire(node)?),
-            None => self.request_time(TimeRequest::expire(node.clone())).await,
-        }
-    }
-
-    async fn step_to_change(&mut self) -> Result<(), StepError> {
-        if self.driver.live().is_some() {
-            return self.request_time(TimeRequest::quiet_step(None)).await;
-        }
-
-        let end = self.node_time() + (self.setup.election_timeout * HORIZON).as_micros() as Micros;
-        let before = self.observe().await?;
-        while self.node_time() < end && self.observe().await? == before {
-            self.poll_within(SIMULATED_STRIDE).await?;
-        }
-        Ok(())
     }
 }
