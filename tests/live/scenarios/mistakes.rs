@@ -334,3 +334,28 @@ fn check_refuses_the_keys_of_other_stores() {
             .stderr(predicate::str::contains(format!("line 2, {key}")));
     }
 }
+
+#[test]
+fn options_that_would_have_no_effect_are_refused() {
+    let home = TempDir::new().expect("a directory");
+
+    for (command, option) in [
+        ("run own.toml", "--build"),
+        ("run own.toml --exec true", "--network=private"),
+        ("run own.toml --engine redis", "--services=a"),
+        ("run own.toml --sim", "--routes=routes.toml"),
+        ("run own.toml --sim", "--failover=1s"),
+        ("grade --exec true", "--build"),
+        ("grade --exec true", "--network=private"),
+        ("grade --list", "--exec=true"),
+        ("grade --list", "--jobs=2"),
+        ("exercise 1", "--cluster=mine"),
+        ("grade --write-checks mine", "--seed=2"),
+    ] {
+        let words = Vec::from_iter(command.split(' ').chain([option]));
+        let name = option.split('=').next().expect("a name");
+
+        let refused = cluster_in(home.path(), &words).assert().code(2);
+        refused.stderr(predicate::str::contains(name));
+    }
+}

@@ -783,7 +783,7 @@ fn checks_are_listed_without_a_program_and_chosen_by_several_names() {
         "--check=a",
         "--exec=cluster node",
     ];
-    let list = student.grade(&[&chosen[..], &["--list"]].concat(), 0);
+    let list = student.grade(&["--checks=.", "--check=c", "--check=a", "--list"], 0);
     assert_eq!(
         [&list["checks"][0]["id"], &list["checks"][1]["id"]],
         ["a", "c"]

@@ -9,8 +9,8 @@ mod report;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use clap::Args;
 use clap::builder::Resettable;
+use clap::{ArgGroup, Args};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
@@ -59,6 +59,8 @@ const SETTINGS_HELP: &str = "Pass a setting to the database, after the settings 
   cluster run --check mine.toml             validates the file without running it
   cluster run mine.toml --html page.html    writes a timeline of nodes, faults and operations")]
 #[command(mut_args(with_needs))]
+// Clap waives a requirement if a given flag conflicts with the required one, so the conflicts are spelled out.
+#[command(group = ArgGroup::new("project").args(["build", "network", "services"]).multiple(true).requires("compose").conflicts_with_all(["exec", "engine", "settings", "sim"]))]
 #[command(mut_arg("engine", |arg| arg.help(ENGINE_HELP).long_help(Resettable::Reset)))]
 #[command(mut_arg("settings", |arg| arg.requires(Resettable::Reset).help(SETTINGS_HELP).long_help(Resettable::Reset)))]
 pub(crate) struct Run {
@@ -69,7 +71,7 @@ pub(crate) struct Run {
     #[arg(long, conflicts_with_all = ["sim", "seed", "html", "junit"])]
     check: bool,
     /// Run the scenario in the simulator, in virtual time; the result is deterministic for a given seed
-    #[arg(long, conflicts_with = "own")]
+    #[arg(long, conflicts_with_all = ["own", "routes", "contract", "failover"])]
     sim: bool,
     #[command(flatten)]
     store: StoreArgs,

@@ -223,6 +223,14 @@ fn check_options(args: &Exercise, global: &GlobalArgs) -> Result<(), CliError> {
         );
     }
 
+    if global
+        .typed_cluster()
+        .is_some_and(|name| name.as_str() != NAME)
+    {
+        let message = format!("an exercise starts a cluster of its own, called {NAME}");
+        return Err(CliError::usage(message).hint("leave out --cluster"));
+    }
+
     if args.exercise == Some(Choice::Questions) && (args.open || args.html.is_some()) {
         return Err(CliError::usage("the questions have no page")
             .hint("to read them here: cluster exercise questions"));

@@ -21,7 +21,7 @@ use crate::cli::shared::progress::ProgressLine;
 use crate::cli::shared::report::INTERRUPTED;
 use crate::cli::shared::runtime::serve;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
-use crate::cli::shared::subject_args::{ProgramArgs, with_needs};
+use crate::cli::shared::subject_args::ProgramArgs;
 use crate::cli::shared::{CliError, GlobalArgs, notices, out, temporary_cluster};
 use crate::external::grade::grader::{GradeSetup, Grader};
 use crate::external::grade::minimum::Demand;
@@ -50,7 +50,7 @@ const MIN_NODES: usize = 3;
 #[derive(Args)]
 #[command(group = ArgGroup::new("subject").args(["exec", "compose", "write_checks", "list"]).required(true).multiple(true))]
 #[command(mut_arg("exec", |arg| arg.value_parser(clap::value_parser!(String))))]
-#[command(mut_arg("services", with_needs))]
+#[command(group = ArgGroup::new("project").args(["build", "network", "services"]).multiple(true).requires("compose").conflicts_with_all(["exec", "list", "write_checks"]))]
 #[command(mut_arg("routes", |arg| arg.long_help("Use the HTTP API described in this file instead of the course chapter's API
 
 A routes file specifies which requests read and write a key in your program. A check is skipped if it needs something that \
@@ -73,15 +73,15 @@ pub(crate) struct Grade {
     /// Run only this check, regardless of its level (can be repeated)
     #[arg(long, value_name = "ID")]
     check: Vec<String>,
-    /// List the checks of the level and exit; no program is required
-    #[arg(long, conflicts_with_all = ["junit", "pages"])]
+    /// List the checks of the level and exit
+    #[arg(long, conflicts_with_all = ["exec", "compose", "routes", "jobs", "seed", "junit", "pages"])]
     list: bool,
     /// Use the .toml files in this directory instead of the built-in checks
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     checks: Option<PathBuf>,
     /// Copy the built-in checks to this directory and exit; existing files are not overwritten
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
-    #[arg(conflicts_with_all = ["exec", "compose", "list", "level", "check", "checks", "junit", "pages", "routes"])]
+    #[arg(conflicts_with_all = ["exec", "compose", "list", "level", "check", "checks", "junit", "pages", "routes", "jobs", "seed", "lang"])]
     write_checks: Option<PathBuf>,
     /// Number of checks to run in parallel
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u8).range(1..=64))]
