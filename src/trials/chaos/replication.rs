@@ -288,7 +288,7 @@ impl Probe<'_> {
         let mut observed = self.driver.observe().await.ok()?;
         // A check may end with dead nodes.
         if observed.up().count() < 2 {
-            let settled = timeout(2 * self.store.failover(), settle(&self.driver)).await;
+            let settled = timeout(2 * self.store.failover(), settle(&self.driver, &[])).await;
             observed = settled.ok()?.ok()?;
         }
 

@@ -66,7 +66,9 @@ pub(crate) async fn measure(
     let sends_context = driver.store().is_some_and(|store| store.promise.siblings);
     let writes = Load::Put { sends_context };
     load::measure(&control, time, &mut findings.put, writes).await?;
-    let observed = settle(&driver).await.map_err(|error| error.to_string())?;
+    let observed = settle(&driver, &[])
+        .await
+        .map_err(|error| error.to_string())?;
     let mut sites = [[1, 2], [3, 4]].map(|site| site.map(NodeId::nth).to_vec());
     sites.sort_by_key(|site| {
         observed
@@ -183,7 +185,9 @@ impl Trial {
     /// Waits until all nodes agree on `key`.
     async fn final_values(&self, key: &str) -> Result<Vec<Value>, String> {
         let (driver, end) = (&self.driver, self.driver.now() + SETTLE_TIMEOUT);
-        let observed = settle(driver).await.map_err(|error| error.to_string())?;
+        let observed = settle(driver, &[])
+            .await
+            .map_err(|error| error.to_string())?;
         while let Err(difference) = compare(driver, &observed, key).await {
             if driver.now() >= end {
                 return Err(difference.to_string());

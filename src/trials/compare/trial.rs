@@ -276,7 +276,7 @@ impl<D: ClusterDriver> Trial<D> {
 
     /// Waits until the cluster has settled, and returns the leader.
     async fn settle(&mut self) -> Result<NodeId, String> {
-        let observed = settle(&self.driver).await;
+        let observed = settle(&self.driver, &[]).await;
         let observed = observed.map_err(|why| format!("the cluster does not settle: {why}"))?;
         let leader = observed.leader().ok_or("there is no leader")?;
         Ok(leader.id.clone())

@@ -47,15 +47,9 @@ pub(crate) enum SettleError {
     NotObserved(String),
 }
 
-/// Revives dead nodes, and waits until the cluster has converged. All faults must be healed.
+/// Revives dead nodes, and waits until the cluster has converged, and the nodes return the same values for `keys`. All
+/// faults must be healed.
 pub(crate) async fn settle<D: ClusterDriver>(
-    driver: &D,
-) -> Result<ClusterObservation, SettleError> {
-    settle_with(driver, &[]).await
-}
-
-/// Like [`settle`], and also waits until the nodes return the same values for `keys`.
-async fn settle_with<D: ClusterDriver>(
     driver: &D,
     mut keys: &[String],
 ) -> Result<ClusterObservation, SettleError> {
@@ -273,7 +267,7 @@ async fn settle_and_read<D: ClusterDriver>(
         Some(true) => readable_keys(driver, recorder),
         _ => Vec::new(),
     };
-    let (observed, unsettled) = match settle_with(driver, &compared).await {
+    let (observed, unsettled) = match settle(driver, &compared).await {
         Ok(observed) => {
             let missing = observed.why_incomplete();
             (observed, missing)
@@ -334,7 +328,9 @@ mod tests {
         }
 
         fn settle(&self) -> Result<ClusterObservation, SettleError> {
-            settle(self).now_or_never().expect("it waits for nothing")
+            settle(self, &[])
+                .now_or_never()
+                .expect("it waits for nothing")
         }
     }
 
