@@ -26,6 +26,8 @@ pub(crate) enum Exemption {
     ReplacedLeaders,
     NoRemoval,
     UntimedAnswer,
+    ExcludedFaults,
+    NoRequests,
 }
 
 impl Exemption {
@@ -46,6 +48,10 @@ impl Exemption {
             }
             Exemption::NoRemoval => "the removal of a member, because no voter was known",
             Exemption::UntimedAnswer => "the latency of an operation that did not succeed",
+            Exemption::ExcludedFaults => "recovery from the faults that --faults leaves out",
+            Exemption::NoRequests => {
+                "that the cluster serves requests, because no client sends one"
+            }
             Exemption::AllowedLoss => "lost writes, which the mode allows",
             Exemption::UnreportedLoss => {
                 "reports of writes that a lost disk or a delete has hidden"

@@ -81,7 +81,11 @@ pub fn generate_plan(options: &Options, seed: u64) -> Plan {
 /// Like [`generate_plan`], with further faults that aim at the `missing` rules.
 pub(super) fn generate_plan_without(options: &Options, missing: MissingRules, seed: u64) -> Plan {
     let mut rng = Stream::Settings.rng(seed);
-    let scale = random_scale(&mut rng);
+    let mut scale = random_scale(&mut rng);
+    if !options.faults.contains(&FaultKind::Delay) {
+        scale.stragglers = 0;
+    }
+
     let kinds = random_kinds(&options.faults, &mut rng);
     let clients = options
         .clients
@@ -117,6 +121,8 @@ pub(super) fn generate_plan_without(options: &Options, missing: MissingRules, se
             pick: rng.draw(),
             heal_quorum_first: true,
             tries_all: true,
+            excluded_faults: excluded_kinds(&options.faults),
+            is_idle: rate == 0,
         }),
         deliveries: None,
     };
@@ -127,6 +133,11 @@ pub(super) fn generate_plan_without(options: &Options, missing: MissingRules, se
         plan.scale.limits.idempotency_keys = needed + rng.below(needed as u64) as usize;
     }
     plan
+}
+
+fn excluded_kinds(allowed: &[FaultKind]) -> Vec<FaultKind> {
+    let kinds = FaultKind::ALL.into_iter();
+    kinds.filter(|kind| !allowed.contains(kind)).collect()
 }
 
 /// Draws which of the `allowed` kinds of faults occur, and how often.

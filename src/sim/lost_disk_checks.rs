@@ -1,7 +1,7 @@
 //! Checks after the faults in which a follower loses its disk. They lead to the states that `rejoin_invariants` judges.
 
 use crate::base::rng::Rng;
-use crate::model::plan::{NodeIndex, node_id};
+use crate::model::plan::{FaultKind, NodeIndex, node_id};
 use crate::sim::clients::RequestKind;
 use crate::sim::distributions::pick;
 use crate::sim::liveness_checks::{KEY, LivenessCheck};
@@ -77,7 +77,7 @@ impl World {
             self.replica_mut(follower).rejoin_check.must_notice_loss = true;
 
             // After a restart of the leader, the first message that the follower gets may ask for its vote.
-            if rng.chance(500) {
+            if self.may_inject(&[FaultKind::Crash]) && rng.chance(500) {
                 self.kill_process(leader);
                 self.restart(leader);
             }

@@ -67,9 +67,9 @@ pub(super) fn run_world(mut world: World, steps: u64) -> RunResult {
     world.play_until(world.plan.until * 1000);
 
     if world.violation.is_none()
-        && let Some(finale) = world.plan.finale
+        && let Some(finale) = world.plan.finale.clone()
     {
-        world.finale(finale);
+        world.finale(&finale);
     }
 
     let history = world.history(false);

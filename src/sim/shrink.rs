@@ -181,14 +181,14 @@ impl Shrinker<'_> {
 
     /// Simplifies the checks at the end: heals all nodes at once, and checks only a write.
     fn simplify_finale(&mut self) {
-        if let Some(mut finale) = self.plan.finale
+        if let Some(mut finale) = self.plan.finale.clone()
             && finale.heal_quorum_first
         {
             finale.heal_quorum_first = false;
             self.try_change(|plan| plan.finale = Some(finale));
         }
 
-        if let Some(mut finale) = self.plan.finale
+        if let Some(mut finale) = self.plan.finale.clone()
             && finale.tries_all
         {
             finale.tries_all = false;

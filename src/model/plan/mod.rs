@@ -69,7 +69,7 @@ pub struct Plan {
 }
 
 /// The checks after the faults: the nodes are healed, and must serve clients and converge.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Finale {
     /// Decides which majority is healed first, and what happens to the other nodes.
@@ -81,6 +81,12 @@ pub struct Finale {
     /// existed have only a write.
     #[serde(default)]
     pub tries_all: bool,
+    /// Some checks inject faults of their own. Those that need one of these kinds are left out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excluded_faults: Vec<FaultKind>,
+    /// No client sends a request, so the nodes must only elect a leader and converge.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_idle: bool,
 }
 
 /// Sizes and speeds of the cluster.

@@ -5,7 +5,7 @@ use crate::base::rng::Rng;
 use crate::base::text::join;
 use crate::base::types::{Election, Replication};
 use crate::model::faults::{Direction, Fault};
-use crate::model::plan::{Expect, Finale, NodeIndex, node_id};
+use crate::model::plan::{Expect, FaultKind, Finale, NodeIndex, node_id};
 use crate::sim::distributions::pick;
 use crate::sim::exemptions::Exemption;
 use crate::sim::liveness_checks::LivenessCheck;
@@ -19,6 +19,16 @@ enum Outage {
     PowerCut,
     Pause,
     Isolation(Direction),
+}
+
+impl Outage {
+    fn kind(self) -> FaultKind {
+        match self {
+            Outage::PowerCut => FaultKind::Crash,
+            Outage::Pause => FaultKind::Pause,
+            Outage::Isolation(_) => FaultKind::Partition,
+        }
+    }
 }
 
 /// Every mode must tolerate these outages.
@@ -38,7 +48,7 @@ impl World {
     /// Heals a random majority, and checks that it serves clients. An error is a whole sentence.
     pub(super) fn majority_works_alone(
         &mut self,
-        finale: Finale,
+        finale: &Finale,
         rng: &mut Rng,
     ) -> Result<(), String> {
         let majority = match self.choose_majority(rng) {
@@ -48,10 +58,17 @@ impl World {
                 return Ok(());
             }
         };
+
+        let outages = self.possible_outages();
+        if outages.is_empty() {
+            self.skip_majority_check(Exemption::NoMinority);
+            return Ok(());
+        }
+
         if majority.len() == self.plan.nodes {
             self.stats.exemptions.note(Exemption::NoMinority);
         }
-        self.heal_only(&majority, rng);
+        self.heal_only(&majority, &outages, rng);
 
         self.majority_serves(&majority, finale).map_err(|why| {
             let names = join(majority.iter().copied().map(node_id), ", ");
@@ -109,13 +126,12 @@ impl World {
     }
 
     /// Ends the faults of the plan, and gives each node outside `majority` an outage without an end.
-    fn heal_only(&mut self, majority: &[NodeIndex], rng: &mut Rng) {
+    fn heal_only(&mut self, majority: &[NodeIndex], outages: &[Outage], rng: &mut Rng) {
         self.end_faults();
         self.faulty_until = Nanos::MAX;
 
-        let outages = self.tolerated_outages();
         for node in self.nodes_where(|node| !majority.contains(&node)) {
-            self.begin_outage(node, pick(rng, &outages));
+            self.begin_outage(node, pick(rng, outages));
         }
 
         self.restore(majority);
@@ -124,7 +140,8 @@ impl World {
         });
     }
 
-    fn tolerated_outages(&mut self) -> Vec<Outage> {
+    /// Returns the outages that the mode must tolerate, and that the plan allows.
+    fn possible_outages(&mut self) -> Vec<Outage> {
         let options = self.plan.raft_options;
         let mut outages = OUTAGES.to_vec();
 
@@ -133,6 +150,8 @@ impl World {
         } else {
             self.stats.exemptions.note(Exemption::NoOneWayCuts);
         }
+
+        outages.retain(|outage| self.may_inject(&[outage.kind()]));
         outages
     }
 
@@ -150,7 +169,7 @@ impl World {
         }
     }
 
-    fn majority_serves(&mut self, majority: &[NodeIndex], finale: Finale) -> LivenessCheck {
+    fn majority_serves(&mut self, majority: &[NodeIndex], finale: &Finale) -> LivenessCheck {
         self.accepts_a_write()?;
         if !finale.tries_all {
             return Ok(());

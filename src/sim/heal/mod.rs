@@ -1,13 +1,17 @@
 //! How a run ends. First a random majority is healed and must serve clients, while the other nodes stay faulty
 //! (`majority`). Then all nodes are healed, and must converge (`convergence`) and pass the `liveness_checks`. At last
 //! every key is read, so that the history shows which writes have survived.
+//!
+//! The checks inject only the kinds of faults that the plan allows, and send no request if its clients are idle. The run
+//! notes an exemption for each check that it leaves out.
 
 mod convergence;
 mod majority;
 
 use crate::base::rng::Rng;
 use crate::model::plan::history_check::FINAL_READER;
-use crate::model::plan::{Expect, Finale, NodeIndex};
+use crate::model::plan::{Expect, FaultKind, Finale, NodeIndex};
+use crate::sim::exemptions::Exemption;
 use crate::sim::trace::TraceEventKind;
 use crate::sim::world::World;
 
@@ -18,8 +22,15 @@ enum Failure {
 }
 
 impl World {
-    pub(super) fn finale(&mut self, finale: Finale) {
-        match self.heal_and_check(finale) {
+    pub(super) fn finale(&mut self, finale: &Finale) {
+        let outcome = if finale.is_idle {
+            self.heal_without_requests()
+        } else {
+            self.heal_and_check(finale)
+        };
+
+        match outcome {
+            Ok(()) if finale.is_idle => self.check_final_state(),
             Ok(()) => {
                 self.check_final_state();
                 self.add_final_reads();
@@ -29,7 +40,38 @@ impl World {
         }
     }
 
-    fn heal_and_check(&mut self, finale: Finale) -> Result<(), Failure> {
+    /// Whether a check may inject faults of all these `kinds`. If not, the run notes that it has left the check out.
+    pub(super) fn may_inject(&mut self, kinds: &[FaultKind]) -> bool {
+        let excludes = |finale: &Finale| {
+            kinds
+                .iter()
+                .any(|kind| finale.excluded_faults.contains(kind))
+        };
+        let is_excluded = self.plan.finale.as_ref().is_some_and(excludes);
+
+        if is_excluded {
+            self.stats.exemptions.note(Exemption::ExcludedFaults);
+        }
+        !is_excluded
+    }
+
+    fn heal_without_requests(&mut self) -> Result<(), Failure> {
+        self.stats.exemptions.note(Exemption::NoRequests);
+        if matches!(self.plan.expect, Expect::Available | Expect::NoLostAcks) {
+            self.stats.exemptions.note(Exemption::UntestedPromise);
+        }
+        self.heal_all();
+
+        let end = self.now + self.availability_limit();
+        let has_leader = self.play_until_holds(end, |world| world.leader().is_some());
+        self.demand(has_leader, || despite_healing("no node leads"))
+            .map_err(Failure::Availability)?;
+
+        self.converges()
+            .map_err(|why| Failure::Convergence(despite_healing(&why)))
+    }
+
+    fn heal_and_check(&mut self, finale: &Finale) -> Result<(), Failure> {
         let mut rng = Rng::new(self.plan.seed ^ finale.pick);
 
         if finale.heal_quorum_first {

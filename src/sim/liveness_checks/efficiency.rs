@@ -6,7 +6,7 @@ use crate::base::types::Replication;
 use crate::check::history::Completion;
 use crate::model::faults::target::Target;
 use crate::model::faults::{Fault, LinkFault};
-use crate::model::plan::{ClientCall, Micros, ReadConsistency};
+use crate::model::plan::{ClientCall, FaultKind, Micros, ReadConsistency};
 use crate::sim::exemptions::Exemption;
 use crate::sim::liveness_checks::load::round_trip;
 use crate::sim::liveness_checks::{KEY, LivenessCheck, plain_put};
@@ -123,7 +123,7 @@ impl World {
 
         self.traffic_of_writes(followers)?.check(Links::Reliable)?;
 
-        if rng.chance(500) {
+        if self.may_inject(&[FaultKind::Drop]) && rng.chance(500) {
             self.make_links_lossy(rng);
             self.traffic_of_writes(followers)?.check(Links::Lossy)?;
             self.end_faults();

@@ -19,7 +19,7 @@ mod requests;
 
 use crate::base::rng::Rng;
 use crate::base::types::{Election, Term};
-use crate::model::plan::{ClientCall, NodeIndex};
+use crate::model::plan::{ClientCall, FaultKind, NodeIndex};
 use crate::sim::world::World;
 
 /// An error says what does not work, as the end of a sentence such as "everything is healed, and …".
@@ -47,6 +47,8 @@ impl World {
     /// Runs the checks for a cluster whose nodes are all healed and have converged. Each check leaves it converged.
     /// Those that take long run only with some seeds: `chance(500)` is half of them.
     pub(super) fn try_everything(&mut self, rng: &mut Rng) -> LivenessCheck {
+        use FaultKind::{Crash, Disk, Membership, Pause};
+
         let mode = self.plan.mode;
         let members = self.nodes_where(|node| self.is_member(node));
 
@@ -65,34 +67,34 @@ impl World {
         self.sends_few_messages(rng)?;
         self.answers_at_once()?;
 
-        if rng.chance(500) {
+        if self.may_inject(&[Pause]) && rng.chance(500) {
             self.pause_causes_no_election(rng)?;
         }
-        if mode.is_linearizable() && rng.chance(500) {
+        if mode.is_linearizable() && self.may_inject(&[Membership]) && rng.chance(500) {
             self.transfers_leadership(rng)?;
         }
-        if mode.is_linearizable() && rng.chance(500) {
+        if mode.is_linearizable() && self.may_inject(&[Membership]) && rng.chance(500) {
             self.changes_its_members(rng)?;
         }
-        if rng.chance(500) {
+        if self.may_inject(&[Crash]) && rng.chance(500) {
             self.survives_its_leader(rng)?;
         }
-        if rng.chance(500) {
+        if self.may_inject(&[Crash]) && rng.chance(500) {
             self.survives_a_power_cut()?;
         }
 
-        if rng.chance(300) {
+        if self.may_inject(&[Disk]) && rng.chance(300) {
             self.replaces_a_disk(rng)?;
         }
-        if mode.election == Election::Raft && rng.chance(200) {
+        if mode.election == Election::Raft && self.may_inject(&[Crash, Disk]) && rng.chance(200) {
             self.recovering_node_makes_no_majority(rng)?;
         }
-        if rng.chance(300) {
+        if self.may_inject(&[Disk]) && rng.chance(300) {
             self.fills_an_unmarked_disk(rng)?;
         }
 
         // This one is rare, because it takes a virtual minute.
-        if mode.is_linearizable() && rng.chance(50) {
+        if mode.is_linearizable() && self.may_inject(&[Crash, Membership]) && rng.chance(50) {
             self.change_of_members_times_out()?;
         }
         Ok(())

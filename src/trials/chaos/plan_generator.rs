@@ -112,6 +112,8 @@ pub(super) fn generate(options: &ChaosOptions, seed: u64, store: StoreOptions) -
             pick: 0,
             heal_quorum_first: false,
             tries_all: false,
+            excluded_faults: Vec::new(),
+            is_idle: false,
         }),
         deliveries: None,
     }

@@ -263,6 +263,49 @@ fn invalid_saved_run_is_refused_with_the_reason() {
 }
 
 #[test]
+fn last_phase_injects_only_the_chosen_faults() {
+    let signs = [
+        ("crash", "loses power"),
+        ("pause", "is paused"),
+        ("partition", "isolate"),
+    ];
+
+    for faults in ["none", "crash", "pause", "partition"] {
+        // No fault of the plan has time to begin.
+        let flags = ["--raft", "--nodes", "5", "--for", "1ms", "--faults", faults];
+        let trace = stdout(&sim(&[&flags[..], &["--seed", "1", "--trace"]].concat()).success());
+
+        for (kind, sign) in signs {
+            assert_eq!(trace.contains(sign), kind == faults, "{faults}: {sign}");
+        }
+    }
+}
+
+#[test]
+fn run_without_faults_loses_no_write_and_names_what_it_left_out() {
+    let flags = ["--seeds", "4", "--for", "1s", "--expect", "no-lost-acks"];
+
+    sim(&[&flags[..], &["--faults", "none"]].concat())
+        .success()
+        .stdout(predicate::str::contains(
+            "that --faults leaves out (4 runs)",
+        ));
+}
+
+#[test]
+fn run_without_operations_sends_no_request() {
+    let flags = ["--raft", "--seeds", "4", "--for", "2s", "--ops", "0"];
+
+    sim(&flags)
+        .success()
+        .stdout(predicate::str::contains(" 0 of 0 operations"))
+        .stdout(predicate::str::contains("no client sends one (4 runs)"));
+    sim(&[&flags[..], &["--expect", "available"]].concat())
+        .failure()
+        .stdout(predicate::str::contains("UNKNOWN"));
+}
+
+#[test]
 fn saved_failure_can_be_replayed() {
     let folder = TempDir::new().expect("a folder");
     let file = folder.path().join("kept.json");

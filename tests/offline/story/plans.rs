@@ -57,6 +57,8 @@ pub(crate) const HEALED: Option<Finale> = Some(Finale {
     pick: 0,
     heal_quorum_first: false,
     tries_all: false,
+    excluded_faults: Vec::new(),
+    is_idle: false,
 });
 
 /// Adds steps to a plan, in order of time.

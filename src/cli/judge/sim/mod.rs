@@ -76,6 +76,8 @@ pub(crate) struct Sim {
     #[command(flatten)]
     rules: RuleFlags,
     /// Fault types: crash, partition, delay, drop, duplicate, reorder, pause, skew, disk, membership; or all, or none
+    ///
+    /// The checks at the end of a run also inject only these faults.
     #[arg(long, value_name = "FAULTS", default_value = "all", value_parser = search_config::faults)]
     faults: search_config::FaultKinds,
     /// Number of clients [default: random, from 1 to 8]
