@@ -111,11 +111,11 @@ fn scenario_is_limited_by_its_memory_and_not_by_its_text() {
 }
 
 #[test]
-fn endless_plan_is_refused_at_its_beginning() {
+fn endless_plan_is_refused() {
     let home = Home::new();
     let mut replay = cluster_in(home.path(), &["sim", "--replay", "/dev/zero"]);
 
-    assert_short_error(&mut replay, "was not written by cluster sim");
+    assert_short_error(&mut replay, "has more than 67108864 bytes");
 }
 
 #[test]

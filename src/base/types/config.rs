@@ -39,7 +39,7 @@ pub struct Config {
 /// Bounds that a live cluster reaches only under load. They are configuration so that the simulator can draw them tiny
 /// and reach them in every run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct Limits {
     /// The log keeps at least this many bytes of entries for followers that were away.
     pub log_bytes: usize,

@@ -36,6 +36,7 @@ pub enum Replication {
 
 /// A pair: how the leader is elected, and when a write is acknowledged. Nodes reject messages of nodes in another mode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct Mode {
     pub election: Election,
     pub replication: Replication,
@@ -159,7 +160,7 @@ impl fmt::Display for Mode {
 
 /// Options of raft elections. Each can be switched off to show what it is good for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RaftOptions {
     /// Draws election timeouts from [T, 2T) (§3.4). Without it all timeouts are T, and votes can be split again and
     /// again.

@@ -13,8 +13,9 @@ use crate::model::wire::data::Consistency;
 use crate::model::wire::store::{ClientCapabilities, Promise, Timers};
 use crate::model::wire::triggers::Protocol;
 
-/// A TOML file for `--engine`, in UTF-8 and of at most 1 MiB. It describes how to start the nodes of a database. A recipe
-/// runs programs with your privileges, so read a recipe from someone else before you use it.
+/// A TOML file for `--engine`, in UTF-8, or UTF-16 with a byte order mark, and of at most 1 MiB. It describes how to start
+/// the nodes of a database. A recipe runs programs with your privileges, so read a recipe from someone else before you use
+/// it.
 ///
 /// `command`, `prepare`, `setup`, `env`, `files`, `creates` and `ready` may contain variables. `{{port.NAME}}` is the
 /// private port on which a process listens. `{{front.NAME}}` is the proxy port that leads to it. Give only proxy ports

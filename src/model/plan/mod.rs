@@ -7,11 +7,13 @@ pub(crate) mod tested_reads;
 
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::base::types::{Limits, Mode, NodeId, RaftOptions};
 use crate::model::faults::target::Target;
 use crate::model::faults::{Delivery, Fault, LinkFault, Permille};
+use crate::model::wire::faults::FaultRequest;
 
 /// The most nodes in a simulated run, including those that join.
 pub(crate) const MAX_NODES: usize = 12;
@@ -42,7 +44,7 @@ pub fn node_indexes(targets: &[Target]) -> Vec<NodeIndex> {
 
 /// Everything that decides a run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Plan {
     /// The seed it was drawn from. It also decides the random choices of nodes and links.
     pub seed: u64,
@@ -70,7 +72,7 @@ pub struct Plan {
 
 /// The checks after the faults: the nodes are healed, and must serve clients and converge.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Finale {
     /// Decides which majority is healed first, and what happens to the other nodes.
     pub pick: u64,
@@ -91,7 +93,7 @@ pub struct Finale {
 
 /// Sizes and speeds of the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Scale {
     /// See [`Config`](crate::base::types::Config).
     pub heartbeat: Micros,
@@ -164,7 +166,7 @@ impl Default for Scale {
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TimedStep {
     pub at: Micros,
     #[serde(deserialize_with = "old_steps::read")]
@@ -172,11 +174,12 @@ pub struct TimedStep {
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum PlanStep {
     Fault {
         /// [`PlanStep::Heal`] refers to it.
         number: u32,
+        #[serde(deserialize_with = "read_fault")]
         fault: Fault,
         /// Decides which nodes roles select.
         #[serde(default)]
@@ -197,6 +200,18 @@ pub enum PlanStep {
     },
     #[serde(rename = "ask")]
     Invoke { client: u16, call: ClientCall },
+}
+
+/// Reads a fault as the control API does, so an unknown field is an error.
+fn read_fault<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Fault, D::Error> {
+    let json = serde_json::Value::deserialize(deserializer)?;
+    let request = FaultRequest::parse(json.to_string().as_bytes()).map_err(D::Error::custom)?;
+
+    if request.for_ms.is_some() || request.seed.is_some() || !request.by.is_empty() {
+        let message = "the fault of a plan has no forMs, seed or by";
+        return Err(D::Error::custom(message));
+    }
+    Ok(request.fault)
 }
 
 /// An operator's request.
@@ -228,7 +243,7 @@ impl AdminOperation {
 
 /// A client's operation. Keys are numbered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum ClientCall {
     Read {
         key: u16,
@@ -308,7 +323,7 @@ impl ReadConsistency {
 
 /// What happens to one message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct MessageDelivery {
     pub from: NodeIndex,
     pub to: NodeIndex,

@@ -20,7 +20,7 @@ pub(super) fn read<'de, D: Deserializer<'de>>(deserializer: D) -> Result<PlanSte
 }
 
 #[derive(Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
 enum OldStep {
     Fault { number: u32, harm: OldFault },
     Operate(OldOperation),
@@ -44,7 +44,7 @@ enum OldTarget {
 }
 
 #[derive(Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
 enum OldFault {
     Crash {
         who: OldTarget,

@@ -325,7 +325,47 @@ fn saved_failure_can_be_replayed() {
         .stdout(predicate::str::contains("UNSAFE"));
     sim(&["--replay", "/nowhere"])
         .code(2)
-        .stderr(predicate::str::contains("cannot be read"));
+        .stderr(predicate::str::contains("cannot read /nowhere"));
+
+    // PowerShell saves it so after an edit.
+    let text = format!(
+        "\u{feff}{}",
+        std::fs::read_to_string(file).expect("the file")
+    );
+    let utf16 = Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
+    std::fs::write(file, utf16).expect("the file can be written");
+    sim(&["--replay", file]).code(1);
+}
+
+#[test]
+fn unknown_field_of_a_saved_run_is_refused_with_its_name() {
+    let folder = TempDir::new().expect("a folder");
+    let file = folder.path().join("kept.json");
+    let file = file.to_str().expect("UTF-8");
+
+    let text = include_str!("plans/one-group-partition.json");
+    let mut run: serde_json::Value = serde_json::from_str(text).expect("JSON");
+    let fault = serde_json::json!({"number": 1, "fault": {"kind": "pause", "nodes": ["leader"]}});
+    run["plan"]["steps"] = serde_json::json!([{"at": 1, "step": {"fault": fault}}]);
+
+    for object in [
+        "",
+        "/plan",
+        "/plan/mode",
+        "/plan/safeguards",
+        "/plan/scale",
+        "/plan/steps/0",
+        "/plan/steps/0/step/fault",
+        "/plan/steps/0/step/fault/fault",
+    ] {
+        let mut edited = run.clone();
+        edited.pointer_mut(object).expect(object)["surplus"] = 1.into();
+        std::fs::write(file, edited.to_string()).expect("the file can be written");
+
+        sim(&["--replay", file])
+            .code(2)
+            .stderr(predicate::str::contains("surplus"));
+    }
 }
 
 /// Eight seeds of ten seconds, which must satisfy more than lowest-id promises.

@@ -10,7 +10,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::base::rules::MissingRules;
@@ -18,6 +17,7 @@ use crate::cli::judge::sim::search_config::SearchConfig;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::{CliError, out, output_file};
 use crate::model::plan::Plan;
+use crate::os::text_file;
 use crate::sim::{Simulation, Tally};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -57,6 +57,7 @@ impl EarlierSeeds {
 }
 
 #[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 struct SavedRun {
     version: String,
     invariant: String,
@@ -176,7 +177,7 @@ fn read_search(
     config: &SearchConfig,
     seeds: &Range<u64>,
 ) -> Result<SavedSearch, CliError> {
-    let saved: SavedSearch = parse(file)?;
+    let saved = parse_search(file)?;
 
     if !saved.is_continued_by(config) {
         return Err(CliError::usage(format!(
@@ -211,7 +212,10 @@ fn check_seeds(tally: &Tally, seeds: &Range<u64>) -> Result<(), String> {
 }
 
 pub(super) fn read_run(file: &Path) -> Result<Simulation, CliError> {
-    let saved: SavedRun = parse(file)?;
+    let text = text_file::read(file).map_err(CliError::usage)?;
+    let saved: SavedRun =
+        serde_json::from_str(&text).map_err(|error| foreign_file(file, &error))?;
+
     saved.validate().map_err(|why| {
         let name = file.display();
         CliError::usage(format!("{name} cannot be run: {why}"))
@@ -240,9 +244,9 @@ pub(super) fn save_run(
     save(file, &run)
 }
 
-fn parse<T: DeserializeOwned>(file: &Path) -> Result<T, CliError> {
-    let name = file.display();
-    let unreadable = |error| CliError::usage(format!("{name} cannot be read: {error}"));
+/// Unlike a kept run, this file is not for people to edit, and it grows with the search. So it has no limit.
+fn parse_search(file: &Path) -> Result<SavedSearch, CliError> {
+    let unreadable = |error| CliError::usage(format!("cannot read {}: {error}", file.display()));
     let opened = fs::File::open(file).map_err(unreadable)?;
 
     // A file of another kind fails at its first bytes, however large it is.
@@ -250,9 +254,14 @@ fn parse<T: DeserializeOwned>(file: &Path) -> Result<T, CliError> {
         if error.is_io() {
             return unreadable(error.into());
         }
-        CliError::usage(format!("{name} was not written by cluster sim: {error}"))
-            .hint("--resume needs a file of --resume, and --replay a file of --keep")
+        foreign_file(file, &error)
     })
+}
+
+fn foreign_file(file: &Path, error: &serde_json::Error) -> CliError {
+    let name = file.display();
+    CliError::usage(format!("{name} was not written by cluster sim: {error}"))
+        .hint("--resume needs a file of --resume, and --replay a file of --keep")
 }
 
 fn save(file: &Path, what: &impl Serialize) -> Result<(), CliError> {
