@@ -110,7 +110,7 @@ fn temporary_cluster_refuses_the_flags_that_it_does_not_use() {
     ];
 
     for judge in ["chaos", "sweep", "crashtest"] {
-        refuses(&format!("{judge} --up '--raft FLAG' -- true"), &flags);
+        refuses(&format!("{judge} --up '--raft FLAG' -- /bin/sh"), &flags);
     }
 }
 
@@ -121,8 +121,11 @@ fn flag_is_refused_if_another_excludes_what_it_needs() {
         "chaos --exec true FLAG",
         &["--services a", "--network private"],
     );
-    refuses("sweep --all FLAG -- true", &["--seed 2"]);
-    refuses("sweep --point 1:applied:drop FLAG -- true", &["--seed 2"]);
+    refuses("sweep --all FLAG -- /bin/sh", &["--seed 2"]);
+    refuses(
+        "sweep --point 1:applied:drop FLAG -- /bin/sh",
+        &["--seed 2"],
+    );
 }
 
 #[test]
@@ -136,11 +139,11 @@ fn chaos_takes_the_names_of_consistency_that_the_nodes_take() {
 #[test]
 fn chaos_without_clients_refuses_their_workload() {
     let flags = ["--rate 9", "--keys 9", "--history out.jsonl"];
-    refuses("chaos --raft --clients 0 FLAG -- true", &flags);
+    refuses("chaos --raft --clients 0 FLAG -- /bin/sh", &flags);
 }
 
 #[test]
 fn crashtest_refuses_the_flags_of_what_it_does_not_try() {
-    let line = "crashtest --engine redis --check true --faults crash FLAG -- true";
+    let line = "crashtest --engine redis --check true --faults crash FLAG -- /bin/sh";
     refuses(line, &["--only a", "--ignore a", "--every-copy"]);
 }
