@@ -100,10 +100,10 @@ impl Route {
     }
 }
 
-/// One form of a body: its tag, if it has one, and the names of its other fields.
+/// One form of a body: its tag and the nodes that it requires, and the names of its fields.
 #[derive(Clone, Default)]
 struct Form {
-    tag: Map<String, Value>,
+    base: Map<String, Value>,
     fields: Vec<String>,
 }
 
@@ -111,8 +111,16 @@ impl Form {
     fn all_of(schema: &Value, mut shared: Form) -> Vec<Form> {
         for (name, field) in schema["properties"].as_object().into_iter().flatten() {
             match field.get("const") {
-                Some(tag) => drop(shared.tag.insert(name.clone(), tag.clone())),
+                Some(tag) => drop(shared.base.insert(name.clone(), tag.clone())),
                 None => shared.fields.push(name.clone()),
+            }
+        }
+
+        // Serde reads the effect of a fault only after it has found the nodes.
+        let required = schema["required"].as_array().into_iter().flatten();
+        for name in required.filter_map(Value::as_str) {
+            if ["from", "to", "nodes"].contains(&name) {
+                shared.base.insert(name.to_owned(), json!(["node-1"]));
             }
         }
 
@@ -126,7 +134,7 @@ impl Form {
     }
 
     fn with(&self, name: &str, value: Value) -> Value {
-        let mut body = self.tag.clone();
+        let mut body = self.base.clone();
         body.insert(name.to_owned(), value);
         body.into()
     }

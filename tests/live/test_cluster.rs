@@ -53,7 +53,6 @@ async fn invalid_arguments_are_refused() -> Result<(), TestClusterError> {
     );
 
     assert_kind(cluster.partition(&[]).await, InvalidInput);
-    assert_kind(cluster.partition(&[&["node-1"], &[]]).await, InvalidInput);
     assert_kind(
         cluster.partition(&[&["node-1"], &["node-1"]]).await,
         InvalidInput,

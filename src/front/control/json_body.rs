@@ -46,19 +46,29 @@ fn invalid_field<T: DeserializeOwned>(fields: &Map<String, Value>) -> Option<&st
     };
 
     let error = error_of(fields.clone())?;
-    if fields.len() > MAX_SEARCHED_FIELDS || error.starts_with("missing field") {
+    if fields.len() > MAX_SEARCHED_FIELDS || is_about_missing_field(&error) {
         return None;
     }
 
-    // Without its tag, any body has another error.
-    let mut names = Vec::from_iter(fields.keys().map(String::as_str));
-    names.sort_by_key(|name| TAGS.contains(name));
-
-    names.into_iter().find(|name| {
+    let mut suspects = Vec::new();
+    for name in fields.keys() {
         let mut others = fields.clone();
-        others.remove(*name);
-        error_of(others).as_ref() != Some(&error)
-    })
+        others.remove(name);
+
+        let other_error = error_of(others);
+        if other_error.as_ref() != Some(&error) {
+            let is_required = other_error.is_some_and(|error| is_about_missing_field(&error));
+            suspects.push((is_required, TAGS.contains(&name.as_str()), name.as_str()));
+        }
+    }
+
+    // Without a required field, and above all without its tag, a body can have another error whatever is invalid.
+    suspects.into_iter().min().map(|(_, _, name)| name)
+}
+
+/// Such an error of serde names its field already.
+fn is_about_missing_field(error: &str) -> bool {
+    error.starts_with("missing field")
 }
 
 /// Any JSON in which no object has a key twice.
