@@ -1,6 +1,6 @@
 //! The rules of Raft that a cluster can run without, so that a user sees what each of them prevents.
 //!
-//! [`MissingRules`] travels beside the mode, from `--without` to each node. The protocol asks for a rule in one place:
+//! `--without` sets [`MissingRules`], a field of the options of Raft. The protocol asks for each rule in one place:
 //! `replica/protocol/mod.rs` lists them.
 
 use std::fmt;
@@ -14,7 +14,7 @@ use crate::base::text::name_of;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Rule {
+pub enum Rule {
     /// Without it, a restarted node has forgotten its vote (Figure 2)
     PersistentVote,
     /// Without it, a restarted node has an empty log and store (Figure 2)
@@ -56,7 +56,7 @@ impl fmt::Display for Rule {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(from = "Vec<Rule>", into = "Vec<Rule>")]
-pub(crate) struct MissingRules(u8);
+pub struct MissingRules(u8);
 
 impl MissingRules {
     #[inline]

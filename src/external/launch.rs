@@ -14,7 +14,6 @@ use crate::external::account::AccountPart;
 use crate::external::processes::{self, EngineSpec};
 use crate::external::servers::{Environment, Names, Servers};
 use crate::external::stores::known;
-use crate::hosts::cluster::boot::BootExtras;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::{ClusterOptions, StartError};
 use crate::hosts::sites::{self, SitesError};
@@ -30,7 +29,6 @@ pub(crate) struct Launch {
     pub(crate) nodes: Nodes,
     /// Processes take only the name, the number of nodes, the directory, the port and the recorder from here.
     pub(crate) options: ClusterOptions,
-    pub(crate) extras: BootExtras,
     /// The variables of `--env`.
     pub(crate) variables: Vec<String>,
     pub(crate) environment: Environment,
@@ -205,10 +203,10 @@ impl Launch {
                     "nothing was changed; add --engine, --exec or --compose as before, \
                     or choose another --data-dir",
                 )),
-                None => Ok(Cluster::boot_with(options, self.extras).await?),
+                None => Ok(Cluster::boot(options).await?),
             },
             Nodes::Sites(topology) => {
-                sites::boot(topology, options, &self.extras)
+                sites::boot(topology, options)
                     .await
                     .map_err(|error| match error {
                         SitesError::Boot(error) => error.into(),

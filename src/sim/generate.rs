@@ -75,11 +75,6 @@ impl Stream {
 
 /// Draws a plan. Equal options and seeds give equal plans.
 pub fn generate_plan(options: &Options, seed: u64) -> Plan {
-    generate_plan_without(options, MissingRules::default(), seed)
-}
-
-/// Like [`generate_plan`], with further faults that aim at the `missing` rules.
-pub(super) fn generate_plan_without(options: &Options, missing: MissingRules, seed: u64) -> Plan {
     let mut rng = Stream::Settings.rng(seed);
     let mut scale = random_scale(&mut rng);
     if !options.faults.contains(&FaultKind::Delay) {
@@ -102,7 +97,7 @@ pub(super) fn generate_plan_without(options: &Options, missing: MissingRules, se
         schedule: Schedule::default(),
         rng: Rng::new(seed),
     };
-    generator.add_faults(&kinds, missing, seed);
+    generator.add_faults(&kinds, seed);
     generator.rng = Stream::Workload.rng(seed);
     generator.add_workload(clients, rate);
 
@@ -168,7 +163,7 @@ pub(super) struct PlanGenerator<'a> {
 
 impl PlanGenerator<'_> {
     /// Adds all faults. A compound fault occurs only if all of its kinds were drawn.
-    fn add_faults(&mut self, kinds: &[(FaultKind, Intensity)], missing: MissingRules, seed: u64) {
+    fn add_faults(&mut self, kinds: &[(FaultKind, Intensity)], seed: u64) {
         let has = |wanted| kinds.iter().any(|(kind, _)| *kind == wanted);
 
         // The other faults wait until a divided start is over.
@@ -192,6 +187,7 @@ impl PlanGenerator<'_> {
         }
 
         self.rng = Stream::MissingRules.rng(seed);
+        let missing = self.options.raft_options.missing_rules;
         let can_aim = has(FaultKind::Crash) && has(FaultKind::Drop) && self.nodes >= 3;
         if can_aim && has(FaultKind::Delay) && missing.contains(Rule::PersistentVote) {
             self.repeat_episode(from, PlanGenerator::add_contested_election);

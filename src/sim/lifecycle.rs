@@ -49,12 +49,7 @@ impl World {
 
         let replica = &mut self.replicas[node_index as usize];
         let config = replica.config.clone();
-        replica.node = Some(Node::with_missing_rules(
-            self.missing_rules,
-            config,
-            recovered,
-            seed,
-        ));
+        replica.node = Some(Node::new(config, recovered, seed));
         replica.start_count = start_count;
         replica.started_at = self.now;
         replica.has_failed = false;

@@ -73,7 +73,7 @@ impl World {
         self.replace_disk_unmarked(follower);
         self.restart(follower);
 
-        if self.plan.mode.is_linearizable() && self.missing_rules.is_empty() {
+        if self.plan.mode.is_linearizable() && self.plan.raft_options.missing_rules.is_empty() {
             self.replica_mut(follower).rejoin_check.must_notice_loss = true;
 
             // After a restart of the leader, the first message that the follower gets may ask for its vote.

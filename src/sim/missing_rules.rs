@@ -34,7 +34,7 @@ impl World {
     /// Erases from the disk of a node that has died what the missing rules would have kept.
     pub(super) fn forget(&mut self, node_index: NodeIndex) {
         // A removed node never starts again, so it misses nothing.
-        let missing = self.missing_rules;
+        let missing = self.plan.raft_options.missing_rules;
         if missing.is_empty() || self.replica(node_index).is_removed {
             return;
         }

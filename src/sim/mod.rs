@@ -97,7 +97,6 @@ pub use generate::{Options, generate_plan};
 pub use invariants::Violation;
 pub(crate) use missing_rules::restates_missing_rule;
 pub use runner::{RunResult, run, run_seeds};
-pub(crate) use runner::{SeedSearch, Simulation};
 pub use shrink::{SHORT, Shrunk, THOROUGH, events_of, shrink};
 pub use stats::{Coverage, Stats};
 pub use tally::{SeedViolation, Tally, is_liveness_violation};

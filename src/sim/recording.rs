@@ -26,7 +26,7 @@ use crate::model::wire::messages::DeliveryStatus;
 use crate::replica::protocol::notes::Note;
 use crate::replica::protocol::{Message, Node};
 use crate::sim::network::MessageId;
-use crate::sim::runner::{Simulation, run_world};
+use crate::sim::runner::run_world;
 use crate::sim::trace::{Arrival, FOR_EVER, TraceEvent, TraceEventKind};
 use crate::sim::verdict::STEPS;
 use crate::sim::world::World;
@@ -71,39 +71,27 @@ fn refused_vote(note: Note) -> Option<Fact> {
 /// Plays a plan, and returns the text of its recording, with the messages between nodes if it `has_messages`. `words`
 /// puts events into words.
 pub fn record(plan: &Arc<Plan>, words: fn(&Event) -> String, has_messages: bool) -> String {
-    Simulation::of(plan).record(words, has_messages)
+    let recorder = RunRecorder {
+        has_messages,
+        ..RunRecorder::new(plan, words)
+    };
+    let data_slot = recorder.data_slot();
+    let recorder = Arc::new(Mutex::new(recorder));
+
+    let shared = recorder.clone();
+    let sink = move |event| shared.lock().take(event);
+    let mut world = World::new(plan, Some(Box::new(sink)));
+    world.data_slot = Some(data_slot);
+    run_world(world, STEPS);
+
+    recorder.lock().text()
 }
 
 /// Returns the recording of a cluster that recorded nothing.
 pub fn without_views(plan: &Arc<Plan>) -> String {
-    Simulation::of(plan).record_without_views()
-}
-
-impl Simulation {
-    /// Does what [`record`] describes.
-    pub(crate) fn record(&self, words: fn(&Event) -> String, has_messages: bool) -> String {
-        let recorder = RunRecorder {
-            has_messages,
-            ..RunRecorder::new(self, words)
-        };
-        let data_slot = recorder.data_slot();
-        let recorder = Arc::new(Mutex::new(recorder));
-
-        let shared = recorder.clone();
-        let sink = move |event| shared.lock().take(event);
-        let mut world = World::new(self, Some(Box::new(sink)));
-        world.data_slot = Some(data_slot);
-        run_world(world, STEPS);
-
-        recorder.lock().text()
-    }
-
-    /// Does what [`without_views`] describes.
-    pub(crate) fn record_without_views(&self) -> String {
-        let mut recorder = RunRecorder::new(self, |_| String::new());
-        recorder.record_cluster(Time::ZERO);
-        recorder.text()
-    }
+    let mut recorder = RunRecorder::new(plan, |_| String::new());
+    recorder.record_cluster(Time::ZERO);
+    recorder.text()
 }
 
 /// Describes the cluster of a plan as a running cluster describes itself.
@@ -143,7 +131,6 @@ struct InFlight {
 #[derive(Debug)]
 pub(crate) struct RunRecorder {
     plan: Arc<Plan>,
-    missing_rules: MissingRules,
     recording: Recording,
     data_slot: DataSlot,
     words: fn(&Event) -> String,
@@ -162,15 +149,13 @@ pub(crate) struct RunRecorder {
 }
 
 impl RunRecorder {
-    pub(crate) fn new(simulation: &Simulation, words: fn(&Event) -> String) -> RunRecorder {
-        let plan = &simulation.plan;
+    pub(crate) fn new(plan: &Arc<Plan>, words: fn(&Event) -> String) -> RunRecorder {
         let nodes = 0..plan.nodes as NodeIndex;
         let mut recording = Recording::new(LIMIT);
-        recording.set_missing_rules(simulation.missing_rules);
+        recording.set_missing_rules(plan.raft_options.missing_rules);
 
         RunRecorder {
             plan: plan.clone(),
-            missing_rules: simulation.missing_rules,
             recording,
             data_slot: DataSlot::default(),
             words,
@@ -233,7 +218,12 @@ impl RunRecorder {
             TraceEventKind::Paused => self.set_state(at, node, NodeState::Paused),
             TraceEventKind::DiskFailed => self.set_state(at, node, NodeState::Down),
             TraceEventKind::Died { .. } => {
-                if self.missing_rules.contains(Rule::PersistentLog) {
+                if self
+                    .plan
+                    .raft_options
+                    .missing_rules
+                    .contains(Rule::PersistentLog)
+                {
                     self.recording.clear_data(at, &node_id(node));
                 }
                 self.add_event(at, node, Event::Killed);
@@ -487,7 +477,7 @@ mod tests {
             let records: Vec<Record> = text.lines().skip(1).map(parse).collect();
 
             // A second run of the same plan stops at some moments, and is compared with the records before each.
-            let mut world = World::new(&Simulation::of(&plan), None);
+            let mut world = World::new(&plan, None);
             for node in world.node_indices() {
                 world.start(node, true);
             }

@@ -408,7 +408,7 @@ impl World {
     /// Checks that all messages name the same cluster: nodes of different clusters refuse each other for ever.
     pub(super) fn check_identity(&mut self, from: NodeIndex, cluster: Option<ClusterId>) {
         // In the other modes, or without a rule of Raft, an identity can vanish with the only node that knew it.
-        if !self.checker.is_linearizable || !self.missing_rules.is_empty() {
+        if !self.checker.is_linearizable || !self.plan.raft_options.missing_rules.is_empty() {
             return;
         }
         let Some(cluster) = cluster else {

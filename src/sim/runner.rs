@@ -9,7 +9,7 @@ use std::sync::{Arc, mpsc};
 use crate::base::rules::MissingRules;
 use crate::check::history::History;
 use crate::model::plan::{MessageDelivery, Plan};
-use crate::sim::generate::{Options, generate_plan_without};
+use crate::sim::generate::{Options, generate_plan};
 use crate::sim::invariants::Violation;
 use crate::sim::seed_queue::SeedQueue;
 use crate::sim::stats::Stats;
@@ -27,36 +27,9 @@ pub struct RunResult {
     pub history: History,
 }
 
-/// All that determines a run. A [`Plan`] is released, so the rules that its nodes lack travel beside it.
-#[derive(Debug, Clone)]
-pub(crate) struct Simulation {
-    pub(crate) plan: Arc<Plan>,
-    pub(crate) missing_rules: MissingRules,
-}
-
-impl Simulation {
-    /// Returns the simulation of `plan` on nodes that follow all rules.
-    pub(crate) fn of(plan: &Arc<Plan>) -> Simulation {
-        Simulation {
-            plan: plan.clone(),
-            missing_rules: MissingRules::default(),
-        }
-    }
-
-    /// Runs the plan to its end or to the first violation. `sink` receives every event.
-    pub(crate) fn run(&self, sink: Option<Sink>) -> RunResult {
-        run_world(World::new(self, sink), STEPS)
-    }
-
-    /// Like [`Simulation::run`], but the search of the history checker ends after `steps` steps.
-    pub(super) fn run_within(&self, steps: u64) -> RunResult {
-        run_world(World::new(self, None), steps)
-    }
-}
-
 /// Runs a plan to its end or to the first violation. `sink` receives every event.
 pub fn run(plan: &Arc<Plan>, sink: Option<Sink>) -> RunResult {
-    Simulation::of(plan).run(sink)
+    run_world(World::new(plan, sink), STEPS)
 }
 
 /// Starts all nodes, and plays the plan of a new world to its end.
@@ -100,76 +73,40 @@ pub fn run_seeds(
     until_found: bool,
     stop: &AtomicBool,
     tally: &mut Tally,
-    each: impl FnMut(&Tally),
+    mut each: impl FnMut(&Tally),
 ) {
-    let search = SeedSearch {
-        options: options.clone(),
-        missing_rules: MissingRules::default(),
-    };
-    search.run(seeds, jobs, until_found, stop, tally, each);
-}
+    let is_found = AtomicBool::new(false);
+    let is_over = || stop.load(Ordering::Relaxed) || is_found.load(Ordering::Relaxed);
+    let queue = SeedQueue::new(tally.next..seeds.end, AHEAD * jobs as u64);
 
-/// All that determines the run of each seed.
-pub(crate) struct SeedSearch {
-    pub(crate) options: Options,
-    pub(crate) missing_rules: MissingRules,
-}
-
-impl SeedSearch {
-    pub(crate) fn simulation(&self, seed: u64) -> Simulation {
-        Simulation {
-            plan: Arc::new(generate_plan_without(
-                &self.options,
-                self.missing_rules,
-                seed,
-            )),
-            missing_rules: self.missing_rules,
+    std::thread::scope(|scope| {
+        let (sender, results) = mpsc::channel();
+        for _ in 0..jobs {
+            let sender = sender.clone();
+            scope.spawn(|| run_queued_seeds(options, &queue, is_over, sender));
         }
-    }
 
-    /// Does what [`run_seeds`] describes.
-    pub(crate) fn run(
-        &self,
-        seeds: &Range<u64>,
-        jobs: usize,
-        until_found: bool,
-        stop: &AtomicBool,
-        tally: &mut Tally,
-        mut each: impl FnMut(&Tally),
-    ) {
-        let is_found = AtomicBool::new(false);
-        let is_over = || stop.load(Ordering::Relaxed) || is_found.load(Ordering::Relaxed);
-        let queue = SeedQueue::new(tally.next..seeds.end, AHEAD * jobs as u64);
+        // The results end when the last thread has dropped its sender.
+        drop(sender);
 
-        std::thread::scope(|scope| {
-            let (sender, results) = mpsc::channel();
-            for _ in 0..jobs {
-                let sender = sender.clone();
-                scope.spawn(|| run_queued_seeds(self, &queue, is_over, sender));
-            }
+        // A result waits here until those of all earlier seeds are in the tally.
+        let mut waiting = BTreeMap::new();
+        for run in results {
+            waiting.insert(run.plan.seed, run);
 
-            // The results end when the last thread has dropped its sender.
-            drop(sender);
+            while !is_found.load(Ordering::Relaxed)
+                && let Some(SeedRun { plan, result }) = waiting.remove(&tally.next)
+            {
+                tally.add(&plan, &result);
+                each(tally);
 
-            // A result waits here until those of all earlier seeds are in the tally.
-            let mut waiting = BTreeMap::new();
-            for run in results {
-                waiting.insert(run.plan.seed, run);
-
-                while !is_found.load(Ordering::Relaxed)
-                    && let Some(SeedRun { plan, result }) = waiting.remove(&tally.next)
-                {
-                    tally.add(&plan, &result);
-                    each(tally);
-
-                    if until_found && result.violation.is_some() {
-                        is_found.store(true, Ordering::Relaxed);
-                    }
+                if until_found && result.violation.is_some() {
+                    is_found.store(true, Ordering::Relaxed);
                 }
-                queue.done(tally.next);
             }
-        });
-    }
+            queue.done(tally.next);
+        }
+    });
 }
 
 struct SeedRun {
@@ -179,16 +116,15 @@ struct SeedRun {
 
 /// The work of one thread: runs seeds from `queue` until none is left.
 fn run_queued_seeds(
-    search: &SeedSearch,
+    options: &Options,
     queue: &SeedQueue,
     is_over: impl Fn() -> bool,
     results: mpsc::Sender<SeedRun>,
 ) {
     while let Some(taken) = queue.take(&is_over) {
-        let simulation = search.simulation(taken.seed);
-        let result = simulation.run(None);
+        let plan = Arc::new(generate_plan(options, taken.seed));
+        let result = run(&plan, None);
 
-        let plan = simulation.plan;
         if results.send(SeedRun { plan, result }).is_err() {
             return queue.give_up();
         }

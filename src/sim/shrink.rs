@@ -14,8 +14,9 @@ use crate::model::faults::target::Target;
 use crate::model::faults::{Direction, DiskDamage, Fault, of_links};
 use crate::model::plan::{MessageDelivery, Micros, Plan, PlanStep, Scale, TimedStep};
 use crate::sim::invariants::Violation;
-use crate::sim::runner::Simulation;
+use crate::sim::runner::run_world;
 use crate::sim::verdict::STEPS;
+use crate::sim::world::World;
 
 /// The smallest failing plan that was found.
 #[derive(Debug, Clone)]
@@ -78,7 +79,6 @@ const SIMPLER_SCALES: [fn(&mut Scale); 12] = [
 struct Shrinker<'a> {
     /// The smallest failing plan so far.
     plan: Plan,
-    missing_rules: MissingRules,
     violation: Violation,
     runs: usize,
     max_runs: usize,
@@ -91,41 +91,33 @@ struct Shrinker<'a> {
 
 /// Shrinks a failing plan in at most `max_runs` runs, or until `stop` is set; `None`: it does not fail.
 pub fn shrink(plan: &Arc<Plan>, max_runs: usize, stop: &AtomicBool) -> Option<Shrunk> {
-    Simulation::of(plan).shrink(max_runs, stop)
-}
-
-impl Simulation {
-    /// Does what [`shrink`] describes. The shrunk plan fails if its nodes lack the same rules.
-    pub(crate) fn shrink(&self, max_runs: usize, stop: &AtomicBool) -> Option<Shrunk> {
-        // A long search in each run is slow, so it is used only if the short one misses the violation.
-        let mut search_steps = SHORT_SEARCH;
-        let mut result = self.run_within(search_steps);
-        if result.violation.is_none() || result.stats.undecided > 0 {
-            search_steps = STEPS;
-            result = self.run_within(search_steps);
-        }
-
-        let mut shrinker = Shrinker {
-            plan: Plan::clone(&self.plan),
-            missing_rules: self.missing_rules,
-            violation: result.violation?,
-            runs: 1,
-            max_runs,
-            events: 0,
-            search_steps,
-            stop,
-        };
-        if self.plan.deliveries.is_none() {
-            shrinker.try_change(|plan| plan.deliveries = Some(result.random_deliveries));
-        }
-        shrinker.run();
-
-        Some(Shrunk {
-            plan: Arc::new(shrinker.plan),
-            violation: shrinker.violation,
-            runs: shrinker.runs,
-        })
+    // A long search in each run is slow, so it is used only if the short one misses the violation.
+    let mut search_steps = SHORT_SEARCH;
+    let mut result = run_world(World::new(plan, None), search_steps);
+    if result.violation.is_none() || result.stats.undecided > 0 {
+        search_steps = STEPS;
+        result = run_world(World::new(plan, None), search_steps);
     }
+
+    let mut shrinker = Shrinker {
+        plan: Plan::clone(plan),
+        violation: result.violation?,
+        runs: 1,
+        max_runs,
+        events: 0,
+        search_steps,
+        stop,
+    };
+    if plan.deliveries.is_none() {
+        shrinker.try_change(|plan| plan.deliveries = Some(result.random_deliveries));
+    }
+    shrinker.run();
+
+    Some(Shrunk {
+        plan: Arc::new(shrinker.plan),
+        violation: shrinker.violation,
+        runs: shrinker.runs,
+    })
 }
 
 impl Shrinker<'_> {
@@ -161,18 +153,15 @@ impl Shrinker<'_> {
         let mut candidate = self.plan.clone();
         change(&mut candidate);
 
-        let candidate = Simulation {
-            plan: Arc::new(candidate),
-            missing_rules: self.missing_rules,
-        };
-        let result = candidate.run_within(self.search_steps);
+        let candidate = Arc::new(candidate);
+        let result = run_world(World::new(&candidate, None), self.search_steps);
         self.runs += 1;
         self.events += result.stats.events;
 
         match result.violation {
             Some(violation) if violation.invariant == self.violation.invariant => {
                 self.violation = violation;
-                self.plan = Arc::unwrap_or_clone(candidate.plan);
+                self.plan = Arc::unwrap_or_clone(candidate);
                 true
             }
             _ => false,

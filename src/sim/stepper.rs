@@ -18,7 +18,6 @@ use crate::sim::invariants::Violation;
 use crate::sim::queue::Nanos;
 use crate::sim::recording::DataSlot;
 use crate::sim::replica::NodeRequest;
-use crate::sim::runner::Simulation;
 use crate::sim::trace::Sink;
 use crate::sim::world::World;
 
@@ -77,21 +76,12 @@ pub struct Stepper {
 impl Stepper {
     /// Starts the cluster of `plan`. `sink` receives every event.
     pub fn new(plan: &Arc<Plan>, sink: Option<Sink>) -> Stepper {
-        Stepper::of(World::new(&Simulation::of(plan), sink))
+        Stepper::of(World::new(plan, sink))
     }
 
-    /// Starts the cluster of `plan`. `sink` receives every event, and the views of the nodes.
-    pub fn with_views(plan: &Arc<Plan>, sink: Sink) -> Stepper {
-        Stepper::with_data(&Simulation::of(plan), sink, Some(DataSlot::default()))
-    }
-
-    /// The same, and `data_slot` receives the data that belongs to each view. Without it, `sink` receives no views.
-    pub(crate) fn with_data(
-        simulation: &Simulation,
-        sink: Sink,
-        data_slot: Option<DataSlot>,
-    ) -> Stepper {
-        let mut world = World::new(simulation, Some(sink));
+    /// Like [`Stepper::new`], and `data_slot` receives the data that belongs to each view. Without it, `sink` receives no views.
+    pub(crate) fn with_data(plan: &Arc<Plan>, sink: Sink, data_slot: Option<DataSlot>) -> Stepper {
+        let mut world = World::new(plan, Some(sink));
         world.data_slot = data_slot;
         Stepper::of(world)
     }

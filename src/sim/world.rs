@@ -26,7 +26,6 @@ use crate::sim::nemesis::InjectedFault;
 use crate::sim::queue::{Nanos, Queue};
 use crate::sim::recording::{DataSlot, ViewData};
 use crate::sim::replica::{NodeInput, Replica};
-use crate::sim::runner::Simulation;
 use crate::sim::stats::{MessageStats, Stats};
 use crate::sim::trace::{Sink, TraceEvent, TraceEventKind};
 
@@ -88,7 +87,6 @@ pub(super) struct Envelope {
 
 pub(super) struct World {
     pub(super) plan: Arc<Plan>,
-    pub(super) missing_rules: MissingRules,
     pub(super) now: Nanos,
     pub(super) queue: Queue<SimEvent>,
     pub(super) replicas: Vec<Replica>,
@@ -132,13 +130,12 @@ pub(super) struct World {
 }
 
 impl World {
-    pub(super) fn new(simulation: &Simulation, sink: Option<Sink>) -> World {
-        let plan = simulation.plan.clone();
+    pub(super) fn new(plan: &Arc<Plan>, sink: Option<Sink>) -> World {
+        let plan = plan.clone();
         let ids: Vec<NodeId> = (1..=MAX_NODES).map(NodeId::nth).collect();
         let members = ids[..plan.nodes].to_vec();
 
         let mut world = World {
-            missing_rules: simulation.missing_rules,
             now: 0,
             queue: Queue::new(),
             replicas: Vec::new(),
@@ -356,7 +353,7 @@ impl World {
             what,
             at: self.now / 1000,
         };
-        if restates_missing_rule(invariant, self.missing_rules) {
+        if restates_missing_rule(invariant, self.plan.raft_options.missing_rules) {
             self.broken_rule.get_or_insert(violation);
         } else {
             self.end_with(violation);

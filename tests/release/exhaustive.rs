@@ -31,7 +31,7 @@ fn raft(timeouts: u32, crashes: u32, writes: u32) -> Bounds {
 /// Checks that the search is complete and finds no violation.
 fn proved(bounds: &Bounds) -> Explored {
     let found = search(bounds);
-    assert_eq!(found.violation, None, "{bounds:?}");
+    assert!(found.violation.is_none(), "{bounds:?}: {found:?}");
     assert_eq!(found.end, SearchEnd::Exhausted, "{bounds:?}");
     found
 }
@@ -146,7 +146,7 @@ fn forgotten_vote_elects_two_leaders_on_a_shortest_path() {
         "{}",
         violation.why
     );
-    let steps = violation.steps;
+    let steps = violation.sentences();
     assert_eq!(steps.len(), 11, "{steps:#?}");
     let crashes = steps.iter().filter(|step| step.contains("crashes")).count();
     let leaders = steps
@@ -158,13 +158,14 @@ fn forgotten_vote_elects_two_leaders_on_a_shortest_path() {
         depth: Some(steps.len() as u32 - 1),
         ..bounds.clone()
     });
-    assert_eq!((shorter.violation, shorter.end), (None, SearchEnd::Depth));
+    assert!(shorter.violation.is_none(), "{shorter:?}");
+    assert_eq!(shorter.end, SearchEnd::Depth);
     let intact = search(&Bounds {
         injected_bug: None,
         depth: Some(steps.len() as u32),
         ..bounds
     });
-    assert_eq!(intact.violation, None);
+    assert!(intact.violation.is_none(), "{intact:?}");
 }
 
 #[test]
@@ -201,7 +202,7 @@ fn lowest_id_has_two_leaders_in_a_term_but_never_promised_otherwise() {
     assert_eq!(violation.invariant, Invariant::ElectionSafety);
     assert_eq!(violation.why, "node-1 and node-2 both led term 1");
     assert_eq!(
-        violation.steps,
+        violation.sentences(),
         [
             "node-1 hears nothing for an election timeout: it leads term 1 \
             and sends node-2 and node-3 \"heartbeat, node-1 leads term 1\"",

@@ -4,6 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::rules::MissingRules;
+
 /// How the leader is elected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, clap::ValueEnum)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -158,7 +160,7 @@ impl fmt::Display for Mode {
     }
 }
 
-/// Options of raft elections. Each can be switched off to show what it is good for.
+/// The parts of Raft that a cluster uses. Each can be switched off to show what it is good for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RaftOptions {
@@ -171,6 +173,9 @@ pub struct RaftOptions {
     /// A leader that hears no majority for T steps down (§6.2), and a node that hears a leader does not vote (§4.2.3).
     /// Without it, an isolated leader never steps down.
     pub check_quorum: bool,
+    /// The safety rules that the nodes do not follow. Files and responses have them apart, as `without`.
+    #[serde(skip)]
+    pub missing_rules: MissingRules,
 }
 
 impl Default for RaftOptions {
@@ -179,6 +184,7 @@ impl Default for RaftOptions {
             random_timeout: true,
             pre_vote: true,
             check_quorum: true,
+            missing_rules: MissingRules::default(),
         }
     }
 }

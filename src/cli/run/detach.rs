@@ -91,7 +91,7 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
             .map(|seed| format!("--seed={seed}").into()),
     );
 
-    let awaited = if launch.extras.is_stopped {
+    let awaited = if launch.options.is_stopped {
         Awaited::ControlServer
     } else {
         Awaited::Leader

@@ -64,7 +64,7 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     let record = up.of_record.then(|| stopped::find(&launch.options.name));
     let earlier_ports = record.flatten().map(|record| record.ports);
     let earlier_ports = earlier_ports.unwrap_or_default();
-    launch.extras.earlier_ports.extend(earlier_ports.nodes);
+    launch.options.earlier_ports.extend(earlier_ports.nodes);
 
     let origin = Origin {
         earlier_control_port: earlier_ports.control.or(preferred_port),

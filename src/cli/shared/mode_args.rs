@@ -112,15 +112,12 @@ impl ModeFlags {
             random_timeout: !self.fixed_timeout,
             pre_vote: !self.no_pre_vote,
             check_quorum: !self.no_check_quorum,
+            ..RaftOptions::default()
         })
     }
 
-    /// Returns the flags that select this mode and these options, without the `missing` rules.
-    pub(crate) fn command_line(
-        mode: Mode,
-        raft_options: RaftOptions,
-        missing: MissingRules,
-    ) -> String {
+    /// Returns the flags that select this mode and these options.
+    pub(crate) fn command_line(mode: Mode, raft_options: RaftOptions) -> String {
         let mut flags = match mode {
             Mode::RAFT => "--raft".to_owned(),
             Mode {
@@ -140,6 +137,7 @@ impl ModeFlags {
         let disabled = parts.iter().filter(|(is_enabled, _)| !is_enabled);
         flags.extend(disabled.map(|(_, flag)| *flag));
 
+        let missing = raft_options.missing_rules;
         if !missing.is_empty() {
             flags.push_str(&format!(" --without {missing}"));
         }

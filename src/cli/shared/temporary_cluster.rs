@@ -48,7 +48,6 @@ pub(crate) fn launch(nodes: Nodes, setup: Option<&Setup>, global: &GlobalArgs) -
     Launch {
         nodes,
         options,
-        extras: Default::default(),
         variables: Vec::new(),
         environment: Default::default(),
     }

@@ -24,7 +24,6 @@ use crate::external::launch::{Launch, Nodes};
 use crate::external::processes::EngineSpec;
 use crate::external::servers::{Environment, Servers};
 use crate::hosts::cluster::ClusterOptions;
-use crate::hosts::cluster::boot::BootExtras;
 use crate::hosts::cluster::descriptors::{self, ClientLimit};
 use crate::hosts::tasks::layout::ClusterLayout;
 use crate::model::recording::Recorder;
@@ -242,16 +241,20 @@ impl Up {
             Nodes::BuiltIn | Nodes::Processes(_) | Nodes::Servers(_) => None,
         };
 
+        let seed = self.seed_for(&nodes)?;
+        let mut options = ClusterOptions {
+            seed,
+            is_stopped: self.time == InitialTime::Stopped,
+            given_logs,
+            earlier_ports: self.preferred_ports(site_nodes),
+            up: self.repeating_command.clone(),
+            ..self.options(global, site_nodes)?
+        };
+        options.raft.missing_rules = missing_rules;
+
         Ok(Launch {
-            extras: BootExtras {
-                missing_rules,
-                given_logs,
-                earlier_ports: self.preferred_ports(site_nodes),
-                up: self.repeating_command.clone(),
-                ..self.extras(&nodes)?
-            },
             nodes,
-            options: self.options(global, site_nodes)?,
+            options,
             variables: self.subject.variables.clone(),
             environment,
         })
@@ -330,10 +333,11 @@ impl Up {
         }
     }
 
-    fn extras(&self, nodes: &Nodes) -> Result<BootExtras, CliError> {
+    /// Returns the seed of a run that is to be repeatable.
+    fn seed_for(&self, nodes: &Nodes) -> Result<Option<u64>, CliError> {
         let is_stopped = self.time == InitialTime::Stopped;
         if !is_stopped && self.seed.is_none() {
-            return Ok(BootExtras::default());
+            return Ok(None);
         }
         if !matches!(nodes, Nodes::BuiltIn) {
             return Err(CliError::usage(
@@ -341,16 +345,12 @@ impl Up {
             ));
         }
 
-        Ok(BootExtras {
-            seed: Some(seed_or_random(self.seed)?),
-            is_stopped,
-            ..BootExtras::default()
-        })
+        Ok(Some(seed_or_random(self.seed)?))
     }
 
     /// Returns the seed of `launch`, unless the user has given it.
     pub(crate) fn chosen_seed(&self, launch: &Launch) -> Option<u64> {
-        launch.extras.seed.filter(|_| self.seed.is_none())
+        launch.options.seed.filter(|_| self.seed.is_none())
     }
 
     /// Says that the time is stopped. A seed that the user has not given is printed even with `-q`.
@@ -359,7 +359,7 @@ impl Up {
         launch: &Launch,
         global: &GlobalArgs,
     ) -> Result<(), CliError> {
-        let Some(seed) = launch.extras.seed.filter(|_| launch.extras.is_stopped) else {
+        let Some(seed) = launch.options.seed.filter(|_| launch.options.is_stopped) else {
             return Ok(());
         };
         let step = CommandLine::for_cluster(global, "time")
@@ -474,8 +474,7 @@ impl Up {
             max_value: self.max_value,
             log_requests: self.timing.course,
             lang: name_of(self.timing.lang),
-            observer: None,
-            recorder: None,
+            ..ClusterOptions::default()
         })
     }
 

@@ -122,6 +122,7 @@ mod tests {
             random_timeout: false,
             pre_vote: false,
             check_quorum: false,
+            ..RaftOptions::default()
         };
         let rules = |lang| {
             let modes = Mode::all().map(|mode| of_mode(mode, Some(RaftOptions::default()), lang));

@@ -18,7 +18,7 @@ use crate::base::types::{Config, Mode, NodeId};
 use crate::client::control::ControlClient;
 use crate::front::control::{self, Access};
 use crate::hosts::cluster::ClusterOptions;
-use crate::hosts::cluster::boot::{BootExtras, random_seed};
+use crate::hosts::cluster::boot::random_seed;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::tasks::Cluster;
 use crate::hosts::tasks::layout::ClusterLayout;
@@ -57,8 +57,8 @@ pub struct TestClusterBuilder {
     nodes: usize,
     mode: Mode,
     data_dir: Option<PathBuf>,
-    has_own_seed: bool,
-    extras: BootExtras,
+    seed: Option<u64>,
+    is_stopped: bool,
 }
 
 #[derive(Debug)]
@@ -100,8 +100,7 @@ impl TestClusterBuilder {
     ///
     /// A run on the data of an earlier cluster is always random, so [`start`](Self::start) refuses a seed for it.
     pub fn seed(mut self, seed: u64) -> TestClusterBuilder {
-        self.extras.seed = Some(seed);
-        self.has_own_seed = true;
+        self.seed = Some(seed);
         self
     }
 
@@ -128,8 +127,7 @@ impl TestClusterBuilder {
     /// # }
     /// ```
     pub fn time_stopped(mut self) -> TestClusterBuilder {
-        self.extras.is_stopped = true;
-        self.extras.seed.get_or_insert(0);
+        self.is_stopped = true;
         self
     }
 
@@ -152,9 +150,11 @@ impl TestClusterBuilder {
         let heartbeat = Config::default_heartbeat(self.nodes);
 
         // Without a recording, the lines of a step would not name the writes.
-        let is_stopped = self.extras.is_stopped;
+        let is_stopped = self.is_stopped;
         let words = Lang::En.recorded_words(self.mode, Default::default());
         let options = ClusterOptions {
+            seed: self.seed.or(is_stopped.then_some(0)),
+            is_stopped,
             recorder: is_stopped.then(|| Recorder::new(RECORDING_SIZE, words)),
             nodes: Some(self.nodes),
             mode: self.mode,
@@ -163,7 +163,7 @@ impl TestClusterBuilder {
             election_timeout: Config::default_election_timeout(heartbeat),
             ..ClusterOptions::default()
         };
-        if self.has_own_seed {
+        if self.seed.is_some() {
             check_is_new(&options)?;
         }
 
@@ -176,7 +176,7 @@ impl TestClusterBuilder {
                 .enable_all()
                 .build()
             {
-                Ok(runtime) => runtime.block_on(serve(options, self.extras, report, stopped)),
+                Ok(runtime) => runtime.block_on(serve(options, report, stopped)),
                 Err(error) => drop(report.send(Err(TestClusterError::of_system(error)))),
             }
         });
@@ -211,7 +211,6 @@ fn check_is_new(options: &ClusterOptions) -> Result<(), TestClusterError> {
 
 async fn serve(
     options: ClusterOptions,
-    extras: BootExtras,
     report: oneshot::Sender<Result<Addresses, TestClusterError>>,
     stop: CancellationToken,
 ) {
@@ -227,7 +226,7 @@ async fn serve(
             "{:016x}",
             random_seed().map_err(TestClusterError::of_system)?
         );
-        let host: Arc<dyn NodeHost> = Cluster::boot_with(options, extras)
+        let host: Arc<dyn NodeHost> = Cluster::boot(options)
             .await
             .map_err(|error| BootFailed.error(error))?;
         let nodes = host.info().nodes;
@@ -272,8 +271,8 @@ impl TestCluster {
             nodes: 3,
             mode: Mode::default(),
             data_dir: None,
-            has_own_seed: false,
-            extras: BootExtras::default(),
+            seed: None,
+            is_stopped: false,
         }
     }
 

@@ -51,6 +51,20 @@ pub struct ClusterOptions {
     pub observer: Option<StepObserver>,
     /// Records what happens to the nodes, for the live page.
     pub recorder: Option<Recorder>,
+    /// The ports that the nodes had before `stop`, or those that they should get if they are free.
+    pub earlier_ports: BTreeMap<NodeId, u16>,
+    /// Determines the timeouts of the nodes, the losses of links, and the nodes that roles select.
+    pub seed: Option<u64>,
+    /// The time is stopped before any node starts.
+    pub is_stopped: bool,
+    /// `up` with those of its flags that shape a run; `None` if something else starts the cluster.
+    pub up: Option<CommandLine>,
+    /// How often the run has gone back in time. If it has, the cluster begins with a replay.
+    pub replays: u64,
+    /// How often the time has stopped in the clusters that this one replaces after their time has run.
+    pub earlier_stops: u64,
+    /// The logs with which the nodes begin, one for each.
+    pub given_logs: Option<GivenLogs>,
 }
 
 /// One node in memory, on a free port.
@@ -74,32 +88,18 @@ impl Default for ClusterOptions {
             lang: "en".to_owned(),
             observer: None,
             recorder: None,
+            earlier_ports: BTreeMap::new(),
+            seed: None,
+            is_stopped: false,
+            up: None,
+            replays: 0,
+            earlier_stops: 0,
+            given_logs: None,
         }
     }
 }
 
-/// The options that [`ClusterOptions`] cannot gain, because it is released.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct BootExtras {
-    /// The ports that the nodes had before `stop`, or those that they should get if they are free.
-    pub(crate) earlier_ports: BTreeMap<NodeId, u16>,
-    /// Determines the timeouts of the nodes, the losses of links, and the nodes that roles select.
-    pub(crate) seed: Option<u64>,
-    /// The time is stopped before any node starts.
-    pub(crate) is_stopped: bool,
-    /// `up` with those of its flags that shape a run; `None` if something else starts the cluster.
-    pub(crate) up: Option<CommandLine>,
-    /// How often the run has gone back in time. If it has, the cluster begins with a replay.
-    pub(crate) replays: u64,
-    /// How often the time has stopped in the clusters that this one replaces after their time has run.
-    pub(crate) earlier_stops: u64,
-    /// The rules of Raft that the nodes do not follow.
-    pub(crate) missing_rules: MissingRules,
-    /// The logs with which the nodes begin, one for each.
-    pub(crate) given_logs: Option<GivenLogs>,
-}
-
-impl BootExtras {
+impl ClusterOptions {
     /// Returns the command that starts such a cluster with stopped time.
     pub(crate) fn up_command(&self) -> Option<CommandLine> {
         let up = self.up.clone()?.option("time", "stopped");
@@ -188,7 +188,6 @@ pub fn random_seed() -> Result<u64, BootError> {
 /// nodes are added or removed. A node whose name has no number gets the port of its `position`, counted from 0.
 pub(crate) fn reserve_node_port(
     options: &ClusterOptions,
-    extras: &BootExtras,
     id: &NodeId,
     position: usize,
 ) -> Result<(ReservedPort, SocketAddr), BootError> {
@@ -198,7 +197,7 @@ pub(crate) fn reserve_node_port(
         first => u16::try_from(usize::from(first) + offset).ok(),
     };
     let address = SocketAddr::new(options.host, port.unwrap_or(0));
-    let earlier = extras.earlier_ports.get(id).copied();
+    let earlier = options.earlier_ports.get(id).copied();
     let reserved = reserve_preferring(address, earlier, id.as_str())?;
     let address = reserved.address().map_err(|source| BootError::Listen {
         address,

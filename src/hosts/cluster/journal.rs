@@ -18,7 +18,7 @@ use tokio::sync::Notify;
 
 use crate::base::shell::CommandLine;
 use crate::base::sync::Mutex;
-use crate::hosts::cluster::boot::BootExtras;
+use crate::hosts::cluster::boot::ClusterOptions;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::unrepeatable::{NotRepeatable, Unrepeatable};
 use crate::model::engine::EngineError;
@@ -133,21 +133,16 @@ impl Outcome {
 
 impl Journal {
     /// Call it before any port listens.
-    pub(in crate::hosts) fn open(
-        &self,
-        host: Weak<dyn NodeHost>,
-        extras: &BootExtras,
-        has_directory: bool,
-    ) {
+    pub(in crate::hosts) fn open(&self, host: Weak<dyn NodeHost>, options: &ClusterOptions) {
         let mut state = self.0.state.lock();
         state.host = Some(host);
-        state.up = extras.up_command();
-        state.replay = (extras.replays > 0).then_some(ReplayDirection::Back);
-        self.0.replays.store(extras.replays, Ordering::SeqCst);
+        state.up = options.up_command();
+        state.replay = (options.replays > 0).then_some(ReplayDirection::Back);
+        self.0.replays.store(options.replays, Ordering::SeqCst);
 
-        if has_directory {
+        if options.data_dir.is_some() {
             state.why_not_kept = Unrepeatable::DataDirectory;
-        } else if !extras.is_stopped {
+        } else if !options.is_stopped {
             state.why_not_kept = Unrepeatable::BeganRunning;
         } else {
             self.0.is_kept.store(state.up.is_some(), Ordering::SeqCst);

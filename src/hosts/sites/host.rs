@@ -16,7 +16,7 @@ use crate::base::sync::Mutex as SyncMutex;
 use crate::base::task::{self, BoxFuture, boxed};
 use crate::base::types::{Mode, NodeId};
 use crate::hosts::cluster::access::AccessControl;
-use crate::hosts::cluster::boot::{BootExtras, random_seed, reserve_node_port};
+use crate::hosts::cluster::boot::{random_seed, reserve_node_port};
 use crate::hosts::cluster::clock::{Clock, rfc3339};
 use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::descriptors::Budget;
@@ -77,12 +77,10 @@ struct Remains {
 pub(crate) async fn boot(
     topology: Topology,
     options: ClusterOptions,
-    extras: &BootExtras,
 ) -> Result<Arc<dyn NodeHost>, SitesError> {
     let budget = Budget::reserve_for_sites(topology.nodes, options.data_dir.is_some());
     let budget = budget.map_err(BootError::from)?;
-    let ports =
-        (0..topology.nodes).map(|node| reserve_node_port(&options, extras, &node_id(node), node));
+    let ports = (0..topology.nodes).map(|node| reserve_node_port(&options, &node_id(node), node));
     let (ports, addresses): (Vec<_>, Vec<_>) = ports.collect::<Result<_, _>>()?;
     let mut seeds = Rng::new(random_seed()?);
     let (mut id, mut directory_lock) = (seeds.draw(), None);

@@ -17,7 +17,7 @@ use crate::base::sync::Mutex as SyncMutex;
 use crate::base::types::{ClusterId, Config, Election, Members, Mode, NodeId};
 use crate::hosts::cluster::access::AccessControl;
 use crate::hosts::cluster::boot::{
-    BootError, BootExtras, ClusterOptions, info, node_number, random_seed, reserve_node_port,
+    BootError, ClusterOptions, info, node_number, random_seed, reserve_node_port,
 };
 use crate::hosts::cluster::clock::Clock;
 use crate::hosts::cluster::core::ClusterCore;
@@ -41,7 +41,6 @@ use crate::replica::disk::disk_faults::DiskFaults;
 pub struct Cluster {
     pub(super) info: ClusterInfo,
     options: ClusterOptions,
-    pub(super) extras: BootExtras,
     /// The seed of each node follows from this one.
     pub(super) node_seed: u64,
     pub(super) context: NodeContext,
@@ -76,28 +75,20 @@ impl Cluster {
     /// Boots all nodes or none: it binds all ports and opens all disks before a node starts. Returns once all nodes
     /// listen. A node whose disk cannot be read stays down, if at least one other node starts.
     pub async fn boot(options: ClusterOptions) -> Result<Arc<Cluster>, BootError> {
-        Cluster::boot_with(options, BootExtras::default()).await
-    }
-
-    pub(crate) async fn boot_with(
-        options: ClusterOptions,
-        extras: BootExtras,
-    ) -> Result<Arc<Cluster>, BootError> {
-        Cluster::boot_after(None, options, extras).await
+        Cluster::boot_after(None, options).await
     }
 
     pub(super) async fn boot_after(
         mut predecessor: Option<Predecessor>,
         options: ClusterOptions,
-        extras: BootExtras,
     ) -> Result<Arc<Cluster>, BootError> {
         let layout = ClusterLayout::from_options(&options)?;
         let count = layout.nodes.len();
         let budget = Budget::reserve(count, options.data_dir.is_some())?;
         let mut rng = Rng::new(random_seed()?);
         let mut info = info(&options, rng.draw());
-        if !extras.missing_rules.is_empty() {
-            info.mode.promise = extras.missing_rules.warning();
+        if !options.raft.missing_rules.is_empty() {
+            info.mode.promise = options.raft.missing_rules.warning();
         }
         if let Some(predecessor) = &predecessor {
             info.nonce.clone_from(&predecessor.nonce);
@@ -106,7 +97,7 @@ impl Cluster {
         let identity = layout.cluster.unwrap_or_else(|| rng.id() | 1 << 52);
 
         // The nonce and the identity tell clusters apart, so they stay random. So do the ids of disks that join older ones.
-        if let Some(seed) = extras.seed.filter(|_| layout.cluster.is_none()) {
+        if let Some(seed) = options.seed.filter(|_| layout.cluster.is_none()) {
             rng = Rng::new(seed);
         }
         let node_seed = rng.draw();
@@ -125,15 +116,12 @@ impl Cluster {
             );
             core.net.peer_pool().resize(budget.peer_connections);
             if let Some(recorder) = &core.recorder {
-                recorder.set_missing_rules(extras.missing_rules);
+                recorder.set_missing_rules(options.raft.missing_rules);
             }
             let events = &core.events;
             events.expect_facts(&options);
             events.follow_time(core.net.time());
-            let has_directory = options.data_dir.is_some();
-            core.net
-                .journal()
-                .open(weak_self.clone(), &extras, has_directory);
+            core.net.journal().open(weak_self.clone(), &options);
             events
                 .acknowledged()
                 .set_mode(options.mode, layout.mode, count);
@@ -156,7 +144,6 @@ impl Cluster {
                 unreadable: SyncMutex::default(),
                 info,
                 options,
-                extras,
                 node_seed,
                 core,
                 slots: SyncMutex::default(),
@@ -171,7 +158,7 @@ impl Cluster {
                 pace_requests: AtomicU64::new(0),
             }
         });
-        if cluster.extras.is_stopped {
+        if cluster.options.is_stopped {
             // The lock keeps the time from being recorded before its reset.
             let _step_lock = cluster.step_lock.lock().await;
             cluster.set_pace(TimePace::Stopped);
@@ -183,10 +170,7 @@ impl Cluster {
             let inherited = predecessor
                 .as_mut()
                 .and_then(|earlier| earlier.ports.remove(id));
-            inherited.map_or_else(
-                || reserve_node_port(&cluster.options, &cluster.extras, id, position),
-                Ok,
-            )
+            inherited.map_or_else(|| reserve_node_port(&cluster.options, id, position), Ok)
         });
         // Ports are reserved before disks are created. Otherwise a failed boot would leave some disks behind, and the
         // next boot would take the others for lost.
@@ -300,10 +284,10 @@ impl Cluster {
 
         // A stepped run is not in a hurry. It shows the random timeouts of the Raft paper from the first election on.
         let are_logs_empty = newest == Some(&Some(None));
-        let is_stepped = self.extras.is_stopped && self.options.raft.random_timeout;
+        let is_stepped = self.options.is_stopped && self.options.raft.random_timeout;
 
         // With given logs, the user wants to choose the candidate.
-        let draws_timeouts = (is_stepped && are_logs_empty) || self.extras.given_logs.is_some();
+        let draws_timeouts = (is_stepped && are_logs_empty) || self.options.given_logs.is_some();
 
         for ((_, slot), last) in slots.iter().zip(&lasts) {
             let goes_first =
@@ -376,9 +360,7 @@ impl Cluster {
         });
 
         let log = Some(self.core.events.clone());
-        let missing_rules = self.extras.missing_rules;
-        let mut node =
-            node_task::start_reporting(setup, missing_rules, recovered, seed, log, first_events);
+        let mut node = node_task::start(setup, recovered, seed, log, first_events);
         self.clean_up_after_crash(id, node.crash());
         *state = SlotState::Running(node);
         Ok(())

@@ -122,7 +122,7 @@ impl Cluster {
         position: usize,
         disk: &mut dyn Disk,
     ) -> Result<(), DiskError> {
-        let Some(logs) = &self.extras.given_logs else {
+        let Some(logs) = &self.options().given_logs else {
             return Ok(());
         };
 

@@ -310,7 +310,7 @@ impl Cluster {
     }
 
     fn create_slot(&self, id: &NodeId) -> Result<Arc<Slot>, EngineError> {
-        let reserved = reserve_node_port(self.options(), &self.extras, id, self.slots().len());
+        let reserved = reserve_node_port(self.options(), id, self.slots().len());
         let (reserved, address) = reserved.map_err(|error| creation_error(id, error))?;
 
         let disk = self.new_disk(id, false);

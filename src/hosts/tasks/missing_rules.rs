@@ -15,7 +15,7 @@ use crate::replica::disk::Disk;
 impl Cluster {
     /// Erases from the disk of a dead node what is not persistent, and reports the writes that only its log held.
     pub(super) fn forget_volatile_state(&self, id: &NodeId, disk: &mut dyn Disk) -> io::Result<()> {
-        let missing_rules = self.extras.missing_rules;
+        let missing_rules = self.options().raft.missing_rules;
         if missing_rules.is_empty() {
             return Ok(());
         }
@@ -33,7 +33,7 @@ impl Cluster {
 
     /// Fails if a rule is missing. A later run would take the data for that of a safe cluster.
     pub(super) fn check_may_keep_data(&self) -> Result<(), EngineError> {
-        let missing_rules = self.extras.missing_rules;
+        let missing_rules = self.options().raft.missing_rules;
         if missing_rules.is_empty() {
             return Ok(());
         }
@@ -51,7 +51,12 @@ impl Cluster {
         };
         let mut lost = self.core.events.explain_losses(key, mode);
 
-        if self.extras.missing_rules.contains(Rule::PersistentLog) {
+        if self
+            .options()
+            .raft
+            .missing_rules
+            .contains(Rule::PersistentLog)
+        {
             for write in &mut lost.writes {
                 name_forgotten_logs(&write.cause, &mut write.because);
             }

@@ -54,15 +54,9 @@ const INBOX_CAPACITY: usize = 4096;
 
 /// Starts the task and the HTTP server of a node whose disk holds `recovered`. The node answers at once, but takes part
 /// in the cluster only after [`RunningNode::start`]. `seed` determines its random choices.
-pub fn start(setup: NodeSetup, recovered: DurableState, seed: u64) -> RunningNode {
-    let missing_rules = MissingRules::default();
-    start_reporting(setup, missing_rules, recovered, seed, None, Vec::new())
-}
-
-/// Like [`start`]. The node reports its facts to `log`, and `first_events` before it takes any input.
-pub(super) fn start_reporting(
+/// The node reports its facts to `log`, and `first_events` before it takes any input.
+pub fn start(
     setup: NodeSetup,
-    missing_rules: MissingRules,
     recovered: DurableState,
     seed: u64,
     log: Option<Arc<EventLog>>,
@@ -72,7 +66,7 @@ pub(super) fn start_reporting(
     let stop = CancellationToken::new();
     let tasks = TaskTracker::new();
     let disk_id = recovered.disk_id;
-    let node = Node::with_missing_rules(missing_rules, setup.config, recovered, seed);
+    let node = Node::new(setup.config, recovered, seed);
     let pause = setup.context.pause.clone();
     let clock = setup.context.clock.clone();
     let view = SharedView::new(ReadView::of(&node, setup.context.clock.now()));
@@ -691,7 +685,8 @@ impl NodeTask {
             return None;
         }
 
-        match self.disk.recover(self.node.missing_rules).await {
+        let missing_rules = self.node.config().raft_options.missing_rules;
+        match self.disk.recover(missing_rules).await {
             Ok(recovered) => Some(recovered),
             Err(error) => {
                 self.retry.record_failure(self.context.clock.now());
@@ -714,12 +709,7 @@ impl NodeTask {
 
         self.disk_id = recovered.disk_id;
         let config = self.node.config().clone();
-        self.node = Node::with_missing_rules(
-            self.node.missing_rules,
-            config,
-            recovered,
-            self.seeds.draw(),
-        );
+        self.node = Node::new(config, recovered, self.seeds.draw());
         self.observers.record_restart(&self.node);
 
         self.transport.restart(stop.child_token());

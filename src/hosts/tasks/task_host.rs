@@ -79,7 +79,7 @@ impl NodeHost for Cluster {
             random_timeout: options.raft.random_timeout,
             pre_vote: options.raft.pre_vote,
             check_quorum: options.raft.check_quorum,
-            without: self.extras.missing_rules,
+            without: self.options().raft.missing_rules,
         })
     }
 
@@ -292,7 +292,7 @@ impl NodeHost for Cluster {
     }
 
     fn explain_losses(&self, key: Option<&str>) -> LostWrites {
-        if self.extras.missing_rules.is_empty() {
+        if self.options().raft.missing_rules.is_empty() {
             self.core.events.explain_losses(key, self.mode())
         } else {
             self.explain_unsafe_losses(key)

@@ -475,6 +475,11 @@ const RATES: std::ops::RangeInclusive<u32> = 10_000..=100_000_000;
 type Validation = Result<(), String>;
 
 impl Plan {
+    /// Names the mode with the rules that it lacks.
+    pub fn describe_mode(&self) -> String {
+        self.raft_options.missing_rules.describe_mode(self.mode)
+    }
+
     /// Whether `timed` is a kill that ends at once.
     pub(crate) fn is_quick_restart(&self, timed: &TimedStep) -> bool {
         let PlanStep::Fault { number, fault, .. } = &timed.step else {
@@ -487,6 +492,11 @@ impl Plan {
 
     /// Returns an error if the plan cannot be run: it names something that does not exist, or a value is out of range.
     pub fn validate(&self) -> Result<(), String> {
+        let missing = self.raft_options.missing_rules;
+        if !missing.is_empty() && !self.mode.is_linearizable() {
+            return Err(format!("{} cannot run without {missing}", self.mode));
+        }
+
         within("nodes", self.nodes, 1, MAX_NODES)?;
         within("clients", self.clients, 0, PROCESS_STEP - 1)?;
         self.validate_scale()?;

@@ -59,8 +59,6 @@ use crate::replica::protocol::stall::Handovers;
 #[derive(Debug, Clone)]
 pub struct Node {
     pub(crate) config: Config,
-    /// The rules of Raft that this node does not follow, for experiments.
-    pub(crate) missing_rules: MissingRules,
     /// Derived from the disk's id and the seed, so it is new at each start.
     pub(crate) incarnation: Incarnation,
     /// The cluster that this node's data belongs to: see [`identity`](crate::replica::protocol::identity).
@@ -138,16 +136,6 @@ pub(crate) enum RoleState {
 impl Node {
     /// Starts a node from what its disk holds. `seed` determines all of its random choices.
     pub fn new(config: Config, recovered: DurableState, seed: u64) -> Node {
-        Node::with_missing_rules(MissingRules::default(), config, recovered, seed)
-    }
-
-    /// Like [`Node::new`], for a node that does not follow some rules of Raft.
-    pub(crate) fn with_missing_rules(
-        missing_rules: MissingRules,
-        config: Config,
-        recovered: DurableState,
-        seed: u64,
-    ) -> Node {
         let log = Log::recover(&recovered);
 
         // The store starts as the snapshot, which holds the entries up to this one.
@@ -169,7 +157,6 @@ impl Node {
             ranks_by_log: config.mode.election != Election::Raft,
             members: config.members.clone(),
             config,
-            missing_rules,
             // The shift leaves the 53 bits of an incarnation.
             incarnation: mix(recovered.disk_id.0 ^ mix(seed)) >> 11,
             cluster: recovered.cluster.map(|cluster| cluster.id),
@@ -806,13 +793,14 @@ impl Node {
     /// Returns whether this node follows `rule`. It follows all of them, unless a user has asked for `--without`.
     #[inline]
     pub(super) fn follows(&self, rule: Rule) -> bool {
-        !self.missing_rules.contains(rule)
+        !self.config.raft_options.missing_rules.contains(rule)
     }
 
     /// Returns whether the nodes elect their leaders by all rules of Raft.
     #[inline]
     pub(super) fn is_whole_raft(&self) -> bool {
-        self.config.mode.election == Election::Raft && self.missing_rules.is_empty()
+        self.config.mode.election == Election::Raft
+            && self.config.raft_options.missing_rules.is_empty()
     }
 
     /// Returns whether every leader has all committed entries (Leader Completeness). Otherwise a leader's log can

@@ -17,14 +17,16 @@ use crate::sim::model_check::state::{ClusterState, StateContext};
 use crate::sim::model_check::state_tables::{NodeEventKey, StateTables};
 use crate::sim::words::reported;
 
-pub(crate) struct PathStep {
+#[derive(Debug)]
+pub struct PathStep {
     pub(crate) sentence: String,
     pub(crate) event: PathEvent,
     /// The nodes after the step; `None` for one that is down.
     pub(crate) nodes: Vec<Option<Status>>,
 }
 
-pub(crate) enum PathEvent {
+#[derive(Debug)]
+pub enum PathEvent {
     /// Of a follower or a candidate.
     Timeout(NodeId),
     Heartbeat(NodeId),
@@ -44,7 +46,8 @@ pub(crate) enum PathEvent {
     Other(&'static str),
 }
 
-pub(crate) struct PathMessage {
+#[derive(Debug)]
+pub struct PathMessage {
     pub(crate) from: NodeId,
     pub(crate) to: NodeId,
     pub(crate) message: Message,
@@ -193,7 +196,7 @@ fn describe_move(state: &ClusterState, moved: Move, node: &str, tables: &StateTa
             state.next_value()
         ),
         Move::Restart(_) => {
-            let how = describe_restart(tables.node_configs.missing_rules);
+            let how = describe_restart(tables.node_configs.missing_rules());
             format!("{node} crashes, and starts again {how}")
         }
     }

@@ -111,8 +111,8 @@ mod visited;
 use std::ops::ControlFlow;
 
 pub use bounds::{Bounds, InjectedBug, MOST, MOST_NODES};
-pub(crate) use counterexample::{PathEvent, PathMessage, PathStep};
-pub(crate) use vacuity::EmptyInvariant;
+pub use counterexample::{PathEvent, PathMessage, PathStep};
+pub use vacuity::EmptyInvariant;
 
 use crate::base::rules::MissingRules;
 use crate::base::types::Term;
@@ -120,7 +120,7 @@ pub use crate::model::safety::Invariant;
 use search::Search;
 
 /// The result of a search.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Default)]
 pub struct Explored {
     /// How many states were found.
     pub states: u64,
@@ -142,6 +142,8 @@ pub struct Explored {
     pub messages: u64,
     /// Whether dead messages left the wire, and were proved to be dead.
     pub dropped_dead_messages: bool,
+    /// The invariants that no state within the bounds has put to the test.
+    pub empty: Vec<EmptyInvariant>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -166,13 +168,21 @@ impl SearchEnd {
 }
 
 /// A path to a violation.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug)]
 pub struct Counterexample {
     pub invariant: Invariant,
     /// How it is violated, as a sentence.
     pub why: String,
-    /// One sentence for each step.
-    pub steps: Vec<String>,
+    pub steps: Vec<PathStep>,
+}
+
+impl Counterexample {
+    pub fn sentences(&self) -> Vec<&str> {
+        self.steps
+            .iter()
+            .map(|step| step.sentence.as_str())
+            .collect()
+    }
 }
 
 /// Checks every state within `bounds`, for which [`Bounds::problem`] must be `None`. Calls `progress` from time to
@@ -181,26 +191,7 @@ pub fn explore(
     bounds: &Bounds,
     progress: &mut dyn FnMut(&Explored) -> ControlFlow<()>,
 ) -> Explored {
-    explore_in_detail(bounds, MissingRules::default(), progress).found
-}
-
-/// The result of a search, with what the public [`Explored`] has no field for.
-#[derive(Default)]
-pub(crate) struct SearchDetails {
-    pub(crate) found: Explored,
-    /// The steps of the counterexample, if there is one.
-    pub(crate) path: Vec<PathStep>,
-    pub(crate) empty: Vec<EmptyInvariant>,
-}
-
-/// Like [`explore`], for nodes that lack the `missing` rules.
-pub(crate) fn explore_in_detail(
-    bounds: &Bounds,
-    missing: MissingRules,
-    progress: &mut dyn FnMut(&Explored) -> ControlFlow<()>,
-) -> SearchDetails {
-    let mut search =
-        |drops_dead_messages| Search::new(bounds, missing, drops_dead_messages).run(progress);
+    let mut search = |drops_dead_messages| Search::new(bounds, drops_dead_messages).run(progress);
 
     // The faster search has no result if a message that it took for dead is not.
     if bounds.drops_dead_messages

@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use crate::base::rules::{MissingRules, Rule};
 use crate::base::types::{Mode, RaftOptions};
-use crate::sim::model_check::{Bounds, Explored, Invariant, explore_in_detail};
+use crate::sim::model_check::{Bounds, Explored, Invariant, explore};
 
 /// The search has no reads, so it cannot run without the no-op.
 const RULES: [Rule; 4] = [
@@ -15,8 +15,10 @@ const RULES: [Rule; 4] = [
 ];
 
 fn search(bounds: &Bounds, rule: Rule) -> Explored {
-    let missing = MissingRules::from_iter([rule]);
-    explore_in_detail(bounds, missing, &mut |_| ControlFlow::Continue(())).found
+    let mut bounds = bounds.clone();
+    bounds.raft_options.missing_rules = MissingRules::from_iter([rule]);
+
+    explore(&bounds, &mut |_| ControlFlow::Continue(()))
 }
 
 /// Without pre-votes, the paths are short enough for a search without reductions.

@@ -174,7 +174,7 @@ impl Replica {
 
         let found = self.disk.durable_state();
         self.disk
-            .persist(&found.records_to_forget(node_configs.missing_rules));
+            .persist(&found.records_to_forget(node_configs.missing_rules()));
 
         match node_configs.injected_bug {
             Some(InjectedBug::ForgetsVote) => {
@@ -199,12 +199,7 @@ impl Replica {
 
     fn node_from_disk(&self, node_configs: &NodeConfigs) -> Node {
         let config = node_configs.configs[self.at].clone();
-        Node::with_missing_rules(
-            node_configs.missing_rules,
-            config,
-            self.disk.durable_state(),
-            1,
-        )
+        Node::new(config, self.disk.durable_state(), 1)
     }
 
     /// Steps the node. A leader also does at once what is due, like its driver at the end of a turn.
@@ -417,16 +412,15 @@ impl Fingerprinted for Replica {
     }
 }
 
-/// The configuration of each node, the rules that all of them lack, and the deliberate bug of their disks.
+/// The configuration of each node, and the deliberate bug of their disks.
 #[derive(Debug)]
 pub(super) struct NodeConfigs {
     pub(super) configs: Vec<Config>,
-    pub(super) missing_rules: MissingRules,
     pub(super) injected_bug: Option<InjectedBug>,
 }
 
 impl NodeConfigs {
-    pub(super) fn new(bounds: &Bounds, missing_rules: MissingRules) -> NodeConfigs {
+    pub(super) fn new(bounds: &Bounds) -> NodeConfigs {
         let ids: Vec<NodeId> = (1..=bounds.nodes).map(NodeId::nth).collect();
         let config = |id: &NodeId| Config {
             mode: bounds.mode,
@@ -438,7 +432,6 @@ impl NodeConfigs {
         };
         NodeConfigs {
             configs: ids.iter().map(config).collect(),
-            missing_rules,
             injected_bug: bounds.injected_bug,
         }
     }
@@ -449,6 +442,10 @@ impl NodeConfigs {
 
     pub(super) fn nodes(&self) -> usize {
         self.configs.len()
+    }
+
+    pub(super) fn missing_rules(&self) -> MissingRules {
+        self.configs[0].raft_options.missing_rules
     }
 
     pub(super) fn election(&self) -> Election {
@@ -518,7 +515,7 @@ mod tests {
                 nodes: 2,
                 ..Bounds::of(mode)
             };
-            let node_configs = NodeConfigs::new(&bounds, MissingRules::default());
+            let node_configs = NodeConfigs::new(&bounds);
             let leader = elected(&node_configs);
             let result = leader.result_of(NodeEvent::InterruptedWrite(1), &node_configs);
             let has_entry = |envelope: &Envelope| match &envelope.message.body {

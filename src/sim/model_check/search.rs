@@ -23,7 +23,7 @@ use crate::sim::model_check::state::{ClusterState, StateContext, Transition};
 use crate::sim::model_check::state_tables::StateTables;
 use crate::sim::model_check::vacuity::empty_invariants;
 use crate::sim::model_check::visited::Visited;
-use crate::sim::model_check::{Counterexample, Explored, SearchDetails, SearchEnd};
+use crate::sim::model_check::{Counterexample, Explored, SearchEnd};
 
 /// How many states lie between two calls of `progress`.
 const PROGRESS_INTERVAL: u64 = 1 << 14;
@@ -68,12 +68,8 @@ pub(super) struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    pub(super) fn new(
-        bounds: &'a Bounds,
-        missing: MissingRules,
-        drops_dead_messages: bool,
-    ) -> Search<'a> {
-        let tables = StateTables::new(bounds, missing);
+    pub(super) fn new(bounds: &'a Bounds, drops_dead_messages: bool) -> Search<'a> {
+        let tables = StateTables::new(bounds);
         let renaming_count = tables.renaming_count();
 
         Search {
@@ -95,7 +91,7 @@ impl<'a> Search<'a> {
     }
 
     /// Returns `None` if messages were taken for dead that are not.
-    pub(super) fn run(mut self, progress: Progress<'_>) -> Option<SearchDetails> {
+    pub(super) fn run(mut self, progress: Progress<'_>) -> Option<Explored> {
         let start = self.start();
         let stop = self.expand_all(progress);
 
@@ -108,30 +104,26 @@ impl<'a> Search<'a> {
             return None;
         }
 
-        let mut steps = Vec::new();
         match stop {
             Stop::WithoutViolation(end) => self.found.end = end,
             Stop::Broken(broken, origin) => {
-                steps = describe_path(start, &self.path(origin), &mut self.tables, self.bounds);
+                let steps = describe_path(start, &self.path(origin), &mut self.tables, self.bounds);
                 self.found.end = SearchEnd::Violated;
                 self.found.violation = Some(Counterexample {
                     invariant: broken.invariant,
                     why: broken.why,
-                    steps: steps.iter().map(|step| step.sentence.clone()).collect(),
+                    steps,
                 });
             }
         }
-        Some(SearchDetails {
-            path: steps,
-            empty: empty_invariants(self.bounds, &self.tables),
-            found: self.into_result(),
-        })
+        Some(self.into_result())
     }
 
     fn into_result(self) -> Explored {
         let terms = self.tables.summaries.iter().map(|summary| summary.term);
 
         Explored {
+            empty: empty_invariants(self.bounds, &self.tables),
             configurations: self.configurations.len() as u64,
             node_states: self.tables.replicas.len() as u64,
             messages: self.tables.envelopes.len() as u64,

@@ -137,7 +137,7 @@ impl StateContext<'_> {
             moves.push(Move::Write(at));
 
             // If a crash erases the log anyway, a write and a restart reach the same state.
-            let missing = self.tables.node_configs.missing_rules;
+            let missing = self.tables.node_configs.missing_rules();
             if self.may(Budget::Crash) && !missing.contains(Rule::PersistentLog) {
                 moves.push(Move::InterruptedWrite(at));
             }

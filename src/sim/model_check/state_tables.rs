@@ -139,7 +139,7 @@ pub(super) struct StateTables {
 }
 
 impl StateTables {
-    pub(super) fn new(bounds: &Bounds, missing: MissingRules) -> StateTables {
+    pub(super) fn new(bounds: &Bounds) -> StateTables {
         let renamings = if bounds.renames() {
             Renamings::all(bounds.nodes)
         } else {
@@ -152,7 +152,7 @@ impl StateTables {
             tracks_commits: about_commits
                 .iter()
                 .any(|which| bounds.invariants.contains(which)),
-            node_configs: NodeConfigs::new(bounds, missing),
+            node_configs: NodeConfigs::new(bounds),
             highest_raft_term: bounds.timeouts.into(),
             invariants: bounds.invariants.clone(),
             renamings,

@@ -10,7 +10,7 @@ use crate::sim::model_check::bounds::Bounds;
 use crate::sim::model_check::state_tables::StateTables;
 
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct EmptyInvariant {
+pub struct EmptyInvariant {
     pub(crate) invariant: Invariant,
     pub(crate) why: &'static str,
 }

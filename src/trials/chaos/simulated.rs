@@ -12,7 +12,7 @@ use crate::model::plan::history_check::FINAL_READER;
 use crate::model::plan::{Micros, NodeIndex, Plan, PlanStep, ReadConsistency, TimedStep, node_id};
 use crate::model::wire::messages::MessageCounts;
 use crate::sim::trace::FOR_EVER;
-use crate::sim::{RunResult, Simulation, TraceEvent, TraceEventKind, Violation};
+use crate::sim::{self, RunResult, TraceEvent, TraceEventKind, Violation};
 use crate::trials::harness::recorded_run::{
     RecordedFault, RecordedOperation, RecordedRun, TimedEvent,
 };
@@ -29,7 +29,7 @@ pub struct SimulatedRun {
 
 /// Plays `plan` in virtual time.
 pub fn play(plan: &Arc<Plan>) -> SimulatedRun {
-    let (run, outcome) = record(&Simulation::of(plan));
+    let (run, outcome) = record(plan);
     SimulatedRun {
         run,
         is_undecided: outcome.stats.undecided > 0,
@@ -38,10 +38,10 @@ pub fn play(plan: &Arc<Plan>) -> SimulatedRun {
 }
 
 /// Does the same as [`play`], and returns the whole result of the simulator.
-pub(super) fn record(simulation: &Simulation) -> (RecordedRun, RunResult) {
-    let recorder = Arc::new(Mutex::new(SimulatedRecorder::new(&simulation.plan)));
+pub(super) fn record(plan: &Arc<Plan>) -> (RecordedRun, RunResult) {
+    let recorder = Arc::new(Mutex::new(SimulatedRecorder::new(plan)));
     let sink = recorder.clone();
-    let outcome = simulation.run(Some(Box::new(move |event| sink.lock().record(event))));
+    let outcome = sim::run(plan, Some(Box::new(move |event| sink.lock().record(event))));
 
     let recorder = std::mem::take(&mut *recorder.lock());
     (recorder.into_run(&outcome.history), outcome)

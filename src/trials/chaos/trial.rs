@@ -25,7 +25,6 @@ use crate::model::wire::data::Consistency;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
 use crate::os::process::describe_exit;
-use crate::sim::Simulation;
 use crate::trials::chaos::command::{CommandEvidence, TrafficSamples};
 use crate::trials::chaos::duplicates::{self, Duplicates};
 use crate::trials::chaos::live::LiveRun;
@@ -44,7 +43,6 @@ use crate::trials::record::{BrokenPromise, Claim, Evidence, Finding, Record, Rol
 
 pub(crate) struct PlannedRun {
     pub(crate) plan: Arc<Plan>,
-    pub(crate) missing_rules: MissingRules,
     pub(crate) store: Option<StoreInfo>,
     pub(crate) left_out: Vec<LeftOut>,
     /// Whether chaos has clients of its own, whose history can carry a verdict.
@@ -83,13 +81,6 @@ pub(crate) struct ChaosResult {
 impl PlannedRun {
     pub(crate) fn subject(&self) -> Subject {
         Subject::of(self.store.as_ref())
-    }
-
-    pub(crate) fn simulation(&self) -> Simulation {
-        Simulation {
-            plan: self.plan.clone(),
-            missing_rules: self.missing_rules,
-        }
     }
 
     pub(crate) fn judge(&self) -> Judge<'_> {
@@ -197,7 +188,7 @@ impl PlannedRun {
 
     /// Plays the plan in virtual time, and judges it.
     pub(crate) fn simulate(&self) -> ChaosResult {
-        let (mut run, outcome) = simulated::record(&self.simulation());
+        let (mut run, outcome) = simulated::record(&self.plan);
 
         let has_final_reads = run.operations.iter().any(|read| read.is_final);
         if outcome.violation.is_some() && !has_final_reads {

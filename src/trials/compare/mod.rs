@@ -24,11 +24,9 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 
-use crate::base::rules::MissingRules;
 use crate::base::types::{Config, Mode, RaftOptions};
 use crate::client::control::ControlClient;
 use crate::model::plan::Expect;
-use crate::sim::Simulation;
 use crate::trials::compare::findings::Findings;
 use crate::trials::compare::load::Load;
 use crate::trials::compare::trial::Trial;
@@ -53,7 +51,6 @@ pub fn setup(mode: Mode, nodes: usize) -> Setup {
         nodes,
         mode,
         safeguards: RaftOptions::default(),
-        missing_rules: MissingRules::default(),
         heartbeat,
         election_timeout: Config::default_election_timeout(heartbeat),
         write_timeout: WRITE_TIMEOUT,
@@ -93,7 +90,7 @@ pub fn simulated(
         let mut plan = scenario::plan_of(setup, Expect::Promised, seed);
         plan.scale.latency = LINK_DELAY_RANGE.0;
         plan.scale.jitter = LINK_DELAY_RANGE.1 - LINK_DELAY_RANGE.0;
-        let mut trial = Trial::new(SimulatedDriver::new(&Simulation::of(&plan.into())), setup);
+        let mut trial = Trial::new(SimulatedDriver::new(&plan.into()), setup);
         trial.time_calls(&mut findings).now_or_never().transpose()?;
         let result = trial.play(1, &mut findings).now_or_never();
         // In virtual time the future never has to wait.

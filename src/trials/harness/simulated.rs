@@ -10,13 +10,14 @@ use crate::base::sync::Mutex;
 use crate::base::types::{EntryId, NodeId, Role, Time};
 use crate::base::value::{Key, Value};
 use crate::model::faults::{DiskDamage, Fault, fault_text, of_links};
+use crate::model::plan::Plan;
 use crate::model::plan::{AdminOperation, Micros, NodeIndex, node_id, node_index, node_indexes};
 use crate::model::wire::data::Consistency;
 use crate::replica::kv::Condition;
 use crate::replica::protocol::{Node, Rejection, Reply, WriteOp};
 use crate::sim::recording::RunRecorder;
 use crate::sim::stepper::{ManualRequest, ManualResponse, Stepper};
-use crate::sim::{Simulation, TraceEvent, TraceEventKind};
+use crate::sim::{TraceEvent, TraceEventKind};
 use crate::trials::harness::cluster_driver::{
     ClusterDriver, FaultHandle, OperationKind, OperationResult, Precondition,
 };
@@ -64,35 +65,32 @@ pub(crate) struct SimulatedDriver {
 }
 
 impl SimulatedDriver {
-    pub(crate) fn new(simulation: &Simulation) -> SimulatedDriver {
-        SimulatedDriver::with_log(simulation, SimulationLog::default())
+    pub(crate) fn new(plan: &Arc<Plan>) -> SimulatedDriver {
+        SimulatedDriver::with_log(plan, SimulationLog::default())
     }
 
     /// Returns a driver that also records what people see in the nodes. `words` puts events into words.
-    pub(crate) fn recorded(
-        simulation: &Simulation,
-        words: fn(&Event) -> String,
-    ) -> SimulatedDriver {
-        let views = Some(RunRecorder::new(simulation, words));
+    pub(crate) fn recorded(plan: &Arc<Plan>, words: fn(&Event) -> String) -> SimulatedDriver {
+        let views = Some(RunRecorder::new(plan, words));
         let log = SimulationLog {
             views,
             ..SimulationLog::default()
         };
-        SimulatedDriver::with_log(simulation, log)
+        SimulatedDriver::with_log(plan, log)
     }
 
-    fn with_log(simulation: &Simulation, log: SimulationLog) -> SimulatedDriver {
+    fn with_log(plan: &Arc<Plan>, log: SimulationLog) -> SimulatedDriver {
         let data_slot = log.views.as_ref().map(RunRecorder::data_slot);
         let log = Arc::new(Mutex::new(log));
         let sink = log.clone();
         let sink = Box::new(move |moment| sink.lock().record(moment));
-        let stepper = Stepper::with_data(simulation, sink, data_slot);
+        let stepper = Stepper::with_data(plan, sink, data_slot);
         SimulatedDriver {
             stepper: RefCell::new(stepper),
             log,
             acknowledged: RefCell::default(),
-            timeout: simulation.plan.scale.write_timeout + 2_000_000,
-            missing_rules: simulation.missing_rules,
+            timeout: plan.scale.write_timeout + 2_000_000,
+            missing_rules: plan.raft_options.missing_rules,
         }
     }
 

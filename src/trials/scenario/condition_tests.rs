@@ -9,7 +9,6 @@ use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::model::faults::DiskDamage;
 use crate::model::plan::Expect;
-use crate::sim::Simulation;
 use crate::trials::harness::cluster_driver::{ClusterDriver, OperationKind};
 use crate::trials::harness::cluster_observation::Liveness;
 use crate::trials::harness::simulated::SimulatedDriver;
@@ -35,7 +34,7 @@ async fn truth_of(condition: &str, view: View) -> &'static str {
     let condition = scenario.steps[0].conditions().next().expect("a condition");
 
     let plan = Arc::new(plan_of(&scenario.setup, Expect::Promised, 1));
-    let driver = SimulatedDriver::new(&Simulation::of(&plan));
+    let driver = SimulatedDriver::new(&plan);
     let write = OperationKind::Put(Value::parse(b"1").expect("JSON"), None);
     driver.advance(SECOND).await;
     driver

@@ -146,7 +146,7 @@ impl ScenarioJudge<'_> {
             }
         }
         if self.played.ignores_invariants {
-            let why = if self.scenario.setup.missing_rules.is_empty() {
+            let why = if self.scenario.setup.safeguards.missing_rules.is_empty() {
                 NO_INVARIANTS
             } else {
                 NO_INVARIANTS_WITHOUT_RULE
@@ -269,8 +269,8 @@ impl ScenarioJudge<'_> {
 
     /// Whether no file can expect a violation of this entry. Without a rule of Raft, a term can have two leaders.
     fn is_invariant(&self, entry: &Entry) -> bool {
-        let is_unprotected =
-            entry.claim == Claim::OneLeader && !self.scenario.setup.missing_rules.is_empty();
+        let is_unprotected = entry.claim == Claim::OneLeader
+            && !self.scenario.setup.safeguards.missing_rules.is_empty();
 
         entry.role == Role::Invariant && !is_unprotected
     }

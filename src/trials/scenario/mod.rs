@@ -62,7 +62,6 @@ use crate::base::event::event_text::Lang;
 use crate::client::control::ControlClient;
 use crate::model::plan::{Expect, Micros, Plan, Scale};
 use crate::model::wire::time::TimePace;
-use crate::sim::Simulation;
 use crate::stores::StoreClients;
 use crate::trials::harness::live::LiveDriver;
 use crate::trials::harness::simulated::SimulatedDriver;
@@ -115,7 +114,7 @@ pub fn play_simulated(scenario: &Scenario, seed: u64, log: LogFn<'_>) -> PlayedS
 
     // The invariants of the nodes assume that enough disks survive and that no rule is missing. Their first violation
     // ends the simulation.
-    let breaks_assumptions = scenario.wipes_disks() || !setup.missing_rules.is_empty();
+    let breaks_assumptions = scenario.wipes_disks() || !setup.safeguards.missing_rules.is_empty();
     let ignores_invariants = scenario.verdict != ExpectedVerdict::Kept && breaks_assumptions;
     if ignores_invariants {
         driver.ignore_invariants();
@@ -133,11 +132,8 @@ pub fn play_simulated(scenario: &Scenario, seed: u64, log: LogFn<'_>) -> PlayedS
 }
 
 /// The promise is judged after the run, as on a live cluster. The simulator would stop at its violation.
-fn simulation_of(scenario: &Scenario, seed: u64) -> Simulation {
-    Simulation {
-        plan: Arc::new(plan_of(&scenario.setup, Expect::Promised, seed)),
-        missing_rules: scenario.setup.missing_rules,
-    }
+fn simulation_of(scenario: &Scenario, seed: u64) -> Arc<Plan> {
+    Arc::new(plan_of(&scenario.setup, Expect::Promised, seed))
 }
 
 /// Returns a plan without steps that describes the scenario's cluster, for the simulator and the

@@ -24,7 +24,6 @@ pub struct Setup {
     pub nodes: usize,
     pub mode: Mode,
     pub safeguards: RaftOptions,
-    pub(crate) missing_rules: MissingRules,
     pub heartbeat: Duration,
     pub election_timeout: Duration,
     pub write_timeout: Duration,
@@ -122,8 +121,8 @@ impl ClusterTable {
                 random_timeout: !value(&self.fixed_timeout).unwrap_or(false),
                 pre_vote: value(&self.pre_vote).unwrap_or(true),
                 check_quorum: value(&self.check_quorum).unwrap_or(true),
+                missing_rules: value(&self.without).unwrap_or_default(),
             },
-            missing_rules: value(&self.without).unwrap_or_default(),
             heartbeat,
             election_timeout,
             write_timeout: self

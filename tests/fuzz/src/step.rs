@@ -62,6 +62,7 @@ fn config(draw: &mut Draw) -> Config {
             random_timeout: switches & 2 == 0,
             pre_vote: switches & 4 == 0,
             check_quorum: switches & 8 == 0,
+            ..RaftOptions::default()
         },
         log_window: usize::from(switches >> 4),
         snapshot_every: (switches & 64 == 64).then_some(2),

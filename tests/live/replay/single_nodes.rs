@@ -36,7 +36,7 @@ fn start(
         disk: Box::new(MemoryDisk::new(DiskId(n as u64))),
         context: context.clone(),
     };
-    node_task::start(setup, DurableState::default(), 7)
+    node_task::start(setup, DurableState::default(), 7, None, Vec::new())
 }
 
 #[tokio::test(flavor = "multi_thread")]

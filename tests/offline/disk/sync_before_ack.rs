@@ -128,7 +128,13 @@ async fn complete_disks_in_order(order: [usize; 3]) {
             disk: Box::new(disk),
             context: context.clone(),
         };
-        nodes.push(node_task::start(setup, DurableState::default(), 7));
+        nodes.push(node_task::start(
+            setup,
+            DurableState::default(),
+            7,
+            None,
+            Vec::new(),
+        ));
     }
     // The first node starts an election at once. The others already run and wait for an election timeout.
     for (n, node) in nodes.iter().enumerate().rev() {

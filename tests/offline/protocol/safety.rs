@@ -461,9 +461,9 @@ fn other_modes() -> impl Strategy<Value = Mode> {
 
 fn any_safeguards() -> impl Strategy<Value = RaftOptions> {
     (any::<bool>(), any::<bool>()).prop_map(|(pre_vote, check_quorum)| RaftOptions {
-        random_timeout: true,
         pre_vote,
         check_quorum,
+        ..RaftOptions::default()
     })
 }
 

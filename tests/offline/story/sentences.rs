@@ -13,7 +13,7 @@ use super::plans::{BULLY_QUORUM, HEALED, LOWEST_ASYNC, With, generated, lost, qu
 
 /// Compares the explanation of a plan with the file of that name.
 fn assert_story(name: &str, plan: &Plan) {
-    let text = story(plan, &trace(plan)).join("\n") + "\n";
+    let text = story(plan, &trace(plan), usize::MAX).join("\n") + "\n";
     let file = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join(format!("tests/offline/story/sentences/{name}.txt"));
     if std::env::var_os("UPDATE_STORIES").is_some() {

@@ -91,7 +91,6 @@ impl Clusters<'_, '_> {
     fn boot(&self, setup: &Setup) -> Booting<'_> {
         let nodes = self.private.get().unwrap_or(&self.launch.nodes);
         let mut launch = temporary_cluster::launch(nodes.clone(), Some(setup), self.global);
-        launch.extras.missing_rules = self.launch.extras.missing_rules;
         launch.options.recorder = temporary_cluster::recorder(&launch.options, true);
 
         TemporaryCluster::boot(launch).boxed_local()
@@ -276,8 +275,8 @@ fn scenario_head(expect: Expect, flags: &StoreArgs, launch: &Launch, nodes: usiz
             ("check-quorum", json!(options.raft.check_quorum)),
         ]);
     }
-    if !launch.extras.missing_rules.is_empty() {
-        cluster.push(("without", json!(launch.extras.missing_rules)));
+    if !launch.options.raft.missing_rules.is_empty() {
+        cluster.push(("without", json!(launch.options.raft.missing_rules)));
     }
 
     let mut text = match expect {

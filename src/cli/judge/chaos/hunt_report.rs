@@ -78,7 +78,7 @@ impl<'a> HuntReport<'a> {
             hunt,
             private,
             store,
-            missing_rules: launch.extras.missing_rules,
+            missing_rules: launch.options.raft.missing_rules,
             version,
             left_out,
         }

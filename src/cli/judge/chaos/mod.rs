@@ -46,6 +46,7 @@ use crate::client::registry;
 use crate::external::launch::{Launch, Nodes};
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
+use crate::sim;
 use crate::trials::chaos::trial::{ChaosResult, PlannedRun};
 
 /// A run that has its verdict.
@@ -145,7 +146,7 @@ async fn run_chaos(
     judged
         .result
         .record
-        .note_missing_rules(judged.planned.missing_rules);
+        .note_missing_rules(judged.planned.plan.raft_options.missing_rules);
 
     // The boot may have changed the network.
     ending.name_network(judged.planned.store.as_ref(), Lang::En);
@@ -257,7 +258,7 @@ fn simulate(args: &Chaos, planned: PlannedRun) -> JudgedRun {
         let plan = &planned.plan;
         let words = Lang::En.recorded_words(plan.mode, plan.raft_options);
         let has_messages = true;
-        recorded = Some(planned.simulation().record(words, has_messages));
+        recorded = Some(sim::recording::record(plan, words, has_messages));
     }
     JudgedRun {
         planned,

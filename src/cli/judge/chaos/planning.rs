@@ -36,7 +36,6 @@ pub(super) struct ClusterConfig {
     nodes: usize,
     /// Only its mode, its timers, `raft` and `snapshot_every` count.
     options: ClusterOptions,
-    missing_rules: MissingRules,
     /// `None`: the built-in store.
     pub(super) store: Option<StoreInfo>,
 }
@@ -48,7 +47,6 @@ impl ClusterConfig {
         Ok(ClusterConfig {
             nodes: layout.nodes.len(),
             options: launch.options.clone(),
-            missing_rules: launch.extras.missing_rules,
             store: None,
         })
     }
@@ -70,13 +68,13 @@ impl ClusterConfig {
                 random_timeout: reported.random_timeout,
                 pre_vote: reported.pre_vote,
                 check_quorum: reported.check_quorum,
+                missing_rules: reported.without,
             };
         }
 
         Ok(ClusterConfig {
             nodes: info.nodes.len(),
             options,
-            missing_rules: info.missing_rules(),
             store,
         })
     }
@@ -130,7 +128,8 @@ impl PlannedRun {
 
     pub(super) fn name(&self, is_simulated: bool) -> String {
         // Only the built-in store can lack a rule.
-        let store = self.missing_rules.describe_mode(self.store_name());
+        let missing = self.plan.raft_options.missing_rules;
+        let store = missing.describe_mode(self.store_name());
 
         run_name(&store, self.plan.nodes, self.plan.seed, is_simulated)
     }
@@ -169,7 +168,6 @@ fn make_plan(args: &Chaos, config: ClusterConfig) -> Result<(PlannedRun, Vec<Str
 
     let planned = PlannedRun {
         plan: Arc::new(generated.plan),
-        missing_rules: config.missing_rules,
         duplicates: store.duplicates(),
         store: config.store,
         left_out: generated.left_out,

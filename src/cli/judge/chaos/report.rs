@@ -158,8 +158,7 @@ impl ChaosReport<'_> {
             return CommandLine::new("manual").arg("hunt");
         }
 
-        let mode =
-            ModeFlags::command_line(plan.mode, plan.raft_options, self.planned.missing_rules);
+        let mode = ModeFlags::command_line(plan.mode, plan.raft_options);
         let nodes = plan.nodes.min(MAX_NODES);
         hunt.option_with_flags("up", &format!("{mode} --nodes {nodes}"))
     }

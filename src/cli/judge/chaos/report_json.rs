@@ -73,7 +73,7 @@ impl ChaosReport<'_> {
             command_exit_code: result.command_status.map(exit_code),
             expect: name_of(planned.plan.expect),
             mode: store.is_none().then(|| planned.store_name()),
-            without: planned.missing_rules,
+            without: planned.plan.raft_options.missing_rules,
             engine: store.map(|store| store.engine.as_str()),
             consistency: args.consistency(),
             nodes: planned.plan.nodes,

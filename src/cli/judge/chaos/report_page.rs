@@ -8,6 +8,7 @@ use crate::cli::shared::report::{explanation_text, to_sentence, write_facts};
 use crate::front::views::chaos::RunPage;
 use crate::front::views::intervals::MAX_OPERATIONS;
 use crate::front::views::page::Tone;
+use crate::sim;
 use crate::trials::chaos::run_facts::effective_faults;
 
 impl ChaosReport<'_> {
@@ -31,7 +32,7 @@ impl ChaosReport<'_> {
         // A running cluster may record nothing.
         let recording = match &self.recorded {
             Some(recorded) => recorded.clone(),
-            None => self.planned.simulation().record_without_views(),
+            None => sim::recording::without_views(&self.planned.plan),
         };
         page.saved(recording)
     }

@@ -191,11 +191,7 @@ struct RawRun {
 impl Experiment<'_> {
     fn announce(&self, nodes: &Nodes, global: &GlobalArgs) {
         let store = match nodes {
-            Nodes::BuiltIn | Nodes::Servers(_) => self
-                .scenario
-                .setup
-                .missing_rules
-                .describe_mode(self.plan.mode),
+            Nodes::BuiltIn | Nodes::Servers(_) => self.plan.describe_mode(),
             Nodes::Sites(sites) => sites.to_string(),
             Nodes::Processes(spec) => spec.recipe.name.clone(),
         };
@@ -244,7 +240,6 @@ impl Experiment<'_> {
 
         let needs_recording = self.args.html.is_some() || self.scenario.reads_logs();
         let mut launch = temporary_cluster::launch(nodes, Some(&self.scenario.setup), global);
-        launch.extras.missing_rules = self.scenario.setup.missing_rules;
         launch.options.data_dir = data_dir;
         launch.options.recorder = temporary_cluster::recorder(&launch.options, needs_recording);
 
@@ -294,7 +289,7 @@ impl Experiment<'_> {
             judge.withdraw_failure(record);
         }
         judge.doubt_duplicates(record);
-        record.note_missing_rules(scenario.setup.missing_rules);
+        record.note_missing_rules(scenario.setup.safeguards.missing_rules);
 
         ScenarioReport {
             experiment: self,

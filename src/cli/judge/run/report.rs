@@ -17,7 +17,7 @@ use crate::front::views::chaos::RunPage;
 use crate::front::views::page::Tone;
 use crate::model::plan::Expect;
 use crate::model::wire::store::StoreInfo;
-use crate::sim::Simulation;
+use crate::sim;
 use crate::trials::chaos::verdict::Judge;
 use crate::trials::record::{Gap, Verdict};
 use crate::trials::scenario::verdict::ScenarioOutcome;
@@ -145,7 +145,7 @@ impl ScenarioReport<'_> {
         let mut lines = vec![self.headline()];
         lines.extend(self.hint());
         lines.extend(report::describe_missing_rules(
-            self.experiment.scenario.setup.missing_rules,
+            self.experiment.scenario.setup.safeguards.missing_rules,
         ));
         lines.push(match self.unexpected_losses() {
             Some(_) => format!("  all steps went as written: {facts}"),
@@ -219,7 +219,7 @@ impl ScenarioReport<'_> {
                 .iter()
                 .map(|source| format!("After {source}.")),
         );
-        let missing = report::describe_missing_rules(scenario.setup.missing_rules);
+        let missing = report::describe_missing_rules(scenario.setup.safeguards.missing_rules);
         why.extend(missing.map(|line| to_sentence(line.trim_start())));
         why.extend(self.reasons().iter().map(|reason| to_sentence(reason)));
         why.extend(self.checks().iter().map(|line| to_sentence(line)));
@@ -245,12 +245,8 @@ impl ScenarioReport<'_> {
             repeat_command: &self.repeat_command(),
         };
 
-        let simulation = Simulation {
-            plan: plan.clone(),
-            missing_rules: scenario.setup.missing_rules,
-        };
         let recording = self.played.recording.clone();
-        page.saved(recording.unwrap_or_else(|| simulation.record_without_views()))
+        page.saved(recording.unwrap_or_else(|| sim::recording::without_views(plan)))
     }
 
     fn page_headline(&self) -> String {
@@ -319,8 +315,8 @@ impl ScenarioReport<'_> {
             "steps": self.played.steps,
             "schedules": self.played.schedules,
         });
-        if !scenario.setup.missing_rules.is_empty() {
-            json["without"] = json!(scenario.setup.missing_rules);
+        if !scenario.setup.safeguards.missing_rules.is_empty() {
+            json["without"] = json!(scenario.setup.safeguards.missing_rules);
         }
         json
     }

@@ -10,12 +10,13 @@ use crate::cli::shared::{CliError, GlobalArgs, report};
 use crate::front::page;
 use crate::front::views::story::{Sentence, SentenceKind};
 use crate::front::views::{spacetime, story};
+use crate::model::plan::Plan;
 use crate::model::recording::append_lines;
-use crate::sim::{SHORT, SeedViolation, Simulation, THOROUGH, TraceEvent, events_of, trace_lines};
+use crate::sim::{self, SHORT, SeedViolation, THOROUGH, TraceEvent, events_of, trace_lines};
 
 /// A run with all its events.
 pub(super) struct InspectedRun {
-    pub(super) simulation: Simulation,
+    pub(super) plan: Arc<Plan>,
     /// Number of events before the run was shrunk.
     pub(super) original_events: usize,
     trace: Vec<TraceEvent>,
@@ -24,34 +25,31 @@ pub(super) struct InspectedRun {
 impl InspectedRun {
     /// Shrinks a failing run until `stop` is set. Returns `None` if the run does not fail.
     pub(super) fn shrunk(
-        original: &Simulation,
+        original: &Arc<Plan>,
         thoroughly: bool,
         stop: &AtomicBool,
     ) -> Option<InspectedRun> {
         let max_runs = if thoroughly { THOROUGH } else { SHORT };
-        let shrunk = Simulation {
-            plan: original.shrink(max_runs, stop)?.plan,
-            missing_rules: original.missing_rules,
-        };
+        let shrunk = sim::shrink(original, max_runs, stop)?.plan;
 
         Some(InspectedRun {
             trace: record_trace(&shrunk),
-            simulation: shrunk,
-            original_events: events_of(&original.plan),
+            plan: shrunk,
+            original_events: events_of(original),
         })
     }
 
     /// Records a run without shrinking it.
-    pub(super) fn whole(simulation: &Simulation) -> InspectedRun {
+    pub(super) fn whole(plan: &Arc<Plan>) -> InspectedRun {
         InspectedRun {
-            simulation: simulation.clone(),
-            original_events: events_of(&simulation.plan),
-            trace: record_trace(simulation),
+            plan: plan.clone(),
+            original_events: events_of(plan),
+            trace: record_trace(plan),
         }
     }
 
     pub(super) fn events(&self) -> usize {
-        events_of(&self.simulation.plan)
+        events_of(&self.plan)
     }
 
     /// Returns the lines of the trace, without messages.
@@ -65,11 +63,7 @@ impl InspectedRun {
 
     /// Explains the run in sentences, with their times.
     pub(super) fn timed_sentences(&self, width: usize) -> Vec<String> {
-        let Simulation {
-            plan,
-            missing_rules,
-        } = &self.simulation;
-        story::story_within(plan, *missing_rules, &self.trace, width)
+        story::story(&self.plan, &self.trace, width)
     }
 
     /// Explains the run in sentences, without times.
@@ -79,11 +73,7 @@ impl InspectedRun {
     }
 
     fn tell(&self) -> Vec<Sentence> {
-        let Simulation {
-            plan,
-            missing_rules,
-        } = &self.simulation;
-        story::tell_without(plan, *missing_rules, &self.trace)
+        story::tell(&self.plan, &self.trace)
     }
 
     /// Writes a page with a drawing of the run. `command` repeats the run before it was shrunk.
@@ -100,17 +90,11 @@ impl InspectedRun {
 
     /// Returns the recording of the run, with its story and its messages.
     fn record(&self, heading: &spacetime::Heading) -> String {
-        let Simulation {
-            plan,
-            missing_rules,
-        } = &self.simulation;
+        let plan = &self.plan;
         let words = Lang::En.recorded_words(plan.mode, plan.raft_options);
 
-        let mut text = self.simulation.record(words, false);
-        append_lines(
-            &mut text,
-            &spacetime::typed_records(heading, plan, *missing_rules, &self.trace),
-        );
+        let mut text = sim::recording::record(plan, words, false);
+        append_lines(&mut text, &spacetime::records(heading, plan, &self.trace));
         text
     }
 
@@ -121,15 +105,8 @@ impl InspectedRun {
             .into_iter()
             .find(|sentence| sentence.tone == SentenceKind::Broken);
 
-        let Simulation {
-            plan,
-            missing_rules,
-        } = &self.simulation;
-        let name = format!(
-            "{}, seed {}",
-            missing_rules.describe_mode(plan.mode),
-            plan.seed
-        );
+        let plan = &self.plan;
+        let name = format!("{}, seed {}", plan.describe_mode(), plan.seed);
         let title = match violation {
             Some(violation) if violation.is_liveness_violation() => format!("{name}: stuck"),
             Some(_) => format!("{name}: unsafe"),
@@ -154,11 +131,11 @@ impl InspectedRun {
     }
 }
 
-fn record_trace(simulation: &Simulation) -> Vec<TraceEvent> {
+fn record_trace(plan: &Arc<Plan>) -> Vec<TraceEvent> {
     let trace = Arc::new(Mutex::new(Vec::new()));
     let sink = trace.clone();
     let record = move |event| sink.lock().push(event);
-    simulation.run(Some(Box::new(record)));
+    sim::run(plan, Some(Box::new(record)));
 
     let mut trace = trace.lock();
     std::mem::take(&mut *trace)

@@ -52,24 +52,18 @@ impl From<ControlError> for Misfit {
 /// `search` is the command that has found the counterexample.
 pub(super) async fn translate(
     bounds: &Bounds,
-    missing: MissingRules,
     violation: &Counterexample,
-    steps: &[PathStep],
     search: &str,
     global: &GlobalArgs,
 ) -> Result<Translation, CliError> {
-    let cluster = start(bounds, missing, global).await?;
-    let translation = write_script(&cluster, violation, steps, search).await;
+    let cluster = start(bounds, global).await?;
+    let translation = write_script(&cluster, violation, search).await;
 
     cluster.stop().await;
     Ok(translation)
 }
 
-async fn start(
-    bounds: &Bounds,
-    missing: MissingRules,
-    global: &GlobalArgs,
-) -> Result<TemporaryCluster, CliError> {
+async fn start(bounds: &Bounds, global: &GlobalArgs) -> Result<TemporaryCluster, CliError> {
     // With random timeouts, a stepped cluster begins as if it had restarted. The nodes of the model are a new cluster.
     let raft_options = RaftOptions {
         random_timeout: bounds.mode.election != Election::Raft,
@@ -78,7 +72,7 @@ async fn start(
     let flags = format!(
         "--nodes {} {}",
         bounds.nodes,
-        ModeFlags::command_line(bounds.mode, raft_options, missing)
+        ModeFlags::command_line(bounds.mode, raft_options)
     );
 
     let words = format!("{flags} --time stopped --seed 1");
@@ -96,7 +90,6 @@ async fn start(
 async fn write_script(
     cluster: &TemporaryCluster,
     violation: &Counterexample,
-    steps: &[PathStep],
     search: &str,
 ) -> Translation {
     let journal = cluster.host().core().net.journal();
@@ -104,7 +97,7 @@ async fn write_script(
 
     let mut script = Script::default();
     let mut written = 0;
-    for (number, step) in (1..).zip(steps) {
+    for (number, step) in (1..).zip(&violation.steps) {
         let played = play(cluster, step).await;
         played
             .map_err(|Misfit(why)| format!("a live cluster cannot express step {number}: {why}"))?;

@@ -25,6 +25,7 @@ use clap::Args;
 use signal_hook::consts::{SIGINT, SIGTERM};
 
 use crate::base::rules::MissingRules;
+use crate::base::types::{Mode, RaftOptions};
 use crate::cli::judge::sim::forms::{SEARCH_ONLY, SeparateForms};
 use crate::cli::judge::sim::report::SearchReport;
 use crate::cli::judge::sim::resume::SearchFile;
@@ -35,10 +36,9 @@ use crate::cli::shared::files::{Files, Output};
 use crate::cli::shared::mode_args::{ModeFlags, RuleFlags};
 use crate::cli::shared::progress::{NOTE_INTERVAL, ProgressLine};
 use crate::cli::shared::{CliError, GlobalArgs, slow_build};
+use crate::model::plan::Plan;
 use crate::model::plan::{Expect, Micros};
-use crate::sim::{
-    SeedViolation, Simulation, Tally, TraceEvent, restates_missing_rule, trace_lines,
-};
+use crate::sim::{self, SeedViolation, Tally, TraceEvent, restates_missing_rule, trace_lines};
 
 /// Simulate the protocol in virtual time under random faults
 ///
@@ -158,6 +158,15 @@ fn files(args: &Sim) -> Files {
     files
 }
 
+impl Sim {
+    /// Returns the parts of Raft that the flags leave to `mode`.
+    fn raft_options(&self, mode: Mode) -> Result<RaftOptions, CliError> {
+        let mut options = self.mode.raft_options(mode)?;
+        options.missing_rules = self.rules.missing_rules(mode)?;
+        Ok(options)
+    }
+}
+
 fn simulate(args: &Sim, global: &GlobalArgs) -> Result<Summary, CliError> {
     if args.trace && global.json {
         return Err(
@@ -175,8 +184,8 @@ fn simulate(args: &Sim, global: &GlobalArgs) -> Result<Summary, CliError> {
 
     let config = SearchConfig::from_args(args)?;
     if let Some(seed) = args.seed {
-        let simulation = config.search.simulation(seed);
-        return run_one(args, global, &simulation, Some(&config));
+        let plan = config.plan(seed);
+        return run_one(args, global, &plan, Some(&config));
     }
 
     slow_build::note(global);
@@ -187,21 +196,20 @@ fn simulate(args: &Sim, global: &GlobalArgs) -> Result<Summary, CliError> {
 fn run_one(
     args: &Sim,
     global: &GlobalArgs,
-    simulation: &Simulation,
+    plan: &Arc<Plan>,
     config: Option<&SearchConfig>,
 ) -> Result<Summary, CliError> {
     let is_closed = Arc::new(AtomicBool::new(false));
     let sink = args.trace.then(|| trace_printer(is_closed.clone()));
-    let outcome = simulation.run(sink);
+    let outcome = sim::run(plan, sink);
 
-    let plan = &simulation.plan;
     let mut tally = Tally::from(plan.seed);
     tally.add(plan, &outcome);
     let report = SearchReport {
         args,
         global,
         config,
-        missing_rules: simulation.missing_rules,
+        missing_rules: plan.raft_options.missing_rules,
         tally: &tally,
         is_complete: true,
     };
@@ -257,7 +265,8 @@ fn run_many(args: &Sim, global: &GlobalArgs, config: &SearchConfig) -> Result<Su
             file.save_if_due(tally);
         }
     };
-    config.search.run(
+    sim::run_seeds(
+        &config.options,
         seeds,
         jobs(args),
         args.until_found,
@@ -270,14 +279,15 @@ fn run_many(args: &Sim, global: &GlobalArgs, config: &SearchConfig) -> Result<Su
     // The report is printed even if the progress cannot be saved.
     let save_error = file.and_then(|file| file.save(&tally).err());
 
-    put_harm_first(&mut tally.violations, config.search.missing_rules);
+    let missing_rules = config.options.raft_options.missing_rules;
+    put_harm_first(&mut tally.violations, missing_rules);
 
     let is_found = args.until_found && !tally.violations.is_empty();
     let report = SearchReport {
         args,
         global,
         config: Some(config),
-        missing_rules: config.search.missing_rules,
+        missing_rules,
         tally: &tally,
         is_complete: tally.next >= seeds.end || is_found,
     };

@@ -14,6 +14,7 @@ use crate::base::rules::{MissingRules, Rule};
 use crate::base::shell::quote_path;
 use crate::base::text::format_number;
 use crate::base::types::Mode;
+use crate::base::types::RaftOptions;
 use crate::base::wrap;
 use crate::cli::judge::sim::model_check_report::ModelCheckReport;
 use crate::cli::judge::sim::{Sim, live_counterexample, stop_flag, with_error};
@@ -23,9 +24,7 @@ use crate::cli::shared::mode_args::ModeFlags;
 use crate::cli::shared::progress::ProgressLine;
 use crate::cli::shared::report::BROKEN;
 use crate::cli::shared::{CliError, GlobalArgs, out, output_file, runtime};
-use crate::sim::model_check::{
-    Bounds, Explored, Invariant, PathStep, SearchDetails, SearchEnd, explore_in_detail,
-};
+use crate::sim::model_check::{Bounds, Explored, Invariant, SearchEnd, explore};
 
 const DEFAULT_NODES: u8 = 3;
 
@@ -76,21 +75,18 @@ impl ModelCheckArgs {
 }
 
 pub(super) fn run(args: &Sim, global: &GlobalArgs) -> Result<Summary, CliError> {
-    let missing_rules = missing_rules(args)?;
-    let bounds = bounds(args, missing_rules)?;
-    let SearchDetails { found, path, empty } = search(&bounds, missing_rules, global)?;
+    let bounds = bounds(args)?;
+    let found = search(&bounds, global)?;
 
     let report = ModelCheckReport {
         bounds: &bounds,
-        missing_rules,
         found: &found,
-        empty: &empty,
     };
     let mut lines = report.lines();
 
     // The report is printed even if the script cannot be written.
     let mut error = None;
-    match keep(&report, args.keep.as_deref(), &path, global) {
+    match keep(&report, args.keep.as_deref(), global) {
         Ok(line) => lines.extend(line),
         Err(failure) => error = Some(failure),
     }
@@ -110,15 +106,11 @@ pub(super) fn run(args: &Sim, global: &GlobalArgs) -> Result<Summary, CliError> 
 }
 
 /// Runs the model checker, and shows its progress.
-fn search(
-    bounds: &Bounds,
-    missing: MissingRules,
-    global: &GlobalArgs,
-) -> Result<SearchDetails, CliError> {
+fn search(bounds: &Bounds, global: &GlobalArgs) -> Result<Explored, CliError> {
     let stop = stop_flag()?;
     let progress = ProgressLine::new(global);
 
-    let details = explore_in_detail(bounds, missing, &mut |found| {
+    let found = explore(bounds, &mut |found| {
         let depth = found.depth;
         progress.show(|| format!("{}, {depth} steps deep", progress_line(found, &progress)));
 
@@ -130,22 +122,27 @@ fn search(
     });
 
     // The totals take the place of the progress line, which disappears when it is dropped.
-    let totals = progress_line(&details.found, &progress);
+    let totals = progress_line(&found, &progress);
     drop(progress);
     if !global.quiet {
         let _ = writeln!(std::io::stderr().lock(), "{}", wrap::for_stderr(&totals));
     }
-    Ok(details)
+    Ok(found)
 }
 
-fn missing_rules(args: &Sim) -> Result<MissingRules, CliError> {
-    let mode = args.mode.mode(None);
-    let missing = args.rules.missing_rules(mode)?;
-    if !missing.contains(Rule::NoOp) {
-        return Ok(missing);
+/// Returns the options of Raft, unless the search cannot honour them.
+fn raft_options(args: &Sim, mode: Mode) -> Result<RaftOptions, CliError> {
+    let options = args.raft_options(mode)?;
+    if !options.random_timeout {
+        let problem = "--fixed-timeout has no effect with --exhaustive, \
+            where a timeout can happen at any time";
+        return Err(CliError::usage(problem).hint("leave it out"));
+    }
+    if !options.missing_rules.contains(Rule::NoOp) {
+        return Ok(options);
     }
 
-    let flags = ModeFlags::command_line(mode, args.mode.raft_options(mode)?, missing);
+    let flags = ModeFlags::command_line(mode, options);
     let problem =
         "--exhaustive cannot run without no-op: that rule protects reads, and the search has none";
     let hint = format!(
@@ -170,17 +167,12 @@ pub(super) fn default_bounds(mode: Mode, missing: MissingRules) -> Bounds {
     bounds
 }
 
-fn bounds(args: &Sim, missing: MissingRules) -> Result<Bounds, CliError> {
+fn bounds(args: &Sim) -> Result<Bounds, CliError> {
     let mode = args.mode.mode(None);
-    let raft_options = args.mode.raft_options(mode)?;
-    if !raft_options.random_timeout {
-        let problem = "--fixed-timeout has no effect with --exhaustive, \
-            where a timeout can happen at any time";
-        return Err(CliError::usage(problem).hint("leave it out"));
-    }
+    let raft_options = raft_options(args, mode)?;
 
     let flags = &args.exhaustive;
-    let defaults = default_bounds(mode, missing);
+    let defaults = default_bounds(mode, raft_options.missing_rules);
     let mut bounds = Bounds {
         nodes: args.nodes.unwrap_or(DEFAULT_NODES).into(),
         depth: flags.depth,
@@ -215,7 +207,6 @@ fn progress_line(found: &Explored, progress: &ProgressLine) -> String {
 fn keep(
     report: &ModelCheckReport<'_>,
     file: Option<&Path>,
-    path: &[PathStep],
     global: &GlobalArgs,
 ) -> Result<Option<String>, CliError> {
     let Some(violation) = &report.found.violation else {
@@ -232,14 +223,7 @@ fn keep(
     let search = report.command();
     let mut line = None;
     runtime::serve(Box::pin(async {
-        let translation = live_counterexample::translate(
-            report.bounds,
-            report.missing_rules,
-            violation,
-            path,
-            &search,
-            global,
-        );
+        let translation = live_counterexample::translate(report.bounds, violation, &search, global);
 
         match translation.await? {
             Ok(script) => {

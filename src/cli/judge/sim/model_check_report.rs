@@ -18,9 +18,7 @@ use crate::trials::record::{BrokenPromise, Claim, Evidence, Finding, Record};
 
 pub(super) struct ModelCheckReport<'a> {
     pub(super) bounds: &'a Bounds,
-    pub(super) missing_rules: MissingRules,
     pub(super) found: &'a Explored,
-    pub(super) empty: &'a [EmptyInvariant],
 }
 
 /// The JSON. [`Explored`] explains the counts.
@@ -62,10 +60,14 @@ struct Limits {
 struct ModelCheckViolation<'a> {
     invariant: String,
     what: &'a str,
-    story: &'a [String],
+    story: Vec<&'a str>,
 }
 
 impl ModelCheckReport<'_> {
+    fn missing_rules(&self) -> MissingRules {
+        self.bounds.raft_options.missing_rules
+    }
+
     pub(super) fn record(&self) -> Record {
         let mut record = Record::default();
         record.require(Claim::Invariants, self.invariants());
@@ -74,7 +76,7 @@ impl ModelCheckReport<'_> {
             let finding = Finding::unobserved("the search was interrupted");
             record.require(Claim::Completion, finding);
         }
-        if !self.missing_rules.is_empty() && self.found.violation.is_none() {
+        if !self.missing_rules().is_empty() && self.found.violation.is_none() {
             record.note_untested(Claim::MissingRules, self.advice_beyond_bounds());
         }
         record
@@ -87,20 +89,16 @@ impl ModelCheckReport<'_> {
         format!(
             "Raft is unsafe without {}, but the harm can need more nodes or steps than this search had; \
             try random runs: {random}; or see: cluster manual rules",
-            self.missing_rules
+            self.missing_rules()
         )
     }
 
     fn mode_flags(&self) -> String {
-        ModeFlags::command_line(
-            self.bounds.mode,
-            self.bounds.raft_options,
-            self.missing_rules,
-        )
+        ModeFlags::command_line(self.bounds.mode, self.bounds.raft_options)
     }
 
     fn default_bounds(&self) -> Bounds {
-        default_bounds(self.bounds.mode, self.missing_rules)
+        default_bounds(self.bounds.mode, self.missing_rules())
     }
 
     fn invariants(&self) -> Finding {
@@ -125,14 +123,19 @@ impl ModelCheckReport<'_> {
     /// Returns the invariants that the search has checked, and that are not empty.
     fn proved(&self) -> Vec<Invariant> {
         let mut proved = self.bounds.invariants.clone();
-        proved.retain(|invariant| self.empty.iter().all(|empty| empty.invariant != *invariant));
+        proved.retain(|invariant| {
+            self.found
+                .empty
+                .iter()
+                .all(|empty| empty.invariant != *invariant)
+        });
         proved
     }
 
     /// Names the invariants that are empty, and those that were not asked for.
     fn limits(&self) -> Vec<String> {
         let mut limits = Vec::new();
-        for EmptyInvariant { invariant, why } in self.empty {
+        for EmptyInvariant { invariant, why } in &self.found.empty {
             limits.push(format!("{invariant} is empty, because {why}"));
         }
 
@@ -142,7 +145,7 @@ impl ModelCheckReport<'_> {
             let is_default = self.bounds.invariants == self.default_bounds().invariants;
             let why = if !is_default {
                 "--invariant leaves out"
-            } else if self.missing_rules.is_empty() {
+            } else if self.missing_rules().is_empty() {
                 "the mode does not promise"
             } else {
                 "by default, --without leaves out"
@@ -163,7 +166,7 @@ impl ModelCheckReport<'_> {
             SearchEnd::Exhausted | SearchEnd::Depth if proved.is_empty() => {
                 "proved within these bounds: nothing, because each invariant is empty"
             }
-            SearchEnd::Exhausted | SearchEnd::Depth if !self.missing_rules.is_empty() => {
+            SearchEnd::Exhausted | SearchEnd::Depth if !self.missing_rules().is_empty() => {
                 "no violation within these bounds, which does not make it safe"
             }
             SearchEnd::Exhausted | SearchEnd::Depth => {
@@ -244,14 +247,14 @@ impl ModelCheckReport<'_> {
     }
 
     pub(super) fn lines(&self) -> Vec<String> {
-        let mode = self.missing_rules.describe_mode(self.bounds.mode);
+        let mode = self.missing_rules().describe_mode(self.bounds.mode);
         let nodes = self.bounds.nodes;
 
         let mut lines = vec![format!(
             "{mode}, {nodes} nodes, exhaustive search: {}",
             self.verdict()
         )];
-        lines.extend(describe_missing_rules(self.missing_rules));
+        lines.extend(describe_missing_rules(self.missing_rules()));
         lines.extend([
             format!("  {}", self.describe_bounds()),
             format!("  {}", self.describe_states()),
@@ -307,7 +310,7 @@ impl ModelCheckReport<'_> {
             violation.steps.len()
         ));
 
-        for (number, step) in (1..).zip(&violation.steps) {
+        for (number, step) in (1..).zip(violation.sentences()) {
             lines.push(format!("    {number:>2}. {step}"));
         }
         lines.push(repeat_line_with_version(&self.command()));
@@ -318,13 +321,13 @@ impl ModelCheckReport<'_> {
         let violations = found.violation.iter().map(|violation| ModelCheckViolation {
             invariant: violation.invariant.to_string(),
             what: &violation.why,
-            story: &violation.steps,
+            story: violation.sentences(),
         });
 
         ModelCheckSummary {
             version: env!("CARGO_PKG_VERSION"),
             command: self.command(),
-            without: self.missing_rules,
+            without: self.missing_rules(),
             verdict: match found.end {
                 SearchEnd::Exhausted | SearchEnd::Depth => "proved",
                 SearchEnd::Violated => "unsafe",

@@ -21,7 +21,7 @@ use crate::cli::shared::report::{
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::front::views::junit::TestCase;
 use crate::model::plan::Plan;
-use crate::sim::{Coverage, Exemption, SeedViolation, Simulation, Tally, words};
+use crate::sim::{Coverage, Exemption, SeedViolation, Tally, words};
 use crate::trials::record::{BrokenPromise, Claim, Evidence, Finding, Record};
 
 /// In a search of so many seeds, every expected case must have happened.
@@ -126,7 +126,7 @@ impl SearchReport<'_> {
     fn headline(&self, plan: Option<&Arc<Plan>>) -> String {
         let verdict = self.verdict();
         if let Some(plan) = plan {
-            let mode = self.missing_rules.describe_mode(plan.mode);
+            let mode = plan.describe_mode();
             let name = run_name(&mode, plan.nodes, plan.seed, false);
             return format!("{name}: {verdict}\n  {}", words::drawn(plan));
         }
@@ -161,7 +161,7 @@ impl SearchReport<'_> {
             return Some("no run has tested the promise of --expect".to_owned());
         }
 
-        let options = &self.config?.search.options;
+        let options = &self.config?.options;
         if let Some(why) = self.tally.too_quiet(options) {
             return Some(why);
         }
@@ -186,20 +186,16 @@ impl SearchReport<'_> {
         violation: Option<&SeedViolation>,
         plan: Option<&Arc<Plan>>,
     ) -> Result<Option<InspectedRun>, CliError> {
-        let single = plan.map(|plan| Simulation {
-            plan: plan.clone(),
-            missing_rules: self.missing_rules,
-        });
         let Some(violation) = violation else {
             if !self.needs_inspected_run() {
                 return Ok(None);
             }
-            return Ok(single.as_ref().map(InspectedRun::whole));
+            return Ok(plan.map(InspectedRun::whole));
         };
 
-        let failing = match (single, self.config) {
-            (Some(single), _) => single,
-            (None, Some(config)) => config.search.simulation(violation.seed),
+        let failing = match (plan, self.config) {
+            (Some(plan), _) => plan.clone(),
+            (None, Some(config)) => config.plan(violation.seed),
             (None, None) => return Ok(None),
         };
 
@@ -207,7 +203,7 @@ impl SearchReport<'_> {
         let note = format!(
             "removing events from seed {} that are not needed for the failure; \
             Ctrl-C ends this early",
-            failing.plan.seed
+            failing.seed
         );
         out::note(self.global, &note);
         Ok(InspectedRun::shrunk(&failing, self.args.shrink, &stop))
@@ -302,7 +298,7 @@ impl SearchReport<'_> {
         }
 
         if let Some(config) = self.config {
-            for coverage in self.tally.missing_coverage(&config.search.options) {
+            for coverage in self.tally.missing_coverage(&config.options) {
                 lines.push(format!(
                     "  never happened, although these faults can cause it: {}",
                     coverage.text()
@@ -339,7 +335,7 @@ impl SearchReport<'_> {
                 "  {which}shrunk to {} of {} events, on {} nodes:",
                 run.events(),
                 format_number(run.original_events as u64),
-                run.simulation.plan.nodes
+                run.plan.nodes
             ));
             self.describe_story(run, lines);
         }
@@ -380,15 +376,10 @@ impl SearchReport<'_> {
     ) -> Result<(), CliError> {
         if let (Some(file), Some(violation)) = (&self.args.keep, violation) {
             let command = self.command(violation.seed);
-            resume::save_run(file, &command, &violation.invariant, &run.simulation)?;
+            resume::save_run(file, &command, &violation.invariant, &run.plan)?;
         }
         if let Some(file) = &self.args.html {
-            run.draw(
-                file,
-                violation,
-                &self.command(run.simulation.plan.seed),
-                self.global,
-            )?;
+            run.draw(file, violation, &self.command(run.plan.seed), self.global)?;
         }
         Ok(())
     }

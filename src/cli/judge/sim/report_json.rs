@@ -128,7 +128,7 @@ impl SearchReport<'_> {
             return Vec::new();
         };
 
-        let missing = self.tally.missing_coverage(&config.search.options);
+        let missing = self.tally.missing_coverage(&config.options);
         missing.into_iter().map(Coverage::text).collect()
     }
 

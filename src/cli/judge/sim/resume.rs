@@ -18,7 +18,7 @@ use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::{CliError, out, output_file};
 use crate::model::plan::Plan;
 use crate::os::text_file;
-use crate::sim::{Simulation, Tally};
+use crate::sim::Tally;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -65,16 +65,6 @@ struct SavedRun {
     plan: Plan,
     #[serde(default, skip_serializing_if = "MissingRules::is_empty")]
     without: MissingRules,
-}
-
-impl SavedRun {
-    fn validate(&self) -> Result<(), String> {
-        let mode = self.plan.mode;
-        if !self.without.is_empty() && !mode.is_linearizable() {
-            return Err(format!("{mode} cannot run without {}", self.without));
-        }
-        self.plan.validate()
-    }
 }
 
 /// The file of `--resume`, while its search runs.
@@ -211,35 +201,35 @@ fn check_seeds(tally: &Tally, seeds: &Range<u64>) -> Result<(), String> {
     Ok(())
 }
 
-pub(super) fn read_run(file: &Path) -> Result<Simulation, CliError> {
+pub(super) fn read_run(file: &Path) -> Result<Arc<Plan>, CliError> {
     let text = text_file::read(file).map_err(CliError::usage)?;
     let saved: SavedRun =
         serde_json::from_str(&text).map_err(|error| foreign_file(file, &error))?;
 
-    saved.validate().map_err(|why| {
+    let mut plan = saved.plan;
+    plan.raft_options.missing_rules = saved.without;
+
+    plan.validate().map_err(|why| {
         let name = file.display();
         CliError::usage(format!("{name} cannot be run: {why}"))
             .hint("--replay needs a file that --keep has written")
     })?;
 
-    Ok(Simulation {
-        plan: Arc::new(saved.plan),
-        missing_rules: saved.without,
-    })
+    Ok(Arc::new(plan))
 }
 
 pub(super) fn save_run(
     file: &Path,
     command: &str,
     invariant: &str,
-    simulation: &Simulation,
+    plan: &Plan,
 ) -> Result<(), CliError> {
     let run = SavedRun {
         version: VERSION.to_owned(),
         invariant: invariant.to_owned(),
         command: command.to_owned(),
-        plan: Plan::clone(&simulation.plan),
-        without: simulation.missing_rules,
+        plan: plan.clone(),
+        without: plan.raft_options.missing_rules,
     };
     save(file, &run)
 }

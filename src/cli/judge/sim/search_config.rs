@@ -1,6 +1,7 @@
 //! The configuration of a search, and the flags that repeat it.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use clap::ValueEnum;
 
@@ -10,8 +11,8 @@ use crate::cli::judge::sim::Sim;
 use crate::cli::shared::CliError;
 use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
 use crate::cli::shared::mode_args::{ModeFlags, advice_for_raft};
-use crate::model::plan::{Expect, FaultKind};
-use crate::sim::{Options, SeedSearch};
+use crate::model::plan::{Expect, FaultKind, Plan};
+use crate::sim::{Options, generate_plan};
 
 #[derive(Debug, Clone)]
 pub(super) struct Seeds(pub(super) Range<u64>);
@@ -70,7 +71,7 @@ pub(crate) fn format_kinds(kinds: &[FaultKind]) -> String {
 }
 
 pub(super) struct SearchConfig {
-    pub(super) search: SeedSearch,
+    pub(super) options: Options,
     /// The seed at which the search begins.
     pub(super) first: u64,
     /// All flags that influence a run, except for its seed.
@@ -80,8 +81,7 @@ pub(super) struct SearchConfig {
 impl SearchConfig {
     pub(super) fn from_args(args: &Sim) -> Result<SearchConfig, CliError> {
         let mode = args.mode.mode(None);
-        let raft_options = args.mode.raft_options(mode)?;
-        let missing_rules = args.rules.missing_rules(mode)?;
+        let raft_options = args.raft_options(mode)?;
         check_workload(args)?;
         check_faults(&args.faults.0, mode)?;
 
@@ -96,7 +96,7 @@ impl SearchConfig {
             expect: args.expect,
         };
 
-        let mut flags = vec![ModeFlags::command_line(mode, raft_options, missing_rules)];
+        let mut flags = vec![ModeFlags::command_line(mode, raft_options)];
         flags.extend(options.nodes.map(|nodes| format!("--nodes {nodes}")));
         flags.push(format!("--for {}", format_duration(args.time)));
         flags.push(format!("--faults {}", format_kinds(&options.faults)));
@@ -107,13 +107,14 @@ impl SearchConfig {
         }
 
         Ok(SearchConfig {
-            search: SeedSearch {
-                options,
-                missing_rules,
-            },
+            options,
             first: args.seeds.0.start,
             flags: flags.join(" "),
         })
+    }
+
+    pub(super) fn plan(&self, seed: u64) -> Arc<Plan> {
+        Arc::new(generate_plan(&self.options, seed))
     }
 
     /// Returns the command that repeats the run of one seed.

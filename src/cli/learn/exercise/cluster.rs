@@ -158,7 +158,7 @@ impl Stage for ExerciseCluster {
 /// Returns the flags of `up` for this mode; none for the default.
 fn mode_flags(mode: Mode, options: RaftOptions) -> Option<String> {
     let is_default = (mode, options) == (Mode::default(), RaftOptions::default());
-    (!is_default).then(|| ModeFlags::command_line(mode, options, MissingRules::default()))
+    (!is_default).then(|| ModeFlags::command_line(mode, options))
 }
 
 pub(super) fn up(setup: &Setup, sites: Option<Topology>) -> CommandLine {

@@ -80,7 +80,7 @@ pub(super) async fn start(node: &Node, global: &GlobalArgs) -> Result<Started, C
         context: context(node, &peer_list, events.clone(), connections),
     };
     Ok(Started {
-        running: node_task::start(setup, recovered, rng.draw()),
+        running: node_task::start(setup, recovered, rng.draw(), None, Vec::new()),
         events,
         address,
         members,

@@ -35,9 +35,9 @@ pub(super) struct Chart {
 }
 
 impl Chart {
-    pub(super) fn of_trace(plan: &Plan, missing: MissingRules, trace: &[TraceEvent]) -> Chart {
+    pub(super) fn of_trace(plan: &Plan, trace: &[TraceEvent]) -> Chart {
         let (mut arrows, mut marks, mut broken) = (Arrows::new(plan), Vec::new(), None);
-        let narration = Narration::of_trace(plan, missing, trace, |event, narrator| {
+        let narration = Narration::of_trace(plan, trace, |event, narrator| {
             arrows.observe(event, narrator);
             match event.what {
                 _ if broken.is_some() => {}

@@ -30,16 +30,7 @@ pub struct Heading {
 
 /// Returns what the page shows of a simulated run besides the views of its nodes.
 pub fn records(heading: &Heading, plan: &Plan, trace: &[TraceEvent]) -> Vec<RunRecord> {
-    typed_records(heading, plan, MissingRules::default(), trace)
-}
-
-pub(crate) fn typed_records(
-    heading: &Heading,
-    plan: &Plan,
-    missing: MissingRules,
-    trace: &[TraceEvent],
-) -> Vec<RunRecord> {
-    let chart = Chart::of_trace(plan, missing, trace);
+    let chart = Chart::of_trace(plan, trace);
     let verdict = RunRecord::Verdict(VerdictView {
         title: heading.title.clone(),
         tone: if chart.broken.is_some() {
@@ -50,7 +41,7 @@ pub(crate) fn typed_records(
         text: heading.verdict.clone(),
         at: chart.broken.map(|(at, _)| at / 1000),
         broken: chart.broken.map(|(_, invariant)| invariant.to_owned()),
-        facts: facts(heading, plan, missing, trace),
+        facts: facts(heading, plan, trace),
         why: Vec::new(),
         drawing: String::new(),
         measured: String::new(),
@@ -64,12 +55,7 @@ pub(crate) fn typed_records(
 }
 
 /// Returns short facts about a simulated run.
-fn facts(
-    heading: &Heading,
-    plan: &Plan,
-    missing: MissingRules,
-    trace: &[TraceEvent],
-) -> Vec<String> {
+fn facts(heading: &Heading, plan: &Plan, trace: &[TraceEvent]) -> Vec<String> {
     let scale = &plan.scale;
     let jitter = match scale.jitter {
         0 => String::new(),
@@ -79,7 +65,7 @@ fn facts(
     vec![
         heading.note.clone(),
         format!("{} nodes", plan.nodes),
-        missing.describe_mode(plan.mode),
+        plan.describe_mode(),
         format!("seed {}", plan.seed),
         format!("a message takes {}{jitter}", span(scale.latency * 1000)),
         format!("heartbeats every {}", span(scale.heartbeat * 1000)),

@@ -137,7 +137,7 @@ impl Narrator<'_> {
                 | "one leader"
         );
         let waits_for_all = mode.replication == Replication::Sync && invariant == "availability";
-        let missing = self.missing_rules;
+        let missing = self.plan.raft_options.missing_rules;
         match self.plan.expect {
             _ if !missing.is_empty() && !is_extra && !waits_for_all => {
                 format!(

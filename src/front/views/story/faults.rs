@@ -95,7 +95,7 @@ impl Narrator<'_> {
             }
             return;
         }
-        let missing = self.missing_rules;
+        let missing = self.plan.raft_options.missing_rules;
         let forgets = |rule| missing.contains(rule);
         let disk = match self.faults.lost_disk.take() == Some(index) {
             true => " with an empty disk: its old data was unreadable.".to_owned(),

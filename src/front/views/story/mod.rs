@@ -66,19 +66,10 @@ pub struct Sentence {
     pub text: String,
 }
 
-/// Returns the story as lines. Each sentence begins with its time. The last sentences explain the violation.
-pub fn story(plan: &Plan, trace: &[TraceEvent]) -> Vec<String> {
-    story_within(plan, MissingRules::default(), trace, LINE)
-}
-
-/// Returns the [`story`] in lines of at most `width` columns.
-pub(crate) fn story_within(
-    plan: &Plan,
-    missing: MissingRules,
-    trace: &[TraceEvent],
-    width: usize,
-) -> Vec<String> {
-    let sentences = tell_without(plan, missing, trace);
+/// Returns the story in lines of at most `width` columns. Each sentence begins with its time. The last sentences explain
+/// the violation.
+pub fn story(plan: &Plan, trace: &[TraceEvent], width: usize) -> Vec<String> {
+    let sentences = tell(plan, trace);
     let stamps: Vec<String> = sentences.iter().map(|s| stamp(s.at)).collect();
     let widest = stamps.iter().map(|stamp| stamp.len()).max().unwrap_or(0);
 
@@ -99,16 +90,7 @@ pub(super) fn stamp(at: u64) -> String {
 
 /// Returns the story as sentences.
 pub fn tell(plan: &Plan, trace: &[TraceEvent]) -> Vec<Sentence> {
-    tell_without(plan, MissingRules::default(), trace)
-}
-
-/// Like [`tell`], for nodes that lack the `missing` rules.
-pub(crate) fn tell_without(
-    plan: &Plan,
-    missing: MissingRules,
-    trace: &[TraceEvent],
-) -> Vec<Sentence> {
-    Narration::of_trace(plan, missing, trace, |_, _| {}).sentences
+    Narration::of_trace(plan, trace, |_, _| {}).sentences
 }
 
 /// The sentences and the operations of a run, live or simulated.
@@ -121,11 +103,10 @@ impl Narration {
     /// Tells a simulated run. `observe` gets each event with the state after it.
     pub(super) fn of_trace(
         plan: &Plan,
-        missing: MissingRules,
         trace: &[TraceEvent],
         mut observe: impl FnMut(&TraceEvent, &Narrator),
     ) -> Narration {
-        let mut narrator = Narrator::new(plan, missing);
+        let mut narrator = Narrator::new(plan);
         for (number, event) in trace.iter().enumerate() {
             narrator.take(number, event);
             observe(event, &narrator);
@@ -140,7 +121,6 @@ impl Narration {
 
 pub(super) struct Narrator<'a> {
     plan: &'a Plan,
-    missing_rules: MissingRules,
     pub(super) cluster: ClusterModel<'a>,
     story_events: Vec<StoryEvent>,
     /// The index and time of the current trace event.
@@ -155,10 +135,9 @@ pub(super) struct Narrator<'a> {
 }
 
 impl<'a> Narrator<'a> {
-    fn new(plan: &'a Plan, missing_rules: MissingRules) -> Narrator<'a> {
+    fn new(plan: &'a Plan) -> Narrator<'a> {
         let mut narrator = Narrator {
             plan,
-            missing_rules,
             cluster: ClusterModel::new(plan),
             story_events: Vec::new(),
             now: (0, 0),
@@ -170,7 +149,7 @@ impl<'a> Narrator<'a> {
             broken: None,
         };
         narrator.say(SentenceKind::Setting, About::Course, setting(plan));
-        for rule in missing_rules.iter() {
+        for rule in plan.raft_options.missing_rules.iter() {
             let text = format!("Without {rule}, {}.", rule.consequence());
             narrator.say(SentenceKind::Setting, About::Course, text);
         }
@@ -206,7 +185,9 @@ impl<'a> Narrator<'a> {
             TraceEventKind::Persisted(records) => self.tell_persisted(index, records),
             TraceEventKind::Reported(Event::Lost(loss)) => self.losses.report(index, loss),
             TraceEventKind::Reported(Event::Leader { term }) => self.tell_leader(index, *term),
-            TraceEventKind::Died { .. } => self.cluster.forget(index, self.missing_rules),
+            TraceEventKind::Died { .. } => self
+                .cluster
+                .forget(index, self.plan.raft_options.missing_rules),
             TraceEventKind::Violated { invariant, what } => self.broken = Some((invariant, what)),
             _ => {}
         }

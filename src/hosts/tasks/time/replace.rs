@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::base::types::NodeId;
-use crate::hosts::cluster::boot::{BootExtras, ClusterOptions};
+use crate::hosts::cluster::boot::ClusterOptions;
 use crate::hosts::cluster::sockets::{ReservedPort, port_taken};
 use crate::hosts::tasks::Cluster;
 use crate::hosts::tasks::slot::{Slot, SlotState};
@@ -44,15 +44,12 @@ impl Cluster {
         };
         let options = ClusterOptions {
             recorder: self.core.recorder.as_ref().map(Recorder::start_another),
+            replays: self.options().replays + 1,
+            earlier_stops: self.options().earlier_stops + own_stops,
             ..self.options().clone()
         };
-        let extras = BootExtras {
-            replays: self.extras.replays + 1,
-            earlier_stops: self.extras.earlier_stops + own_stops,
-            ..self.extras.clone()
-        };
 
-        let booted = Cluster::boot_after(Some(predecessor), options, extras).await;
+        let booted = Cluster::boot_after(Some(predecessor), options).await;
         booted.map_err(|error| cannot_start(&NodeId::nth(1), io::Error::other(error)))
     }
 }

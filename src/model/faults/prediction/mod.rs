@@ -133,7 +133,10 @@ impl Baseline {
             Election::LowestId => true,
             // A node with a higher id is about to take over.
             Election::Bully => self.nodes.iter().max() == Some(&self.leader),
-            Election::Raft => self.raft_options == RaftOptions::default(),
+            Election::Raft => {
+                let options = self.raft_options;
+                options.random_timeout && options.pre_vote && options.check_quorum
+            }
         };
 
         is_stable && self.nodes.len() <= MAX_NODES && 3 * self.heartbeat <= self.election_timeout

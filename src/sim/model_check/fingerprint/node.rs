@@ -50,8 +50,6 @@ impl Node {
     pub fn sketch(&self, now: Time, messages_up_to: Count<'_>, sketch: &mut Sketch<'_>) {
         let Node {
             config,
-            // All nodes of a search lack the same rules.
-            missing_rules: _,
             incarnation,
             // No message carries the identity of the cluster here.
             cluster: _,

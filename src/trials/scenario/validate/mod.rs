@@ -61,7 +61,7 @@ fn check_missing_rules(text: &str, scenario: &Scenario) -> Result<(), ParseError
     let span = span(&scenario.cluster.without).unwrap_or_default();
     let refuse = |why: &str| Err(ParseError::at(text, span, "without", why));
 
-    if scenario.setup.missing_rules.is_empty() {
+    if scenario.setup.safeguards.missing_rules.is_empty() {
         Ok(())
     } else if !mode.is_linearizable() {
         refuse(&format!(
