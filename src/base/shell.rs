@@ -16,7 +16,7 @@ pub(crate) const NEWLINE_DEFINITION: &str = "nl=$(printf '\\n.') && nl=${nl%.}";
 
 /// A command of this program that can be pasted into a shell.
 #[derive(Debug, Clone)]
-pub(crate) struct CommandLine {
+pub struct CommandLine {
     cluster: Option<String>,
     name: String,
     words: Vec<Word>,

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use crate::base::types::{Election, NodeId};
 use crate::client::cluster_status::{election_of, is_any_catching_up, leader_row};
+use crate::model::faults::MessageSelector;
 use crate::model::faults::{Fault, LinkFault, MessageClass, Permille};
 use crate::model::wire::control::{ClusterStatus, NodeRow};
 use crate::model::wire::faults::ActiveFault;
@@ -58,7 +59,8 @@ fn is_harmless(fault: &Fault, is_recovering: bool) -> bool {
         MessageClass::Replicate | MessageClass::Snapshots => is_recovering,
         MessageClass::Reads => false,
     };
-    let affects_needed = only.is_empty() || only.iter().any(is_needed);
+    let mut needed = MessageClass::ALL.into_iter().filter(is_needed);
+    let affects_needed = needed.any(|class| MessageSelector::covers_class(only, class));
     !affects_needed || is_mild(fault)
 }
 

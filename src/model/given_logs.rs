@@ -25,7 +25,7 @@ const KEY: &str = "x";
 
 /// The terms of the entries, for each node from node-1 on.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct GivenLogs(Vec<Vec<Term>>);
+pub struct GivenLogs(Vec<Vec<Term>>);
 
 /// Why logs are refused.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]

@@ -94,7 +94,7 @@ impl PlanGenerator<'_> {
             from: self.all_nodes(),
             to: receivers.to_vec(),
             fault,
-            only: classes.to_vec(),
+            only: classes.iter().copied().map(Into::into).collect(),
             one_way: true,
         }
     }

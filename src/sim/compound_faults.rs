@@ -90,7 +90,7 @@ impl PlanGenerator<'_> {
                 loss: 1000,
                 ..LinkFault::default()
             },
-            only: vec![MessageClass::Replicate],
+            only: vec![MessageClass::Replicate.into()],
             one_way: true,
         };
         self.schedule.inject(lost_entries, 0, 0, split);

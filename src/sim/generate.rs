@@ -14,7 +14,7 @@
 use std::time::Duration;
 
 use crate::base::rng::{Rng, mix};
-use crate::base::rules::{MissingRules, Rule};
+use crate::base::rules::Rule;
 use crate::base::types::{Mode, RaftOptions};
 use crate::model::faults::target::Target;
 use crate::model::faults::{Direction, DiskDamage, Fault, LinkFault, MessageClass, Permille};
@@ -347,7 +347,7 @@ impl PlanGenerator<'_> {
                 // Sometimes no entry arrives, but all heartbeats do.
                 if self.rng.chance(150) {
                     fault.loss = 1000;
-                    only.push(MessageClass::Replicate);
+                    only.push(MessageClass::Replicate.into());
                 }
             }
             FaultKind::Duplicate => fault.duplicate = self.random_share(500),

@@ -13,6 +13,7 @@
 use std::time::Duration;
 
 use crate::base::types::{NodeId, Time};
+use crate::model::faults::Topic;
 use crate::model::faults::{Delivery, MessageClass, MessageMeta};
 use crate::model::plan::{MessageDelivery, NodeIndex, Scale};
 use crate::model::wire::peer;
@@ -139,7 +140,8 @@ impl World {
             bytes: written.len(),
             now: Time::after_nanos(self.now),
         };
-        let wait = self.faults.bandwidth_delay(&from, &to, meta);
+        let topic = Topic::of_class(Some(meta.traffic));
+        let wait = self.faults.bandwidth_delay(&from, &to, topic, meta);
         wait.as_nanos().min(LONGEST_WAIT.into()) as Nanos
     }
 
@@ -203,13 +205,9 @@ impl World {
     }
 
     fn draw_delivery(&mut self, id: MessageId, kind: MessageKind) -> Delivery {
-        // The size does not matter here: `bandwidth_delay` takes care of it.
-        let meta = MessageMeta {
-            traffic: MessageClass::of(kind),
-            bytes: 0,
-            now: Time::after_nanos(self.now),
-        };
-        let mut delivery = self.faults.delivery_of(&id.from, &id.to, Some(meta));
+        let topic = Topic::of_class(Some(MessageClass::of(kind)));
+        let now = Time::after_nanos(self.now);
+        let mut delivery = self.faults.delivery(&id.from, &id.to, topic, Some(now));
 
         if let Delivery::Deliver { delay, .. } = &mut delivery
             && let Some(late) = self.straggler_delay(id)

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::base::event::Event;
 use crate::base::event::fact::Fact;
-use crate::base::rules::{MissingRules, Rule};
+use crate::base::rules::Rule;
 use crate::base::sync::Mutex;
 use crate::base::types::{NodeId, Time};
 use crate::base::value::Key;
@@ -355,7 +355,7 @@ impl RunRecorder {
         let nodes: Vec<NodeId> = self.states.keys().map(|node| node_id(*node)).collect();
         let mut links = Vec::new();
         if fault.affects_links()
-            && let Ok((blocks, ..)) = fault.blocks(&nodes)
+            && let Ok(blocks) = fault.blocks(&nodes)
         {
             links.extend(faults::list_links(&blocks));
         }

@@ -6,7 +6,6 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 
-use crate::base::rules::MissingRules;
 use crate::check::history::History;
 use crate::model::plan::{MessageDelivery, Plan};
 use crate::sim::generate::{Options, generate_plan};

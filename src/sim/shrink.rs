@@ -8,7 +8,6 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::base::rules::MissingRules;
 use crate::base::types::Limits;
 use crate::model::faults::target::Target;
 use crate::model::faults::{Direction, DiskDamage, Fault, of_links};

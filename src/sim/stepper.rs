@@ -9,6 +9,7 @@ use std::time::Duration;
 use crate::base::rng::mix;
 use crate::base::types::EntryId;
 use crate::base::value::{Key, Value};
+use crate::model::faults::Topic;
 use crate::model::faults::{Delivery, DeliveryRules, DiskDamage, Fault, LinkFault};
 use crate::model::plan::{AdminOperation, Micros, NodeIndex, Plan};
 use crate::replica::kv::{Condition, Preconditions};
@@ -259,7 +260,10 @@ impl Stepper {
         let deadline = self.world.now + timeout * NANOS_PER_MICRO;
         let number = self.world.open_manual_request(key.clone());
 
-        if let Delivery::Deliver { delay, .. } = self.client_links.delivery(&CLIENTS, &node_index) {
+        if let Delivery::Deliver { delay, .. } =
+            self.client_links
+                .delivery(&CLIENTS, &node_index, Topic::of_class(None), None)
+        {
             let kind = request_kind(key, request);
             self.world
                 .dispatch_manual_request(node_index, number, kind, nanos(delay));
@@ -320,7 +324,10 @@ impl Stepper {
         }
 
         let left = pending.deadline.saturating_sub(now);
-        match self.client_links.delivery(&pending.node_index, &CLIENTS) {
+        match self
+            .client_links
+            .delivery(&pending.node_index, &CLIENTS, Topic::of_class(None), None)
+        {
             Delivery::Deliver { delay, .. } if nanos(delay) <= left => Arrival {
                 at: now + nanos(delay),
                 response,

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use crate::base::event::Event;
 use crate::base::rng::mix;
-use crate::base::rules::MissingRules;
 use crate::base::types::{Config, NodeId, Time};
 use crate::model::faults::{Delivery, DeliveryRules};
 use crate::model::plan::{MAX_NODES, MessageDelivery, Micros, NodeIndex, Plan};

@@ -23,7 +23,6 @@ impl GlobalArgs {
 /// Builds the commands that heal these faults anew, for the cluster that `global` selects.
 pub(crate) fn add_cluster_name(faults: &mut [ActiveFault], global: &GlobalArgs) {
     for active in faults {
-        active.undo =
-            fault_text::heal_command_in(global.cluster_name(), &active.fault, &active.name);
+        active.undo = fault_text::heal_command(global.cluster_name(), &active.fault, &active.name);
     }
 }

@@ -5,26 +5,13 @@ use reqwest::Method;
 use crate::base::value::Key;
 use crate::client::control::{ControlClient, ControlError};
 use crate::client::data::encode_key;
-use crate::model::faults::LinkExtras;
-use crate::model::wire::faults::{ActiveFault, FaultRequest, HoldList, HoldState, InjectedFaults};
+use crate::model::wire::faults::{HoldList, HoldState};
 use crate::model::wire::store::HttpMessage;
 
 impl ControlClient {
     /// Returns the latest requests between nodes, oldest first. The cluster needs a recording.
     pub(crate) async fn http_messages(&self) -> Result<Vec<HttpMessage>, ControlError> {
         self.call(Method::GET, "/api/messages/http").await
-    }
-
-    /// Like [`inject`](ControlClient::inject), with what a fault of links does besides.
-    pub(crate) async fn inject_with(
-        &self,
-        request: &FaultRequest,
-        extras: &LinkExtras,
-    ) -> Result<Vec<ActiveFault>, ControlError> {
-        let injected: InjectedFaults = self
-            .post_json("/api/faults", &request.to_json_with(extras))
-            .await?;
-        Ok(injected.set)
     }
 
     pub(crate) async fn holds(&self) -> Result<Vec<HoldState>, ControlError> {

@@ -96,7 +96,7 @@ impl Setup {
     fn inject(&self, from: &str, to: &str, fault: LinkFault) {
         self.proxy
             .net
-            .change(|rules| rules.inject(1, &[id(from)], &[id(to)], fault));
+            .change(|rules| rules.inject(1, &[id(from)], &[id(to)], fault, &[]));
     }
 
     fn heal(&self) {

@@ -15,8 +15,8 @@ use crate::front::control::{ControlState, Shared, roles};
 use crate::hosts::cluster::actions;
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::engine::{Caller, EngineError};
+use crate::model::faults::Fault;
 use crate::model::faults::target::Target;
-use crate::model::faults::{Fault, LinkExtras};
 use crate::model::wire::control::{NodeChanged, NodeState};
 use crate::model::wire::faults::{FaultList, FaultRequest, HealRequest, HoldList, InjectedFaults};
 
@@ -26,16 +26,12 @@ pub(super) async fn list(State(shared): Shared) -> Response {
 }
 
 pub(super) async fn inject(State(shared): Shared, body: String) -> Response {
-    let (request, extras) = match FaultRequest::parse_with_extras(body.as_bytes()) {
+    let request = match FaultRequest::parse(body.as_bytes()) {
         Ok(parsed) => parsed,
         Err(error) => return bad_request(format!("invalid request body: {error}")),
     };
     run_change(&shared, "a fault".to_owned(), |shared, caller| async move {
-        let injected = shared
-            .host
-            .core()
-            .inject_faults(&caller, request, extras)
-            .await?;
+        let injected = shared.host.core().inject_faults(&caller, request).await?;
         Ok(InjectedFaults { set: injected })
     })
     .await
@@ -74,9 +70,7 @@ pub(super) async fn pause(State(shared): Shared, Path(name): Path<String>) -> Re
         }
         let nodes = vec![id.into()];
         let request = FaultRequest::new(Fault::Pause { nodes }, "");
-        host.core()
-            .inject_faults(&caller, request, LinkExtras::default())
-            .await?;
+        host.core().inject_faults(&caller, request).await?;
         Ok((true, None))
     };
     let node = roles::running(&shared, &name).await;
@@ -90,11 +84,7 @@ async fn pause_role(shared: &Arc<ControlState>, role: Target) -> Response {
         format!("pause {role}"),
         |shared, caller| async move {
             let request = FaultRequest::new(Fault::Pause { nodes: vec![role] }, "");
-            let faults = shared
-                .host
-                .core()
-                .inject_faults(&caller, request, LinkExtras::default())
-                .await?;
+            let faults = shared.host.core().inject_faults(&caller, request).await?;
             let node = faults
                 .into_iter()
                 .flat_map(|fault| fault.affected_nodes)

@@ -37,24 +37,6 @@ use crate::model::wire::store::{HttpMessage, OutputLine, StoreInfo};
 use crate::model::wire::time::{TimeReport, TimeRequest, TimeState};
 use crate::model::wire::triggers::{Trigger, TriggerList, TriggerState};
 
-/// `POST /api/faults`: a fault to inject.
-#[derive(schemars::JsonSchema)]
-#[serde(rename_all = "camelCase")]
-#[expect(dead_code, reason = "it only describes what `parse_with_extras` reads")]
-struct FaultWithExtras {
-    #[serde(flatten)]
-    request: FaultRequest,
-    /// With the kind `links`: the delay rises evenly from zero to `delayMs` during this many milliseconds.
-    grow_ms: Option<std::num::NonZeroU32>,
-    /// With the kind `links`: these messages wait until the fault is healed.
-    hold: Option<crate::model::faults::Hold>,
-    /// With the kind `links`, between your own programs: only requests of the leader to other nodes are duplicated.
-    /// A duplicate of a forwarded write could make a correct leader apply the write twice.
-    spare_leader: Option<bool>,
-    /// With the kind `client`, on a user's server: its port resets the connections, and refuses new ones.
-    outage: Option<bool>,
-}
-
 const CONTROL_API: &str = "\
     Each POST needs the header `Authorization: Bearer TOKEN`, except `POST /api/session`. Its body has at most 1 \
     MiB.\n\n\
@@ -748,7 +730,7 @@ fn fault_routes(api: &mut Document) {
              `{\"kind\":\"links\",\"from\":[\"leader\"],\"to\":[\"all\"], \
              \"delayMs\":100,\"oneWay\":true}`.",
         )
-        .body::<FaultWithExtras>()
+        .body::<FaultRequest>()
         .ok::<InjectedFaults>();
     api.control(
         "triggers",

@@ -160,9 +160,7 @@ async fn perform(
             vec![results::revive_text(&node, revived.changed)]
         }
         Input::Inject(injection) => {
-            let injecting = host
-                .core()
-                .inject_faults(caller, injection.request, injection.extras);
+            let injecting = host.core().inject_faults(caller, injection.request);
             let faults = injecting.await?;
             faults.iter().flat_map(results::fault_lines).collect()
         }

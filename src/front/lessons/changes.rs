@@ -171,7 +171,7 @@ impl StudentChanges {
 
 fn changes_nodes_or_links(action: &Action) -> bool {
     match action {
-        Action::Fault(..) | Action::Heal(_) | Action::Resume(_) => true,
+        Action::Fault(_) | Action::Heal(_) | Action::Resume(_) => true,
         Action::Revive(..) | Action::Add | Action::Remove(_) => true,
         _ => false,
     }

@@ -27,7 +27,7 @@ pub(crate) fn action(action: &Action) -> Option<CommandLine> {
         Action::Wait => return None,
         Action::Operation(step) => return operation(step, step.node.as_str()),
         Action::Heal(Some(name)) => CommandLine::new("heal").operand(name),
-        Action::Fault(fault, _) => return injection(fault),
+        Action::Fault(fault) => return injection(fault),
         Action::Resume(nodes) => with("resume", nodes),
         Action::Heal(None) => with("heal", &[]),
         Action::Revive(nodes, force_voter) => with("revive", nodes).flag("bootstrap", *force_voter),
@@ -159,7 +159,7 @@ fn injection(fault: &Fault) -> Option<CommandLine> {
                 ("all", to) if *one_way => command.arg("to").arg(to),
                 (from, to) => command.arg(from).arg(to).flag("one-way", *one_way),
             };
-            let only = join(only.iter().copied().map(name_of), ",");
+            let only = join(only, ",");
             let command = command.option_unless_default("only", &*only, "");
             return with_link_fault(command, fault);
         }

@@ -11,7 +11,6 @@ use crate::base::text::{clean, join};
 use crate::base::types::Election;
 use crate::front::sequence::run::{Operation, OperationOutcome, RecordedEvent, Run};
 use crate::model::faults::description::describe;
-use crate::model::faults::{Hold, LinkExtras};
 use crate::model::recording::CallKind;
 use crate::model::recording::outcome_text::{Route, reason_text, response_text};
 
@@ -116,13 +115,5 @@ fn fault_description(run: &Run, recorded: &RecordedEvent) -> Option<String> {
     let later = forms.iter().find(|form| Some(form.at) >= recorded.at);
     let form = later.or(forms.last())?;
 
-    let mut description = describe(run.lang, &form.fault, form.nodes);
-    if form.is_hold && run.lang == Lang::En {
-        let hold = LinkExtras {
-            hold: Some(Hold::All),
-            ..LinkExtras::default()
-        };
-        description = hold.describe(&form.fault, &description);
-    }
-    Some(clean(&description))
+    Some(clean(&describe(run.lang, &form.fault, form.nodes)))
 }

@@ -6,7 +6,6 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::base::rules::MissingRules;
 use crate::base::shell::CommandLine;
 use crate::base::text::format_count;
 use crate::base::types::{Config, Mode, NodeId, RaftOptions};

@@ -19,6 +19,7 @@ use crate::base::types::{
 use crate::base::value::{Key, Value};
 use crate::hosts::cluster::clock::rfc3339;
 use crate::hosts::cluster::time::ClusterTime;
+use crate::model::faults::MessageSelector;
 use crate::model::faults::{Fault, MessageClass, Permille, of_links};
 use crate::model::recording::shorten;
 use crate::model::wire::faults::ActiveFault;
@@ -202,7 +203,7 @@ impl PastFault {
     fn blocks(&self, from: &NodeId, to: &NodeId) -> bool {
         let is_blocking = match &self.fault.fault {
             Fault::Links { fault, only, .. } => {
-                let carries_entries = only.is_empty() || only.contains(&MessageClass::Replicate);
+                let carries_entries = MessageSelector::covers_class(only, MessageClass::Replicate);
                 let is_slow = fault.delay >= BLOCKING_DELAY || fault.bandwidth > 0;
                 carries_entries && (fault.cut || fault.loss >= BLOCKING_LOSS || is_slow)
             }

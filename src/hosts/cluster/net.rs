@@ -228,13 +228,13 @@ impl Network {
             now: self.now(),
         };
         self.with_faults(
-            |faults| match faults.delivery_for(from, to, topic, Some(meta.now)) {
+            |faults| match faults.delivery(from, to, topic, Some(meta.now)) {
                 Delivery::Drop => Transmission {
                     queue_time: Duration::ZERO,
                     delivery: Delivery::Drop,
                 },
                 delivery => Transmission {
-                    queue_time: faults.bandwidth_delay_for(from, to, topic, meta),
+                    queue_time: faults.bandwidth_delay(from, to, topic, meta),
                     delivery,
                 },
             },
@@ -268,12 +268,16 @@ impl Network {
 
     /// Decides what happens to a client's request to `node`.
     pub(in crate::hosts) fn request_delivery(&self, node: &NodeId) -> Delivery {
-        self.with_faults(|faults| faults.delivery(&self.0.clients, node))
+        self.with_faults(|faults| {
+            faults.delivery(&self.0.clients, node, Topic::of_class(None), None)
+        })
     }
 
     /// Decides what happens to the response of `node` to a client.
     pub(in crate::hosts) fn response_delivery(&self, node: &NodeId) -> Delivery {
-        self.with_faults(|faults| faults.delivery(node, &self.0.clients))
+        self.with_faults(|faults| {
+            faults.delivery(node, &self.0.clients, Topic::of_class(None), None)
+        })
     }
 
     /// Returns the name that stands for all clients in the faults of links.

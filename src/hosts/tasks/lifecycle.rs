@@ -674,7 +674,7 @@ mod tests {
         let pause = FaultRequest::new(Fault::Pause { nodes }, "a test");
         let paused = cluster
             .core
-            .inject_faults(&waiting_caller(), pause.clone(), Default::default())
+            .inject_faults(&waiting_caller(), pause.clone())
             .await
             .expect("two are paused");
         let paused: Vec<NodeId> = paused
@@ -684,7 +684,7 @@ mod tests {
         assert_eq!(paused, [NodeId::nth(1), NodeId::nth(2)]);
         let error = cluster
             .core
-            .inject_faults(&waiting_caller(), pause, Default::default())
+            .inject_faults(&waiting_caller(), pause)
             .await
             .expect_err("no running node is left");
         assert!(error.to_string().contains("no node is up"), "{error}");

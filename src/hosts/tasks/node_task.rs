@@ -16,7 +16,6 @@ use tokio_util::task::TaskTracker;
 
 use crate::base::event::{Event, Loss};
 use crate::base::rng::Rng;
-use crate::base::rules::MissingRules;
 use crate::base::task;
 use crate::base::types::{ClusterId, DiskId, Election, Index, NodeId, Time, sooner};
 use crate::hosts::cluster::events::EventLog;

@@ -11,8 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::rng::{STEP, mix};
 use crate::base::types::{NodeId, Time};
-use crate::model::faults::selector::is_within;
-use crate::model::faults::{Cargo, Hold, LinkExtras};
+use crate::model::faults::{Cargo, Hold, LinkFault, MessageSelector, Permille};
 use crate::replica::protocol::MessageKind;
 
 /// Whether this build ignores faults on live nodes: messages, clocks, pauses and disks in memory. Benchmarks use such a
@@ -116,14 +115,14 @@ pub struct MessageMeta {
 
 /// What a fault can select a message by.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Topic<'a> {
+pub struct Topic<'a> {
     pub(crate) class: Option<MessageClass>,
     /// Empty for anything but HTTP.
     pub(crate) path: &'a str,
 }
 
 impl<'a> Topic<'a> {
-    pub(crate) fn of_class(class: Option<MessageClass>) -> Topic<'a> {
+    pub fn of_class(class: Option<MessageClass>) -> Topic<'a> {
         Topic { class, path: "" }
     }
 
@@ -133,47 +132,6 @@ impl<'a> Topic<'a> {
             path,
         }
     }
-}
-
-/// A probability in thousandths.
-pub type Permille = u16;
-
-/// What a fault does to the messages on its links.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", default)]
-pub struct LinkFault {
-    /// All messages are lost.
-    pub cut: bool,
-    /// Added to the delay of every message.
-    pub delay: Duration,
-    /// The upper limit of a random delay added to `delay`.
-    pub jitter: Duration,
-    pub loss: Permille,
-    /// The loss among messages that follow a lost one: on real links, losses come in bursts.
-    pub burst: Permille,
-    pub duplicate: Permille,
-    /// Messages that are held back until later ones have overtaken them.
-    pub reorder: Permille,
-    /// Bytes per second on each link; 0 means unlimited. Messages beyond that [wait](DeliveryRules::bandwidth_delay).
-    #[serde(skip_serializing_if = "is_unlimited")]
-    pub bandwidth: u64,
-}
-
-fn is_unlimited(bandwidth: &u64) -> bool {
-    *bandwidth == 0
-}
-
-impl LinkFault {
-    pub const CUT: LinkFault = LinkFault {
-        cut: true,
-        delay: Duration::ZERO,
-        jitter: Duration::ZERO,
-        loss: 0,
-        burst: 0,
-        duplicate: 0,
-        reorder: 0,
-        bandwidth: 0,
-    };
 }
 
 /// What happens to the disk of a killed node.
@@ -219,23 +177,8 @@ impl<N> DeliveryRules<N> {
 
 impl<N: PartialEq + Clone> DeliveryRules<N> {
     /// Decides the delivery of a message from `from` to `to`. Called once, when the message is sent.
-    pub fn delivery(&self, from: &N, to: &N) -> Delivery {
-        self.delivery_of(from, to, None)
-    }
-
-    /// Like [`delivery`](DeliveryRules::delivery), for faults that depend on the message's class or size.
-    pub fn delivery_of(&self, from: &N, to: &N, meta: Option<MessageMeta>) -> Delivery {
-        let topic = Topic::of_class(meta.map(|meta| meta.traffic));
-        self.delivery_for(from, to, topic, meta.map(|meta| meta.now))
-    }
-
-    pub(crate) fn delivery_for(
-        &self,
-        from: &N,
-        to: &N,
-        topic: Topic,
-        now: Option<Time>,
-    ) -> Delivery {
+    /// A growing delay needs the time `now`.
+    pub fn delivery(&self, from: &N, to: &N, topic: Topic, now: Option<Time>) -> Delivery {
         // Without faults this loop is empty. It runs for every message, so it must cost nothing.
         let mut delivery = Delivery::IMMEDIATE;
         for rule in &self.rules {
@@ -249,17 +192,7 @@ impl<N: PartialEq + Clone> DeliveryRules<N> {
     /// Returns how long a message waits until it and the messages before it have passed the links with limited
     /// bandwidth. Called once for each message, when it is sent; the sender waits that long before it sends the next
     /// one.
-    pub fn bandwidth_delay(&self, from: &N, to: &N, meta: MessageMeta) -> Duration {
-        self.bandwidth_delay_for(from, to, Topic::of_class(Some(meta.traffic)), meta)
-    }
-
-    pub(crate) fn bandwidth_delay_for(
-        &self,
-        from: &N,
-        to: &N,
-        topic: Topic,
-        meta: MessageMeta,
-    ) -> Duration {
+    pub fn bandwidth_delay(&self, from: &N, to: &N, topic: Topic, meta: MessageMeta) -> Duration {
         let limited = self.rules.iter().filter(|rule| rule.has_bandwidth_limit());
         limited
             .filter(|rule| rule.applies_to(from, to, topic))
@@ -279,15 +212,15 @@ impl<N: PartialEq + Clone> DeliveryRules<N> {
     pub(crate) fn duplicates_for_any_role(&self, from: &N, to: &N, topic: Topic) -> bool {
         self.rules.iter().any(|rule| {
             rule.fault.duplicate > 0
-                && !rule.extras.spares_leader
+                && !rule.fault.spares_leader
                 && rule.applies_to(from, to, topic)
         })
     }
 
-    /// Completes the fault `number`, which begins `now`.
-    pub(crate) fn extend(&mut self, number: u32, extras: &LinkExtras, now: Time) {
+    /// Sets the time from which the delay of the fault `number` grows.
+    pub(crate) fn begin_at(&mut self, number: u32, began: Time) {
         for rule in self.rules.iter_mut().filter(|rule| rule.number == number) {
-            (rule.extras, rule.since) = (extras.clone(), now.elapsed_nanos());
+            rule.since = began.elapsed_nanos();
         }
     }
 
@@ -300,7 +233,7 @@ impl<N: PartialEq + Clone> DeliveryRules<N> {
         cargo: Cargo,
     ) -> Option<(u32, Hold)> {
         self.rules.iter().find_map(|rule| {
-            let hold = rule.extras.hold.filter(|hold| hold.catches(cargo))?;
+            let hold = rule.fault.hold.filter(|hold| hold.catches(cargo))?;
             rule.applies_to(from, to, topic)
                 .then_some((rule.number, hold))
         })
@@ -309,7 +242,7 @@ impl<N: PartialEq + Clone> DeliveryRules<N> {
     /// Lets later messages pass the hold `number`. Its rule stays, and so do the messages that it has caught.
     pub(crate) fn let_pass(&mut self, number: u32) {
         for rule in self.rules.iter_mut().filter(|rule| rule.number == number) {
-            rule.extras.hold = None;
+            rule.fault.hold = None;
         }
     }
 
@@ -330,18 +263,14 @@ impl<N: PartialEq + Clone> DeliveryRules<N> {
 
     /// Injects `fault` on all links from one of `from` to one of `to`. `number` identifies it for
     /// [`remove`](DeliveryRules::remove).
-    pub fn inject(&mut self, number: u32, from: &[N], to: &[N], fault: LinkFault) {
-        self.inject_for(number, from, to, fault, &[]);
-    }
-
-    /// Injects a fault for some classes of messages; none means all.
-    pub fn inject_for(
+    /// It affects `only` these messages, or all if that is empty.
+    pub fn inject(
         &mut self,
         number: u32,
         from: &[N],
         to: &[N],
         fault: LinkFault,
-        only: &[MessageClass],
+        only: &[MessageSelector],
     ) {
         let seed = mix(self.seed ^ mix(u64::from(number)));
         self.inject_seeded(number, seed, from, to, fault, only);
@@ -355,7 +284,7 @@ impl<N: PartialEq + Clone> DeliveryRules<N> {
         from: &[N],
         to: &[N],
         fault: LinkFault,
-        only: &[MessageClass],
+        only: &[MessageSelector],
     ) {
         self.rules
             .push(Rule::new(number, from, to, fault, only, seed));
@@ -364,7 +293,7 @@ impl<N: PartialEq + Clone> DeliveryRules<N> {
     /// Drops every message from `from` to `to`, but not the other way.
     pub fn cut(&mut self, from: &N, to: &N) {
         let (from, to) = (std::slice::from_ref(from), std::slice::from_ref(to));
-        self.inject(0, from, to, LinkFault::CUT);
+        self.inject(0, from, to, LinkFault::CUT, &[]);
     }
 
     /// Removes a fault. Returns whether it was active.
@@ -413,9 +342,8 @@ struct Rule<N> {
     from: Vec<N>,
     to: Vec<N>,
     fault: LinkFault,
-    /// The affected classes. Without these and without paths, all messages are affected.
-    only: Vec<MessageClass>,
-    extras: LinkExtras,
+    /// The affected messages; empty: all.
+    only: Vec<MessageSelector>,
     /// When the fault began, in nanoseconds.
     since: u64,
     /// The state of its random stream.
@@ -432,7 +360,7 @@ impl<N: PartialEq + Clone> Rule<N> {
         from: &[N],
         to: &[N],
         fault: LinkFault,
-        only: &[MessageClass],
+        only: &[MessageSelector],
         seed: u64,
     ) -> Rule<N> {
         let links = match fault.bandwidth {
@@ -445,7 +373,6 @@ impl<N: PartialEq + Clone> Rule<N> {
             to: to.to_vec(),
             fault,
             only: only.to_vec(),
-            extras: LinkExtras::default(),
             since: 0,
             stream: AtomicU64::new(seed),
             lost_last: AtomicBool::new(false),
@@ -463,22 +390,11 @@ impl<N: PartialEq + Clone> Rule<N> {
 
     /// Whether all messages on its links are lost.
     fn cuts(&self) -> bool {
-        self.fault.cut && self.selects_all()
-    }
-
-    fn selects_all(&self) -> bool {
-        self.only.is_empty() && self.extras.paths.is_empty()
+        self.fault.cut && self.only.is_empty()
     }
 
     fn applies_to(&self, from: &N, to: &N, topic: Topic) -> bool {
-        self.is_on(from, to)
-            && (self.selects_all()
-                || topic.class.is_some_and(|class| self.only.contains(&class))
-                || self
-                    .extras
-                    .paths
-                    .iter()
-                    .any(|path| is_within(topic.path, path)))
+        self.is_on(from, to) && MessageSelector::covers(&self.only, topic)
     }
 
     /// Applies the fault to a message for which the other faults decided `delivery`.
@@ -494,7 +410,7 @@ impl<N: PartialEq + Clone> Rule<N> {
         if fault.cut || self.loses() {
             return Delivery::Drop;
         }
-        delay += match self.extras.grow.zip(now) {
+        delay += match self.fault.grow.zip(now) {
             Some((grow, now)) => {
                 let age = Duration::from_nanos(now.elapsed_nanos().saturating_sub(self.since));
                 fault.delay.mul_f64(age.div_duration_f64(grow).min(1.0))
@@ -545,7 +461,6 @@ impl<N: PartialEq + Clone> Rule<N> {
         };
         let seed = self.stream.load(Ordering::Relaxed);
         let rule = |from: &[N], to: &[N], salt: u64| Rule {
-            extras: self.extras.clone(),
             since: self.since,
             ..Rule::new(
                 self.number,
@@ -600,16 +515,20 @@ mod tests {
     use super::*;
 
     const MS: Duration = Duration::from_millis(1);
+    const ANY: Topic = Topic {
+        class: None,
+        path: "",
+    };
 
     #[test]
     fn cut_drops_messages_in_one_direction_until_healed() {
         let (a, b) = (NodeId::nth(1), NodeId::nth(2));
         let mut faults = DeliveryRules::default();
         faults.cut(&a, &b);
-        assert_eq!(faults.delivery(&a, &b), Delivery::Drop);
-        assert_eq!(faults.delivery(&b, &a), Delivery::IMMEDIATE);
+        assert_eq!(faults.delivery(&a, &b, ANY, None), Delivery::Drop);
+        assert_eq!(faults.delivery(&b, &a, ANY, None), Delivery::IMMEDIATE);
         faults.heal();
-        assert_eq!(faults.delivery(&a, &b), Delivery::IMMEDIATE);
+        assert_eq!(faults.delivery(&a, &b, ANY, None), Delivery::IMMEDIATE);
     }
 
     #[test]
@@ -619,26 +538,17 @@ mod tests {
             delay: 10 * MS,
             ..LinkFault::default()
         };
-        faults.inject(1, &[1, 2], &[3], slow);
-        faults.inject(2, &[2], &[1, 3], slow);
+        faults.inject(1, &[1, 2], &[3], slow, &[]);
+        faults.inject(2, &[2], &[1, 3], slow, &[]);
         let after = |delay| Delivery::Deliver {
             delay,
             duplicate_after: None,
         };
-        assert_eq!(faults.delivery(&1, &3), after(10 * MS));
-        assert_eq!(faults.delivery(&2, &3), after(20 * MS));
-        assert_eq!(faults.delivery(&3, &2), Delivery::IMMEDIATE);
+        assert_eq!(faults.delivery(&1, &3, ANY, None), after(10 * MS));
+        assert_eq!(faults.delivery(&2, &3, ANY, None), after(20 * MS));
+        assert_eq!(faults.delivery(&3, &2, ANY, None), Delivery::IMMEDIATE);
         assert!(faults.remove(1) && !faults.remove(1));
-        assert_eq!(faults.delivery(&2, &3), after(10 * MS));
-    }
-
-    fn meta(class: MessageClass, bytes: usize, now: Duration) -> Option<MessageMeta> {
-        let now = Time::after(now);
-        Some(MessageMeta {
-            traffic: class,
-            bytes,
-            now,
-        })
+        assert_eq!(faults.delivery(&2, &3, ANY, None), after(10 * MS));
     }
 
     #[test]
@@ -648,7 +558,7 @@ mod tests {
             bandwidth: 1000,
             ..LinkFault::default()
         };
-        faults.inject(1, &[1, 2], &[3, 4], limited);
+        faults.inject(1, &[1, 2], &[3, 4], limited, &[]);
         let wait = |from, to, class, bytes, now| {
             let now = Time::after(now);
             let meta = MessageMeta {
@@ -656,7 +566,7 @@ mod tests {
                 bytes,
                 now,
             };
-            faults.bandwidth_delay(from, to, meta)
+            faults.bandwidth_delay(from, to, ANY, meta)
         };
         let bulk = MessageClass::Replicate;
         assert_eq!(wait(&1, &3, bulk, 100, MS), 100 * MS);
@@ -671,8 +581,14 @@ mod tests {
     #[test]
     fn fault_for_one_class_of_messages_leaves_the_others_alone() {
         let mut faults = DeliveryRules::seeded(1);
-        faults.inject_for(1, &[1], &[2], LinkFault::CUT, &[MessageClass::Replicate]);
-        let delivery = |class| faults.delivery_of(&1, &2, meta(class, 1, MS));
+        faults.inject(
+            1,
+            &[1],
+            &[2],
+            LinkFault::CUT,
+            &[MessageClass::Replicate.into()],
+        );
+        let delivery = |class| faults.delivery(&1, &2, Topic::of_class(Some(class)), None);
         assert_eq!(delivery(MessageClass::Replicate), Delivery::Drop);
         assert_eq!(delivery(MessageClass::Heartbeats), Delivery::IMMEDIATE);
     }
@@ -680,7 +596,7 @@ mod tests {
     #[test]
     fn exempted_link_works_while_the_others_stay_cut() {
         let mut faults = DeliveryRules::seeded(1);
-        faults.inject(1, &[1, 2], &[3, 4], LinkFault::CUT);
+        faults.inject(1, &[1, 2], &[3, 4], LinkFault::CUT, &[]);
         assert!(faults.exempt_link(1, &1, &3) && !faults.exempt_link(1, &1, &3));
         let cut = |from, to| faults.is_cut(from, to);
         assert!(!cut(&1, &3));
@@ -696,8 +612,8 @@ mod tests {
                 burst,
                 ..LinkFault::default()
             };
-            faults.inject(1, &[1], &[2], fault);
-            let lost = |_| faults.delivery(&1, &2) == Delivery::Drop;
+            faults.inject(1, &[1], &[2], fault, &[]);
+            let lost = |_| faults.delivery(&1, &2, ANY, None) == Delivery::Drop;
             (0..10_000).map(lost).collect::<Vec<bool>>()
         };
         let count = |losses: &[bool]| losses.iter().filter(|lost| **lost).count();

@@ -7,7 +7,9 @@ use humantime::format_duration;
 
 use crate::base::event::event_text::{Lang, say};
 use crate::model::faults::target::{Target, join};
-use crate::model::faults::{Direction, DiskDamage, Fault, LinkFault, MessageClass, Permille};
+use crate::model::faults::{
+    Direction, DiskDamage, Fault, Hold, LinkFault, MessageClass, MessageSelector, Permille,
+};
 
 /// Describes the effect of a fault whose targets are resolved. `total` is the number of nodes in the cluster.
 pub(crate) fn describe(lang: Lang, fault: &Fault, total: usize) -> String {
@@ -40,7 +42,15 @@ pub(crate) fn describe(lang: Lang, fault: &Fault, total: usize) -> String {
         } => {
             let arrow = if *one_way || from == to { "→" } else { "↔" };
             let links = format!("{} {arrow} {}", list(from), list(to));
-            (links, link_effect(lang, fault) + &restriction(lang, only))
+            let mut effect = link_effect(lang, fault) + &restriction(lang, only);
+            if fault.spares_leader {
+                effect += &say!(
+                    lang,
+                    " (only requests of the leader are duplicated)",
+                    " (seules les requêtes du leader sont dupliquées)"
+                );
+            }
+            (links, effect)
         }
         Fault::Partition { groups, one_way } => {
             let groups: Vec<String> = groups.iter().map(|group| list(group)).collect();
@@ -185,19 +195,29 @@ fn kill(lang: Lang, disk: DiskDamage) -> String {
 }
 
 /// Lists what a link does to its messages.
-pub(super) fn link_effect(lang: Lang, fault: &LinkFault) -> String {
+pub(crate) fn link_effect(lang: Lang, fault: &LinkFault) -> String {
+    if fault.outage {
+        return say!(lang, "outage", "panne");
+    }
     if fault.cut {
         return say!(lang, "cut", "liaison coupée");
     }
-    // Only a hold has no other effect. In English, `extras.rs` adds the words for it.
-    if *fault == LinkFault::default() {
-        return say!(lang, "", "messages retenus");
+    // A stored recording may have a hold without the field.
+    if fault.hold.is_some() || *fault == LinkFault::default() {
+        return held(lang, fault.hold.unwrap_or_default());
     }
 
     let mut parts = Vec::new();
     if !fault.delay.is_zero() {
         let delay = format_duration(fault.delay);
-        parts.push(say!(lang, "{delay} late", "{delay} de retard"));
+        parts.push(match fault.grow.map(format_duration) {
+            Some(time) => say!(
+                lang,
+                "{delay} late after growing for {time}",
+                "{delay} de retard après {time} de hausse"
+            ),
+            None => say!(lang, "{delay} late", "{delay} de retard"),
+        });
     }
     if !fault.jitter.is_zero() {
         let jitter = format_duration(fault.jitter);
@@ -230,13 +250,30 @@ pub(super) fn link_effect(lang: Lang, fault: &LinkFault) -> String {
     parts.join(", ")
 }
 
-/// Returns the end of the description of a fault that affects `only` these classes of messages.
-fn restriction(lang: Lang, only: &[MessageClass]) -> String {
+fn held(lang: Lang, hold: Hold) -> String {
+    match hold {
+        Hold::All => say!(lang, "held", "messages retenus"),
+        Hold::Requests => say!(lang, "requests are held", "requêtes retenues"),
+        Hold::Answers => say!(lang, "answers are held", "réponses retenues"),
+        Hold::Copies => say!(
+            lang,
+            "copies of requests are held",
+            "copies des requêtes retenues"
+        ),
+    }
+}
+
+/// Returns the end of the description of a fault that affects `only` these messages.
+fn restriction(lang: Lang, only: &[MessageSelector]) -> String {
     if only.is_empty() {
         return String::new();
     }
 
-    let names: Vec<String> = only.iter().map(|class| class_name(lang, *class)).collect();
+    let name = |selector: &MessageSelector| match selector {
+        MessageSelector::Class(class) => class_name(lang, *class),
+        MessageSelector::Path(path) => path.clone(),
+    };
+    let names: Vec<String> = only.iter().map(name).collect();
     let names = names.join(&say!(lang, " and ", " et "));
     say!(lang, ", only {names}", ", seulement pour {names}")
 }

@@ -7,36 +7,31 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::types::NodeId;
 use crate::model::faults::partitions::{self, BlockedLinks};
+use crate::model::faults::selector::deserialize_selectors;
 use crate::model::faults::target::{Target, targets};
-use crate::model::faults::{DiskDamage, LinkFault, MessageClass, json};
+use crate::model::faults::{DiskDamage, Hold, LinkFault, MessageSelector, json};
 
 /// A fault. In JSON an object with `"kind"` beside its fields.
 ///
 /// # To add a fault of messages
 ///
-/// The first ones, like `duplicate`, are fields of [`LinkFault`], which [`Fault::Links`] applies to messages. That type is
-/// released and can gain no field, so a new fault is a field of `LinkExtras`, like a growing delay or a hold. Change:
+/// Such a fault, like `duplicate`, is a field of [`LinkFault`]. Change:
 ///
-/// - **its effect**: `src/model/faults/extras.rs` has the field and its words, and `Rule` in
-///   `src/model/faults/delivery.rs` decides what happens to each message. Built-in nodes carry that out in
-///   `src/hosts/tasks/peer_sender.rs`, and the proxy in `src/external/proxy/link.rs` and `src/external/proxy/http/exchange.rs`.
-///   The simulator (`src/sim/network.rs`) knows no extras;
-/// - **its JSON** and the lists of allowed fields: `src/model/wire/faults.rs`;
-/// - **the stores that cannot have it**: `Capabilities` in `src/model/wire/store.rs`;
-/// - **faults of clients**: `check_client` in `src/hosts/cluster/faults/nodes.rs`, if it does not work between clients and
-///   nodes;
-/// - **how users inject it**: `src/cli/faults/inject/links.rs` for `cluster link`, and for scenarios `src/trials/scenario/step.rs`,
-///   `src/trials/scenario/format/actions.rs` and `src/manual/schemas/scenario.json`;
-/// - **random faults**, if `sim` and `chaos` should inject it: a `FaultKind` in `src/model/plan/mod.rs`, which
-///   `src/sim/generate.rs` and `src/trials/chaos/fault_choice.rs` turn into faults;
-/// - the page `manual/faults.md`.
+/// - **its field and JSON**: `model/faults/link_fault.rs`, and its words in `model/faults/description.rs`;
+/// - **its effect**: `Rule` in `model/faults/delivery.rs` decides what happens to each message. Built-in nodes carry that
+///   out in `hosts/tasks/peer_sender.rs`, the simulator in `sim/network.rs`, and the proxy in `external/proxy/link.rs` and
+///   `external/proxy/http/exchange.rs`;
+/// - **where it is impossible**: [`Fault::check`], and `model/wire/store.rs` for the stores that cannot have it;
+/// - **how users inject it**: `cli/faults/inject/links.rs`, `model/journal/faults.rs` for saved scripts, the tables of
+///   `trials/scenario`, and the manual;
+/// - **random faults**, if `sim` and `chaos` should inject it: a `FaultKind` in `model/plan/mod.rs`, which
+///   `sim/generate.rs` and `trials/chaos/fault_choice.rs` turn into faults.
 ///
 /// # To add a fault of nodes
 ///
-/// Such a fault, like `SlowDisk`, would be a variant of this type. But the type is released and exhaustive, so a new
-/// variant breaks other people's matches: wrap it in a new type instead. Our own matches name every variant, so the
-/// compiler finds each place that carries a fault out or refuses it. It does not find `matches!`, `allowed_fields` in
-/// `src/model/wire/faults.rs`, or the last three items above.
+/// Such a fault, like `SlowDisk`, is a variant of this type. Our matches name every variant, so the compiler finds each
+/// place that carries a fault out or refuses it. It does not find `matches!`, `allowed_fields` in
+/// `model/wire/faults.rs`, or the last two items above.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(
@@ -51,12 +46,17 @@ pub enum Fault {
         from: Vec<Target>,
         /// The nodes at the other end of the affected links. With `oneWay`, they are the receivers.
         to: Vec<Target>,
-        #[serde(flatten, with = "json::LinkFaultJson")]
+        #[serde(flatten)]
         fault: LinkFault,
-        /// The affected classes of messages; empty: all. Between your own nodes, a request may also give HTTP paths
-        /// here.
-        #[serde(default, skip_serializing_if = "Vec::is_empty")]
-        only: Vec<MessageClass>,
+        /// The affected messages; empty: all. Each is a class (`replicate`, `heartbeats`, `votes`, `snapshots` or `reads`),
+        /// or between your own nodes an HTTP path.
+        #[serde(
+            default,
+            deserialize_with = "deserialize_selectors",
+            skip_serializing_if = "Vec::is_empty"
+        )]
+        #[cfg_attr(test, schemars(with = "Vec<String>"))]
+        only: Vec<MessageSelector>,
         /// Whether messages from `to` to `from` are unaffected.
         #[serde(default)]
         one_way: bool,
@@ -96,8 +96,8 @@ pub enum Fault {
     Client {
         /// The nodes whose clients are affected.
         nodes: Vec<Target>,
-        /// Only `cut`, `delay`, `jitter`, `loss` and `burst` have an effect.
-        #[serde(flatten, with = "json::LinkFaultJson")]
+        /// Only `cut`, `delay`, `jitter`, `loss`, `burst` and `outage` are possible.
+        #[serde(flatten)]
         fault: LinkFault,
     },
     /// The nodes freeze, as under SIGSTOP: their ports accept connections and answer nothing.
@@ -259,9 +259,6 @@ fn join_bridge_half(links: &mut BTreeSet<Link>, node: &NodeId, all: &[NodeId]) {
     links.extend(added);
 }
 
-/// The blocked links, what happens to their messages, and which classes of messages are affected (empty: all).
-pub type AffectedLinks = (Vec<BlockedLinks<NodeId>>, LinkFault, Vec<MessageClass>);
-
 /// Returns the nodes at the ends of `links`, in order.
 pub fn endpoints(links: &[Link]) -> Vec<NodeId> {
     let ends = links.iter().flat_map(|link| [&link.from, &link.to]);
@@ -308,6 +305,46 @@ macro_rules! nodes_of {
 }
 
 impl Fault {
+    /// Returns why the fields of the fault do not fit together, whatever the store.
+    pub(crate) fn check(&self) -> Result<(), &'static str> {
+        let (Fault::Links { fault, .. } | Fault::Client { fault, .. }) = self else {
+            return Ok(());
+        };
+        let is_of_links = matches!(self, Fault::Links { .. });
+        let is_only_hold = fault.hold.map(LinkFault::of_hold) == Some(*fault);
+
+        if fault.outage && is_of_links {
+            Err("only clients can have an outage: use the kind client, or a cut")
+        } else if fault.outage && *fault != LinkFault::OUTAGE {
+            Err("an outage is a fault of its own: give the other fault in a second command")
+        } else if fault.grow.is_some() && (!is_of_links || fault.delay.is_zero()) {
+            Err("only the delay of a link can grow: give a delay, too")
+        } else if fault.hold.is_some() && !is_of_links {
+            Err("only links between nodes can hold messages: use the kind links, or a delay")
+        } else if fault.hold.is_some() && !is_only_hold {
+            Err("a hold is a fault of its own: give the other fault in a second command or step")
+        } else if fault.spares_leader && !self.duplicates() {
+            Err("only duplicates can spare the leader: give a share of duplicates, too")
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Returns the messages that it holds, if it is a hold.
+    pub(crate) fn hold(&self) -> Option<Hold> {
+        self.effect_on_links().0.hold
+    }
+
+    pub(crate) fn is_outage(&self) -> bool {
+        matches!(self, Fault::Client { fault, .. } if fault.outage)
+    }
+
+    /// Whether it selects messages by their HTTP path.
+    pub(crate) fn selects_paths(&self) -> bool {
+        let (_, only) = self.effect_on_links();
+        only.iter().any(|selector| selector.class().is_none())
+    }
+
     /// Whether it duplicates messages between nodes.
     pub(crate) fn duplicates(&self) -> bool {
         matches!(self, Fault::Links { fault, .. } if fault.duplicate > 0)
@@ -465,8 +502,8 @@ impl Fault {
         fault
     }
 
-    /// Returns what a fault of links does to messages, and to which classes of them; none means all.
-    pub(crate) fn effect_on_links(&self) -> (LinkFault, &[MessageClass]) {
+    /// Returns what a fault of links does to messages, and to which of them; none means all.
+    pub(crate) fn effect_on_links(&self) -> (LinkFault, &[MessageSelector]) {
         match self {
             Fault::Links { fault, only, .. } => (*fault, only),
             _ => (LinkFault::CUT, &[]),
@@ -506,7 +543,7 @@ impl Fault {
         match self {
             Fault::Partition { .. } | Fault::Isolate { .. } | Fault::Ring => {
                 // With too few nodes left there is no ring, and the affected links stay as they are.
-                if let (Ok((old, ..)), Ok((new, ..))) = (self.blocks(before), self.blocks(now)) {
+                if let (Ok(old), Ok(new)) = (self.blocks(before), self.blocks(now)) {
                     let (old, new) = (list_links(&old), list_links(&new));
                     affected.retain(|link| !old.contains(link) || new.contains(link));
                     // Existing nodes keep the links they have. In a ring each node hears just a majority, so a node
@@ -527,7 +564,7 @@ impl Fault {
                 let is_new =
                     |link: &Link| !before.contains(&link.from) || !before.contains(&link.to);
 
-                if let Ok((blocks, ..)) = self.with_members(now).blocks(now) {
+                if let Ok(blocks) = self.with_members(now).blocks(now) {
                     affected.extend(list_links(&blocks).into_iter().filter(is_new));
                 }
             }
@@ -548,15 +585,10 @@ impl Fault {
     }
 
     /// Returns the affected links in a cluster of `all` nodes. An error says why the fault is impossible there.
-    pub fn blocks(&self, all: &[NodeId]) -> Result<AffectedLinks, String> {
-        let cut = |blocks| Ok((blocks, LinkFault::CUT, Vec::new()));
+    pub fn blocks(&self, all: &[NodeId]) -> Result<Vec<BlockedLinks<NodeId>>, String> {
         match self {
             Fault::Links {
-                from,
-                to,
-                fault,
-                only,
-                one_way,
+                from, to, one_way, ..
             } => {
                 let (from, to) = (ids(from), ids(to));
                 let mut blocks = vec![(from.clone(), to.clone())];
@@ -564,21 +596,21 @@ impl Fault {
                 if !one_way && from != to {
                     blocks.push((to, from));
                 }
-                Ok((blocks, *fault, only.clone()))
+                Ok(blocks)
             }
             Fault::Partition { groups, one_way } => {
                 let groups: Vec<Vec<NodeId>> =
                     all_groups(groups, all).iter().map(|g| ids(g)).collect();
-                cut(partitions::partition_groups(&groups, *one_way))
+                Ok(partitions::partition_groups(&groups, *one_way))
             }
             Fault::Bridge { node } => {
                 let bridge = ids(node.as_slice());
-                cut(bridge.first().map_or_else(Vec::new, |bridge| {
+                Ok(bridge.first().map_or_else(Vec::new, |bridge| {
                     partitions::partition_with_bridge(all, bridge)
                 }))
             }
             Fault::Ring => match partitions::ring(all) {
-                Some(blocks) => cut(blocks),
+                Some(blocks) => Ok(blocks),
                 None => Err(format!(
                     "a ring needs at least 4 nodes: each of {} hears all others anyway",
                     all.len()
@@ -594,10 +626,10 @@ impl Fault {
                         Direction::In => vec![(others, node)],
                     }
                 };
-                cut(ids(nodes).iter().flat_map(isolate).collect())
+                Ok(ids(nodes).iter().flat_map(isolate).collect())
             }
             // A split has been resolved to a partition; the other faults affect no links.
-            Fault::Split { .. } | of_nodes!() => cut(Vec::new()),
+            Fault::Split { .. } | of_nodes!() => Ok(Vec::new()),
         }
     }
 }
@@ -615,7 +647,7 @@ mod tests {
     }
 
     fn affected(fault: &Fault, all: &[usize]) -> Vec<Link> {
-        let (blocks, ..) = fault.blocks(&nodes(all)).expect("a shape");
+        let blocks = fault.blocks(&nodes(all)).expect("a shape");
         list_links(&blocks).into_iter().collect()
     }
 

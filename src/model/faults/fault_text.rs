@@ -3,10 +3,9 @@
 
 use crate::base::event::event_text::Lang;
 use crate::base::shell::CommandLine;
-use crate::base::types::NodeId;
 use crate::model::faults::target::Target;
 use crate::model::faults::{
-    Direction, Fault, LinkFault, MessageClass, description, of_links, of_nodes,
+    Direction, Fault, Hold, LinkFault, MessageClass, MessageSelector, description, of_links,
 };
 
 /// Returns the first part of a fault's name, such as `cut` in `cut-1`.
@@ -17,6 +16,7 @@ pub fn name_prefix(fault: &Fault) -> &'static str {
         Fault::Bridge { .. } => "bridge",
         Fault::Ring => "ring",
         Fault::Isolate { .. } => "isolate",
+        Fault::Client { fault, .. } if fault.outage => "outage",
         Fault::Client { .. } => "client",
         Fault::Pause { .. } => "pause",
         Fault::ClockSkew { .. } => "skew",
@@ -32,6 +32,7 @@ pub fn name_prefix(fault: &Fault) -> &'static str {
 // A link may have several faults; the most severe one gives the name.
 fn link_name_prefix(fault: &LinkFault) -> &'static str {
     let words = [
+        (fault.hold.is_some(), "hold"),
         (fault.cut, "cut"),
         (fault.loss > 0, "loss"),
         (!(fault.delay + fault.jitter).is_zero(), "delay"),
@@ -51,43 +52,24 @@ pub fn describe(fault: &Fault, total: usize) -> String {
     description::describe(Lang::En, fault, total)
 }
 
-/// Returns the end of the description of a fault that also selects `paths`.
-pub(crate) fn describe_paths(fault: &Fault, paths: &[String]) -> String {
-    match fault {
-        _ if paths.is_empty() => String::new(),
-        Fault::Links { only, .. } if !only.is_empty() => format!(" and {}", paths.join(" and ")),
-        of_links!() | of_nodes!() => format!(", only {}", paths.join(" and ")),
-    }
+fn is_only(only: &[MessageSelector], class: MessageClass) -> bool {
+    !only.is_empty() && only.iter().all(|selector| selector.class() == Some(class))
 }
 
-/// Adds to `description` that the link between `a` and `b` is exempt.
-pub fn describe_without_link(description: &str, a: &NodeId, b: &NodeId) -> String {
-    format!("{description}, but not between {a} and {b}")
-}
-
-pub fn describe_link_fault(fault: &LinkFault) -> String {
-    description::link_effect(Lang::En, fault)
-}
-
-/// Whether `classes` restricts a fault to a part of `allowed`.
-fn is_only(classes: &[MessageClass], allowed: &[MessageClass]) -> bool {
-    !classes.is_empty() && classes.iter().all(|class| allowed.contains(class))
-}
-
-fn spares_heartbeats(classes: &[MessageClass]) -> bool {
-    !classes.is_empty() && !classes.contains(&MessageClass::Heartbeats)
+fn spares_heartbeats(only: &[MessageSelector]) -> bool {
+    !MessageSelector::covers_class(only, MessageClass::Heartbeats)
 }
 
 /// Describes the usual effect of this kind of fault. It ignores modes, roles and timers, so a cluster does not print it.
 pub fn expected_effect(fault: &Fault) -> &'static str {
     match fault {
-        Fault::Links { only, .. } if is_only(only, &[MessageClass::Votes]) => {
+        Fault::Links { only, .. } if is_only(only, MessageClass::Votes) => {
             "nothing while there is a leader; without one, elections take longer or fail"
         }
-        Fault::Links { only, .. } if is_only(only, &[MessageClass::Reads]) => {
+        Fault::Links { only, .. } if is_only(only, MessageClass::Reads) => {
             "only linearizable reads are affected: they take longer or are refused"
         }
-        Fault::Links { only, .. } if is_only(only, &[MessageClass::Heartbeats]) => {
+        Fault::Links { only, .. } if is_only(only, MessageClass::Heartbeats) => {
             "heartbeats are delayed or lost: followers may start an election although the leader is up"
         }
         Fault::Links { fault, .. } if fault.cut => {
@@ -95,7 +77,7 @@ pub fn expected_effect(fault: &Fault) -> &'static str {
             with raft and bully it needs the votes of a majority"
         }
         Fault::Links { fault, only, .. }
-            if fault.loss == 1000 && is_only(only, &[MessageClass::Replicate]) =>
+            if fault.loss == 1000 && is_only(only, MessageClass::Replicate) =>
         {
             "followers behind these links still receive heartbeats, but no new writes"
         }
@@ -179,6 +161,29 @@ pub fn expected_effect(fault: &Fault) -> &'static str {
     }
 }
 
+/// Describes what a user of any store will probably observe, if the kind of the fault decides that.
+pub(crate) fn effect_on_any_store(fault: &Fault) -> Option<&'static str> {
+    if fault.is_outage() {
+        return Some(
+            "open connections are reset, and new ones are refused; the server itself keeps running",
+        );
+    }
+
+    let (effect, _) = fault.effect_on_links();
+    match (effect.hold, effect.grow) {
+        (Some(Hold::Copies), _) => {
+            Some("nothing yet; when you heal it, a stale duplicate of each request is delivered")
+        }
+        (Some(_), _) => {
+            Some("nodes act as if these messages were lost; when you heal it, they are delivered")
+        }
+        (None, Some(_)) => {
+            Some("messages keep arriving, so the nodes detect no failure, but the lag grows")
+        }
+        (None, None) => None,
+    }
+}
+
 /// Like [`expected_effect`], for a cluster with several leaders, which either `keeps_siblings` or compares timestamps.
 pub(crate) fn expected_site_effect(fault: &Fault, keeps_siblings: bool) -> &'static str {
     match fault {
@@ -247,11 +252,7 @@ pub(crate) fn expected_engine_effect(
 }
 
 /// Returns the command that heals the fault; empty if it cannot be healed.
-pub fn heal_command(fault: &Fault, name: &str) -> String {
-    heal_command_in(None, fault, name)
-}
-
-pub(crate) fn heal_command_in(cluster: Option<&str>, fault: &Fault, name: &str) -> String {
+pub fn heal_command(cluster: Option<&str>, fault: &Fault, name: &str) -> String {
     let command = match fault {
         Fault::Kill { nodes, .. } | Fault::CorruptTail { nodes } => {
             CommandLine::new("revive").operands(nodes)

@@ -1,70 +1,5 @@
 //! The parts of a [`Fault`](crate::model::faults::Fault) in JSON. Times are in milliseconds, probabilities in percent.
 
-use std::time::Duration;
-
-use serde::{Deserialize, Serialize};
-
-use crate::model::faults::{LinkFault, Permille};
-
-/// The JSON form of a [`LinkFault`]. Fields without an effect are left out.
-#[derive(Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(remote = "LinkFault", rename_all = "camelCase")]
-pub(super) struct LinkFaultJson {
-    /// Whether all messages are lost.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    cut: bool,
-    /// The delay of each message, in milliseconds.
-    #[serde(
-        default,
-        rename = "delayMs",
-        with = "millis",
-        skip_serializing_if = "Duration::is_zero"
-    )]
-    #[cfg_attr(test, schemars(with = "f64"))]
-    delay: Duration,
-    /// The upper limit of a random delay that is added to `delayMs`, in milliseconds.
-    #[serde(
-        default,
-        rename = "jitterMs",
-        with = "millis",
-        skip_serializing_if = "Duration::is_zero"
-    )]
-    #[cfg_attr(test, schemars(with = "f64"))]
-    jitter: Duration,
-    /// The probability that a message is lost, in percent.
-    #[serde(default, with = "percent", skip_serializing_if = "is_none")]
-    #[cfg_attr(test, schemars(with = "f64"))]
-    loss: Permille,
-    /// The probability of a loss directly after another loss, in percent. It needs `loss`.
-    #[serde(default, with = "percent", skip_serializing_if = "is_none")]
-    #[cfg_attr(test, schemars(with = "f64"))]
-    burst: Permille,
-    /// The probability that a message arrives twice, in percent. Not for the kind `client`.
-    #[serde(default, with = "percent", skip_serializing_if = "is_none")]
-    #[cfg_attr(test, schemars(with = "f64"))]
-    duplicate: Permille,
-    /// The probability that a message arrives after later messages, in percent. Not for the kind `client`.
-    #[serde(default, with = "percent", skip_serializing_if = "is_none")]
-    #[cfg_attr(test, schemars(with = "f64"))]
-    reorder: Permille,
-    /// The bandwidth of each link; 0 (the default) means unlimited. Not for the kind `client`.
-    #[serde(
-        default,
-        rename = "bytesPerSecond",
-        skip_serializing_if = "is_unlimited"
-    )]
-    bandwidth: u64,
-}
-
-fn is_none(chance: &Permille) -> bool {
-    *chance == 0
-}
-
-fn is_unlimited(bytes: &u64) -> bool {
-    *bytes == 0
-}
-
 /// A `Duration` as JSON: milliseconds, with a fraction if needed.
 pub(super) mod millis {
     use std::time::Duration;
@@ -92,8 +27,31 @@ pub(super) mod millis {
     }
 }
 
-/// A [`Permille`] as JSON: percent, with one decimal.
-mod percent {
+/// An optional `Duration` as JSON: whole milliseconds, at least one.
+pub(super) mod optional_millis {
+    use std::num::NonZeroU32;
+    use std::time::Duration;
+
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    pub fn serialize<S: Serializer>(
+        time: &Option<Duration>,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
+        let millis = time.map(|time| (time.as_millis() as u64).max(1));
+        millis.serialize(serializer)
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Option<Duration>, D::Error> {
+        let millis = Option::<NonZeroU32>::deserialize(deserializer)?;
+        Ok(millis.map(|millis| Duration::from_millis(millis.get().into())))
+    }
+}
+
+/// A probability in thousandths as JSON: percent, with one decimal.
+pub(super) mod percent {
     use serde::{Deserialize, Deserializer, Serializer, de::Error};
 
     use crate::model::faults::Permille;

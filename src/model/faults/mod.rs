@@ -7,24 +7,22 @@
 pub mod clock;
 mod delivery;
 pub(crate) mod description;
-mod extras;
 mod fault;
 pub mod fault_text;
 mod json;
+mod link_fault;
 mod message_name;
 pub mod partitions;
 pub(crate) mod prediction;
 pub(crate) mod selector;
 pub mod target;
 
-pub(crate) use delivery::Topic;
-pub use delivery::{
-    Delivery, DeliveryRules, DiskDamage, LinkFault, MessageClass, MessageMeta, Permille,
-    UNBREAKABLE,
-};
-pub(crate) use extras::{Cargo, Hold, LinkExtras};
-pub use fault::{AffectedLinks, Direction, Fault, Link, endpoints, list_links};
+pub use delivery::Topic;
+pub use delivery::{Delivery, DeliveryRules, DiskDamage, MessageClass, MessageMeta, UNBREAKABLE};
+pub use fault::{Direction, Fault, Link, endpoints, list_links};
+pub(crate) use link_fault::Cargo;
+pub use link_fault::{Hold, LinkFault, Permille};
 pub(crate) use message_name::MessageName;
-pub(crate) use selector::MessageSelector;
+pub use selector::MessageSelector;
 
 pub(crate) use fault::{of_links, of_nodes};

@@ -1,5 +1,6 @@
 //! Selects the messages of a fault: by class, or by the path of an HTTP request.
 
+use std::fmt;
 use std::str::FromStr;
 
 use serde::de::IntoDeserializer;
@@ -12,22 +13,26 @@ const MAX_PATH_BYTES: usize = 256;
 /// One item of `--only`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub(crate) enum MessageSelector {
+pub enum MessageSelector {
     Class(MessageClass),
     Path(String),
 }
 
 impl MessageSelector {
-    /// Returns the classes and the paths.
-    pub(crate) fn split(selectors: &[MessageSelector]) -> (Vec<MessageClass>, Vec<String>) {
-        let (mut classes, mut paths) = (Vec::new(), Vec::new());
-        for selector in selectors {
-            match selector {
-                MessageSelector::Class(class) => classes.push(*class),
-                MessageSelector::Path(path) => paths.push(path.clone()),
-            }
+    /// Whether a fault that affects `only` these messages affects such a message. An empty list means all.
+    pub(crate) fn covers(only: &[MessageSelector], topic: Topic) -> bool {
+        only.is_empty() || only.iter().any(|selector| selector.selects(topic))
+    }
+
+    pub(crate) fn covers_class(only: &[MessageSelector], class: MessageClass) -> bool {
+        MessageSelector::covers(only, Topic::of_class(Some(class)))
+    }
+
+    pub(crate) fn class(&self) -> Option<MessageClass> {
+        match self {
+            MessageSelector::Class(class) => Some(*class),
+            MessageSelector::Path(_) => None,
         }
-        (classes, paths)
     }
 
     pub(crate) fn selects(&self, topic: Topic) -> bool {
@@ -38,12 +43,24 @@ impl MessageSelector {
     }
 }
 
+impl From<MessageClass> for MessageSelector {
+    fn from(class: MessageClass) -> MessageSelector {
+        MessageSelector::Class(class)
+    }
+}
+
+impl fmt::Display for MessageSelector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            MessageSelector::Class(class) => f.pad(class.as_str()),
+            MessageSelector::Path(path) => f.pad(path),
+        }
+    }
+}
+
 impl From<MessageSelector> for String {
     fn from(selector: MessageSelector) -> String {
-        match selector {
-            MessageSelector::Class(class) => class.as_str().to_owned(),
-            MessageSelector::Path(path) => path,
-        }
+        selector.to_string()
     }
 }
 
@@ -137,7 +154,7 @@ pub(crate) fn deserialize_selectors<'de, D: Deserializer<'de>>(
 /// Like [`deserialize_selectors`], where no path is possible.
 pub(crate) fn deserialize_classes<'de, D: Deserializer<'de>>(
     deserializer: D,
-) -> Result<Vec<MessageClass>, D::Error> {
+) -> Result<Vec<MessageSelector>, D::Error> {
     let mut words = Vec::new();
 
     for text in Vec::<String>::deserialize(deserializer)? {
@@ -150,12 +167,11 @@ pub(crate) fn deserialize_classes<'de, D: Deserializer<'de>>(
         );
     }
 
-    let (classes, _) = MessageSelector::split(&OnlyWord::selectors(&words));
-    Ok(classes)
+    Ok(OnlyWord::selectors(&words))
 }
 
 /// Whether `path` is `selected` or lies below it.
-pub(super) fn is_within(path: &str, selected: &str) -> bool {
+fn is_within(path: &str, selected: &str) -> bool {
     let rest = path.strip_prefix(selected.trim_end_matches('/'));
     !path.is_empty() && rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }

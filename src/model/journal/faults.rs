@@ -6,7 +6,7 @@ use crate::base::shell::CommandLine;
 use crate::base::text::{format_duration, join, name_of};
 use crate::model::faults::fault_text::MAX_BANDWIDTH;
 use crate::model::faults::target::Target;
-use crate::model::faults::{Direction, Fault, Hold, LinkExtras, LinkFault, Permille};
+use crate::model::faults::{Direction, Fault, Hold, LinkFault, Permille};
 use crate::model::journal::Injection;
 use crate::model::journal::commands::with_damage;
 
@@ -19,7 +19,7 @@ pub(super) fn field_beyond_command(injection: &Injection) -> Option<&'static str
         return Some("a bandwidth above 1 TiB/s");
     }
 
-    let grows_too_long = injection.extras.grow.is_some_and(|time| time > MAX_GROWTH);
+    let grows_too_long = effect.grow.is_some_and(|time| time > MAX_GROWTH);
     grows_too_long.then_some("a delay that grows for more than a day")
 }
 
@@ -37,13 +37,11 @@ pub(super) fn command(injection: &Injection) -> CommandLine {
             only,
             one_way,
         } => {
-            let is_plain = only.is_empty() && injection.extras == LinkExtras::default();
-
-            if *fault == LinkFault::CUT && is_plain {
+            if *fault == LinkFault::CUT && only.is_empty() {
                 let ends = [from, to].map(|nodes| join(nodes, ","));
                 command("cut").operands(ends).flag("one-way", *one_way)
             } else {
-                let classes = join(only.iter().map(|class| class.as_str()), ",");
+                let classes = join(only, ",");
                 let link = link([from, to], *one_way).option_unless_default("only", &*classes, "");
                 with_effects(link, fault, injection)
             }
@@ -108,13 +106,11 @@ fn link(ends: [&Vec<Target>; 2], one_way: bool) -> CommandLine {
 }
 
 fn with_effects(link: CommandLine, fault: &LinkFault, injection: &Injection) -> CommandLine {
-    let LinkExtras { grow, hold, .. } = injection.extras;
-
     let mut link = link.flag("cut", fault.cut);
     for (name, span) in [
         ("delay", fault.delay),
         ("jitter", fault.jitter),
-        ("grow", grow.unwrap_or_default()),
+        ("grow", fault.grow.unwrap_or_default()),
     ] {
         link = with_duration(link, name, span);
     }
@@ -135,7 +131,7 @@ fn with_effects(link: CommandLine, fault: &LinkFault, injection: &Injection) -> 
     if let Some(seed) = injection.request.seed {
         link = link.option("seed", seed);
     }
-    match hold {
+    match fault.hold {
         Some(Hold::All) => link.flag("hold", true),
         Some(hold) => link.option("hold", name_of(hold)),
         None => link,

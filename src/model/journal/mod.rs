@@ -22,7 +22,7 @@ pub(crate) mod script;
 pub(crate) mod timeline;
 
 use crate::base::types::NodeId;
-use crate::model::faults::{DiskDamage, Fault, LinkExtras};
+use crate::model::faults::{DiskDamage, Fault};
 use crate::model::wire::faults::{FaultRequest, HealRequest};
 use crate::model::wire::time::TimeRequest;
 
@@ -71,7 +71,6 @@ pub(crate) enum Input {
 #[derive(Debug, Clone)]
 pub(crate) struct Injection {
     pub(crate) request: FaultRequest,
-    pub(crate) extras: LinkExtras,
     /// The fault of `request`, with nodes in place of roles.
     pub(crate) resolved: Fault,
 }

@@ -597,6 +597,9 @@ fn validate_fault(fault: &Fault) -> Validation {
         )),
         Fault::ClockJump { by, .. } => validate_duration("jump", *by),
         Fault::SlowDisk { by, .. } => validate_duration("slow-disk", *by),
+        Fault::Links { .. } if fault.selects_paths() => {
+            Err("a plan selects no messages by their path".to_owned())
+        }
         Fault::Links { fault, .. } => validate_link_fault(fault),
         Fault::Client { .. } => Err("a plan has no faults of clients".to_owned()),
         // If no node matches the targets, the fault has no effect.
@@ -615,6 +618,10 @@ fn validate_fault(fault: &Fault) -> Validation {
 }
 
 fn validate_link_fault(fault: &LinkFault) -> Validation {
+    if fault.grow.is_some() || fault.hold.is_some() || fault.spares_leader || fault.outage {
+        return Err("a plan has no growMs, hold, spareLeader or outage".to_owned());
+    }
+
     validate_duration("delay", fault.delay)?;
     validate_duration("jitter", fault.jitter)
 }

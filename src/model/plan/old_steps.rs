@@ -7,8 +7,37 @@ use serde::{Deserialize, Deserializer};
 use serde_json::Value as Json;
 
 use crate::model::faults::target::{Target, targets};
-use crate::model::faults::{Direction, DiskDamage, Fault, LinkFault};
+use crate::model::faults::{Direction, DiskDamage, Fault, LinkFault, Permille};
 use crate::model::plan::{AdminOperation, Micros, NodeIndex, PlanStep, node_id};
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct OldLinkFault {
+    cut: bool,
+    delay: Duration,
+    jitter: Duration,
+    loss: Permille,
+    burst: Permille,
+    duplicate: Permille,
+    reorder: Permille,
+    bandwidth: u64,
+}
+
+impl From<OldLinkFault> for LinkFault {
+    fn from(old: OldLinkFault) -> LinkFault {
+        LinkFault {
+            cut: old.cut,
+            delay: old.delay,
+            jitter: old.jitter,
+            loss: old.loss,
+            burst: old.burst,
+            duplicate: old.duplicate,
+            reorder: old.reorder,
+            bandwidth: old.bandwidth,
+            ..LinkFault::default()
+        }
+    }
+}
 
 /// Reads a step in its present or its old form.
 pub(super) fn read<'de, D: Deserializer<'de>>(deserializer: D) -> Result<PlanStep, D::Error> {
@@ -66,7 +95,7 @@ enum OldFault {
     Links {
         from: Vec<NodeIndex>,
         to: Vec<NodeIndex>,
-        fault: LinkFault,
+        fault: OldLinkFault,
     },
 }
 
@@ -171,9 +200,10 @@ impl OldFault {
                 let one_way = false;
                 (Fault::Partition { groups, one_way }, 0)
             }
-            OldFault::Links { from, to, fault } => {
-                (Fault::links(names(&from), names(&to), fault, true), 0)
-            }
+            OldFault::Links { from, to, fault } => (
+                Fault::links(names(&from), names(&to), fault.into(), true),
+                0,
+            ),
         }
     }
 }

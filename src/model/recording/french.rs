@@ -106,7 +106,7 @@ mod tests {
                 loss: 25,
                 ..LinkFault::default()
             },
-            only: vec![MessageClass::Replicate],
+            only: vec![MessageClass::Replicate.into()],
             one_way: false,
         };
 

@@ -4,12 +4,11 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 use crate::base::types::NodeId;
-use crate::model::faults::selector::deserialize_selectors;
 use crate::model::faults::target::{ResolvedRole, Target};
-use crate::model::faults::{Fault, Link, LinkExtras, MessageSelector, fault_text};
+use crate::model::faults::{Fault, Link, LinkFault, fault_text};
 
 /// The `by` of the faults that take a service off its network. Its fault of clients also closes the published ports.
 pub(crate) const DISCONNECT: &str = "docker network disconnect";
@@ -39,61 +38,8 @@ pub struct FaultRequest {
 impl FaultRequest {
     /// Parses JSON that a person wrote. An unknown field is an error, so that a typing error does not go unnoticed.
     pub fn parse(json: &[u8]) -> Result<FaultRequest, serde_json::Error> {
-        FaultRequest::from_object(serde_json::from_slice(json)?)
-    }
+        let request: Map<String, Value> = serde_json::from_slice(json)?;
 
-    /// Also accepts what a [`Fault`] cannot hold, and returns it apart.
-    pub(crate) fn parse_with_extras(
-        json: &[u8],
-    ) -> Result<(FaultRequest, LinkExtras), serde_json::Error> {
-        let mut request: Map<String, Value> = serde_json::from_slice(json)?;
-        let mut extras = LinkExtras::default();
-        if let Some(only) = request.get_mut("only") {
-            let (classes, paths) = MessageSelector::split(&deserialize_selectors(&*only)?);
-            (*only, extras.paths) = (json!(classes), paths);
-        }
-        if request.get("kind") == Some(&json!("links")) {
-            let mut take = |field| request.remove(field).unwrap_or_default();
-            let grow_ms = Option::<std::num::NonZeroU32>::deserialize(take("growMs"))?;
-            extras.grow = grow_ms.map(|time| Duration::from_millis(time.get().into()));
-            extras.hold = Option::deserialize(take("hold"))?;
-            extras.spares_leader = Option::deserialize(take("spareLeader"))?.unwrap_or(false);
-        }
-        if request.get("kind") == Some(&json!("client"))
-            && let Some(outage) = request.remove("outage")
-            && bool::deserialize(outage)?
-        {
-            extras.outage = true;
-            request.insert("cut".to_owned(), json!(true));
-        }
-        Ok((FaultRequest::from_object(request)?, extras))
-    }
-
-    /// Returns what [`parse_with_extras`](FaultRequest::parse_with_extras) reads.
-    pub(crate) fn to_json_with(&self, extras: &LinkExtras) -> Value {
-        let mut request = json!(self);
-        if let Fault::Links { only, .. } = &self.fault {
-            let classes = only.iter().map(|class| json!(class));
-            request["only"] = classes
-                .chain(extras.paths.iter().map(|path| json!(path)))
-                .collect();
-        }
-        if let Some(time) = extras.grow {
-            request["growMs"] = json!((time.as_millis() as u64).max(1));
-        }
-        if let Some(hold) = extras.hold {
-            request["hold"] = json!(hold);
-        }
-        if extras.spares_leader {
-            request["spareLeader"] = json!(true);
-        }
-        if extras.outage {
-            request["outage"] = json!(true);
-        }
-        request
-    }
-
-    fn from_object(request: Map<String, Value>) -> Result<FaultRequest, serde_json::Error> {
         let kind = request.get("kind").and_then(Value::as_str);
         if let Some(kind) = kind
             && let Some(fields) = allowed_fields(kind)
@@ -127,15 +73,13 @@ impl FaultRequest {
 /// Lists the JSON fields that a fault request of this kind may have; `None` if the kind does not exist.
 fn allowed_fields(kind: &str) -> Option<String> {
     let fields = match kind {
-        "links" => {
-            "from to cut delayMs jitterMs loss burst duplicate reorder bytesPerSecond only oneWay"
-        }
+        "links" => &format!("from to {} only oneWay", LinkFault::FIELDS),
         "partition" => "groups oneWay",
         "split" => "oneWay",
         "bridge" => "node",
         "ring" => "",
         "isolate" => "nodes way",
-        "client" => "nodes cut delayMs jitterMs loss burst duplicate reorder bytesPerSecond",
+        "client" => &format!("nodes {}", LinkFault::FIELDS),
         "pause" | "full-disk" | "fail-sync" | "corrupt-tail" => "nodes",
         "skew" => "nodes ratePpm",
         "jump" | "slow-disk" => "nodes byMs",
@@ -194,7 +138,7 @@ impl ActiveFault {
         ActiveFault {
             description: fault_text::describe(&listed, nodes.len()),
             expect: fault_text::expected_effect(fault).to_owned(),
-            undo: fault_text::heal_command(fault, &name),
+            undo: fault_text::heal_command(None, fault, &name),
             affected_nodes,
             links,
             lasts: fault.lasts(),
@@ -257,7 +201,8 @@ pub(crate) struct HoldList {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct HealRequest {
-    /// Heals the faults with these names, such as `cut-1`. It is ignored if `between` is given.
+    /// Heals the faults with these names, such as `cut-1`.
+
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub names: Option<Vec<String>>,
     /// Heals every fault on the links between these two nodes, in both directions.
@@ -285,7 +230,7 @@ pub struct Healed {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::faults::{Direction, DiskDamage, LinkFault, MessageClass};
+    use crate::model::faults::{Direction, DiskDamage, Hold, MessageClass};
 
     #[test]
     fn every_fault_survives_a_json_round_trip() {
@@ -296,13 +241,19 @@ mod tests {
             loss: 105,
             burst: 1000,
             bandwidth: 7,
+            grow: Some(Duration::from_secs(3)),
+            hold: Some(Hold::Copies),
+            spares_leader: true,
             ..LinkFault::default()
         };
         let links = Fault::Links {
             from: nodes(),
             to: nodes(),
             fault: link_fault,
-            only: vec![MessageClass::Replicate],
+            only: vec![
+                MessageClass::Replicate.into(),
+                "/vote".parse().expect("a path"),
+            ],
             one_way: true,
         };
         let groups = vec![nodes(), nodes()];

@@ -271,7 +271,7 @@ impl StoreInfo {
                 "faults of links need Linux: only there can the proxy tell which node opened a connection",
             ),
             _ if links == LinkControl::Messages => None,
-            Fault::Links { only, .. } if !only.is_empty() => {
+            Fault::Links { only, .. } if only.iter().any(|selector| selector.class().is_some()) => {
                 Some("the links carry byte streams, in which the proxy sees no classes of messages")
             }
             Fault::Links { fault, .. } | Fault::Client { fault, .. } => stream_refusal(fault),

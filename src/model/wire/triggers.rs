@@ -10,7 +10,7 @@ use crate::base::types::{NodeId, Term};
 use crate::model::faults::selector::deserialize_selectors;
 use crate::model::faults::target::{Target, join, targets};
 use crate::model::faults::{
-    Direction, DiskDamage, Fault, LinkFault, MessageClass, MessageSelector, Topic,
+    Direction, DiskDamage, Fault, Hold, LinkFault, MessageClass, MessageSelector, Topic,
 };
 use crate::model::wire::effect::{Access, Effect, Shown};
 
@@ -317,7 +317,8 @@ impl RequestFault {
         RequestFault::Outage,
     ];
 
-    /// Returns the fault of `node`, if this is one. That of a hold or an outage needs its extras, too.
+    /// Returns the fault of `node`, if this is one.
+
     pub(crate) fn on(self, node: &NodeId) -> Option<Fault> {
         let nodes = vec![Target::from(node.clone())];
         Some(match self {
@@ -326,14 +327,14 @@ impl RequestFault {
             }
             RequestFault::Outage => Fault::Client {
                 nodes,
-                fault: LinkFault {
-                    cut: true,
-                    ..LinkFault::default()
-                },
+                fault: LinkFault::OUTAGE,
             },
-            RequestFault::Hold => {
-                Fault::links(nodes, vec![Target::All], LinkFault::default(), true)
-            }
+            RequestFault::Hold => Fault::links(
+                nodes,
+                vec![Target::All],
+                LinkFault::of_hold(Hold::All),
+                true,
+            ),
             RequestFault::Kill => Fault::Kill {
                 nodes,
                 disk: DiskDamage::None,
@@ -430,9 +431,8 @@ impl Trigger {
             return term > self.old_term;
         }
         if let Some(from) = &request.from {
-            let is_selected = |selector: &MessageSelector| selector.selects(request.topic());
             return selects(&self.from, from)
-                && (self.only.is_empty() || self.only.iter().any(is_selected));
+                && MessageSelector::covers(&self.only, request.topic());
         }
         if let Some(same) = &self.same_as {
             return same.is_same(request);

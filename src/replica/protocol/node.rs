@@ -38,7 +38,7 @@ use crate::base::event::Event;
 use crate::base::event::fact::NoEffect;
 use crate::base::event::message_outcome::Reason;
 use crate::base::rng::{Rng, mix};
-use crate::base::rules::{MissingRules, Rule};
+use crate::base::rules::Rule;
 use crate::base::types::{
     ClusterId, Config, Election, EntryId, Incarnation, Index, LeaderTerm, Members, NodeId,
     TERM_LIMIT, Term, Time, index_of, sooner,

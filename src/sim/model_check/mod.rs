@@ -114,7 +114,6 @@ pub use bounds::{Bounds, InjectedBug, MOST, MOST_NODES};
 pub use counterexample::{PathEvent, PathMessage, PathStep};
 pub use vacuity::EmptyInvariant;
 
-use crate::base::rules::MissingRules;
 use crate::base::types::Term;
 pub use crate::model::safety::Invariant;
 use search::Search;

@@ -8,7 +8,6 @@
 use std::collections::HashSet;
 use std::ops::ControlFlow;
 
-use crate::base::rules::MissingRules;
 use crate::model::safety::{BrokenInvariant, SafetyHistory};
 use crate::sim::hasher::NumberHasherBuilder;
 use crate::sim::model_check::bounds::Bounds;

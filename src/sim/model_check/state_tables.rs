@@ -8,7 +8,6 @@ use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 
 use crate::base::event::Event;
-use crate::base::rules::MissingRules;
 use crate::base::types::{Election, EntryId, Term};
 use crate::model::safety::{BrokenInvariant, Invariant, SafetyHistory};
 use crate::replica::protocol::MessageKind;

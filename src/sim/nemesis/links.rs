@@ -14,13 +14,13 @@ impl World {
         fault: &Fault,
     ) -> Result<Vec<Link>, String> {
         let nodes = &self.ids[..self.replicas.len()];
-        let (blocks, link_fault, message_classes) = fault.blocks(nodes)?;
+        let blocks = fault.blocks(nodes)?;
+        let (effect, only) = fault.effect_on_links();
 
         for (senders, receivers) in &blocks {
             let from = indices_of(senders);
             let to = indices_of(receivers);
-            self.faults
-                .inject_for(number, &from, &to, link_fault, &message_classes);
+            self.faults.inject(number, &from, &to, effect, only);
         }
 
         if let Some(coverage) = coverage_of(fault) {
@@ -45,10 +45,10 @@ impl World {
                 self.faults.exempt_link(active.number, &from, &to);
             }
 
-            let (effect, classes) = fault.effect_on_links();
+            let (effect, only) = fault.effect_on_links();
             for (from, to) in difference(&links, &active.links) {
                 self.faults
-                    .inject_for(active.number, &[from], &[to], effect, classes);
+                    .inject(active.number, &[from], &[to], effect, only);
             }
 
             active.links = links;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use crate::base::rng::mix;
 use crate::model::faults::prediction::{Baseline, Certainty, Effect};
-use crate::model::faults::{Fault, LinkExtras, fault_text};
+use crate::model::faults::{Fault, fault_text};
 use observer::observe;
 use settings::Margin;
 
@@ -63,7 +63,7 @@ fn check_one_in(share: u64) {
             // Every tenth fault also runs for a short time only. A kill has no duration.
             let short = (number % 10 == 0 && fault.lasts()).then(|| short_duration(&baseline));
             for duration in BTreeSet::from([None, short]) {
-                let prediction = baseline.predict(&fault, &LinkExtras::default(), duration);
+                let prediction = baseline.predict(&fault, duration);
                 let claims: Vec<_> = prediction.printed().collect();
                 checked_claims += claims.len();
 

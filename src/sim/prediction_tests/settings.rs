@@ -328,7 +328,7 @@ fn link_faults(baseline: &Baseline, targets: &[Target]) -> Vec<(Fault, Margin)> 
                     from: links.from.clone(),
                     to: links.to.clone(),
                     fault,
-                    only: only.to_vec(),
+                    only: only.iter().copied().map(Into::into).collect(),
                     one_way: links.one_way,
                 };
                 faults.push((fault, margin));

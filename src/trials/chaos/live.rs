@@ -20,7 +20,6 @@ use crate::model::plan::{Expect, Micros, Plan, PlanStep, TimedStep};
 use crate::model::wire::store::StoreInfo;
 use crate::trials::chaos::client_schedule::ClientSchedule;
 use crate::trials::chaos::clients::{self, RESPONSE_TIMEOUT, Workload};
-use crate::trials::chaos::duplicates::Duplicates;
 use crate::trials::chaos::nemesis::Nemesis;
 use crate::trials::chaos::run_facts::ISSUER;
 use crate::trials::harness::cluster_driver::{ClusterDriver, OperationKind, OperationResult};
@@ -58,7 +57,6 @@ impl LiveRun {
     pub(crate) async fn play_under(
         &self,
         load_ended: Option<&CancellationToken>,
-        duplicates: Duplicates,
     ) -> Result<RecordedRun, LiveError> {
         let control = self.control.clone();
         let driver = LiveDriver::connect(control, ISSUER, RESPONSE_TIMEOUT).await?;
@@ -70,7 +68,6 @@ impl LiveRun {
         let messages_before = self.control.message_counts().await;
         let nemesis = Arc::new(Nemesis::new(
             &self.plan,
-            duplicates,
             driver.clone(),
             workload.recorder.clone(),
             self.log.clone(),

@@ -144,10 +144,10 @@ impl ActiveFaults<'_> {
     }
 
     fn add_links(&mut self, fault: &Fault, nodes: &[NodeId]) {
+        let (link, only) = fault.effect_on_links();
+
         match fault.blocks(nodes) {
-            Ok((blocks, link, only))
-                if only.is_empty() && (link.cut || link.loss == ALL_MESSAGES) =>
-            {
+            Ok(blocks) if only.is_empty() && (link.cut || link.loss == ALL_MESSAGES) => {
                 self.cut.extend(list_links(&blocks));
             }
             _ => self.has_lossy_links = true,

@@ -16,13 +16,12 @@ use crate::base::rng::mix;
 use crate::base::sync::Mutex;
 use crate::base::task::join_few;
 use crate::base::types::NodeId;
+use crate::model::faults::fault_text;
 use crate::model::faults::target::{Target, targets};
 use crate::model::faults::{DiskDamage, Fault, of_links};
 use crate::model::plan::{AdminOperation, Micros, Plan, PlanStep, TimedStep};
-use crate::trials::chaos::duplicates::Duplicates;
 use crate::trials::chaos::live::LogFn;
 use crate::trials::chaos::run_facts::seconds;
-use crate::trials::chaos::store_plan::{describe_fault, extras_of};
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::live::LiveDriver;
 use crate::trials::harness::recorded_run::RecordedFault;
@@ -48,7 +47,6 @@ pub(super) struct Nemesis {
     recorder: SharedRecorder,
     log: LogFn,
     seed: u64,
-    duplicates: Duplicates,
     /// When each fault ends, by its number in the plan.
     ends: BTreeMap<u32, Micros>,
     active: Mutex<BTreeMap<u32, InjectedFault>>,
@@ -57,7 +55,6 @@ pub(super) struct Nemesis {
 impl Nemesis {
     pub(super) fn new(
         plan: &Plan,
-        duplicates: Duplicates,
         driver: LiveDriver,
         recorder: SharedRecorder,
         log: LogFn,
@@ -71,7 +68,6 @@ impl Nemesis {
             recorder,
             log,
             seed: plan.seed,
-            duplicates,
             ends: plan.steps.iter().filter_map(end).collect(),
             active: Mutex::new(BTreeMap::new()),
         }
@@ -128,8 +124,7 @@ impl Nemesis {
     async fn inject(&self, number: u32, planned: Fault, seed: u64) {
         let from = self.driver.now();
         let nodes = self.driver.observer.nodes().len();
-        let describe =
-            |fault: &Fault| describe_fault(self.driver.subject(), self.duplicates, fault, nodes);
+        let describe = |fault: &Fault| fault_text::describe(fault, nodes);
         let description_of_plan = describe(&planned);
 
         let resolved = self.driver.observer.resolver(seed).fault(planned.clone());
@@ -179,14 +174,9 @@ impl Nemesis {
         let time_left = end.saturating_sub(self.driver.now());
         let duration = fault.lasts().then_some(time_left + EXTRA_DURATION);
         let seed = mix(self.seed ^ mix(u64::from(number)));
-        let extras = extras_of(self.driver.subject(), self.duplicates, fault);
         let request = fault.with_open_ends_of(planned);
 
-        match self
-            .driver
-            .inject_with(&request, &extras, seed, duration)
-            .await
-        {
+        match self.driver.inject(&request, seed, duration).await {
             Ok(injected) => {
                 self.set_paused(fault, true);
                 Ok(injected.names)

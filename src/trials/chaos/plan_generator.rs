@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use crate::base::types::{Mode, RaftOptions};
 use crate::model::faults::target::Target;
+use crate::model::plan::PlanStep;
 use crate::model::plan::{Expect, FaultKind, Finale, Intensity, Micros, Plan, Scale};
 use crate::model::wire::subject::Subject;
 use crate::trials::chaos::fault_schedule::{restarts_processes, schedule_faults};
@@ -71,7 +72,13 @@ pub(crate) fn for_store(
         );
     }
 
-    let plan = generate(&options, seed, store);
+    let mut plan = generate(&options, seed, store);
+    for timed in &mut plan.steps {
+        if let PlanStep::Fault { fault, .. } = &mut timed.step {
+            store_plan::adapt_fault(fault, store);
+        }
+    }
+
     let wants_quick_restart =
         restarts_processes(Subject::of(store.store)) && options.faults.contains(&FaultKind::Crash);
     if wants_quick_restart && !plan.steps.iter().any(|step| plan.is_quick_restart(step)) {

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use crate::base::text::{join, name_of};
 use crate::model::faults::target::Target;
-use crate::model::faults::{DiskDamage, Fault, LinkExtras, LinkFault, fault_text};
+use crate::model::faults::{DiskDamage, Fault, LinkFault};
 use crate::model::plan::{FaultKind, Plan};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::StoreInfo;
@@ -222,25 +222,17 @@ pub(crate) fn default_rate(subject: Subject) -> u64 {
     if subject.is_users_program() { 50 } else { 200 }
 }
 
-/// Returns the options of `fault` that a plan cannot hold. In front of a user's server, each cut is an outage.
-pub(crate) fn extras_of(subject: Subject, duplicates: Duplicates, fault: &Fault) -> LinkExtras {
-    LinkExtras {
-        spares_leader: duplicates == Duplicates::FromLeader && fault.duplicates(),
-        outage: subject.faults_only_connections()
-            && matches!(fault, Fault::Client { fault, .. } if fault.cut),
-        ..LinkExtras::default()
+/// Adapts a fault to the store. In front of a user's server, each cut is an outage.
+pub(super) fn adapt_fault(fault: &mut Fault, store: StoreOptions) {
+    match fault {
+        Fault::Links { fault, .. } if fault.duplicate > 0 => {
+            fault.spares_leader = store.duplicates() == Duplicates::FromLeader;
+        }
+        Fault::Client { fault, .. } if fault.cut => {
+            fault.outage = Subject::of(store.store).faults_only_connections();
+        }
+        _ => {}
     }
-}
-
-/// Describes `fault` with its extras, in a cluster of so many `nodes`.
-pub(crate) fn describe_fault(
-    subject: Subject,
-    duplicates: Duplicates,
-    fault: &Fault,
-    nodes: usize,
-) -> String {
-    let plain = fault_text::describe(fault, nodes);
-    extras_of(subject, duplicates, fault).describe(fault, &plain)
 }
 
 fn reports_leaders(store: &StoreInfo) -> bool {
@@ -550,9 +542,8 @@ mod tests {
                 ..on(&store)
             };
             let StorePlan { plan, left_out, .. } = for_store(&options, 1, chosen).unwrap();
-            let extras = |fault: &&Fault| extras_of(store.subject(), chosen.duplicates(), fault);
-            let first = faults(&plan).first().map(extras);
-            assert_eq!(first.map(|extras| extras.spares_leader), spares);
+            let spares_leader = |fault: &&Fault| fault.effect_on_links().0.spares_leader;
+            assert_eq!(faults(&plan).first().map(spares_leader), spares);
             assert_eq!(left_out.is_empty(), spares.is_some());
         }
     }

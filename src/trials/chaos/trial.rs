@@ -18,7 +18,6 @@ use futures_util::future::OptionFuture;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::Lang;
-use crate::base::rules::MissingRules;
 use crate::client::control::ControlClient;
 use crate::model::plan::{Plan, TimedStep};
 use crate::model::wire::data::Consistency;
@@ -145,7 +144,7 @@ impl PlannedRun {
     ) -> Result<PlayedRun, E> {
         let command_ended = CancellationToken::new();
         let load_ended = command.is_some().then_some(&command_ended);
-        let playing = live.play_under(load_ended, self.duplicates);
+        let playing = live.play_under(load_ended);
 
         let running = async {
             // The guard ends the schedule when the command ends, also after an error.

@@ -268,7 +268,7 @@ impl<D: ClusterDriver> Trial<D> {
                 delay: REPLICATION_DELAY,
                 ..LinkFault::default()
             },
-            only: vec![MessageClass::Replicate],
+            only: vec![MessageClass::Replicate.into()],
             one_way: true,
         };
         self.driver.inject(&fault, 1, None).await

@@ -14,7 +14,7 @@ use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::client::control::{ControlClient, ControlError};
 use crate::client::data::{DataClient, FailedRead, RequestError, WriteOptions, WriteOutcome};
-use crate::model::faults::{DiskDamage, Fault, LinkExtras};
+use crate::model::faults::{DiskDamage, Fault};
 use crate::model::plan::{AdminOperation, Micros};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::faults::{FaultRequest, HealRequest};
@@ -101,31 +101,6 @@ impl LiveDriver {
         Some(match self.store {
             Some(_) => self.observer.control.gateway_url(&node.id),
             None => node.url,
-        })
-    }
-
-    /// Injects a fault, with what a fault of links does besides.
-    pub(crate) async fn inject_with(
-        &self,
-        fault: &Fault,
-        extras: &LinkExtras,
-        seed: u64,
-        duration: Option<Micros>,
-    ) -> Result<FaultHandle, String> {
-        let request = FaultRequest::new(fault.clone(), self.issuer);
-        let request = FaultRequest {
-            // JSON readers represent this number exactly.
-            seed: Some(seed >> 11),
-            ..request.with_duration(duration.map(Duration::from_micros))
-        };
-        let injected = self.observer.control.inject_with(&request, extras).await;
-        let injected = injected.map_err(describe_error)?;
-        let descriptions = injected.iter().map(|fault| fault.description.clone());
-        let description = descriptions.collect::<Vec<String>>().join("; ");
-        let lasting = injected.into_iter().filter(|fault| fault.lasts);
-        Ok(FaultHandle {
-            names: lasting.map(|fault| fault.name).collect(),
-            description,
         })
     }
 
@@ -300,8 +275,21 @@ impl ClusterDriver for LiveDriver {
         seed: u64,
         duration: Option<Micros>,
     ) -> Result<FaultHandle, String> {
-        self.inject_with(fault, &LinkExtras::default(), seed, duration)
-            .await
+        let request = FaultRequest::new(fault.clone(), self.issuer);
+        let request = FaultRequest {
+            // JSON readers represent this number exactly.
+            seed: Some(seed >> 11),
+            ..request.with_duration(duration.map(Duration::from_micros))
+        };
+        let injected = self.observer.control.inject(&request).await;
+        let injected = injected.map_err(describe_error)?;
+        let descriptions = injected.iter().map(|fault| fault.description.clone());
+        let description = descriptions.collect::<Vec<String>>().join("; ");
+        let lasting = injected.into_iter().filter(|fault| fault.lasts);
+        Ok(FaultHandle {
+            names: lasting.map(|fault| fault.name).collect(),
+            description,
+        })
     }
 
     async fn heal(&self, names: &[String]) -> Result<(), String> {

@@ -1,8 +1,8 @@
 //! What a step does. `format` has the tables from which each action is read.
 
 use crate::base::value::{Key, Value};
+use crate::model::faults::Fault;
 use crate::model::faults::target::Target;
-use crate::model::faults::{Fault, LinkExtras};
 use crate::model::wire::data::Consistency;
 use crate::trials::scenario::Condition;
 use crate::trials::scenario::clients::ClientsTable;
@@ -15,7 +15,7 @@ pub(crate) enum Action {
     /// The step only speaks, waits, or gives names to nodes.
     #[default]
     Wait,
-    Fault(Fault, LinkExtras),
+    Fault(Fault),
     Resume(Vec<Target>),
     /// Heals the fault with this name, or all faults.
     Heal(Option<String>),
@@ -82,7 +82,7 @@ impl Action {
 
     pub(super) fn fault(&self) -> Option<&Fault> {
         match self {
-            Action::Fault(fault, _) => Some(fault),
+            Action::Fault(fault) => Some(fault),
             _ => None,
         }
     }
@@ -99,7 +99,7 @@ impl Action {
     pub(super) fn is_fault_or_operation(&self) -> bool {
         matches!(
             self,
-            Action::Fault(..)
+            Action::Fault(_)
                 | Action::Resume(_)
                 | Action::Heal(_)
                 | Action::Revive(..)

@@ -59,13 +59,12 @@ impl Claims {
 fn cut_links(faults: &[RecordedFault], all: &[NodeId]) -> BTreeSet<Link> {
     let active = faults.iter().filter(|fault| fault.until.is_none());
     let affected = active.filter_map(|fault| match &fault.action {
-        RecordedAction::Fault(fault) if fault.affects_links() => fault.blocks(all).ok(),
+        RecordedAction::Fault(fault) if fault.affects_links() && fault.effect_on_links().0.cut => {
+            fault.blocks(all).ok()
+        }
         _ => None,
     });
-    affected
-        .filter(|(_, fault, _)| fault.cut)
-        .flat_map(|(blocks, ..)| list_links(&blocks))
-        .collect()
+    affected.flat_map(|blocks| list_links(&blocks)).collect()
 }
 
 fn reaches_majority(id: &NodeId, all: &[NodeId], cut: &BTreeSet<Link>) -> bool {

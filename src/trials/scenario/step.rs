@@ -8,14 +8,15 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::time::Duration;
 
-use serde::de::{MapAccess, Visitor};
+use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use toml::Spanned;
 
 use crate::base::text::name_of;
 use crate::base::types::Mode;
-use crate::model::faults::LinkExtras;
+use crate::model::faults::{Fault, MessageSelector};
 use crate::model::plan::Micros;
 use crate::trials::scenario::format::{AwaitTable, Either, ModePattern, Span, actions};
 use crate::trials::scenario::parse_error::Lines;
@@ -264,7 +265,7 @@ impl Step {
         &mut self,
         key: StepKey,
         map: &mut A,
-        links: &mut LinkExtras,
+        links: &mut LinkKeys,
     ) -> Result<(), A::Error> {
         let time = |map: &mut A| map.next_value().map(Span::micros);
 
@@ -295,7 +296,7 @@ impl Step {
             StepKey::Background => self.background = map.next_value()?,
             StepKey::Measure => self.measure = map.next_value()?,
             StepKey::Scaled => self.scaled = map.next_value()?,
-            StepKey::Paths => links.paths = map.next_value()?,
+            StepKey::Paths => links.paths = read_paths(map)?,
             StepKey::Grow => links.grow = Some(map.next_value::<Span>()?.0),
             StepKey::SpareLeader => links.spares_leader = map.next_value()?,
 
@@ -336,6 +337,25 @@ impl Step {
     }
 }
 
+/// The keys that a file writes beside `link`, `cut` or `hold`, before or after it.
+#[derive(Default)]
+struct LinkKeys {
+    paths: Vec<MessageSelector>,
+    grow: Option<Duration>,
+    spares_leader: bool,
+}
+
+fn read_paths<'de, A: MapAccess<'de>>(map: &mut A) -> Result<Vec<MessageSelector>, A::Error> {
+    let paths: Vec<MessageSelector> = map.next_value()?;
+
+    match paths.iter().find(|path| path.class().is_some()) {
+        Some(class) => Err(A::Error::custom(format!(
+            "{class} is a kind of message: write it in only"
+        ))),
+        None => Ok(paths),
+    }
+}
+
 impl<'de> Deserialize<'de> for Step {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Step, D::Error> {
         deserializer.deserialize_map(StepVisitor)
@@ -353,7 +373,7 @@ impl<'de> Visitor<'de> for StepVisitor {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Step, A::Error> {
         let mut step = Step::default();
-        let mut links = LinkExtras::default();
+        let mut links = LinkKeys::default();
 
         while let Some(spanned) = map.next_key::<Spanned<StepKey>>()? {
             let key = *spanned.get_ref();
@@ -367,9 +387,10 @@ impl<'de> Visitor<'de> for StepVisitor {
         step.keys.sort_by_key(|written| written.offset);
 
         // `validate` refuses these keys beside any other action.
-        if let Action::Fault(_, extras) = &mut step.action {
-            links.hold = extras.hold;
-            *extras = links;
+        if let Action::Fault(Fault::Links { fault, only, .. }) = &mut step.action {
+            only.extend(links.paths);
+            fault.grow = links.grow;
+            fault.spares_leader = links.spares_leader;
         }
         Ok(step)
     }

@@ -207,13 +207,14 @@ impl Scenario {
     /// Whether a step may make the proxy repeat a write that a follower forwards.
     pub(super) fn may_repeat_forwarded(&self) -> bool {
         self.steps.iter().any(|step| {
-            let Action::Fault(fault, extras) = &step.action else {
+            let Action::Fault(fault) = &step.action else {
                 return false;
             };
 
             // A check holds copies of the leader's requests, to test late replication.
-            let copies = extras.hold == Some(Hold::Copies) && self.check.is_none();
-            (fault.duplicates() && !extras.spares_leader) || copies
+            let copies = fault.hold() == Some(Hold::Copies) && self.check.is_none();
+            let (effect, _) = fault.effect_on_links();
+            (fault.duplicates() && !effect.spares_leader) || copies
         })
     }
 }

@@ -345,7 +345,7 @@ fn lose(world: &mut World, class: &str, from: &str, to: &[NodeId]) -> Option<()>
     let mut classes = MessageClass::ALL.into_iter();
     let class = classes.find(|known| known.as_str() == class)?;
     let faults = &mut world.faults;
-    faults.inject_for(0, &[id(from)], to, LinkFault::CUT, &[class]);
+    faults.inject(0, &[id(from)], to, LinkFault::CUT, &[class.into()]);
     Some(())
 }
 

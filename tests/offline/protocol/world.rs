@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cluster::driver::{self, Host};
 use cluster::event::Event;
-use cluster::faults::{Delivery, DeliveryRules, MessageClass, MessageMeta};
+use cluster::faults::{Delivery, DeliveryRules, MessageClass, Topic};
 use cluster::protocol::{Input, Message, MessageKind, Node, Reply, RequestId, WriteOp};
 use cluster::storage::Disk;
 use cluster::storage::memory::MemoryDisk;
@@ -305,12 +305,8 @@ impl Host for NodeHost<'_> {
     fn send(&mut self, to: NodeId, message: Message) {
         let (world, id) = (&mut *self.world, self.id);
         *world.sent.entry(message.kind()).or_default() += 1;
-        let meta = MessageMeta {
-            traffic: MessageClass::of(message.kind()),
-            bytes: 0,
-            now: world.now,
-        };
-        let lost = world.faults.delivery_of(id, &to, Some(meta)) == Delivery::Drop;
+        let topic = Topic::of_class(Some(MessageClass::of(message.kind())));
+        let lost = world.faults.delivery(id, &to, topic, Some(world.now)) == Delivery::Drop;
         world.trace.push(trace::sent(id, &to, &message, lost));
         if !lost {
             let from = id.clone();

@@ -6,6 +6,7 @@ use clap::Args;
 
 use crate::cli::faults::inject::args::{DurationArgs, NodeArgs};
 use crate::cli::faults::inject::inject;
+use crate::cli::faults::inject::request;
 use crate::cli::shared::args::duration;
 use crate::cli::shared::{CliError, GlobalArgs};
 use crate::model::faults::Fault;
@@ -53,7 +54,7 @@ pub(crate) async fn skew(args: &Skew, global: &GlobalArgs) -> Result<(), CliErro
             by: by.unwrap_or_default(),
         },
     };
-    inject(fault, "skew", &args.duration, global).await
+    inject(request(fault, "skew"), None, &args.duration, global).await
 }
 
 /// Simulate slow, full or failing disks
@@ -99,5 +100,5 @@ pub(crate) async fn disk(args: &Disk, global: &GlobalArgs) -> Result<(), CliErro
                 .hint("use --slow 50ms, --full, --fail-fsync or --corrupt-tail"));
         }
     };
-    inject(fault, "disk", &args.duration, global).await
+    inject(request(fault, "disk"), None, &args.duration, global).await
 }

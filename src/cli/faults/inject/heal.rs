@@ -43,7 +43,7 @@ pub(crate) async fn list(_: &Faults, global: &GlobalArgs) -> Result<(), CliError
         out::print(&views::faults::table(&faults, &time, out::width()))?;
     }
 
-    if faults.iter().any(|fault| fault.name.starts_with("hold-")) {
+    if faults.iter().any(|fault| fault.fault.hold().is_some()) {
         let mut holds = running.ask(running.control.holds()).await?;
         holds.retain(|hold| faults.iter().any(|fault| fault.name == hold.name));
         holds.iter().try_for_each(print_hold)?;

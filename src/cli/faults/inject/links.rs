@@ -7,15 +7,13 @@ use clap_complete::engine::{ArgValueCandidates, CompletionCandidate};
 
 use crate::base::text::join;
 use crate::cli::faults::inject::args::{DurationArgs, NodeArgs, parse_names};
-use crate::cli::faults::inject::{inject_with, request};
+use crate::cli::faults::inject::{inject, request};
 use crate::cli::shared::args::{duration, percent};
 use crate::cli::shared::{CliError, GlobalArgs, candidates, out};
 use crate::model::faults::fault_text::parse_bandwidth;
 use crate::model::faults::selector::OnlyWord;
 use crate::model::faults::target::Target;
-use crate::model::faults::{
-    Fault, Hold, LinkExtras, LinkFault, MessageClass, MessageSelector, Permille,
-};
+use crate::model::faults::{Fault, Hold, LinkFault, MessageClass, MessageSelector, Permille};
 use crate::model::wire::faults::FaultRequest;
 
 /// Add latency, packet loss or a bandwidth limit between nodes
@@ -120,13 +118,15 @@ pub(crate) async fn link(args: &Link, global: &GlobalArgs) -> Result<(), CliErro
         duplicate: args.duplicate.unwrap_or_default(),
         reorder: args.reorder.unwrap_or_default(),
         bandwidth: args.bandwidth.unwrap_or_default(),
+        grow: args.grow,
+        hold: args.hold,
         ..args.link_fault.fault()
     };
-    if fault == LinkFault::default() && args.hold.is_none() {
+    if fault == LinkFault::default() {
         return Err(CliError::usage("no fault given")
             .hint("use --delay, --jitter, --loss, --duplicate, --reorder, --bandwidth or --hold"));
     }
-    let (only, paths) = MessageSelector::split(&selectors_of(&args.only, global));
+    let only = selectors_of(&args.only, global);
     let fault = Fault::Links {
         from,
         to,
@@ -134,17 +134,11 @@ pub(crate) async fn link(args: &Link, global: &GlobalArgs) -> Result<(), CliErro
         only,
         one_way,
     };
-    let extras = LinkExtras {
-        paths,
-        grow: args.grow,
-        hold: args.hold,
-        ..LinkExtras::default()
-    };
     let request = FaultRequest {
         seed: args.seed,
         ..request(fault, "link")
     };
-    inject_with(request, &extras, None, &args.duration, global).await
+    inject(request, None, &args.duration, global).await
 }
 
 /// Add latency or packet loss between clients and nodes
@@ -174,6 +168,7 @@ pub(crate) struct Client {
 pub(crate) async fn client(args: &Client, global: &GlobalArgs) -> Result<(), CliError> {
     let fault = LinkFault {
         cut: args.cut || args.outage,
+        outage: args.outage,
         ..args.link_fault.fault()
     };
     if fault == LinkFault::default() {
@@ -182,12 +177,8 @@ pub(crate) async fn client(args: &Client, global: &GlobalArgs) -> Result<(), Cli
         );
     }
     let nodes = args.nodes.targets()?;
-    inject_with(
+    inject(
         request(Fault::Client { nodes, fault }, "client"),
-        &LinkExtras {
-            outage: args.outage,
-            ..LinkExtras::default()
-        },
         None,
         &args.duration,
         global,

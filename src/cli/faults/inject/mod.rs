@@ -1,5 +1,5 @@
 //! Commands that inject faults by hand, list them, and heal them. Each command turns its arguments into a [`Fault`],
-//! and [`inject_with`] sends that to the control server. The server resolves roles such as `leader` when it injects the
+//! and [`inject`] sends that to the control server. The server resolves roles such as `leader` when it injects the
 //! fault.
 
 mod args;
@@ -19,8 +19,8 @@ use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::client::control::ControlError;
 use crate::front::views::results::fault_lines;
+use crate::model::faults::Fault;
 use crate::model::faults::target::Target;
-use crate::model::faults::{Fault, LinkExtras};
 use crate::model::wire::faults::{ActiveFault, FaultRequest, InjectedFaults};
 
 pub(crate) use args::parse_names;
@@ -33,30 +33,13 @@ pub(crate) use pause::{Pause, Resume, pause, pause_nodes, resume, resume_nodes};
 use args::DurationArgs;
 use wait::wait_after_fault;
 
-async fn inject(
-    fault: Fault,
-    command: &str,
-    duration: &DurationArgs,
-    global: &GlobalArgs,
-) -> Result<(), CliError> {
-    inject_with(
-        request(fault, command),
-        &LinkExtras::default(),
-        None,
-        duration,
-        global,
-    )
-    .await
-}
-
 fn request(fault: Fault, command: &str) -> FaultRequest {
     FaultRequest::new(fault, &format!("cluster {command}"))
 }
 
 /// Injects a fault, prints which nodes it affects and what to expect, and waits if `--wait` was given.
-async fn inject_with(
+async fn inject(
     mut request: FaultRequest,
-    extras: &LinkExtras,
     note: Option<String>,
     duration: &DurationArgs,
     global: &GlobalArgs,
@@ -68,7 +51,7 @@ async fn inject_with(
     }
 
     let request = request.with_duration(duration.time);
-    let injected = running.control.inject_with(&request, extras).await;
+    let injected = running.control.inject(&request).await;
     let mut injected = injected.map_err(|error| request_error(&running, error))?;
     let earlier_messages = earlier_messages_note(&running, &injected, global).await;
 

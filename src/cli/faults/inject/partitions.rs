@@ -4,11 +4,11 @@ use clap::Args;
 use clap_complete::engine::ArgValueCandidates;
 
 use crate::cli::faults::inject::args::{DurationArgs, NodeArgs, parse_names};
-use crate::cli::faults::inject::{inject, inject_with, request};
+use crate::cli::faults::inject::{inject, request};
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::{CliError, GlobalArgs, candidates};
 use crate::model::faults::target::Target;
-use crate::model::faults::{Direction, Fault, LinkExtras, LinkFault};
+use crate::model::faults::{Direction, Fault, LinkFault};
 
 /// Partition the nodes into groups that cannot reach each other
 ///
@@ -100,14 +100,7 @@ pub(crate) async fn partition(args: &Partition, global: &GlobalArgs) -> Result<(
     let fault = args.fault()?;
     let note = args.note(global);
 
-    inject_with(
-        request(fault, "partition"),
-        &LinkExtras::default(),
-        note,
-        &args.duration,
-        global,
-    )
-    .await
+    inject(request(fault, "partition"), note, &args.duration, global).await
 }
 
 /// Isolate nodes from all other nodes
@@ -139,7 +132,7 @@ pub(crate) async fn isolate(args: &Isolate, global: &GlobalArgs) -> Result<(), C
     };
     let nodes = args.nodes.targets()?;
     let fault = Fault::Isolate { nodes, direction };
-    inject(fault, "isolate", &args.duration, global).await
+    inject(request(fault, "isolate"), None, &args.duration, global).await
 }
 
 /// Cut the link between two nodes
@@ -167,5 +160,5 @@ pub(crate) struct Cut {
 pub(crate) async fn cut(args: &Cut, global: &GlobalArgs) -> Result<(), CliError> {
     let (from, to) = (parse_names(&args.from)?, parse_names(&args.to)?);
     let fault = Fault::links(from, to, LinkFault::CUT, args.one_way);
-    inject(fault, "cut", &args.duration, global).await
+    inject(request(fault, "cut"), None, &args.duration, global).await
 }

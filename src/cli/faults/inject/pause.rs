@@ -7,6 +7,7 @@ use crate::base::error_code::ErrorCode;
 use crate::base::types::NodeId;
 use crate::cli::faults::inject::args::{DurationArgs, NodeArgs, WaitArgs, parse_names};
 use crate::cli::faults::inject::inject;
+use crate::cli::faults::inject::request;
 use crate::cli::faults::inject::wait::wait_after_heal;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::RunningCluster;
@@ -35,7 +36,13 @@ pub(crate) struct Pause {
 
 pub(crate) async fn pause(args: &Pause, global: &GlobalArgs) -> Result<(), CliError> {
     let nodes = args.nodes.targets()?;
-    inject(Fault::Pause { nodes }, "pause", &args.duration, global).await
+    inject(
+        request(Fault::Pause { nodes }, "pause"),
+        None,
+        &args.duration,
+        global,
+    )
+    .await
 }
 
 /// Does the work of `pause` for the commands of Docker.

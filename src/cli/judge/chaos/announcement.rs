@@ -7,10 +7,10 @@
 //! ```
 
 use crate::cli::judge::chaos::Chaos;
+use crate::model::faults::fault_text;
 use crate::model::faults::target::Target;
 use crate::model::plan::{PlanStep, TimedStep};
 use crate::trials::chaos::run_facts::seconds;
-use crate::trials::chaos::store_plan::describe_fault;
 use crate::trials::chaos::trial::PlannedRun;
 
 pub(super) fn lines(args: &Chaos, planned: &PlannedRun) -> Vec<String> {
@@ -64,9 +64,7 @@ fn describe_workload(args: &Chaos, planned: &PlannedRun) -> String {
 fn describe_step(planned: &PlannedRun, timed: &TimedStep) -> Option<String> {
     let plan = &planned.plan;
     let mut what = match &timed.step {
-        PlanStep::Fault { fault, .. } => {
-            describe_fault(planned.subject(), planned.duplicates, fault, plan.nodes)
-        }
+        PlanStep::Fault { fault, .. } => fault_text::describe(fault, plan.nodes),
         PlanStep::Operate {
             operation, target, ..
         } => operation.describe(target.as_ref().map(Target::as_str)),

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::base::rules::MissingRules;
 use crate::base::text::clean;
 use crate::base::types::RaftOptions;
 use crate::cli::judge::chaos::announcement;

@@ -10,7 +10,6 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
-use crate::base::rules::MissingRules;
 use crate::base::types::{Election, Index, NodeId, RaftOptions, Role, Term};
 use crate::base::value::{Key, Value};
 use crate::cli::shared::command_line::CommandLine;

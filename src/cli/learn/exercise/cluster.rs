@@ -11,7 +11,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::error_code::ErrorCode;
 use crate::base::event::event_text::Lang;
-use crate::base::rules::MissingRules;
 use crate::base::task::{self, LocalBoxFuture, boxed_local};
 use crate::base::types::{Config, Mode, RaftOptions};
 use crate::cli::shared::command_line::{CommandLine, format_duration};

@@ -12,11 +12,11 @@ use tokio::time::timeout;
 
 use super::framing::MAX_MESSAGE_BYTES;
 use super::*;
-use crate::base::types::{NodeId, Role, Time};
+use crate::base::types::{NodeId, Role};
 use crate::external::proxy::{Front, MESSAGE_MEMORY_BYTES, Proxy};
 use crate::hosts::cluster::net::Network;
 use crate::hosts::cluster::sockets::ReservedPort;
-use crate::model::faults::{LinkExtras, LinkFault, MessageClass};
+use crate::model::faults::{LinkFault, MessageSelector};
 use crate::model::recording::Recorder;
 
 const POST: &str = "POST /internal/replicate?n=1 HTTP/1.1\r\ncOntent-LENGTH: 2\r\n\r\n{}";
@@ -99,7 +99,7 @@ impl Setup {
     fn inject(&self, from: &str, to: &str, fault: LinkFault) {
         self.proxy
             .net
-            .change(|rules| rules.inject(1, &[id(from)], &[id(to)], fault));
+            .change(|rules| rules.inject(1, &[id(from)], &[id(to)], fault, &[]));
     }
 
     async fn send(&self, request: &str) -> TcpStream {
@@ -303,17 +303,11 @@ async fn duplicate_that_spares_the_leader_needs_probes_before_and_after_its_requ
         let setup = Setup::new(Some("a")).await;
         let fault = LinkFault {
             duplicate: 1000,
+            spares_leader: true,
             ..NO_FAULT
         };
-        let extras = LinkExtras {
-            spares_leader: true,
-            ..LinkExtras::default()
-        };
         let net = &setup.proxy.net;
-        net.change(|rules| {
-            rules.inject(1, &[id("a")], &[id("b")], fault);
-            rules.extend(1, &extras, Time::ZERO);
-        });
+        net.change(|rules| rules.inject(1, &[id("a")], &[id("b")], fault, &[]));
         let probe = |[a, b]: [Option<Role>; 2]| {
             net.roles().report(&id("a"), Instant::now(), a);
             net.roles().report(&id("b"), Instant::now(), b);
@@ -340,24 +334,11 @@ async fn delayed_response_does_not_occupy_the_node() {
 
 #[tokio::test]
 async fn other_requests_overtake_those_that_a_path_or_a_class_selects() {
-    for (classes, paths) in [
-        (vec![MessageClass::Replicate], vec![]),
-        (vec![], vec!["/internal/replicate".to_owned()]),
-    ] {
+    for word in ["replicate", "/internal/replicate"] {
+        let only: [MessageSelector; 1] = [word.parse().expect("a selector")];
         let setup = Setup::new(Some("a")).await;
         setup.proxy.net.change(|rules| {
-            rules.inject_for(
-                1,
-                &[id("a")],
-                &[id("b"), id("c")],
-                delay(3_600_000),
-                &classes,
-            );
-            let extras = LinkExtras {
-                paths: paths.clone(),
-                ..LinkExtras::default()
-            };
-            rules.extend(1, &extras, Time::ZERO);
+            rules.inject(1, &[id("a")], &[id("b"), id("c")], delay(3_600_000), &only);
             rules.exempt_link(1, &id("a"), &id("c"));
         });
         let _senders = (setup.send(POST).await, setup.send(GET).await);

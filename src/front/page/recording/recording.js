@@ -501,8 +501,8 @@ export class Recording {
       if (known.to === null && !active.has(known.name)) known.to = t;
       if (known.to === null) active.delete(known.name);
     }
-    for (const { name, what, struck, kind, cut, links = [] } of active.values()) {
-      const cuts = kind !== "links" || cut ? links : [];
+    for (const { name, what, struck, kind, cut, only, links = [] } of active.values()) {
+      const cuts = kind !== "links" || (cut && !only?.length) ? links : [];
       this.faults.push({ name, what, struck, cuts, from: t, to: null });
     }
   }

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use crate::base::event::fact::ConditionKind;
-use crate::base::rules::MissingRules;
 use crate::check::history::{Call, Completion};
 use crate::front::views::spacetime::marks;
 use crate::front::views::spacetime::message_arrows::Arrows;

@@ -8,7 +8,6 @@ mod message_arrows;
 
 use std::collections::BTreeSet;
 
-use crate::base::rules::MissingRules;
 use crate::front::views::story::names::span;
 use crate::model::plan::Plan;
 use crate::model::recording::{RunRecord, VerdictView};

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use crate::base::event::event_text::Lang;
 use crate::base::rules::Rule;
 use crate::front::views::story::cluster_model::Life;
 use crate::front::views::story::digest::{About, NodeAction};
 use crate::front::views::story::names::{capitalized, node, nodes, span};
 use crate::front::views::story::{Narrator, SentenceKind};
+use crate::model::faults::description;
 use crate::model::faults::{Direction, Fault, fault_text, of_nodes};
 use crate::model::plan::{AdminOperation, NodeIndex, node_indexes};
 use crate::replica::protocol::Reply;
@@ -185,7 +187,7 @@ impl Narrator<'_> {
                     self.some_of(&node_indexes(from)),
                     self.some_of(&node_indexes(to)),
                 );
-                let what = fault_text::describe_link_fault(fault);
+                let what = description::link_effect(Lang::En, fault);
                 format!("Messages from {from} to {to}: {what}.")
             }
         };

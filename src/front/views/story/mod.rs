@@ -26,7 +26,6 @@ mod recorded;
 mod violation;
 
 use crate::base::event::Event;
-use crate::base::rules::MissingRules;
 use crate::base::types::{Election, EntryId, Mode, Replication, Term};
 use crate::base::wrap::{fill, split};
 use crate::model::plan::{NodeIndex, Plan};

@@ -46,8 +46,10 @@ impl ClusterCore {
         fault: Fault,
         context: &FaultContext,
     ) -> Result<ActiveFault, EngineError> {
-        let links = fault.blocks(&context.nodes);
-        let (blocks, effect, _) = links.map_err(EngineError::InvalidRequest)?;
+        let (effect, _) = fault.effect_on_links();
+        let blocks = fault
+            .blocks(&context.nodes)
+            .map_err(EngineError::InvalidRequest)?;
         let links: Vec<Link> = faults::list_links(&blocks).into_iter().collect();
         if links.is_empty() {
             let why = match fault {
@@ -63,7 +65,7 @@ impl ClusterCore {
             };
             return Err(EngineError::InvalidRequest(why.to_owned()));
         }
-        if effect == LinkFault::default() && context.extras.hold.is_none() {
+        if effect == LinkFault::default() {
             return Err(EngineError::InvalidRequest(
                 "no fault given: set cut, delay, jitter, loss, …".to_owned(),
             ));
@@ -72,7 +74,7 @@ impl ClusterCore {
         let number = self.fault_registry.next_number();
         self.net.change(|faults| {
             add_rules(faults, number, &fault, &links, context.seed);
-            faults.extend(number, &context.extras, self.net.now());
+            faults.begin_at(number, self.net.now());
         });
         let entry = NewFault {
             fault,
@@ -80,7 +82,7 @@ impl ClusterCore {
             links,
         };
         let active = self.fault_registry.add(number, entry, context);
-        if context.extras.hold.is_some() {
+        if effect.hold.is_some() {
             let numbers: Vec<u32> = self
                 .fault_registry
                 .all()

@@ -113,7 +113,7 @@ impl ClusterCore {
             }
 
             add_rules(rules, number, &registered.fault, &added, seed);
-            rules.extend(number, &registered.extras, registered.began);
+            rules.begin_at(number, registered.began);
             if registered.lets_pass() {
                 rules.let_pass(number);
             }

@@ -22,7 +22,7 @@ use crate::hosts::cluster::unrepeatable::Unrepeatable;
 use crate::model::engine::{Caller, DesiredState, EngineError};
 use crate::model::faults::prediction::Prediction;
 use crate::model::faults::target::{ResolvedRole, Resolver, Target};
-use crate::model::faults::{Fault, Link, LinkExtras, fault_text};
+use crate::model::faults::{Fault, Link, fault_text};
 use crate::model::journal::{Injection, Input};
 use crate::model::recording::EventTiming;
 use crate::model::wire::faults::{ActiveFault, FaultRequest, HealRequest, Healed, NO_PATHS};
@@ -53,7 +53,6 @@ struct RegisteredFault {
     /// The requested fault with node ids in place of roles, but with `all` at the ends of its links. Determines what
     /// the fault does to nodes that are added later.
     fault: Fault,
-    extras: LinkExtras,
     seed: u64,
     /// What `heal` has changed since the injection, oldest first.
     amendments: Vec<Amendment>,
@@ -75,12 +74,11 @@ enum Amendment {
 
 impl RegisteredFault {
     fn describe(&self) -> String {
-        let plain = fault_text::describe(&self.active.fault, self.known_nodes.len());
-        let mut text = self.extras.describe(&self.fault, &plain);
+        let mut text = fault_text::describe(&self.active.fault, self.known_nodes.len());
 
         for amendment in &self.amendments {
             match amendment {
-                Amendment::Exempt(a, b) => text = fault_text::describe_without_link(&text, a, b),
+                Amendment::Exempt(a, b) => text += &format!(", but not between {a} and {b}"),
                 Amendment::LetPass => text += "; later messages pass",
             }
         }
@@ -119,7 +117,6 @@ struct FaultContext {
     store: Option<StoreInfo>,
     /// Only the built-in store has one.
     prediction: Prediction,
-    extras: LinkExtras,
     roles: Vec<ResolvedRole>,
     began: Time,
     duration: Option<Duration>,
@@ -134,7 +131,7 @@ impl FaultContext {
             return self.prediction.to_string();
         };
 
-        if let Some(effect) = self.extras.expected_effect() {
+        if let Some(effect) = fault_text::effect_on_any_store(fault) {
             effect.to_owned()
         } else if store.subject().has_sites() {
             fault_text::expected_site_effect(fault, store.promise.siblings).to_owned()
@@ -172,16 +169,12 @@ impl FaultRegistry {
     /// Registers a fault under a new name. Does not keep a fault that happens only once.
     fn add(&self, number: u32, entry: NewFault, context: &FaultContext) -> ActiveFault {
         let mut state = self.state.lock();
-        let prefix = match context.extras.hold {
-            Some(_) => HOLD,
-            None if context.extras.outage => OUTAGE,
-            None => fault_text::name_prefix(&entry.fault),
-        };
+        let prefix = fault_text::name_prefix(&entry.fault);
         let count = state.counts.entry(prefix).or_default();
         *count += 1;
         let name = format!("{prefix}-{count}");
         let now = SystemTime::now();
-        let mut active = ActiveFault {
+        let active = ActiveFault {
             roles: context.roles.clone(),
             since: rfc3339(now),
             until: match (entry.fault.lasts(), context.duration) {
@@ -198,12 +191,10 @@ impl FaultRegistry {
                 &context.nodes,
             )
         };
-        active.description = context.extras.describe(&entry.fault, &active.description);
         if active.lasts {
             state.faults.push(RegisteredFault {
                 number,
                 fault: entry.fault.with_open_ends_of(&context.requested),
-                extras: context.extras.clone(),
                 seed: context.seed,
                 amendments: Vec::new(),
                 known_nodes: context.nodes.clone(),
@@ -240,10 +231,6 @@ impl FaultRegistry {
         }
     }
 }
-
-/// These begin the names of a hold and of an outage.
-const HOLD: &str = "hold";
-const OUTAGE: &str = "outage";
 
 /// The longest duration of a fault, in milliseconds: a day.
 const MAX_DURATION_MS: u64 = 86_400_000;
@@ -329,7 +316,6 @@ impl ClusterCore {
     async fn predict(
         &self,
         fault: &Fault,
-        extras: &LinkExtras,
         duration: Option<Duration>,
     ) -> Result<Prediction, EngineError> {
         if self.fault_registry.has_any(|_| true) {
@@ -337,7 +323,7 @@ impl ClusterCore {
         }
 
         let baseline = self.host()?.baseline().await;
-        let prediction = baseline.map(|baseline| baseline.predict(fault, extras, duration));
+        let prediction = baseline.map(|baseline| baseline.predict(fault, duration));
         Ok(prediction.unwrap_or_default())
     }
 
@@ -386,12 +372,40 @@ impl ClusterCore {
         ids
     }
 
+    /// Checks that the store can have `fault`, and sets the fields that follow from others.
+    fn check_request(
+        &self,
+        fault: &mut Fault,
+        store: Option<&StoreInfo>,
+    ) -> Result<(), EngineError> {
+        if let Fault::Client { fault, .. } = fault {
+            fault.cut |= fault.outage;
+        }
+
+        self.check_supported(fault)?;
+        fault.check().map_err(nodes::invalid_request)?;
+        fault.hold().map_or(Ok(()), |hold| self.check_hold(hold))?;
+
+        if fault.is_outage() && !Subject::of(store).faults_only_connections() {
+            let why = "an outage is for a server that cluster does not run (--server, --env); kill the node instead";
+            return Err(EngineError::Unsupported(why.to_owned()));
+        }
+        if fault.selects_paths() && !store.is_some_and(carries_messages) {
+            return Err(EngineError::InvalidRequest(NO_PATHS.to_owned()));
+        }
+
+        // Our own nodes forward no write over their links.
+        if let Fault::Links { fault, .. } = fault {
+            fault.spares_leader &= store.is_some_and(StoreInfo::duplicates_are_requests);
+        }
+        Ok(())
+    }
+
     /// Injects the requested faults, and schedules their end if they have a duration.
     pub(crate) async fn inject_faults(
         &self,
         caller: &Caller,
         mut request: FaultRequest,
-        mut extras: LinkExtras,
     ) -> Result<Vec<ActiveFault>, EngineError> {
         let _change_lock = caller
             .wait_for(self.fault_registry.change_lock.lock())
@@ -401,31 +415,10 @@ impl ClusterCore {
             let why = "a kill, a torn log and a jump of a clock happen once, and have no duration; leave out --for (forMs)";
             return Err(nodes::invalid_request(why));
         }
-        self.check_supported(&request.fault)?;
-        extras
-            .check(&request.fault)
-            .map_err(nodes::invalid_request)?;
-        extras.hold.map_or(Ok(()), |hold| self.check_hold(hold))?;
+
         let store = self.host()?.store();
-        // Our own nodes forward no write over their links.
-        extras.spares_leader &= store
-            .as_ref()
-            .is_some_and(StoreInfo::duplicates_are_requests);
-        if extras.outage && !Subject::of(store.as_ref()).faults_only_connections() {
-            let why = "an outage is for a server that cluster does not run (--server, --env); kill the node instead";
-            return Err(EngineError::Unsupported(why.to_owned()));
-        }
-        if let Fault::Links { fault, .. } = &mut request.fault
-            && !extras.paths.is_empty()
-        {
-            if !store.as_ref().is_some_and(carries_messages) {
-                return Err(EngineError::InvalidRequest(NO_PATHS.to_owned()));
-            }
-            // Readers of an active fault do not see its paths, and would take `cut` for a cut of the whole link.
-            if fault.cut {
-                (fault.cut, fault.loss) = (false, 1000);
-            }
-        }
+        self.check_request(&mut request.fault, store.as_ref())?;
+
         let seed = request
             .seed
             .unwrap_or_else(|| self.seed_for(&request.fault));
@@ -444,8 +437,7 @@ impl ClusterCore {
             requested: as_requested.fault.clone(),
             nodes: self.ids_for(&fault, store.as_ref()),
             store,
-            prediction: self.predict(&fault, &extras, duration).await?,
-            extras,
+            prediction: self.predict(&fault, duration).await?,
             roles,
             began: self.net.now(),
             duration,
@@ -465,7 +457,7 @@ impl ClusterCore {
         };
         for fault in &injected {
             if let Some(recorder) = &self.recorder {
-                recorder.describe_fault(fault, context.extras.hold.is_some());
+                recorder.describe_fault(fault, fault.fault.hold().is_some());
             }
             self.report_injected(fault);
         }
@@ -476,7 +468,6 @@ impl ClusterCore {
 
         self.note_injection(Injection {
             request: as_requested,
-            extras: context.extras,
             resolved,
         });
         Ok(injected)
@@ -519,7 +510,7 @@ impl ClusterCore {
         self.net.requests().awaits_term()
             || self
                 .fault_registry
-                .has_any(|fault| fault.name.starts_with(HOLD))
+                .has_any(|fault| fault.fault.hold().is_some())
     }
 
     fn report_injected(&self, fault: &ActiveFault) {

@@ -4,7 +4,7 @@
 use crate::base::rng::mix;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::core::ClusterCore;
-use crate::hosts::cluster::faults::{FaultContext, NewFault, OUTAGE};
+use crate::hosts::cluster::faults::{FaultContext, NewFault};
 use crate::model::engine::{Caller, EngineError};
 use crate::model::faults::{Fault, Link, LinkFault, of_links};
 use crate::model::wire::faults::{ActiveFault, DISCONNECT};
@@ -114,10 +114,7 @@ impl ClusterCore {
 
             let number = self.fault_registry.next_number();
             let number_and_seed = (number, mix(context.seed ^ mix(injected.len() as u64)));
-            let result = match context.extras.outage {
-                true => self.host()?.inject_on_node(&id, &fault).await,
-                false => self.inject_on_node(&id, &fault, number_and_seed).await,
-            };
+            let result = self.inject_on_node(&id, &fault, number_and_seed).await;
             if let Err(error) = result {
                 self.roll_back(&injected).await;
                 return Err(error);
@@ -189,6 +186,9 @@ impl ClusterCore {
         (number, seed): (u32, u64),
     ) -> Result<(), EngineError> {
         match fault {
+            Fault::Client { .. } if fault.is_outage() => {
+                self.host()?.inject_on_node(id, fault).await?
+            }
             Fault::Client { fault, .. } => {
                 let (node, clients) = ([id.clone()], [self.net.clients().clone()]);
                 let fault = *fault;
@@ -225,10 +225,10 @@ impl ClusterCore {
             }
 
             match &fault.fault {
-                outage if fault.name.starts_with(OUTAGE) => {
+                outage if outage.is_outage() => {
                     let goes_on = |other: &ActiveFault| {
                         other.name != fault.name
-                            && other.name.starts_with(OUTAGE)
+                            && other.fault.is_outage()
                             && other.affected_nodes.contains(id)
                     };
                     if !self.fault_registry.has_any(goes_on) {

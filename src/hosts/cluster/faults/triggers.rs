@@ -15,7 +15,7 @@ use crate::hosts::cluster::requests::MAX_TRIGGERS;
 use crate::hosts::cluster::unrepeatable::Unrepeatable;
 use crate::model::engine::{Caller, EngineError};
 use crate::model::faults::target::{Target, targets};
-use crate::model::faults::{Hold, LinkExtras, MessageSelector};
+use crate::model::faults::{Hold, MessageSelector};
 use crate::model::wire::faults::{FaultRequest, NO_PATHS};
 use crate::model::wire::triggers::{
     ClientRequest, Moment, NO_DURATION, RequestFault, TURN, Trigger, TriggerState,
@@ -264,14 +264,7 @@ impl ClusterCore {
             for_ms,
             ..FaultRequest::new(injected, &by)
         };
-        let extras = match fault {
-            RequestFault::Hold => LinkExtras::of_hold(Hold::All),
-            RequestFault::Outage => LinkExtras::of_outage(),
-            _ => LinkExtras::default(),
-        };
-        let injected = self
-            .inject_faults(&Caller::default(), injected, extras)
-            .await?;
+        let injected = self.inject_faults(&Caller::default(), injected).await?;
         match (fault, for_ms) {
             (RequestFault::Kill, Some(time)) => {
                 self.revive_after(Duration::from_millis(time), node.clone())

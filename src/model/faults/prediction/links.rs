@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::{Baseline, Connectivity, Effect, NEGLIGIBLE, NOTICEABLE, Prediction};
 use crate::base::types::{Election, NodeId};
 use crate::model::faults::{
-    Fault, Hold, LinkExtras, LinkFault, MessageClass, Permille, list_links,
+    Fault, Hold, LinkFault, MessageClass, MessageSelector, Permille, list_links,
 };
 
 /// Small values do not fill a link with this many bytes a second.
@@ -32,26 +32,27 @@ struct FaultyLinks<'a> {
     /// The links that the fault spares.
     healthy: Connectivity<'a>,
     fault: LinkFault,
-    /// Empty: all classes.
-    classes: Vec<MessageClass>,
+    /// Empty: all messages.
+    only: &'a [MessageSelector],
 }
 
-pub(super) fn predict(baseline: &Baseline, fault: &Fault, extras: &LinkExtras) -> Prediction {
-    let Ok((blocks, fault, classes)) = fault.blocks(&baseline.nodes) else {
+pub(super) fn predict(baseline: &Baseline, fault: &Fault) -> Prediction {
+    let Ok(blocks) = fault.blocks(&baseline.nodes) else {
         return Prediction::default();
     };
+    let (fault, only) = fault.effect_on_links();
     let links = FaultyLinks {
         baseline,
         healthy: Connectivity::without_links(baseline, list_links(&blocks)),
         fault,
-        classes,
+        only,
     };
 
     if links.carry_nothing() {
         return Prediction::only(Effect::Nothing, true);
     }
 
-    match (extras.hold, extras.grow) {
+    match (fault.hold, fault.grow) {
         (Some(Hold::All), _) => links.held(),
         (Some(Hold::Copies), _) => Prediction::only(Effect::Nothing, true),
         (Some(Hold::Requests | Hold::Answers), _) => Prediction::default(),
@@ -64,7 +65,7 @@ pub(super) fn predict(baseline: &Baseline, fault: &Fault, extras: &LinkExtras) -
 
 impl FaultyLinks<'_> {
     fn affect(&self, class: MessageClass) -> bool {
-        self.classes.is_empty() || self.classes.contains(&class)
+        MessageSelector::covers_class(self.only, class)
     }
 
     /// Whether a healthy cluster sends no message that the fault affects.
@@ -168,6 +169,7 @@ impl FaultyLinks<'_> {
         // A faster growth more than doubles the time between two heartbeats.
         let only_delay = LinkFault {
             delay: self.fault.delay,
+            grow: Some(time),
             ..LinkFault::default()
         };
         if self.fault != only_delay || self.fault.delay > time {
@@ -196,7 +198,7 @@ impl FaultyLinks<'_> {
         }
 
         if !self.affect(MessageClass::Replicate) {
-            let only_heartbeats = self.classes == [MessageClass::Heartbeats];
+            let only_heartbeats = self.only == [MessageClass::Heartbeats.into()];
             let is_early_enough = self.baseline.tolerates(2 * self.longest_round_trip());
             let writes_wait = self.baseline.round_trips() > 1;
             let is_harmless = only_heartbeats && is_reliable && is_early_enough && !writes_wait;
@@ -249,7 +251,7 @@ impl FaultyLinks<'_> {
     /// The first delayed heartbeat is late by the whole delay, so the fault begins like a cut.
     fn late_heartbeats(&self) -> Prediction {
         let baseline = self.baseline;
-        if !self.classes.is_empty() || !baseline.times_out(self.fault.delay) {
+        if !self.only.is_empty() || !baseline.times_out(self.fault.delay) {
             return Prediction::default();
         }
 

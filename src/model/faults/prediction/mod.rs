@@ -36,7 +36,7 @@ mod nodes;
 use std::time::Duration;
 
 use crate::base::types::{Election, Mode, NodeId, RaftOptions, Replication};
-use crate::model::faults::{DiskDamage, Fault, LinkExtras};
+use crate::model::faults::{DiskDamage, Fault};
 
 #[cfg(test)]
 pub(crate) use claims::Certainty;
@@ -69,19 +69,15 @@ pub(crate) struct Baseline {
 
 impl Baseline {
     /// Predicts the effects of `fault`, whose targets are resolved. Without a `duration`, it lasts until it is healed.
-    pub(crate) fn predict(
-        &self,
-        fault: &Fault,
-        extras: &LinkExtras,
-        duration: Option<Duration>,
-    ) -> Prediction {
+    pub(crate) fn predict(&self, fault: &Fault, duration: Option<Duration>) -> Prediction {
         if !self.is_predictable() {
             return Prediction::default();
         }
 
-        let mut prediction = self.predict_lasting(fault, extras);
+        let mut prediction = self.predict_lasting(fault);
         if let Some(duration) = duration {
-            let at_full_strength = duration.saturating_sub(extras.grow.unwrap_or_default());
+            let (effect, _) = fault.effect_on_links();
+            let at_full_strength = duration.saturating_sub(effect.grow.unwrap_or_default());
             prediction.retain(|effect| self.time_to_show(effect) <= at_full_strength);
         }
 
@@ -103,7 +99,7 @@ impl Baseline {
         }
     }
 
-    fn predict_lasting(&self, fault: &Fault, extras: &LinkExtras) -> Prediction {
+    fn predict_lasting(&self, fault: &Fault) -> Prediction {
         let targets = fault.node_ids();
         match fault {
             Fault::Pause { .. } => nodes::pause(self, &targets),
@@ -124,7 +120,7 @@ impl Baseline {
             | Fault::Split { .. }
             | Fault::Bridge { .. }
             | Fault::Ring
-            | Fault::Isolate { .. } => links::predict(self, fault, extras),
+            | Fault::Isolate { .. } => links::predict(self, fault),
         }
     }
 

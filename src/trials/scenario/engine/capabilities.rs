@@ -125,9 +125,9 @@ impl Offer<'_> {
             | Action::Pass(_)
             | Action::Release(_)
             | Action::Http(_) => Ok(()),
-            Action::Fault(fault, extras) => {
+            Action::Fault(fault) => {
                 self.check_fault(fault)?;
-                unless_refused(extras.hold.and_then(|hold| self.store.hold_refusal(hold)))
+                unless_refused(fault.hold().and_then(|hold| self.store.hold_refusal(hold)))
             }
             Action::Trigger(table) => unless_refused(self.store.trigger_refusal(table.at)),
             Action::Elects(_) => self.check_leaders(),

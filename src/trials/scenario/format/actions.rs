@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer};
 
 use crate::base::value::{Key, Value};
 use crate::model::faults::target::{Target, parse_targets};
-use crate::model::faults::{Direction, DiskDamage, Fault, LinkExtras, LinkFault};
+use crate::model::faults::{Direction, DiskDamage, Fault, LinkFault};
 use crate::model::wire::data::{Consistency, WantedConsistency};
 use crate::trials::scenario::format::faults::{
     ClientTable, CutTable, DiskTable, HealTable, HoldTable, IsolateTable, KillTable, KilledDisk,
@@ -47,7 +47,7 @@ impl From<ExpectedOperation> for Action {
 
 impl From<Fault> for Action {
     fn from(fault: Fault) -> Action {
-        Action::Fault(fault, LinkExtras::default())
+        Action::Fault(fault)
     }
 }
 
@@ -139,11 +139,11 @@ pub(crate) fn hold(table: HoldTable) -> Result<Action, String> {
     let fault = Fault::Links {
         from: or_all(table.from),
         to: or_all(table.to),
-        fault: LinkFault::default(),
+        fault: LinkFault::of_hold(table.messages),
         only: table.only,
         one_way: true,
     };
-    Ok(Action::Fault(fault, LinkExtras::of_hold(table.messages)))
+    Ok(Action::Fault(fault))
 }
 
 fn or_all(names: Option<NodeNames>) -> Vec<Target> {

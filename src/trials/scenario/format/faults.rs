@@ -4,7 +4,7 @@ use serde::Deserialize;
 
 use crate::model::faults::selector::{deserialize_classes, deserialize_selectors};
 use crate::model::faults::target::Target;
-use crate::model::faults::{Hold, MessageClass, MessageSelector};
+use crate::model::faults::{Hold, MessageSelector};
 use crate::model::plan::Micros;
 use crate::model::wire::triggers::{self, Moment, RequestFault, Trigger};
 use crate::trials::scenario::format::values::{
@@ -121,7 +121,7 @@ pub struct LinkTable {
     pub bandwidth: Option<Rate>,
     /// The classes of messages to which the fault applies. Default: all.
     #[serde(deserialize_with = "deserialize_classes")]
-    pub only: Vec<MessageClass>,
+    pub only: Vec<MessageSelector>,
 }
 
 /// `client = { node = "node-1", cut = true }`
@@ -251,7 +251,7 @@ pub struct HoldTable {
     pub to: Option<NodeNames>,
     pub messages: Hold,
     #[serde(deserialize_with = "deserialize_classes")]
-    pub only: Vec<MessageClass>,
+    pub only: Vec<MessageSelector>,
 }
 
 /// `await = "its name"`

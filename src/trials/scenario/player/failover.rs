@@ -56,17 +56,17 @@ impl<D: ClusterDriver> Player<'_, D> {
 
         step.duration = step.duration.map(|time| self.scale(time));
 
-        let Action::Fault(Fault::Links { fault, .. }, links) = &mut step.action else {
+        let Action::Fault(Fault::Links { fault, .. }) = &mut step.action else {
             return;
         };
-        links.grow = links.grow.map(|time| self.scale_to_millis(time));
+        fault.grow = fault.grow.map(|time| self.scale_to_millis(time));
 
         for delay in [&mut fault.delay, &mut fault.jitter] {
             let limit = MAX_SCALED_DELAY.max(*delay);
             *delay = self.scale_to_millis(*delay);
 
             // A delay that grows has no limit.
-            if links.grow.is_none() {
+            if fault.grow.is_none() {
                 *delay = limit.min(*delay);
             }
         }

@@ -15,7 +15,7 @@ use crate::base::task::join_few;
 use crate::base::text::join;
 use crate::base::types::NodeId;
 use crate::model::faults::target::Target;
-use crate::model::faults::{DiskDamage, Fault, LinkExtras};
+use crate::model::faults::{DiskDamage, Fault};
 use crate::model::plan::{AdminOperation, Micros};
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::{ClusterObservation, Liveness, NodeObservation};
@@ -47,14 +47,13 @@ impl<D: ClusterDriver> Player<'_, D> {
         &mut self,
         fault: &Fault,
         step: &Step,
-        extras: &LinkExtras,
     ) -> Result<String, StepError> {
         let observed = self.observe_for(&targets_of(fault)).await?;
         let resolved = self.selectors.resolve_fault(fault, &observed)?;
 
         let mut descriptions = Vec::new();
         for part in healable_parts(resolved) {
-            descriptions.push(self.inject_resolved(part, fault, step, extras).await?);
+            descriptions.push(self.inject_resolved(part, fault, step).await?);
         }
         Ok(descriptions.join("; "))
     }
@@ -64,20 +63,13 @@ impl<D: ClusterDriver> Player<'_, D> {
         fault: Fault,
         written: &Fault,
         step: &Step,
-        extras: &LinkExtras,
     ) -> Result<String, StepError> {
         let number = self.recorder.lock().run.faults.len() as u64;
         let seed = mix(self.seed ^ mix(number));
         let ends = step.duration.map(|duration| self.node_time() + duration);
 
         let request = fault.with_open_ends_of(written);
-        let injected = match self.driver.live() {
-            Some(live) => {
-                live.inject_with(&request, extras, seed, step.duration)
-                    .await?
-            }
-            None => self.driver.inject(&request, seed, step.duration).await?,
-        };
+        let injected = self.driver.inject(&request, seed, step.duration).await?;
 
         let record = self.begin_fault(fault.clone(), &injected.description, self.driver.now());
         self.track_fault(&fault, record, step.name.clone(), injected.names, ends);

@@ -144,8 +144,8 @@ impl<D: ClusterDriver> Player<'_, D> {
     async fn perform(&mut self, step: &Step) -> Result<Option<String>, StepError> {
         let description = match &step.action {
             Action::Wait => return Ok(None),
-            Action::Fault(Fault::Kill { nodes, disk }, _) => self.kill(nodes, *disk).await?,
-            Action::Fault(fault, links) => self.inject_fault(fault, step, links).await?,
+            Action::Fault(Fault::Kill { nodes, disk }) => self.kill(nodes, *disk).await?,
+            Action::Fault(fault) => self.inject_fault(fault, step).await?,
             Action::Resume(nodes) => self.resume(nodes).await?,
             Action::Heal(name) => self.heal(name.as_deref()).await?,
             Action::Revive(nodes, force_voter) => self.revive(nodes, *force_voter).await?,

@@ -182,7 +182,7 @@ impl<'s> Stepper<'s> {
                 let name = self.player.fault_name(label);
                 return name.map_or(Action::Wait, |name| Action::Heal(Some(name)));
             }
-            Action::Fault(fault, _) => fault.targets_mut(),
+            Action::Fault(fault) => fault.targets_mut(),
             Action::Resume(nodes) | Action::Revive(nodes, _) => nodes.iter_mut().collect(),
             Action::Remove(node) | Action::Transfer(node) => vec![node],
             Action::Operation(operation) => vec![&mut operation.node],

@@ -66,29 +66,16 @@ pub(super) fn check_modifiers(step: &Step) -> Result<(), ParseError> {
         return Err(step.error(StepKey::SpareLeader, "expected link with duplicate, too"));
     }
 
-    if let Action::Fault(fault, extras) = &step.action {
-        extras.check(fault).map_err(step.blame(StepKey::Grow))?;
+    if let Action::Fault(fault @ Fault::Links { .. }) = &step.action {
+        fault.check().map_err(step.blame(StepKey::Grow))
     } else if step.has(StepKey::Grow) {
-        return Err(step.error(StepKey::Grow, "expected link with a delay, too"));
+        Err(step.error(StepKey::Grow, "expected link with a delay, too"))
+    } else if step.has(StepKey::Paths) {
+        let why = "only link and cut select messages by path, and so does hold";
+        Err(step.error(StepKey::Paths, why))
+    } else {
+        Ok(())
     }
-
-    if step.has(StepKey::Paths) {
-        check_paths(&step.action).map_err(step.blame(StepKey::Paths))?;
-    }
-    Ok(())
-}
-
-fn check_paths(action: &Action) -> Result<(), String> {
-    let Action::Fault(Fault::Links { .. }, extras) = action else {
-        return Err("only link and cut select messages by path, and so does hold".to_owned());
-    };
-
-    for path in &extras.paths {
-        if let MessageSelector::Class(_) = path.parse::<MessageSelector>()? {
-            return Err(format!("{path} is a kind of message: write it in only"));
-        }
-    }
-    Ok(())
 }
 
 /// Checks `within`, `at-least` and `for`. A trigger has its own rules, which include the duration of its fault.

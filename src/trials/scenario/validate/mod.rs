@@ -201,7 +201,7 @@ impl Validator {
                     .check_all(&clients.node.clone().unwrap_or_default().0)
             }
             Action::Heal(Some(label)) => self.labels.check_fault(label),
-            Action::Fault(fault, _) => self.nodes.check_fault(fault),
+            Action::Fault(fault) => self.nodes.check_fault(fault),
             Action::Resume(nodes) | Action::Revive(nodes, _) => self.nodes.check_all(nodes),
             Action::Add => {
                 self.check_membership_change()?;
