@@ -19,8 +19,9 @@ use crate::model::plan::{NodeIndex, Plan, node_id};
 use crate::model::recording::fields::TimedFact;
 use crate::model::recording::{
     ClusterView, NodeEntry, NodeSample, NodeView, RecordedMessage, Recording, SentMessage,
+    TimedEvent,
 };
-use crate::model::wire::control::{ClusterInfo, EventRecord, ModeInfo, NodeAddress, NodeState};
+use crate::model::wire::control::{ClusterInfo, ModeInfo, NodeAddress, NodeState};
 use crate::model::wire::faults::ActiveFault;
 use crate::model::wire::messages::DeliveryStatus;
 use crate::replica::protocol::notes::Note;
@@ -34,27 +35,12 @@ use crate::sim::world::World;
 /// The most bytes of a recording. Its oldest part is dropped beyond that.
 const LIMIT: usize = 128 << 20;
 
-/// Holds the data of the node whose view is the next event. The event itself is public, so it cannot gain a field.
-pub(crate) type DataSlot = Arc<Mutex<Option<ViewData>>>;
+/// Samples `node` with its `view`, and takes the notes of its turn.
+pub(super) fn take_sample(node: &mut Node, view: NodeView, now: Time) -> NodeSample {
+    let refused_votes = node.take_notes().into_iter().filter_map(refused_vote);
+    let facts = refused_votes.map(|vote| TimedFact::simulated(now, vote));
 
-/// What the recording needs of a node besides its view.
-#[derive(Debug)]
-pub(crate) struct ViewData {
-    sample: NodeSample,
-    /// The votes that the node has refused in this turn, with their reasons.
-    refused_votes: Vec<Fact>,
-}
-
-impl ViewData {
-    /// Samples `node`, and takes the notes of its turn.
-    pub(super) fn take_from(node: &mut Node) -> ViewData {
-        let notes = node.take_notes().into_iter();
-
-        ViewData {
-            sample: NodeSample::of(node),
-            refused_votes: notes.filter_map(refused_vote).collect(),
-        }
-    }
+    NodeSample::new(view, node.store(), facts.collect())
 }
 
 fn refused_vote(note: Note) -> Option<Fact> {
@@ -75,13 +61,12 @@ pub fn record(plan: &Arc<Plan>, words: fn(&Event) -> String, has_messages: bool)
         has_messages,
         ..RunRecorder::new(plan, words)
     };
-    let data_slot = recorder.data_slot();
     let recorder = Arc::new(Mutex::new(recorder));
 
     let shared = recorder.clone();
     let sink = move |event| shared.lock().take(event);
     let mut world = World::new(plan, Some(Box::new(sink)));
-    world.data_slot = Some(data_slot);
+    world.traces_views = true;
     run_world(world, STEPS);
 
     recorder.lock().text()
@@ -132,7 +117,6 @@ struct InFlight {
 pub(crate) struct RunRecorder {
     plan: Arc<Plan>,
     recording: Recording,
-    data_slot: DataSlot,
     words: fn(&Event) -> String,
     states: BTreeMap<NodeIndex, NodeState>,
     /// The active faults with their numbers, oldest first.
@@ -157,7 +141,6 @@ impl RunRecorder {
         RunRecorder {
             plan: plan.clone(),
             recording,
-            data_slot: DataSlot::default(),
             words,
             states: nodes.map(|node| (node, NodeState::Up)).collect(),
             faults: Vec::new(),
@@ -168,10 +151,6 @@ impl RunRecorder {
             seq: 0,
             end: Time::ZERO,
         }
-    }
-
-    pub(crate) fn data_slot(&self) -> DataSlot {
-        self.data_slot.clone()
     }
 
     /// Returns the text of the recording.
@@ -186,7 +165,9 @@ impl RunRecorder {
         self.end = at;
 
         match what {
-            TraceEventKind::Viewed(view) => self.add_view(at, &node_id(node), *view),
+            TraceEventKind::Viewed(sample) => {
+                self.recording.add_sample(at, &node_id(node), *sample);
+            }
             TraceEventKind::Invoked { key, .. } => self.use_key(at, &key),
             TraceEventKind::DiskLost => self.recording.clear_data(at, &node_id(node)),
 
@@ -250,17 +231,6 @@ impl RunRecorder {
             TraceEventKind::Reported(event) => self.report(at, node, event),
             _ => {}
         }
-    }
-
-    fn add_view(&mut self, at: Time, node: &NodeId, view: NodeView) {
-        let Some(data) = self.data_slot.lock().take() else {
-            return self.recording.add_view(at, node, view);
-        };
-
-        let votes = data.refused_votes.into_iter();
-        let facts = Vec::from_iter(votes.map(|vote| TimedFact::simulated(at, vote)));
-        self.recording
-            .add_sampled_view(at, node, view, data.sample, &facts);
     }
 
     pub(crate) fn use_key(&mut self, at: Time, key: &Key) {
@@ -337,13 +307,11 @@ impl RunRecorder {
     fn add_event(&mut self, at: Time, node: NodeIndex, event: Event) {
         self.seq += 1;
         let text = (self.words)(&event);
-        let record = EventRecord {
+        let timed = TimedEvent {
             seq: self.seq,
-            time: String::new(),
-            node: Some(node_id(node)),
-            event,
+            ..TimedEvent::new(Some(node_id(node)), event)
         };
-        self.recording.add_event(at, &record, text);
+        self.recording.add_event(at, &timed, text, &[]);
     }
 
     /// Lists a fault that lasts as active, under a name such as `partition-2`.

@@ -272,7 +272,7 @@ impl World {
         replica.leader_before = replica.node.as_ref().and_then(Node::leader).cloned();
 
         // Only a recording reads the notes of a node.
-        if self.data_slot.is_some()
+        if self.traces_views
             && let Some(node) = &mut replica.node
         {
             node.begin_notes();

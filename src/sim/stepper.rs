@@ -17,7 +17,6 @@ use crate::replica::protocol::{Node, WriteOp};
 use crate::sim::clients::RequestKind;
 use crate::sim::invariants::Violation;
 use crate::sim::queue::Nanos;
-use crate::sim::recording::DataSlot;
 use crate::sim::replica::NodeRequest;
 use crate::sim::trace::Sink;
 use crate::sim::world::World;
@@ -80,10 +79,10 @@ impl Stepper {
         Stepper::of(World::new(plan, sink))
     }
 
-    /// Like [`Stepper::new`], and `data_slot` receives the data that belongs to each view. Without it, `sink` receives no views.
-    pub(crate) fn with_data(plan: &Arc<Plan>, sink: Sink, data_slot: Option<DataSlot>) -> Stepper {
+    /// Starts the cluster of `plan` for a recording: `sink` also receives the views of the nodes.
+    pub(crate) fn recorded(plan: &Arc<Plan>, sink: Sink) -> Stepper {
         let mut world = World::new(plan, Some(sink));
-        world.data_slot = data_slot;
+        world.traces_views = true;
         Stepper::of(world)
     }
 

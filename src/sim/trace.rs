@@ -6,7 +6,7 @@ use crate::base::value::Key;
 use crate::check::history::{Call, Completion, JsonText};
 use crate::model::faults::Fault;
 use crate::model::plan::{AdminOperation, NodeIndex, ReadConsistency};
-use crate::model::recording::NodeView;
+use crate::model::recording::NodeSample;
 use crate::replica::protocol::{Message, Reply, WalOp};
 
 /// Receives the events of a run in order.
@@ -43,7 +43,7 @@ pub enum TraceEventKind {
     Persisted(Vec<WalOp>),
     Reported(Event),
     /// What people see in a node after it has done something. Only recordings ask for these events.
-    Viewed(Box<NodeView>),
+    Viewed(Box<NodeSample>),
     Started,
     Died {
         /// Whether the node lost power.

@@ -59,7 +59,10 @@ pub fn describe(event: &TraceEvent) -> String {
             format!("  {id} persists {}", words::persisted(records))
         }
         TraceEventKind::Reported(event) => words::node_event(&id, event),
-        TraceEventKind::Viewed(view) => format!("  {id} is {} in term {}", view.role, view.term),
+        TraceEventKind::Viewed(sample) => format!(
+            "  {id} is {} in term {}",
+            sample.view.role, sample.view.term
+        ),
 
         TraceEventKind::Started => format!("{id} starts on its disk"),
         TraceEventKind::Died { power: true } => format!("{id} loses power"),

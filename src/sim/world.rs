@@ -23,7 +23,7 @@ use crate::sim::manual_requests::PendingManualRequest;
 use crate::sim::missing_rules::restates_missing_rule;
 use crate::sim::nemesis::InjectedFault;
 use crate::sim::queue::{Nanos, Queue};
-use crate::sim::recording::{DataSlot, ViewData};
+use crate::sim::recording::take_sample;
 use crate::sim::replica::{NodeInput, Replica};
 use crate::sim::stats::{MessageStats, Stats};
 use crate::sim::trace::{Sink, TraceEvent, TraceEventKind};
@@ -122,8 +122,8 @@ pub(super) struct World {
     /// The position of the next step in the plan.
     next_step: usize,
     sink: Option<Sink>,
-    /// If it is present, the sink also receives the views of nodes, and this slot the data that belongs to each.
-    pub(super) data_slot: Option<DataSlot>,
+    /// Whether the sink also receives the views of nodes.
+    pub(super) traces_views: bool,
     /// Empty outputs, kept to use their allocations again.
     pub(super) outputs: Vec<Output>,
 }
@@ -158,7 +158,7 @@ impl World {
             faulty_until: 0,
             next_step: 0,
             sink,
-            data_slot: None,
+            traces_views: false,
             outputs: Vec::new(),
             ids,
             plan,
@@ -314,12 +314,12 @@ impl World {
     /// Sends the view of a running node to the sink, if the run is recorded.
     #[inline]
     pub(super) fn trace_view(&mut self, node_index: NodeIndex) {
-        if let Some(slot) = &self.data_slot
+        if self.traces_views
             && let Some(view) = self.view(node_index)
+            && let Some(node) = &mut self.replicas[node_index as usize].node
         {
-            let node = self.replicas[node_index as usize].node.as_mut();
-            *slot.lock() = node.map(ViewData::take_from);
-            self.trace(node_index, || TraceEventKind::Viewed(Box::new(view)));
+            let sample = take_sample(node, view, Time::after_nanos(self.now));
+            self.trace(node_index, || TraceEventKind::Viewed(Box::new(sample)));
         }
     }
 

@@ -21,7 +21,7 @@ use crate::cli::shared::{
 };
 use crate::client::control::ControlClient;
 use crate::external::launch::Nodes;
-use crate::front::views::compare::{Comparison, page_with, text_with};
+use crate::front::views::compare::{Comparison, page, text};
 use crate::replica::multi_leader::{Conflicts, Topology};
 use crate::trials::compare::findings::Findings;
 use crate::trials::compare::sites::{self, SiteFindings};
@@ -318,7 +318,7 @@ fn show(
 ) -> Result<(), CliError> {
     // The file comes first: it is written even if the reader closes stdout.
     if let Some(file) = &args.html {
-        report::write_page(file, &page_with(all, sites), global)?;
+        report::write_page(file, &page(all, sites), global)?;
     }
     let summary = ComparisonSummary {
         version: env!("CARGO_PKG_VERSION"),
@@ -336,7 +336,7 @@ fn show(
     };
     let printed = match global.json {
         true => out::print_json(&summary),
-        false => out::print(&text_with(all, sites, out::width())),
+        false => out::print(&text(all, sites, out::width())),
     };
     CliError::after_verdict(exit, global.json, [printed])
 }

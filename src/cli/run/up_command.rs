@@ -109,7 +109,7 @@ fn print_log(cluster: &dyn NodeHost) {
 
     loop {
         let page = cluster.core().events.page(position);
-        for line in style.page_lines(&page) {
+        for line in style.page_lines(&page, &[]) {
             out::warn(&style.format(&line));
         }
 

@@ -91,7 +91,7 @@ impl<'a> UpLog<'a> {
             };
             self.printed = page.next;
 
-            for line in style.page_lines(&page) {
+            for line in style.page_lines(&page, &[]) {
                 out::print(&style.format(&line))?;
             }
             if !page.is_full() {

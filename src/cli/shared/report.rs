@@ -173,7 +173,7 @@ pub(crate) fn operations(
         let node = asked.get(&operation.invoked).or(answered);
         node.map_or(String::new(), |_| place(operation, node))
     };
-    Some(intervals::explanation_with(
+    Some(intervals::explanation(
         broken_promise(verdict)?.explanation.as_ref()?,
         &place,
     ))

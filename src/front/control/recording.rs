@@ -177,7 +177,6 @@ async fn record(shared: &ControlState, recorder: &Recorder) {
         {
             for mut record in host.core().events.timed_after(seq, MAX_EVENTS) {
                 seq = record.seq;
-                recorder.find_fault(&mut record);
                 if let Some(node) = &record.node {
                     match &record.event {
                         Event::DiskFailed { why, .. } => {

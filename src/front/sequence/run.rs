@@ -47,7 +47,6 @@ pub(super) struct Run {
 pub(super) struct FaultForm {
     pub(super) at: u64,
     pub(super) fault: Fault,
-    pub(super) is_hold: bool,
     /// The size of the cluster.
     pub(super) nodes: usize,
 }
@@ -298,8 +297,6 @@ struct Cluster {
 #[derive(Deserialize)]
 struct NamedFault {
     name: String,
-    #[serde(default)]
-    held: bool,
     #[serde(flatten)]
     fault: Fault,
 }
@@ -419,14 +416,9 @@ impl Run {
     fn add_faults(&mut self, at: u64, cluster: Cluster) {
         let nodes = cluster.nodes.len();
 
-        for NamedFault { name, held, fault } in cluster.faults {
+        for NamedFault { name, fault } in cluster.faults {
             let forms = self.faults.entry(name).or_default();
-            forms.push(FaultForm {
-                at,
-                fault,
-                is_hold: held,
-                nodes,
-            });
+            forms.push(FaultForm { at, fault, nodes });
         }
     }
 

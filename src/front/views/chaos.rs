@@ -37,7 +37,7 @@ pub struct RunPage<'a> {
 impl RunPage<'_> {
     /// Returns the page that shows the run at each of its moments. `recording` is the text of the cluster's recording.
     /// Without highlighted operations, the page opens at the time `at` of the run.
-    pub(crate) fn saved_at(&self, mut recording: String, at: Option<u64>) -> String {
+    pub(crate) fn saved(&self, mut recording: String, at: Option<u64>) -> String {
         let header = Header::of(&recording);
         let began = match header.as_ref().map_or(0, |header| header.started_at) {
             0 => 0,
@@ -53,10 +53,6 @@ impl RunPage<'_> {
 
         append(&mut recording, &records);
         page::saved(&recording)
-    }
-
-    pub fn saved(&self, recording: String) -> String {
-        self.saved_at(recording, None)
     }
 
     fn records(&self, began: u64, at: Option<u64>) -> Vec<RunRecord> {
@@ -89,7 +85,8 @@ impl RunPage<'_> {
             why: self.why.clone(),
             drawing: self
                 .explanation
-                .map_or(String::new(), intervals::explanation),
+                .map(|explanation| intervals::explanation(explanation, &|_| String::new()))
+                .unwrap_or_default(),
             measured: self.measured.clone(),
             faults: faults.collect(),
             command: self.repeat_command.to_owned(),

@@ -156,7 +156,7 @@ fn partition_columns() -> Vec<Column> {
 }
 
 /// Returns the comparison for a terminal with `width` columns, or for a file.
-pub(crate) fn text_with(
+pub(crate) fn text(
     comparison: &Comparison,
     sites: &[SiteFindings],
     width: Option<usize>,
@@ -451,7 +451,7 @@ fn method(comparison: &Comparison, sites: &[SiteFindings]) -> Vec<String> {
 }
 
 /// Returns the comparison as one HTML file. It loads nothing from the network and needs no scripts.
-pub(crate) fn page_with(comparison: &Comparison, sites: &[SiteFindings]) -> String {
+pub(crate) fn page(comparison: &Comparison, sites: &[SiteFindings]) -> String {
     let mut body = String::new();
     for (nodes, group) in comparison.groups() {
         body.push_str("<section class=why>\n");
@@ -562,7 +562,7 @@ mod tests {
                 unmeasured: Vec::new(),
                 interrupted: false,
             };
-            page_with(&comparison, &[]).contains("4.0 times as long")
+            page(&comparison, &[]).contains("4.0 times as long")
         };
 
         assert!(has_ratio(true, 20, [6, 8, 9]));

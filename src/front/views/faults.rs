@@ -34,7 +34,7 @@ pub(crate) fn table(faults: &[ActiveFault], time: &TimeState, width: Option<usiz
     fitted(table, width, [4, 2, 3])
 }
 
-pub(super) fn line_at(fault: &ActiveFault, time: &TimeState) -> String {
+pub(super) fn line(fault: &ActiveFault, time: &TimeState) -> String {
     let until = fault.until.as_ref().map(|_| match time_left(fault, time) {
         Some(left) => format!(", {left} left"),
         None => ", overdue: it cannot be undone yet".to_owned(),
@@ -168,7 +168,7 @@ mod tests {
             lasts: true,
         };
         let time = TimeState::default();
-        let shown = table(std::slice::from_ref(&fault), &time, None) + &line_at(&fault, &time);
+        let shown = table(std::slice::from_ref(&fault), &time, None) + &line(&fault, &time);
         assert!(!shown.contains('\u{1b}'), "{shown:?}");
     }
 }

@@ -13,14 +13,8 @@ const MAX_VALUE_LENGTH: usize = 40;
 /// A larger explanation is listed instead of drawn.
 pub const MAX_OPERATIONS: usize = 40;
 
-/// Shows why a history is not linearizable, or not sequentially consistent: draws the operations that contradict each
-/// other, then says how many of them an order can explain.
-pub fn explanation(explanation: &Explanation) -> String {
-    explanation_with(explanation, &|_| String::new())
-}
-
 /// Says where an operation is in its file.
-pub(crate) type Place<'a> = &'a dyn Fn(&Operation) -> String;
+pub type Place<'a> = &'a dyn Fn(&Operation) -> String;
 
 /// Lists operations, one on each line. Of many, it lists the first and the last.
 pub(crate) fn list(history: &History, operations: &[usize], place: Place) -> Vec<String> {
@@ -47,8 +41,10 @@ pub(crate) fn list(history: &History, operations: &[usize], place: Place) -> Vec
         .collect()
 }
 
-/// Like [`explanation`], with the place of each operation after it.
-pub(crate) fn explanation_with(explanation: &Explanation, place: Place) -> String {
+/// Shows why a history is not linearizable, or not sequentially consistent: draws the operations that contradict each
+/// other, then says how many of them an order can explain.
+/// Each operation is followed by its `place`.
+pub fn explanation(explanation: &Explanation, place: Place) -> String {
     let words = describe_explanation(explanation);
     let Some((first, rest)) = words.split_first().filter(|_| is_drawn(explanation)) else {
         let operations = list(&explanation.history, &explanation.operations, place);

@@ -181,12 +181,8 @@ impl LogStyle {
         self.lang
     }
 
-    pub(crate) fn page_lines(self, page: &LogPage) -> Vec<Line> {
-        self.page_lines_of(page, &[])
-    }
-
     /// Returns only the lines of `nodes`, or all lines if that list is empty.
-    pub(crate) fn page_lines_of(self, page: &LogPage, nodes: &[NodeId]) -> Vec<Line> {
+    pub(crate) fn page_lines(self, page: &LogPage, nodes: &[NodeId]) -> Vec<Line> {
         let mut violations = page.violations.iter().peekable();
         let mut lines = Vec::new();
 

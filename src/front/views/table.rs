@@ -75,7 +75,7 @@ pub(crate) fn status_with(
     let dispensable = DISPENSABLE.into_iter().filter_map(position);
     text.push_str(&fitted(table, width, dispensable));
     for fault in &status.faults {
-        text.push_str(&format!("\n{}", faults::line_at(fault, time)));
+        text.push_str(&format!("\n{}", faults::line(fault, time)));
     }
     for warning in &status.warnings {
         // Only indented lines stay lines, so that the output of a process cannot pass for ours.

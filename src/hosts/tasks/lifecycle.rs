@@ -13,7 +13,7 @@ use crate::hosts::tasks::node_task::RunningNode;
 use crate::hosts::tasks::slot::{Slot, SlotState, recover_disk};
 use crate::model::engine::{Caller, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault};
-use crate::model::recording::EventTiming;
+use crate::model::recording::TimedEvent;
 use crate::replica::disk::DiskError;
 use crate::replica::protocol::Node;
 
@@ -138,10 +138,7 @@ impl Cluster {
         slot.set_desired(false);
 
         // In the recording, the kill comes before the requests and messages that end with the node.
-        let timing = EventTiming {
-            timestamp: self.core.timestamp(),
-            ..EventTiming::default()
-        };
+        let timestamp = self.core.timestamp();
         if let Some(recorder) = &self.core.recorder {
             recorder.end_operations_of(id);
         }
@@ -150,7 +147,10 @@ impl Cluster {
         let disk = node.kill().await;
         self.core.net.time().set_dead(id, true);
         if let Some(event) = occasion {
-            self.core.events.add_timed(Some(id.clone()), event, timing);
+            self.core.events.add_timed(TimedEvent {
+                timestamp,
+                ..TimedEvent::new(Some(id.clone()), event)
+            });
         }
         let reserved = ReservedPort::for_dead_node(slot.address).await;
 

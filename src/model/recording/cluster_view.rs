@@ -1,6 +1,6 @@
 //! What people look at in a cluster besides its nodes' own state.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 
 use crate::base::types::NodeId;
 use crate::model::wire::control::NodeState;
@@ -13,6 +13,7 @@ pub struct ClusterView {
     /// In order of their ids.
     pub nodes: Vec<NodeEntry>,
     /// The active faults, oldest first.
+    #[serde(serialize_with = "mark_holds")]
     pub faults: Vec<ActiveFault>,
     /// How many acknowledged writes no node holds any more.
     pub lost: u64,
@@ -37,4 +38,20 @@ impl ClusterView {
     pub(super) fn contains(&self, node: &NodeId) -> bool {
         self.nodes.iter().any(|entry| entry.id == *node)
     }
+}
+
+/// In format 1, a fault that holds messages has the field `held`.
+fn mark_holds<S: Serializer>(faults: &[ActiveFault], serializer: S) -> Result<S::Ok, S::Error> {
+    #[derive(Serialize)]
+    struct Marked<'a> {
+        #[serde(flatten)]
+        active: &'a ActiveFault,
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        held: bool,
+    }
+
+    serializer.collect_seq(faults.iter().map(|active| Marked {
+        active,
+        held: active.fault.hold().is_some(),
+    }))
 }

@@ -72,7 +72,7 @@ impl Recorder {
         let text = self.sentence(event);
 
         let mut recording = self.0.recording.lock();
-        recording.record_event(self.now(), event, text, explained);
+        recording.add_event(self.now(), event, text, explained);
     }
 
     fn sentence(&self, timed: &TimedEvent) -> String {
@@ -90,7 +90,7 @@ impl Recorder {
 }
 
 impl Recording {
-    pub(crate) fn record_event(
+    pub(crate) fn add_event(
         &mut self,
         at: Time,
         event: &TimedEvent,

@@ -10,11 +10,10 @@ use crate::base::types::NodeId;
 use crate::model::recording::fields::TimedFact;
 use crate::model::recording::node_data::StoreChanges;
 use crate::model::recording::node_view::Changes;
-use crate::model::recording::shims::ClusterRecord;
 use crate::model::recording::site_messages::SiteView;
 use crate::model::recording::{
-    LateResponse, MessageView, OperationView, ProbedView, RecordedViolation, StepLine, TimedEvent,
-    WaitingMessage, WriteCounts,
+    ClusterView, LateResponse, MessageView, OperationView, ProbedView, RecordedViolation, StepLine,
+    TimedEvent, WaitingMessage, WriteCounts,
 };
 use crate::model::wire::control::ClusterInfo;
 use crate::model::wire::lost::ExplainedLoss;
@@ -67,11 +66,11 @@ impl Header {
 pub(super) enum NewContent<'a> {
     /// The full state: the cluster, and a view of each node.
     State {
-        cluster: ClusterRecord<'a>,
+        cluster: &'a ClusterView,
         nodes: BTreeMap<&'a NodeId, NewView<'a>>,
     },
     /// The cluster's state has changed.
-    Cluster(ClusterRecord<'a>),
+    Cluster(&'a ClusterView),
     /// The view of a node has changed.
     View {
         node: &'a NodeId,

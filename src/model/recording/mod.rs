@@ -68,7 +68,6 @@ mod records;
 mod responses;
 mod run;
 mod safety;
-mod shims;
 mod site_messages;
 mod step_lines;
 mod tape;
@@ -116,7 +115,6 @@ pub use run::{
     append,
 };
 pub(crate) use safety::{RecordedViolation, missing_rules_warning};
-pub(crate) use shims::{EventTiming, append_lines};
 pub(crate) use site_messages::{Passage, SiteFlight};
 pub(crate) use step_lines::{MessageLine, StepLine};
 pub(crate) use timestamps::Timestamp;
@@ -153,7 +151,6 @@ pub struct Recording {
     /// The store of each node at its last view. With several leaders, only a wiped node has one.
     stores: BTreeMap<NodeId, Store>,
     used: UsedKeys,
-    known_faults: shims::KnownFaults,
     /// The last recorded list of the messages that wait.
     waiting: Vec<WaitingMessage>,
     /// The last recorded state of a time that does not run.
@@ -182,7 +179,6 @@ impl Recording {
             probed: BTreeMap::new(),
             stores: BTreeMap::new(),
             used: UsedKeys::default(),
-            known_faults: shims::KnownFaults::default(),
             waiting: Vec::new(),
             time: None,
             time_recorded_at: 0,

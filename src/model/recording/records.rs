@@ -61,7 +61,6 @@ impl Recorder {
             views_ms: millis(recording.reach().0),
             operations_ms: millis(recording.operations.first()),
             messages_ms: millis(recording.messages.first()),
-            inputs_ms: None,
         })
     }
 

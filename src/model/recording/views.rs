@@ -23,7 +23,7 @@ pub struct NodeSample {
     /// node, whose next view comes soon.
     pub(super) is_busy: bool,
     /// What the node has done since its last sample.
-    pub(super) facts: Vec<TimedFact>,
+    facts: Vec<TimedFact>,
 }
 
 impl NodeSample {
@@ -83,7 +83,7 @@ impl Recording {
     ) -> Option<Store> {
         let store_view = sample.view.store.get_or_insert_default();
         store_view.look_up(&sample.store, &self.used);
-        self.record_view(at, node, sample.view, &sample.facts);
+        self.add_view(at, node, sample.view, &sample.facts);
 
         if sample.is_busy {
             self.stores.remove(node)
@@ -92,7 +92,7 @@ impl Recording {
         }
     }
 
-    pub(super) fn record_view(
+    pub(super) fn add_view(
         &mut self,
         at: Time,
         node: &NodeId,
@@ -141,7 +141,7 @@ impl Recording {
 
         if let Some(mut view) = self.nodes.get(node).cloned() {
             view.store = Some(store_view);
-            self.record_view(at, node, view, &[]);
+            self.add_view(at, node, view, &[]);
         } else if let Some(mut view) = self.probed.get(node).cloned() {
             view.store = Some(store_view);
             self.add_probed_view(at, node, view);
@@ -171,10 +171,9 @@ impl Recording {
         self.stores.retain(|id, _| cluster.contains(id));
         self.cluster = cluster;
 
-        let at = self.tape.push_record(
-            at,
-            &NewContent::Cluster(self.known_faults.record_of(&self.cluster)),
-        );
+        let at = self
+            .tape
+            .push_record(at, &NewContent::Cluster(&self.cluster));
         self.add_state_if_due(at);
     }
 
@@ -185,7 +184,7 @@ impl Recording {
 
         let state = FullState {
             content: NewContent::State {
-                cluster: self.known_faults.record_of(&self.cluster),
+                cluster: &self.cluster,
                 nodes: self.full_views(),
             },
             waiting: (!self.waiting.is_empty()).then_some(&self.waiting[..]),

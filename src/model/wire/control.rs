@@ -201,8 +201,6 @@ pub struct RecordingReach {
     pub operations_ms: u64,
     /// How far back the messages between nodes reach, in milliseconds.
     pub messages_ms: u64,
-    /// Always null.
-    pub inputs_ms: Option<u64>,
 }
 
 impl ClusterStatus {

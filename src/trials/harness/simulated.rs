@@ -80,11 +80,16 @@ impl SimulatedDriver {
     }
 
     fn with_log(plan: &Arc<Plan>, log: SimulationLog) -> SimulatedDriver {
-        let data_slot = log.views.as_ref().map(RunRecorder::data_slot);
+        let is_recorded = log.views.is_some();
         let log = Arc::new(Mutex::new(log));
         let sink = log.clone();
         let sink = Box::new(move |moment| sink.lock().record(moment));
-        let stepper = Stepper::with_data(plan, sink, data_slot);
+        let stepper = if is_recorded {
+            Stepper::recorded(plan, sink)
+        } else {
+            Stepper::new(plan, Some(sink))
+        };
+
         SimulatedDriver {
             stepper: RefCell::new(stepper),
             log,

@@ -246,7 +246,7 @@ fn check_explanation(history: &History, key: usize, has_arrays: bool, deadline: 
     let Some(explanation) = explain(history, key, deadline) else {
         return;
     };
-    drop(intervals::explanation(&explanation));
+    drop(intervals::explanation(&explanation, &|_| String::new()));
     let (all, needed) = (&explanation.history.operations, &explanation.operations);
     assert!(!needed.is_empty() && needed.iter().all(|at| *at < all.len()));
     assert!(explanation.order.iter().all(|at| needed.contains(at)));

@@ -360,7 +360,7 @@ impl<'a> HuntReport<'a> {
             measured: steps,
             repeat_command: &self.run_command(scenario),
         };
-        page.saved(run.recording.clone().unwrap_or_default())
+        page.saved(run.recording.clone().unwrap_or_default(), None)
     }
 }
 

@@ -34,7 +34,7 @@ impl ChaosReport<'_> {
             Some(recorded) => recorded.clone(),
             None => sim::recording::without_views(&self.planned.plan),
         };
-        page.saved(recording)
+        page.saved(recording, None)
     }
 
     fn explanation(&self) -> Option<&Explanation> {

@@ -288,7 +288,7 @@ impl<'a> CheckReport<'a> {
         )];
         match &self.explanation {
             Some(explanation) => {
-                lines.push(intervals::explanation_with(explanation, &|o| self.place(o)))
+                lines.push(intervals::explanation(explanation, &|o| self.place(o)))
             }
             None => lines.extend(self.listed().iter().map(|line| format!("  {line}"))),
         }

@@ -246,7 +246,10 @@ impl ScenarioReport<'_> {
         };
 
         let recording = self.played.recording.clone();
-        page.saved(recording.unwrap_or_else(|| sim::recording::without_views(plan)))
+        page.saved(
+            recording.unwrap_or_else(|| sim::recording::without_views(plan)),
+            None,
+        )
     }
 
     fn page_headline(&self) -> String {

@@ -11,7 +11,7 @@ use crate::front::page;
 use crate::front::views::story::{Sentence, SentenceKind};
 use crate::front::views::{spacetime, story};
 use crate::model::plan::Plan;
-use crate::model::recording::append_lines;
+use crate::model::recording::append;
 use crate::sim::{self, SHORT, SeedViolation, THOROUGH, TraceEvent, events_of, trace_lines};
 
 /// A run with all its events.
@@ -94,7 +94,7 @@ impl InspectedRun {
         let words = Lang::En.recorded_words(plan.mode, plan.raft_options);
 
         let mut text = sim::recording::record(plan, words, false);
-        append_lines(&mut text, &spacetime::records(heading, plan, &self.trace));
+        append(&mut text, &spacetime::records(heading, plan, &self.trace));
         text
     }
 

@@ -236,7 +236,7 @@ impl Report<'_> {
             measured: faulted.run.error.excerpt.join("\n"),
             repeat_command: &self.args.repeat_command(self.launch, faulted.point),
         };
-        Some(page.saved_at(faulted.run.recording.clone()?, Some(0)))
+        Some(page.saved(faulted.run.recording.clone()?, Some(0)))
     }
 
     /// Returns the test cases of the JUnit report.

@@ -49,5 +49,5 @@ pub(super) fn draw(
             .collect(),
         repeat_command: &args.repeat_command(check),
     };
-    page.saved_at(recording, Some(played.played.run.schedule_end))
+    page.saved(recording, Some(played.played.run.schedule_end))
 }

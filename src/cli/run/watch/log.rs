@@ -102,7 +102,7 @@ impl<'a> FactPrinter<'a> {
     }
 
     fn lines(&self, page: &LogPage) -> Vec<Line> {
-        self.style.page_lines_of(page, self.nodes)
+        self.style.page_lines(page, self.nodes)
     }
 
     fn print(&self, lines: &[Line]) -> Result<(), CliError> {

@@ -139,7 +139,7 @@ impl Board {
         };
 
         let is_verbose = false;
-        for line in LogStyle::of(&header.cluster, is_verbose).page_lines(page) {
+        for line in LogStyle::of(&header.cluster, is_verbose).page_lines(page, &[]) {
             self.log.add(line);
         }
     }

@@ -26,7 +26,7 @@ use crate::base::types::{Election, EntryId, Mode, NodeId};
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::acknowledged::{AcknowledgedEntries, LossCounter};
 use crate::hosts::cluster::time::ClusterTime;
-use crate::model::recording::{EventTiming, Recorder, TimedEvent, Timestamp};
+use crate::model::recording::{Recorder, TimedEvent, Timestamp};
 use crate::model::wire::control::{EventRecord, LostTotals};
 use crate::model::wire::faults::ActiveFault;
 use crate::model::wire::log::{LogPage, LogPosition};
@@ -330,19 +330,11 @@ impl EventLog {
     /// Adds an event. If a node has discarded entries, adds a loss only for acknowledged writes that no node holds any
     /// more.
     pub fn add(&self, node: Option<NodeId>, event: Event) {
-        self.add_event(TimedEvent::new(node, event));
-    }
-
-    pub(crate) fn add_timed(&self, node: Option<NodeId>, event: Event, timing: EventTiming) {
-        self.add_event(TimedEvent {
-            timestamp: timing.timestamp,
-            for_us: timing.for_us,
-            ..TimedEvent::new(node, event)
-        });
+        self.add_timed(TimedEvent::new(node, event));
     }
 
     /// Does the same as [`EventLog::add`]. Without a timestamp, the event happens now.
-    pub(crate) fn add_event(&self, timed: TimedEvent) {
+    pub(crate) fn add_timed(&self, timed: TimedEvent) {
         self.change(|state| self.add_to(state, timed));
     }
 

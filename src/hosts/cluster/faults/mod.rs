@@ -24,7 +24,7 @@ use crate::model::faults::prediction::Prediction;
 use crate::model::faults::target::{ResolvedRole, Resolver, Target};
 use crate::model::faults::{Fault, Link, fault_text};
 use crate::model::journal::{Injection, Input};
-use crate::model::recording::EventTiming;
+use crate::model::recording::TimedEvent;
 use crate::model::wire::faults::{ActiveFault, FaultRequest, HealRequest, Healed, NO_PATHS};
 use crate::model::wire::store::{LinkControl, StoreInfo};
 use crate::model::wire::subject::Subject;
@@ -456,9 +456,6 @@ impl ClusterCore {
             self.inject_on_nodes(fault, &context).await?
         };
         for fault in &injected {
-            if let Some(recorder) = &self.recorder {
-                recorder.describe_fault(fault, fault.fault.hold().is_some());
-            }
             self.report_injected(fault);
         }
         if let Some(time) = context.duration {
@@ -515,9 +512,6 @@ impl ClusterCore {
 
     fn report_injected(&self, fault: &ActiveFault) {
         self.events.record_fault(fault);
-        if let Some(recorder) = &self.recorder {
-            recorder.translate_fault(fault);
-        }
 
         let (name, what, by) = (
             fault.name.clone(),
@@ -538,11 +532,11 @@ impl ClusterCore {
             .find(&fault.name)
             .and_then(|registered| registered.ends);
         let virtual_end = end.filter(|_| time.stands_still());
-        let timing = EventTiming {
+        self.events.add_timed(TimedEvent {
             for_us: virtual_end.map(|end| as_micros(end - time.now())),
-            ..EventTiming::default()
-        };
-        self.events.add_timed(None, event, timing);
+            fault: Some(Box::new(fault.fault.clone())),
+            ..TimedEvent::new(None, event)
+        });
     }
 
     /// Heals each of these faults after `time`, independently of the client and of each other.
@@ -657,6 +651,10 @@ impl ClusterCore {
 
     fn report_healed(&self, fault: &ActiveFault, by: &str) {
         let (name, what, by) = (fault.name.clone(), fault.description.clone(), by.to_owned());
-        self.report(None, Event::FaultHealed { name, what, by });
+
+        self.events.add_timed(TimedEvent {
+            fault: Some(Box::new(fault.fault.clone())),
+            ..TimedEvent::new(None, Event::FaultHealed { name, what, by })
+        });
     }
 }
