@@ -54,16 +54,9 @@ pub(crate) struct Run {
     /// It has a recording if the promise is broken.
     pub(crate) played: PlayedScenario,
     pub(crate) outcome: ScenarioOutcome,
-    pub(crate) findings: Asked,
-    pub(crate) record: Record,
-    pub(crate) recording: Option<String>,
     /// The promise broke, but that may come from connections that opened during a cut.
     is_doubted: bool,
     took: Duration,
-}
-
-pub(crate) struct Asked {
-    pub(crate) asked: BTreeMap<usize, crate::base::types::NodeId>,
 }
 
 /// What became of the schedules of one shape.
@@ -248,13 +241,7 @@ impl Hunt<'_> {
         played.recording = cluster
             .recording(matches!(record.verdict(), Verdict::Broken(_)))
             .await;
-        outcome.verdict = record.verdict();
         Ok(Run {
-            findings: Asked {
-                asked: played.asked.clone(),
-            },
-            record: outcome.record.clone(),
-            recording: played.recording.take(),
             is_doubted,
             played,
             outcome,

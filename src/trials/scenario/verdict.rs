@@ -30,7 +30,6 @@ pub(super) const END_OF_RUN: usize = 0;
 
 /// A judged run.
 pub(crate) struct ScenarioOutcome {
-    pub(crate) verdict: crate::trials::record::Verdict,
     pub(crate) record: Record,
     pub(crate) losses: Losses,
     pub(crate) measures: Measures,
@@ -123,7 +122,6 @@ impl<'a> ScenarioJudge<'a> {
         }
 
         ScenarioOutcome {
-            verdict: record.verdict(),
             record,
             losses,
             measures: measure(run),

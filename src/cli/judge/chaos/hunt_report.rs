@@ -258,7 +258,7 @@ impl<'a> HuntReport<'a> {
         }
 
         let text = self.violation_text(search, found, file, page.as_deref());
-        let record = found.run.record.of_promise();
+        let record = found.run.outcome.record.of_promise();
         let mut json = self.json("broken", search, &record);
         json["broken"] = self.violation_json(found, file, page.as_deref());
         Summary {
@@ -278,9 +278,9 @@ impl<'a> HuntReport<'a> {
         let run = &found.run;
         let mut lines = vec![format!("{}: BROKEN: {}", self.name(), reason(run))];
         lines.extend(report::operations(
-            &run.outcome.verdict,
+            &run.outcome.record.verdict(),
             &run.played.run,
-            &run.findings.asked,
+            &run.played.asked,
         ));
 
         lines.push(format!(
@@ -303,7 +303,8 @@ impl<'a> HuntReport<'a> {
     }
 
     fn violation_json(&self, found: &Violation, file: &Path, page: Option<&str>) -> Json {
-        let broken = broken_promise(&found.run.outcome.verdict);
+        let verdict = found.run.outcome.record.verdict();
+        let broken = broken_promise(&verdict);
         let invocations = broken.map_or(&[][..], |broken| &broken.events);
 
         json!({
@@ -333,7 +334,8 @@ impl<'a> HuntReport<'a> {
 
     fn page(&self, found: &Violation, scenario: &Path) -> String {
         let run = &found.run;
-        let broken = broken_promise(&run.outcome.verdict);
+        let verdict = run.outcome.record.verdict();
+        let broken = broken_promise(&verdict);
         let replays = format!(
             "The scenario runs this schedule again; {}",
             describe_replays(found)
@@ -360,7 +362,7 @@ impl<'a> HuntReport<'a> {
             measured: steps,
             repeat_command: &self.run_command(scenario),
         };
-        page.saved(run.recording.clone().unwrap_or_default(), None)
+        page.saved(run.played.recording.clone().unwrap_or_default(), None)
     }
 }
 
@@ -391,7 +393,7 @@ fn tally_lines(search: &Search) -> Vec<String> {
 }
 
 fn reason(run: &Run) -> String {
-    clean(&verdict_reason(&run.outcome.verdict).unwrap_or_default())
+    clean(&verdict_reason(&run.outcome.record.verdict()).unwrap_or_default())
 }
 
 fn describe_replays(found: &Violation) -> String {
@@ -411,7 +413,7 @@ fn operations_json(run: &Run, invocations: &[usize]) -> Vec<Json> {
     let described = cited.operations.iter().map(|operation| {
         json!({
             "client": operation.process,
-            "node": run.findings.asked.get(&operation.invoked),
+            "node": run.played.asked.get(&operation.invoked),
             "what": intervals::describe_with_key(&cited, operation),
         })
     });
