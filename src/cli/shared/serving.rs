@@ -140,5 +140,5 @@ pub(crate) fn publish(
 
     let engine = cluster.store().map(|store| store.engine);
     let may_replay = cluster.core().net.journal().may_replay();
-    name_lock.publish_with(&state, engine, may_replay)
+    name_lock.publish(&state, engine, may_replay)
 }

@@ -206,7 +206,7 @@ impl StateFileLock {
     }
 
     /// Writes the state file, so that other commands find the cluster. The built-in store has no `engine`.
-    pub(crate) fn publish_with(
+    pub(crate) fn publish(
         &self,
         state: &StateFile,
         engine: Option<String>,

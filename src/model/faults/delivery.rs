@@ -20,7 +20,7 @@ pub const UNBREAKABLE: bool = cfg!(feature = "unbreakable");
 
 /// What happens to one message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Delivery {
     Deliver {
         /// Added to the normal delay.

@@ -54,7 +54,7 @@ pub struct LiveRun {
 impl LiveRun {
     /// Plays the plan. If another client runs beside it, `load_ended` announces its end: the schedule ends with that
     /// client at the latest, and the cluster settles only after it.
-    pub(crate) async fn play_under(
+    pub(crate) async fn play(
         &self,
         load_ended: Option<&CancellationToken>,
     ) -> Result<RecordedRun, LiveError> {

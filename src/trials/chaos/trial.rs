@@ -144,7 +144,7 @@ impl PlannedRun {
     ) -> Result<PlayedRun, E> {
         let command_ended = CancellationToken::new();
         let load_ended = command.is_some().then_some(&command_ended);
-        let playing = live.play_under(load_ended);
+        let playing = live.play(load_ended);
 
         let running = async {
             // The guard ends the schedule when the command ends, also after an error.

@@ -59,7 +59,7 @@ fn assert_explained(shrunk: &Shrunk) {
         .filter(|sentence| sentence.tone == SentenceKind::Broken)
         .map(|sentence| sentence.text.as_str())
         .collect();
-    let text = story(plan, &events).join("\n");
+    let text = story(plan, &events, usize::MAX).join("\n");
     let [what, why] = broken[..] else {
         panic!("{} sentences tell what is broken:\n{text}", broken.len());
     };
