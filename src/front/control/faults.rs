@@ -5,6 +5,8 @@ use std::sync::Arc;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use http::StatusCode;
+use serde::Deserialize;
+use serde_json::Value;
 
 use crate::base::types::NodeId;
 use crate::front::control::change::run_change;
@@ -25,11 +27,23 @@ pub(super) async fn list(State(shared): Shared) -> Response {
     json(StatusCode::OK, &FaultList { faults })
 }
 
-pub(super) async fn inject(State(shared): Shared, body: String) -> Response {
-    let request = match FaultRequest::parse(body.as_bytes()) {
-        Ok(parsed) => parsed,
-        Err(error) => return bad_request(format!("invalid request body: {error}")),
-    };
+/// A [`FaultRequest`] that has only the fields of its kind. Serde cannot refuse the others beside `flatten`.
+#[derive(Deserialize)]
+#[serde(try_from = "Value")]
+pub(super) struct StrictRequest(FaultRequest);
+
+impl TryFrom<Value> for StrictRequest {
+    type Error = serde_json::Error;
+
+    fn try_from(json: Value) -> Result<StrictRequest, serde_json::Error> {
+        FaultRequest::parse(json.to_string().as_bytes()).map(StrictRequest)
+    }
+}
+
+pub(super) async fn inject(
+    State(shared): Shared,
+    Json(StrictRequest(request)): Json<StrictRequest>,
+) -> Response {
     run_change(&shared, "a fault".to_owned(), |shared, caller| async move {
         let injected = shared.host.core().inject_faults(&caller, request).await?;
         Ok(InjectedFaults { set: injected })
