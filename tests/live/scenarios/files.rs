@@ -31,10 +31,14 @@ fn goes_as_written(name: &str, more: &[&str]) -> Json {
     report
 }
 
+fn controls_time(scenario: &str) -> bool {
+    scenario.contains("\ntime = ")
+}
+
 /// A scenario that stops the time must be refused instead.
 fn goes_as_written_in_the_simulator(name: &str, seed: u64) {
     let scenario = text(name);
-    if !scenario.contains("\ntime = ") {
+    if !controls_time(&scenario) {
         goes_as_written(name, &["--sim", "--seed", &seed.to_string()]);
         return;
     }
@@ -162,8 +166,14 @@ fn exercise_without_its_fault_is_not_as_written() {
         ("exercise-3-real-votes", "partition"),
         ("exercise-3-without-pre-vote", "isolate"),
     ] {
-        let file = written(&home, &without(fault, &text(name)));
-        let (report, is_done) = report(&home, &["--sim", &file]);
+        let scenario = without(fault, &text(name));
+        let file = written(&home, &scenario);
+        let mut arguments = vec![file.as_str()];
+        if !controls_time(&scenario) {
+            arguments.push("--sim");
+        }
+
+        let (report, is_done) = report(&home, &arguments);
         assert!(!is_done, "{name} without {fault}: {report:#}");
         assert_eq!(report["asWritten"], false, "{name} without {fault}");
     }

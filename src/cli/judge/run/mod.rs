@@ -60,7 +60,7 @@ const SETTINGS_HELP: &str = "Pass a setting to the database, after the settings 
   cluster run mine.toml --html page.html    writes a timeline of nodes, faults and operations")]
 #[command(mut_args(with_needs))]
 // Clap waives a requirement if a given flag conflicts with the required one, so the conflicts are spelled out.
-#[command(group = ArgGroup::new("project").args(["build", "network", "services"]).multiple(true).requires("compose").conflicts_with_all(["exec", "engine", "settings", "sim"]))]
+#[command(group = ArgGroup::new("project").args(["build", "network", "services"]).multiple(true).conflicts_with_all(["exec", "engine", "settings", "sim"]))]
 #[command(mut_arg("engine", |arg| arg.help(ENGINE_HELP).long_help(Resettable::Reset)))]
 #[command(mut_arg("settings", |arg| arg.requires(Resettable::Reset).help(SETTINGS_HELP).long_help(Resettable::Reset)))]
 pub(crate) struct Run {
@@ -87,6 +87,12 @@ pub(crate) struct Run {
 
 pub(crate) fn run(args: &Run, global: &GlobalArgs) -> Result<(), CliError> {
     ending::judge("run", &args.junit, &files(args), global, |ending| {
+        let given = args.store.given();
+        let is_given = |flag: &str| given.iter().any(|(name, _)| *name == flag);
+        if is_given("build") && !is_given("compose") {
+            return Err(CliError::usage("--build needs --compose").hint("leave out --build"));
+        }
+
         if args.html.is_some() && args.files.len() > 1 {
             return Err(
                 CliError::usage("--html draws one scenario, but several are given")
