@@ -167,13 +167,13 @@ fn exercise_without_its_fault_is_not_as_written() {
         ("exercise-3-without-pre-vote", "isolate"),
     ] {
         let scenario = without(fault, &text(name));
-        let file = written(&home, &scenario);
-        let mut arguments = vec![file.as_str()];
-        if !controls_time(&scenario) {
-            arguments.push("--sim");
-        }
-
-        let (report, is_done) = report(&home, &arguments);
+        let (report, is_done) = if controls_time(&scenario) {
+            // A live run would wait for the default of 30 s.
+            let file = written(&home, &format!("within = '2s'\n{scenario}"));
+            report(&home, &[&file])
+        } else {
+            report(&home, &["--sim", &written(&home, &scenario)])
+        };
         assert!(!is_done, "{name} without {fault}: {report:#}");
         assert_eq!(report["asWritten"], false, "{name} without {fault}");
     }
