@@ -267,7 +267,7 @@ fn last_phase_injects_only_the_chosen_faults() {
     let signs = [
         ("crash", "loses power"),
         ("pause", "is paused"),
-        ("partition", "isolate"),
+        ("partition", "PERMANENT FAULT"),
     ];
 
     for faults in ["none", "crash", "pause", "partition"] {

@@ -71,7 +71,7 @@ fn kept_plan_fails_in_the_same_way_and_only_without_its_rule() {
 
 #[test]
 fn run_without_harm_fails_with_the_rule_itself() {
-    sim("--raft --without persistent-vote --seed 0 --for 5s --ops 0 --explain")
+    sim("--raft --without persistent-vote --seed 0 --for 5s --ops 1 --explain")
         .code(1)
         .stdout(contains("raft + quorum without persistent-vote, "))
         .stdout(contains("UNSAFE: durability"))
