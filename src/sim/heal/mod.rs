@@ -94,6 +94,12 @@ impl World {
             self.try_everything(&mut rng)
                 .map_err(|why| Failure::Availability(despite_healing(&why)))?;
         }
+
+        // The final reads then go to every member, and the last write of the checks may still be in flight.
+        if self.plan.expect == Expect::Eventual {
+            self.converges()
+                .map_err(|why| Failure::Convergence(despite_healing(&why)))?;
+        }
         Ok(())
     }
 

@@ -293,6 +293,14 @@ fn run_without_faults_loses_no_write_and_names_what_it_left_out() {
 }
 
 #[test]
+fn final_reads_of_all_members_wait_for_the_last_write() {
+    let line = "--seed 1 --election raft --replication async --nodes 3 --for 5s \
+        --faults partition,delay --ops 100 --expect eventual";
+
+    sim(&Vec::from_iter(line.split_whitespace())).success();
+}
+
+#[test]
 fn run_without_operations_sends_no_request() {
     let flags = ["--raft", "--seeds", "4", "--for", "2s", "--ops", "0"];
 
