@@ -29,7 +29,7 @@ pub struct GivenLogs(Vec<Vec<Term>>);
 
 /// Why logs are refused.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum InvalidLogs {
+pub enum InvalidLogs {
     #[error("the log of {0} is missing")]
     Missing(NodeId),
     #[error("the log of {node} has '{word}', but a term is a number from 1 to {MAX_TERM}")]
