@@ -1,6 +1,6 @@
 //! The rules about one step alone: which of its keys need another key, or a certain action.
 
-use crate::model::faults::{Fault, MessageSelector};
+use crate::model::faults::Fault;
 use crate::trials::scenario::step::StepKey;
 use crate::trials::scenario::{Action, Call, ParseError, Step};
 
