@@ -68,7 +68,7 @@ async fn measure(delay: Duration, time: Duration) -> Result<Vec<Duration>> {
         delay,
         ..LinkFault::default()
     };
-    cluster.change_faults(|faults| faults.inject(1, &nodes, &nodes, fault));
+    cluster.change_faults(|faults| faults.inject(1, &nodes, &nodes, fault, &[]));
 
     // Messages sent before the fault was injected are not delayed.
     tokio::time::sleep(2 * delay + Duration::from_secs(1)).await;

@@ -14,8 +14,7 @@ use crate::model::wire::control::{
     ClusterInfoBrief, ClusterStatus, LostTotals, ModeInfo, NodeRow, NodeState, STATUS_VERSION,
 };
 use crate::model::wire::data::NodeStatus;
-use crate::model::wire::store::StoreInfo;
-use crate::model::wire::subject::Subject;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::visible::Visible;
 
 /// How many nodes are queried at the same time.
@@ -104,19 +103,20 @@ pub(crate) fn row(node: DesiredState, answer: Result<NodeStatus, RequestError>) 
     }
 }
 
-/// Names a node that runs, or may run, and gives no status. `store` is `None` for the built-in store.
+/// Names a node that runs, or may run, and gives no status.
+
 pub(crate) fn why_unobserved<'a>(
     mut rows: impl Iterator<Item = &'a NodeRow>,
-    store: Option<&StoreInfo>,
+    store: &StoreUnderTest,
 ) -> Option<String> {
     let row = rows.find(|row| is_unobserved(row, store))?;
     Some(format!("{} gives no status", row.id))
 }
 
 /// Whether a node runs, is not paused, and gives no status.
-pub(crate) fn is_unobserved(row: &NodeRow, store: Option<&StoreInfo>) -> bool {
+pub(crate) fn is_unobserved(row: &NodeRow, store: &StoreUnderTest) -> bool {
     // Only of its own processes does `cluster` know that they run although their ports refuse.
-    let subject = Subject::of(store);
+    let subject = store.subject();
     let has_processes = subject.is_behind_gateway() && !subject.has_operator();
     match row.state {
         NodeState::Silent => true,
@@ -132,13 +132,13 @@ pub fn summarize(
     lost: LostTotals,
     last_event: u64,
 ) -> ClusterStatus {
-    summarize_store(info, None, rows, lost, last_event)
+    summarize_store(info, &StoreUnderTest::BuiltIn, rows, lost, last_event)
 }
 
 /// `store` is `None` for the built-in store.
 pub(crate) fn summarize_store(
     info: ClusterInfoBrief,
-    store: Option<&StoreInfo>,
+    store: &StoreUnderTest,
     mut rows: Vec<NodeRow>,
     lost: LostTotals,
     last_event: u64,
@@ -339,32 +339,32 @@ fn blocked_leader(mode: Mode, status: &ClusterStatus, cluster: Option<&str>) -> 
 /// name `cluster`.
 pub(crate) fn warnings_of(
     status: &ClusterStatus,
-    store: Option<&StoreInfo>,
+    store: &StoreUnderTest,
     cluster: Option<&str>,
 ) -> Vec<String> {
     match store {
-        Some(store) => engine_warnings(status, store, cluster),
-        None => warnings(status, cluster),
+        StoreUnderTest::Other(_) => engine_warnings(status, store, cluster),
+        StoreUnderTest::BuiltIn => warnings(status, cluster),
     }
 }
 
 fn engine_warnings(
     status: &ClusterStatus,
-    store: &StoreInfo,
+    store: &StoreUnderTest,
     cluster: Option<&str>,
 ) -> Vec<String> {
-    let visible = Visible::of(Some(store));
+    let visible = Visible::of(store);
     let mut warnings = broken_nodes(&status.nodes, "is down", cluster);
     if visible.sites {
         warnings.extend(
             store
-                .sites
+                .sites()
                 .iter()
                 .filter_map(|site| site_warning(status, site)),
         );
         return warnings;
     }
-    warnings.extend(rival_leaders(status, Some(store)));
+    warnings.extend(rival_leaders(status, store));
     let (up, total) = (status.up, status.total);
     if visible.roles && up > 0 {
         if status.leader.is_none() {
@@ -375,24 +375,24 @@ fn engine_warnings(
         }
     }
     warnings.extend_from_slice(store.program_warnings());
-    let bypasses = store.bypasses.iter();
+    let bypasses = store.bypasses().iter();
     warnings
         .extend(bypasses.map(|bypass| format!("faults cannot reach the whole cluster: {bypass}")));
     warnings
 }
 
 /// Returns a warning if several nodes lead where only one should, and says what that means for writes.
-pub(crate) fn rival_leaders(status: &ClusterStatus, store: Option<&StoreInfo>) -> Option<String> {
+pub(crate) fn rival_leaders(status: &ClusterStatus, store: &StoreUnderTest) -> Option<String> {
     let visible = Visible::of(store);
     let leaders = leaders(&status.nodes);
-    if let Some(store) = store.filter(|_| visible.sites) {
+    if visible.sites {
         let count_leaders = |site: &[NodeId]| {
             leaders
                 .iter()
                 .filter(|one| site.contains(&one.leader))
                 .count()
         };
-        let split = store.sites.iter().find(|site| count_leaders(site) > 1)?;
+        let split = store.sites().iter().find(|site| count_leaders(site) > 1)?;
         return site_warning(status, split);
     }
     if leaders.len() < 2 {
@@ -400,8 +400,8 @@ pub(crate) fn rival_leaders(status: &ClusterStatus, store: Option<&StoreInfo>) -
     }
 
     let replication = mode(&status.info).map(|mode| mode.replication);
-    let consequence = match (store, replication) {
-        (Some(store), _) if store.promise.no_lost_acks => "",
+    let consequence = match (store.promise(), replication) {
+        (Some(promise), _) if promise.no_lost_acks => "",
         (Some(_), _) | (None, None) => "; writes to all but one of them may be lost",
         (None, Some(Replication::Async)) => "; writes to all but one of them will be lost",
         (None, Some(Replication::Quorum)) => {
@@ -446,7 +446,7 @@ fn warnings(status: &ClusterStatus, cluster: Option<&str>) -> Vec<String> {
     let mut warnings = broken_nodes(rows, "crashed, which is a bug of this program", cluster);
     let mixed_clusters = mixed_clusters(rows);
     if mixed_clusters.is_none() {
-        warnings.extend(rival_leaders(status, None));
+        warnings.extend(rival_leaders(status, &StoreUnderTest::BuiltIn));
     }
     let voters: Vec<&NodeRow> = status.voters().collect();
     let is_up = |row: &&&NodeRow| row.state == NodeState::Up;

@@ -19,7 +19,7 @@ use crate::hosts::cluster::{ClusterOptions, StartError};
 use crate::hosts::sites::{self, SitesError};
 use crate::hosts::tasks::Cluster;
 use crate::model::wire::control::NodeAddress;
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::subject::Subject;
 use crate::model::wire::triggers::Protocol;
 use crate::replica::multi_leader::Topology;
@@ -52,17 +52,17 @@ impl From<EngineSpec> for Nodes {
 
 impl Launch {
     /// Describes the store before its boot, as far as the flags tell.
-    pub(crate) fn store(&self) -> Option<StoreInfo> {
+    pub(crate) fn store(&self) -> StoreUnderTest {
         match &self.nodes {
-            Nodes::BuiltIn => None,
-            Nodes::Sites(sites) => Some(sites::store_info(*sites, self.options.election_timeout)),
-            Nodes::Processes(spec) => Some(spec.with_chosen_network().store()),
-            Nodes::Servers(servers) => Some(servers.store()),
+            Nodes::BuiltIn => StoreUnderTest::BuiltIn,
+            Nodes::Sites(sites) => sites::store_info(*sites, self.options.election_timeout).into(),
+            Nodes::Processes(spec) => spec.with_chosen_network().store().into(),
+            Nodes::Servers(servers) => servers.store().into(),
         }
     }
 
     pub(crate) fn subject(&self) -> Subject {
-        Subject::of(self.store().as_ref())
+        self.store().subject()
     }
 
     pub(crate) fn engine(&self) -> Option<&EngineSpec> {
@@ -82,8 +82,10 @@ impl Launch {
 
     /// Returns the usual time from the loss of a leader to a new one.
     pub(crate) fn failover(&self) -> Duration {
-        let other = self.store().filter(|it| !it.subject().is_in_process());
-        other.map_or(2 * self.options.election_timeout, |it| it.failover())
+        match self.store() {
+            StoreUnderTest::Other(store) if !store.subject().is_in_process() => store.failover(),
+            _ => 2 * self.options.election_timeout,
+        }
     }
 
     pub(crate) fn protocol(&self) -> Protocol {

@@ -27,6 +27,7 @@ use crate::client::data::{DataClient, FailedRead, RequestError, split_token};
 use crate::front::views::results::{shown_key, value_text};
 use crate::model::wire::control::NodeAddress;
 use crate::model::wire::data::{Consistency, NO_WAIT_HEADER, WantedConsistency};
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::time::TimePace;
 
 /// How long a linearizable read waits for a new leader.
@@ -96,7 +97,7 @@ impl Get {
 }
 
 async fn offers_linearizable_reads(peers: &Peers, global: &GlobalArgs) -> Result<bool, CliError> {
-    if let Some(store) = status::store(global, peers).await? {
+    if let StoreUnderTest::Other(store) = status::store(global, peers).await? {
         return Ok(store.offered_reads().contains(&Consistency::Linearizable));
     }
 

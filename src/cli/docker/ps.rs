@@ -115,7 +115,7 @@ pub(super) async fn print_project(
 
     let is_table = !args.ps.listing.quiet && args.ps.listing.format.is_none();
     let mut columns = COLUMNS_OF_PROJECT.to_vec();
-    if is_table && Visible::of(store.as_ref()).roles {
+    if is_table && Visible::of(&store).roles {
         add_roles(&mut records, &rows, &cluster.status().await?);
         columns.push("Role");
     }

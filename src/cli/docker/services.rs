@@ -75,13 +75,13 @@ async fn warnings_of_start(running: &RunningCluster, change: NodeChange) -> Vec<
     }
 
     let store = running.store().await.unwrap_or_default();
-    let programs = store.and_then(|store| store.programs).unwrap_or_default();
+    let programs = store.programs().cloned().unwrap_or_default();
     programs.start_warnings
 }
 
 async fn has_start_order(running: &RunningCluster) -> Result<bool, CliError> {
     let store = running.store().await?;
-    Ok(store.is_some_and(|store| store.only_runs()))
+    Ok(store.only_runs())
 }
 
 /// A service starts after the services that it depends on, and stops before them. A kill has no order.

@@ -81,7 +81,7 @@ async fn check_leader_exists(
 
     // If the nodes never show a role, waiting for a leader would not help.
     running.check_api().await?;
-    let shows_roles = Visible::of(running.store().await?.as_ref()).roles;
+    let shows_roles = Visible::of(&running.store().await?).roles;
     if !shows_roles {
         let nodes = join(status.nodes.iter().map(|row| &row.id), ", ");
         let hint = format!("name a node ({nodes}), or write random");
@@ -115,10 +115,10 @@ async fn resolve_roles(
     let all = nodes_where(status, |_| true);
     let candidates = nodes_where(status, |state| change.is_possible(state));
     let seed = running.control.time_or_running().await.role_seed();
-    let services = running.store().await?.map(|store| store.beside().to_vec());
+    let services = running.store().await?.beside().to_vec();
 
-    let mut resolver = Resolver::new(all, candidates, status.leader.clone(), seed)
-        .with_services(services.unwrap_or_default());
+    let mut resolver =
+        Resolver::new(all, candidates, status.leader.clone(), seed).with_services(services);
 
     resolver.nodes(targets).map_err(|error| {
         let message = if change.kills() {

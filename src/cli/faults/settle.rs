@@ -7,7 +7,7 @@ use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::client::{cluster_status, takeover};
 use crate::front::views::table;
 use crate::model::wire::control::{ClusterStatus, NodeRow, NodeState};
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::visible::Visible;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::condition;
@@ -24,12 +24,14 @@ pub(crate) async fn wait_until_settled(
 ) -> Result<Option<NodeId>, CliError> {
     let first = running.status().await?;
     let store = running.store().await?;
-    let store = store.as_ref();
+    let store = &store;
 
     let unmet = async |status: &ClusterStatus| {
         let unmet = match store {
-            Some(store) => unmet_engine_condition(status, store, equal, global).await?,
-            None => unmet_condition(status, equal),
+            StoreUnderTest::Other(_) => {
+                unmet_engine_condition(status, store, equal, global).await?
+            }
+            StoreUnderTest::BuiltIn => unmet_condition(status, equal),
         };
         Ok(unmet.map(str::to_owned))
     };
@@ -102,7 +104,7 @@ fn unmet_condition(status: &ClusterStatus, equal: bool) -> Option<&'static str> 
 /// The same for an engine, whose processes take a while to answer after their start.
 async fn unmet_engine_condition(
     status: &ClusterStatus,
-    store: &StoreInfo,
+    store: &StoreUnderTest,
     equal: bool,
     global: &GlobalArgs,
 ) -> Result<Option<&'static str>, CliError> {
@@ -118,11 +120,12 @@ async fn unmet_engine_condition(
     let has_sites = store.subject().has_sites();
     let has_majority = 2 * status.up > status.total;
     if status.up == 0 || (!has_majority && !has_sites) {
-        let steps_down = store.promise.linearizable && status.leader.is_some();
+        let is_linearizable = store.promise().is_some_and(|promise| promise.linearizable);
+        let steps_down = is_linearizable && status.leader.is_some();
         return Ok(steps_down.then_some(NO_MINORITY_LEADER));
     }
 
-    if !ClusterObservation::of(status, Some(store)).agrees_on_leader() {
+    if !ClusterObservation::of(status, store).agrees_on_leader() {
         return Ok(Some(if has_sites {
             condition::SITE_LEADERS
         } else {
@@ -134,7 +137,7 @@ async fn unmet_engine_condition(
     if !equal || store.client().is_none() {
         return Ok(None);
     }
-    let is_equal = wait::has_equal_data(status, Some(store), global).await?;
+    let is_equal = wait::has_equal_data(status, store, global).await?;
     if is_equal.is_none() {
         out::note(global, &format!("note: {}", condition::NOT_COMPARED));
     }

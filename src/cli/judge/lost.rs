@@ -19,8 +19,7 @@ use crate::front::views::{lost, table};
 use crate::model::wire::control::{ClusterStatus, GoneEntries, MissingWrites};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
-use crate::model::wire::store::StoreInfo;
-use crate::model::wire::subject::Subject;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::visible::Visible;
 use crate::trials::harness::condition::POLL_INTERVAL;
 
@@ -68,8 +67,8 @@ pub(crate) async fn run(args: &Lost, global: &GlobalArgs) -> Result<(), CliError
     let key = args.key.as_deref().map(kv::key).transpose()?;
     let store = running.store().await?;
     let unchecked = match &store {
-        Some(store) => Some(await_check(&running, store).await?),
-        None => None,
+        StoreUnderTest::Other(_) => Some(await_check(&running, &store).await?),
+        StoreUnderTest::BuiltIn => None,
     };
 
     // The status comes first. In the other order, a write that is lost between the two would seem to have no cause.
@@ -77,8 +76,10 @@ pub(crate) async fn run(args: &Lost, global: &GlobalArgs) -> Result<(), CliError
     let lost = running.ask(running.control.lost(key.as_ref())).await?;
     let unexplained = match store {
         // Another store reports each lost write together with its cause.
-        Some(_) => Vec::new(),
-        None => lost.unexplained(&status.lost.writes, key.as_ref().map(Key::as_str)),
+        StoreUnderTest::Other(_) => Vec::new(),
+        StoreUnderTest::BuiltIn => {
+            lost.unexplained(&status.lost.writes, key.as_ref().map(Key::as_str))
+        }
     };
 
     let report = Report {
@@ -92,7 +93,7 @@ pub(crate) async fn run(args: &Lost, global: &GlobalArgs) -> Result<(), CliError
         return out::print_json(&report);
     }
 
-    let risks = risks(&status, store.as_ref(), global);
+    let risks = risks(&status, &store, global);
     let mut lines = vec![match &key {
         Some(key) => describe_key(&report, key, &status, &running, global).await?,
         None => describe_all(&report, !risks.is_empty(), global),
@@ -103,7 +104,7 @@ pub(crate) async fn run(args: &Lost, global: &GlobalArgs) -> Result<(), CliError
     lines.extend(risks);
     out::print(lines.join("\n").trim_start())?;
 
-    let sees_all_writes = Subject::of(store.as_ref()).is_in_process();
+    let sees_all_writes = store.subject().is_in_process();
     let notes = report
         .unchecked
         .map(|writes| lost::unchecked(&writes, sees_all_writes));
@@ -115,7 +116,7 @@ pub(crate) async fn run(args: &Lost, global: &GlobalArgs) -> Result<(), CliError
 /// Gives the monitor of an engine time to finish its check, and returns what remains unchecked.
 async fn await_check(
     running: &RunningCluster,
-    store: &StoreInfo,
+    store: &StoreUnderTest,
 ) -> Result<UncheckedWrites, CliError> {
     let refuse = |why| {
         CliError::new(
@@ -124,7 +125,7 @@ async fn await_check(
         )
     };
     let chaos = |error: CliError| error.suggest("to check a workload", CommandLine::new("chaos"));
-    let visible = Visible::of(Some(store));
+    let visible = Visible::of(store);
     if store.subject().has_operator() {
         return Err(chaos(refuse(
             "other clients may change an attached cluster",
@@ -145,7 +146,7 @@ async fn await_check(
 }
 
 /// Returns the lines of `status` about writes that do not count as lost, but may be lost now or later.
-fn risks(status: &ClusterStatus, store: Option<&StoreInfo>, global: &GlobalArgs) -> Vec<String> {
+fn risks(status: &ClusterStatus, store: &StoreUnderTest, global: &GlobalArgs) -> Vec<String> {
     let rivals = rival_leaders(status, store);
 
     let mut lines = Vec::from_iter(rivals.map(|warning| format!("! {}", clean(&warning))));

@@ -11,7 +11,7 @@ use crate::base::text::{format_count, join};
 use crate::base::types::NodeId;
 use crate::cli::shared::target::RunningCluster;
 use crate::model::wire::control::{ClusterStatus, MissingWrites, NodeState};
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 
 /// How many nodes get a line that reads their copy.
 const MAX_LINES: usize = 5;
@@ -113,13 +113,13 @@ pub(super) fn unused_folder() -> PathBuf {
 }
 
 /// Whether the store has several copies of keys, and its promise allows that one replaces the writes of another.
-pub(super) fn can_replace_writes(status: &ClusterStatus, store: Option<&StoreInfo>) -> bool {
+pub(super) fn can_replace_writes(status: &ClusterStatus, store: &StoreUnderTest) -> bool {
     let mode = status.info.mode.as_ref();
     let is_safe = match store {
-        Some(store) => {
+        StoreUnderTest::Other(store) => {
             store.promise.no_lost_acks || store.promise.siblings || store.client().is_none()
         }
-        None => mode.is_some_and(|mode| mode.mode().is_linearizable()),
+        StoreUnderTest::BuiltIn => mode.is_some_and(|mode| mode.mode().is_linearizable()),
     };
 
     status.total > 1 && !is_safe
@@ -129,7 +129,7 @@ pub(super) fn can_replace_writes(status: &ClusterStatus, store: Option<&StoreInf
 pub(super) async fn compare(
     running: &RunningCluster,
     status: &ClusterStatus,
-    store: Option<&StoreInfo>,
+    store: &StoreUnderTest,
 ) -> Option<Doubt> {
     let unread = status.nodes.iter().filter(|row| row.state != NodeState::Up);
     let unread = Vec::from_iter(unread.map(|row| row.id.clone()));
@@ -137,7 +137,7 @@ pub(super) async fn compare(
         return Some(Doubt::Unread(unread));
     }
 
-    if store.is_none() {
+    if store.is_built_in() {
         return have_different_logs(status).then_some(Doubt::Different);
     }
     match running.control.has_equal_data().await {

@@ -27,7 +27,7 @@ use crate::external::processes::EngineSpec;
 use crate::hosts::cluster::warnings::ELECTION_HINT;
 use crate::model::wire::control::{ClusterStatus, ErrorBody, NodeRow, NodeState};
 use crate::model::wire::programs::ProjectStart;
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::temporary_cluster::{
     BOOT_TIMEOUT, is_ready, own_failover, poll_interval,
@@ -235,7 +235,7 @@ impl<'a> Boot<'a> {
             return Ok(Some(started));
         }
 
-        match started.store.as_ref().and_then(StoreInfo::project_start) {
+        match started.store.project_start() {
             Some(ProjectStart::UnderWay) => return Ok(None),
             Some(ProjectStart::Failed { why }) => {
                 stop(&mut self.child).await;
@@ -276,9 +276,9 @@ impl<'a> Boot<'a> {
             .get_or_insert_with(Instant::now)
             .elapsed();
 
-        match own_failover(store.as_ref()) {
+        match own_failover(&store) {
             Some(failover) if waited > 2 * failover => {
-                Err(no_election_error(&running, store.as_ref(), status))
+                Err(no_election_error(&running, &store, status))
             }
             None if waited > leader_timeout(&status) => Err(no_leader_error(&running, &status)),
             _ => Ok(()),
@@ -349,7 +349,7 @@ pub(crate) fn failed_project(why: &str) -> CliError {
 fn has_leader(Started { status, store, .. }: &Started) -> bool {
     // A silent node may still be starting.
     let is_silent = |row: &NodeRow| row.state == NodeState::Silent;
-    is_ready(status, store.as_ref()) && !status.nodes.iter().any(is_silent)
+    is_ready(status, &store) && !status.nodes.iter().any(is_silent)
 }
 
 /// Returns how long to wait for a leader. The wait is short if nodes cannot vote, because they lost their disks or did
@@ -390,7 +390,7 @@ fn no_leader(running: &RunningCluster, status: &ClusterStatus) -> CliError {
 /// Says what each of a user's own programs believes, and names the usual cause.
 fn no_election_error(
     running: &RunningCluster,
-    store: Option<&StoreInfo>,
+    store: &StoreUnderTest,
     mut status: ClusterStatus,
 ) -> CliError {
     status

@@ -22,6 +22,7 @@ use crate::client::control::ControlError;
 use crate::client::registry::stopped::{self, StoppedCluster};
 use crate::client::registry::{self, ClusterName};
 use crate::model::wire::services::start_order;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::os::process::RunningProcess;
 
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
@@ -237,7 +238,7 @@ pub(super) async fn end_process(
     let _wait = out::note_wait(global, END_OF_PROCESSES);
 
     let store = running.store().await?;
-    if store.as_ref().is_some_and(|store| store.only_runs()) {
+    if store.only_runs() {
         let services = running.services().await?.into_iter();
         stop_services(running, &Vec::from_iter(services.map(|row| row.id)), grace).await?;
     }
@@ -260,7 +261,9 @@ pub(super) async fn end_process(
     }
 
     let mut ended = Ended::new(&running.state.name, Some(running.state.pid));
-    if let Some(store) = store.filter(|store| store.subject().has_operator()) {
+    if let StoreUnderTest::Other(store) = store
+        && store.subject().has_operator()
+    {
         ended.detached = true;
         ended.engine = store.engine;
     }

@@ -41,8 +41,8 @@ impl Risk {
         // If the cluster does not answer, the restart itself reports that.
         let running = target::find_running(global).ok()?;
         let store = running.store().await.ok()?;
-        let subject = Subject::of(store.as_ref());
-        if subject.has_operator() || store.as_ref().is_some_and(|store| store.only_runs()) {
+        let subject = store.subject();
+        if subject.has_operator() || store.only_runs() {
             return None;
         }
 
@@ -53,7 +53,7 @@ impl Risk {
         if stops_all && subject.is_users_program() {
             out::warn("! your nodes lose all data that they keep only in memory");
         }
-        if !copies::can_replace_writes(&status, store.as_ref()) {
+        if !copies::can_replace_writes(&status, &store) {
             return None;
         }
 
@@ -66,9 +66,7 @@ impl Risk {
             }
             // Clients may write until the nodes stop, so `save` compares the disks after that.
             _ if stops_all && subject.shows_logs() => Doubt::NotCompared,
-            _ if stops_all || stops_leader => {
-                copies::compare(&running, &status, store.as_ref()).await?
-            }
+            _ if stops_all || stops_leader => copies::compare(&running, &status, &store).await?,
             _ => return None,
         };
 

@@ -10,12 +10,12 @@ use crate::cli::shared::up_args::Up;
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::front::views::table::site_leaders;
 use crate::model::wire::control::ClusterStatus;
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::subject::Subject;
 
 pub(crate) struct Started {
     pub(super) running: RunningCluster,
-    pub(super) store: Option<StoreInfo>,
+    pub(super) store: StoreUnderTest,
     pub(super) status: ClusterStatus,
 }
 
@@ -91,7 +91,7 @@ impl Started {
                 "to stop it, press Ctrl-C".to_owned(),
             ),
             Place::Background => (
-                self.headline(Subject::of(self.store.as_ref())),
+                self.headline(self.store.subject()),
                 format!(
                     "to see its output: {compose} logs -f; to stop and remove it: {compose} down"
                 ),
@@ -114,14 +114,14 @@ impl Started {
         }
         lines.push(format!("  {}", control_address(&self.running.state)));
 
-        let network = self.store.as_ref().and_then(StoreInfo::network);
+        let network = self.store.network();
         lines.extend(network.map(|network| format!("network: {}", network.name())));
         lines.push(next_steps);
         out::print(&lines.join("\n"))
     }
 
     fn print_warnings(&self, global: &GlobalArgs) {
-        for warning in self.store.iter().flat_map(StoreInfo::program_warnings) {
+        for warning in self.store.program_warnings() {
             out::note(global, &format!("warning: {warning}"));
         }
 
@@ -150,9 +150,9 @@ impl Started {
     }
 
     fn addresses_of_nodes(&self) -> Vec<String> {
-        let store = self.store.as_ref();
+        let store = &self.store;
         // The nodes of a Compose file have names of their own.
-        let has_names = store.is_some_and(|store| store.network().is_some());
+        let has_names = store.network().is_some();
 
         let mut lines = Vec::new();
         for node in &self.running.state.nodes {
@@ -167,9 +167,8 @@ impl Started {
     }
 
     fn describe_store(&self) -> Vec<String> {
-        let mut lines = Vec::new();
-        if let Some(store) = &self.store {
-            lines.extend(store.describe_network(Lang::En));
+        let mut lines = Vec::from_iter(self.store.describe_network(Lang::En));
+        if let StoreUnderTest::Other(store) = &self.store {
             lines.push(clean(&format!("{}: {}", store.engine, store.promise.text)));
         }
         if let Some(mode) = &self.status.info.mode {

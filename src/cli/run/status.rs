@@ -15,7 +15,7 @@ use crate::client::cluster_status;
 use crate::front::views::pace::pace_notice;
 use crate::front::views::{entries, faults, table};
 use crate::model::wire::control::{ClusterStatus, password_of_nodes};
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::time::TimeState;
 use crate::model::wire::visible::Visible;
 
@@ -46,7 +46,7 @@ pub(crate) async fn run(args: &Status, global: &GlobalArgs) -> Result<(), CliErr
     if args.peers.peers.is_empty() {
         add_password(&mut status, global);
     }
-    let store = store.as_ref();
+    let store = &store;
     let time = TimeWatch::new(global, &args.peers).state().await;
     if args.entries {
         let running = target::find_running(global)?;
@@ -57,7 +57,7 @@ pub(crate) async fn run(args: &Status, global: &GlobalArgs) -> Result<(), CliErr
         if args.peers.peers.is_empty() {
             status.without = target::find_running(global)?.missing_rules().await;
         }
-        status.store = store.cloned();
+        status.store = store.clone();
         status.set_time(time);
         return out::print_json(&status);
     }
@@ -117,7 +117,7 @@ async fn running_load(global: &GlobalArgs) -> Option<String> {
 /// Says when the nodes will try to elect a leader, if they have none and are enough for that.
 async fn coming_election(
     status: &ClusterStatus,
-    store: Option<&StoreInfo>,
+    store: &StoreUnderTest,
     global: &GlobalArgs,
 ) -> Option<String> {
     let is_leaderless = status.leader.is_none() && Visible::of(store).roles;
@@ -128,7 +128,7 @@ async fn coming_election(
         return None;
     }
 
-    if let Some(store) = store {
+    if let StoreUnderTest::Other(store) = store {
         let time = about(store.timers.failover_ms);
         return Some(format!(
             "if this store elects a new leader, that usually takes {time}"
@@ -163,13 +163,10 @@ fn about(millis: u64) -> String {
     format!("about {}", format_duration(Duration::from_millis(rounded)))
 }
 
-/// Describes the store of the selected cluster, unless it is the built-in one.
-pub(crate) async fn store(
-    global: &GlobalArgs,
-    peers: &Peers,
-) -> Result<Option<StoreInfo>, CliError> {
+/// Describes the store of the selected cluster.
+pub(crate) async fn store(global: &GlobalArgs, peers: &Peers) -> Result<StoreUnderTest, CliError> {
     if !peers.peers.is_empty() {
-        return Ok(None);
+        return Ok(StoreUnderTest::BuiltIn);
     }
     target::find_running(global)?.started_store().await
 }
@@ -177,7 +174,7 @@ pub(crate) async fn store(
 /// Formats the status as a table. The commands in its warnings name the cluster.
 pub(crate) fn status_table(
     status: &ClusterStatus,
-    store: Option<&StoreInfo>,
+    store: &StoreUnderTest,
     time: &TimeState,
     global: &GlobalArgs,
 ) -> String {
@@ -189,7 +186,7 @@ pub(crate) fn status_table(
         status.warnings = cluster_status::warnings_of(&status, store, cluster);
     }
     add_cluster_name(&mut status.faults, global);
-    table::status_with(&status, store, time, out::width(), &|command| {
+    table::status(&status, store, time, out::width(), &|command| {
         global.format(command)
     })
 }

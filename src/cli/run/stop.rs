@@ -23,7 +23,7 @@ use crate::external::launch::Launch;
 use crate::external::processes::stored_engine;
 use crate::hosts::tasks::layout::ClusterLayout;
 use crate::model::wire::control::{ClusterStatus, MissingWrites};
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 
 /// Returns the options with which `start` can bring a cluster back. There are none if a flag holds a password, because
 /// they go into a file.
@@ -136,12 +136,7 @@ async fn refuse_unsafe_cluster(running: &RunningCluster) -> Result<(), CliError>
 async fn refuse_grace(running: &RunningCluster) -> Result<(), CliError> {
     let options = registry::start_options(&running.state);
     let runs_programs = options.is_some_and(|options| options.runs_programs());
-    if !runs_programs
-        || running
-            .store()
-            .await?
-            .is_some_and(|store| store.only_runs())
-    {
+    if !runs_programs || running.store().await?.only_runs() {
         return Ok(());
     }
 
@@ -267,24 +262,28 @@ struct OtherStore {
 
 impl OtherStore {
     async fn observe(running: &RunningCluster) -> Option<OtherStore> {
-        let store = running.store().await.ok()??;
+        let store = running.store().await.ok()?;
+        if store.is_built_in() {
+            return None;
+        }
+
         let status = running.status().await.ok()?;
-        let doubt = copies::compare(running, &status, Some(&store)).await;
+        let doubt = copies::compare(running, &status, &store).await;
 
         Some(OtherStore {
             spare_nodes: match doubt {
                 None => spare_nodes(&status, &store),
                 Some(_) => Vec::new(),
             },
-            doubt: doubt.filter(|_| copies::can_replace_writes(&status, Some(&store))),
+            doubt: doubt.filter(|_| copies::can_replace_writes(&status, &store)),
             is_users_program: store.subject().is_users_program(),
         })
     }
 }
 
 /// Returns the nodes that can return empty if all copies are equal. An empty leader may empty its followers.
-fn spare_nodes(status: &ClusterStatus, store: &StoreInfo) -> Vec<String> {
-    if store.capabilities.wipe_refusal.is_some() {
+fn spare_nodes(status: &ClusterStatus, store: &StoreUnderTest) -> Vec<String> {
+    if matches!(store, StoreUnderTest::Other(store) if store.capabilities.wipe_refusal.is_some()) {
         return Vec::new();
     }
 

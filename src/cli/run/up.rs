@@ -25,6 +25,7 @@ use crate::cli::shared::shutdown_signal::{DETACHED, ShutdownSignal};
 use crate::cli::shared::up_args::Up;
 use crate::cli::shared::{CliError, GlobalArgs, kept_data, out};
 use crate::hosts::cluster::warnings::Warning;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 
 use crate::client::registry::stopped::{self, StartOptions};
@@ -36,7 +37,6 @@ use crate::hosts::cluster::access::AccessRules;
 use crate::hosts::cluster::boot::{self};
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::wire::control::NodeAddress;
-use crate::model::wire::store::StoreInfo;
 use crate::os::inherited;
 
 pub(crate) const CLIENTS_REACH: &str = "clients of the proxy reach this server";
@@ -254,10 +254,9 @@ async fn print_warnings(global: &GlobalArgs, cluster: &dyn NodeHost) -> Infallib
 fn banner(global: &GlobalArgs, cluster: &dyn NodeHost, state: &StateFile) -> String {
     let info = cluster.info();
     let store = cluster.store();
-    let mode = store.as_ref().map_or_else(
-        || info.mode.mode().to_string(),
-        |store| store.engine.clone(),
-    );
+    let mode = store
+        .engine()
+        .map_or_else(|| info.mode.mode().to_string(), str::to_owned);
     let nodes = if info.nodes.len() == 1 {
         "1 node".to_owned()
     } else {
@@ -271,12 +270,14 @@ fn banner(global: &GlobalArgs, cluster: &dyn NodeHost, state: &StateFile) -> Str
     };
     let mut head = format!("cluster {}: {nodes}, {mode}; {data}\n", info.name);
     for node in &state.nodes {
-        head.push_str(&format!("\n  {}", addresses(node, store.as_ref())));
+        head.push_str(&format!("\n  {}", addresses(node, &store)));
     }
-    if let Some(store) = store.as_ref().filter(|it| it.subject().has_sites()) {
+    if let StoreUnderTest::Other(store) = &store
+        && store.subject().has_sites()
+    {
         head.push_str(&format!("\n  {}", describe_sites(store)));
     }
-    if let Some(line) = store.as_ref().and_then(|it| it.describe_network(Lang::En)) {
+    if let Some(line) = store.describe_network(Lang::En) {
         head.push_str(&format!("\n  {line}"));
     }
     let command = |name| CommandLine::for_cluster(global, name);
@@ -306,11 +307,8 @@ fn banner(global: &GlobalArgs, cluster: &dyn NodeHost, state: &StateFile) -> Str
 }
 
 /// Returns the addresses at which clients reach `node`.
-pub(crate) fn addresses(node: &NodeAddress, store: Option<&StoreInfo>) -> String {
-    let further = store
-        .and_then(|store| store.addresses.get(&node.id))
-        .into_iter()
-        .flatten();
+pub(crate) fn addresses(node: &NodeAddress, store: &StoreUnderTest) -> String {
+    let further = store.addresses_of(&node.id).into_iter().flatten();
     further.fold(node.url.clone(), |line, (name, url)| {
         let url = with_password(url, password_of(&node.url));
         format!("{line}  {name}: {url}")

@@ -59,7 +59,7 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     kept_data::take_name(&cluster.state.name, options.as_ref())?;
 
     let store = cluster.host().store();
-    let command = command.direct(Some(&launch), &cluster.state, store.as_ref());
+    let command = command.direct(Some(&launch), &cluster.state, &store);
     notes::release();
     let status = signals.run(command, Some(&down)).await;
     cluster.follow_replay();

@@ -17,8 +17,7 @@ use crate::client::cluster_status::{Remedy, runs_separately};
 use crate::client::control::ControlError;
 use crate::model::faults::target::Target;
 use crate::model::wire::control::ClusterStatus;
-use crate::model::wire::store::StoreInfo;
-use crate::model::wire::subject::Subject;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::time::TimeState;
 use crate::model::wire::visible::Visible;
 use crate::trials::harness::cluster_observation::ClusterObservation;
@@ -104,9 +103,9 @@ pub(crate) async fn run(args: &Wait, global: &GlobalArgs) -> Result<(), CliError
         .map(|condition| resolve(condition, &first, seed));
     let conditions = conditions.collect::<Result<Vec<_>, _>>()?;
     let store = status::store(global, &args.peers).await?;
-    let store = store.as_ref();
+    let store = &store;
     if !Visible::of(store).roles && conditions.iter().any(Condition::needs_roles) {
-        let why = store.and_then(|store| store.explain_unknown_api());
+        let why = store.explain_unknown_api();
         let error = CliError::new(ErrorCode::Unsupported, why.unwrap_or(NO_ROLES.to_owned()));
         return Err(error.hint("wait for NODE=up or NODE=killed"));
     }
@@ -133,14 +132,14 @@ pub(crate) async fn run(args: &Wait, global: &GlobalArgs) -> Result<(), CliError
 
     // Like the answer to `GET /api/wait`, the result says nothing of the time.
     status.set_time(TimeState::default());
-    status.store = store.cloned();
+    status.store = store.clone();
     out::print_json(&status)
 }
 
 /// Returns whether the running nodes are known to hold the same data; `None` if waiting will not show that.
 pub(crate) async fn has_equal_data(
     status: &ClusterStatus,
-    store: Option<&StoreInfo>,
+    store: &StoreUnderTest,
     global: &GlobalArgs,
 ) -> Result<Option<bool>, CliError> {
     Ok(compare(status, store, global).await?.unwrap_or(Some(false)))
@@ -149,10 +148,10 @@ pub(crate) async fn has_equal_data(
 /// The inner error says why a node cannot be read at present.
 async fn compare(
     status: &ClusterStatus,
-    store: Option<&StoreInfo>,
+    store: &StoreUnderTest,
     global: &GlobalArgs,
 ) -> Result<Result<Option<bool>, String>, CliError> {
-    if Subject::of(store).shows_logs() {
+    if store.subject().shows_logs() {
         return Ok(Ok(Some(ClusterObservation::from(status).has_equal_logs())));
     }
     let running = target::find_running(global)?;
@@ -202,7 +201,7 @@ pub(crate) async fn poll_until(
 
         if Instant::now() >= limit.deadline {
             let store = status::store(global, peers).await?;
-            let table = status_table(&status, store.as_ref(), &time.state().await, global);
+            let table = status_table(&status, &store, &time.state().await, global);
             let message = format!(
                 "the condition did not hold within {limit}: {condition}; the status now:\n{table}"
             );

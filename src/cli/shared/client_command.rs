@@ -26,7 +26,7 @@ use crate::external::points::runner::ClientOf;
 use crate::external::points::urls::{self, Role, UrlForms};
 use crate::external::servers::Guard;
 use crate::external::stores::known;
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::os::process::{Process, STOP_GRACE, find_program};
 use crate::os::signals::{IGNORES_HANGUP, TerminalKeys};
 
@@ -77,7 +77,7 @@ impl<'a> ClientCommand<'a> {
         self,
         launch: Option<&Launch>,
         state: &StateFile,
-        store: Option<&StoreInfo>,
+        store: &StoreUnderTest,
     ) -> ForegroundCommand {
         let command_with = |replaced| {
             let mut command = Command::new(&self.words[0]);
@@ -115,13 +115,7 @@ impl<'a> ClientCommand<'a> {
             command.args(["-c", script, "sh"]).args(self.words);
             let store = cluster.host().store();
             let replaced = urls.variables(role, launch, &cluster.state.nodes);
-            set_variables(
-                &mut command,
-                Some(launch),
-                replaced,
-                &cluster.state,
-                store.as_ref(),
-            );
+            set_variables(&mut command, Some(launch), replaced, &cluster.state, &store);
             command
         })
     }
@@ -157,7 +151,7 @@ pub(crate) fn client_of_all<'a>(
         let replaced = Vec::from_iter(replaced);
         command.envs(subjects[0].launch.environment.added_with(&replaced));
 
-        let mut of_cluster = environment(&states[0], None);
+        let mut of_cluster = environment(&states[0], &StoreUnderTest::BuiltIn);
         of_cluster.retain(|(name, _)| !subjects[0].launch.keeps(name));
         command.envs(of_cluster);
 
@@ -234,7 +228,7 @@ fn set_variables(
     launch: Option<&Launch>,
     replaced: Vec<(String, String)>,
     state: &StateFile,
-    store: Option<&StoreInfo>,
+    store: &StoreUnderTest,
 ) {
     command.envs(
         launch
@@ -261,17 +255,13 @@ fn remove_other_ways(command: &mut Command, launch: &Launch) {
     }
 }
 
-fn environment(state: &StateFile, store: Option<&StoreInfo>) -> Vec<(String, OsString)> {
+fn environment(state: &StateFile, store: &StoreUnderTest) -> Vec<(String, OsString)> {
     let mut urls: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for node in &state.nodes {
         urls.entry("CLUSTER_URLS".to_owned())
             .or_default()
             .push(node.url.clone());
-        for (name, url) in store
-            .and_then(|store| store.addresses.get(&node.id))
-            .into_iter()
-            .flatten()
-        {
+        for (name, url) in store.addresses_of(&node.id).into_iter().flatten() {
             let name = name
                 .to_uppercase()
                 .replace(|c: char| !c.is_ascii_alphanumeric(), "_");

@@ -24,7 +24,7 @@ use crate::external::launch::Launch;
 pub(crate) use crate::external::sweep::result::Verdict;
 use crate::front::views::junit::{self, Outcome, TestCase};
 use crate::model::wire::programs::Networking;
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::os::process;
 use crate::trials::record::{Conclusion, Record};
 
@@ -242,9 +242,9 @@ impl Ending<'_> {
     }
 
     /// Lets all later results name the network of `store`.
-    pub(crate) fn name_network(&self, store: Option<&StoreInfo>, lang: Lang) {
+    pub(crate) fn name_network(&self, store: &StoreUnderTest, lang: Lang) {
         self.network
-            .replace(store.and_then(|it| it.network().zip(it.describe_network(lang))));
+            .replace(store.network().zip(store.describe_network(lang)));
     }
 
     pub(crate) fn is_interrupted(&self) -> bool {

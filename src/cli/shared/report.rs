@@ -14,7 +14,7 @@ use crate::cli::shared::command_line::name_of;
 use crate::cli::shared::{CliError, GlobalArgs, out, output_file};
 use crate::front::views::intervals;
 use crate::model::plan::{Expect, Plan};
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::subject::Subject;
 use crate::trials::chaos::losses::Losses;
 use crate::trials::chaos::measures::Measures;
@@ -35,10 +35,14 @@ pub(crate) const MAX_LISTED: usize = 10;
 pub(crate) const REPEAT: &str = "  again: ";
 
 /// Returns the limit of a pass that claims that processes of somebody else keep their writes.
-pub(crate) fn no_power_failure(store: Option<&StoreInfo>, expect: Expect) -> Option<String> {
-    let store = store.filter(|it| matches!(it.subject(), Subject::Engine | Subject::Program))?;
+pub(crate) fn no_power_failure(store: &StoreUnderTest, expect: Expect) -> Option<String> {
+    if !matches!(store.subject(), Subject::Engine | Subject::Program) {
+        return None;
+    }
+
+    let promise = store.promise()?;
     let claims_kept_writes = match expect {
-        Expect::Promised => store.promise.no_lost_acks || store.promise.linearizable,
+        Expect::Promised => promise.no_lost_acks || promise.linearizable,
         Expect::NoLostAcks | Expect::Linearizable | Expect::Sequential => true,
         _ => false,
     };

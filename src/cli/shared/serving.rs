@@ -138,7 +138,7 @@ pub(crate) fn publish(
     let mut state = state.clone();
     state.nodes = nodes_with_password(cluster);
 
-    let engine = cluster.store().map(|store| store.engine);
+    let engine = cluster.store().engine().map(str::to_owned);
     let may_replay = cluster.core().net.journal().may_replay();
     name_lock.publish(&state, engine, may_replay)
 }

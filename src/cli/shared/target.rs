@@ -26,7 +26,7 @@ use crate::model::faults::target::Target;
 use crate::model::wire::control::{ClusterInfoBrief, ClusterStatus, NodeAddress, NodeRow};
 use crate::model::wire::programs::ProjectStart;
 use crate::model::wire::services::ServiceRow;
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::subject::Subject;
 use crate::os::process::is_suspended;
 
@@ -264,18 +264,18 @@ impl RunningCluster {
     }
 
     /// Describes the store, unless it is the built-in one. That one answers even if its control server does not.
-    pub(crate) async fn store(&self) -> Result<Option<StoreInfo>, CliError> {
+    pub(crate) async fn store(&self) -> Result<StoreUnderTest, CliError> {
         if registry::engine(&self.state).is_none() {
-            return Ok(None);
+            return Ok(StoreUnderTest::BuiltIn);
         }
         self.ask(self.control.store()).await
     }
 
     /// Like [`store`](Self::store), but waits while `cluster compose` has yet to find out whether the nodes have roles.
-    pub(crate) async fn started_store(&self) -> Result<Option<StoreInfo>, CliError> {
+    pub(crate) async fn started_store(&self) -> Result<StoreUnderTest, CliError> {
         loop {
             let store = self.store().await?;
-            if store.as_ref().and_then(StoreInfo::project_start) != Some(&ProjectStart::UnderWay) {
+            if store.project_start() != Some(&ProjectStart::UnderWay) {
                 return Ok(store);
             }
             tokio::time::sleep(START_INTERVAL).await;
@@ -283,13 +283,14 @@ impl RunningCluster {
     }
 
     pub(crate) async fn subject(&self) -> Result<Subject, CliError> {
-        Ok(Subject::of(self.store().await?.as_ref()))
+        Ok(self.store().await?.subject())
     }
 
     /// Returns the nodes with the URLs that a data client needs. These may hold the token.
     pub(crate) async fn data_nodes(&self) -> Result<Vec<NodeAddress>, CliError> {
         let mut nodes = self.state.nodes.clone();
-        if let Some(store) = self.started_store().await? {
+        let store = self.started_store().await?;
+        if !store.is_built_in() {
             if let Some(why) = store.explain_unknown_api() {
                 return Err(CliError::new(ErrorCode::Unsupported, why));
             }
@@ -316,10 +317,8 @@ impl RunningCluster {
     pub(crate) async fn find_member(&self, name: &str) -> Result<NodeId, CliError> {
         let mut ids = Vec::from_iter(self.state.nodes.iter().map(|node| node.id.clone()));
         let is_named = |id: &&NodeId| id.as_str() == name;
-        if !ids.iter().any(|id| is_named(&id))
-            && let Some(store) = self.store().await?
-        {
-            ids.extend_from_slice(store.beside());
+        if !ids.iter().any(|id| is_named(&id)) {
+            ids.extend_from_slice(self.store().await?.beside());
         }
 
         let found = ids.iter().find(is_named).cloned();
@@ -340,24 +339,17 @@ impl RunningCluster {
         let mut aliases: BTreeMap<_, _> = ids().filter_map(short).collect();
         aliases.extend(by_number(ids()));
 
-        let beside = store.as_ref().map(StoreInfo::beside).unwrap_or_default();
+        let beside = store.beside();
         aliases.retain(|name, _| ids().chain(beside).all(|id| id.as_str() != name));
-        aliases.extend(
-            store
-                .and_then(|store| store.programs)
-                .unwrap_or_default()
-                .aliases,
-        );
+        if let Some(programs) = store.programs() {
+            aliases.extend(programs.aliases.clone());
+        }
         aliases
     }
 
     /// Fails if the nodes of `cluster compose` have no roles, and says how they get some.
     pub(crate) async fn check_api(&self) -> Result<(), CliError> {
-        match self
-            .started_store()
-            .await?
-            .and_then(|store| store.explain_unknown_api())
-        {
+        match self.started_store().await?.explain_unknown_api() {
             Some(why) => Err(CliError::new(ErrorCode::Unsupported, why)),
             None => Ok(()),
         }

@@ -138,10 +138,10 @@ impl TemporaryCluster {
         }
 
         let store = self.cluster.store();
-        for warning in store.iter().flat_map(|store| store.program_warnings()) {
+        for warning in store.program_warnings() {
             notices::warn(&format!("warning: {warning}"));
         }
-        let failover = own_failover(store.as_ref());
+        let failover = own_failover(&store);
         let limit = failover.map_or(BOOT_TIMEOUT, |it| (4 * it).max(BOOT_TIMEOUT / 4));
         if self.await_leader(limit).await {
             return Ok(self);
@@ -166,7 +166,7 @@ impl TemporaryCluster {
         let began = Instant::now();
         while began.elapsed() < limit {
             if let Ok(status) = self.control.status().await
-                && is_ready(&status, self.cluster.store().as_ref())
+                && is_ready(&status, &self.cluster.store())
                 && status.up == status.total
             {
                 return true;

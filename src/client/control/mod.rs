@@ -32,7 +32,8 @@ use crate::model::wire::faults::{
 };
 use crate::model::wire::lost::LostWrites;
 use crate::model::wire::messages::MessageCounts;
-use crate::model::wire::store::{OutputLine, StoreInfo};
+use crate::model::wire::store::OutputLine;
+use crate::model::wire::subject::StoreUnderTest;
 
 /// The timeout of a request. A suspended server does not answer at all.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -102,7 +103,7 @@ impl ControlClient {
     }
 
     /// Describes the store, unless it is the built-in one.
-    pub(crate) async fn store(&self) -> Result<Option<StoreInfo>, ControlError> {
+    pub(crate) async fn store(&self) -> Result<StoreUnderTest, ControlError> {
         self.call(Method::GET, "/api/store").await
     }
 

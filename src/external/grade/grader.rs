@@ -22,6 +22,7 @@ use crate::external::processes::{EngineSpec, NodeFailure};
 use crate::hosts::cluster::StartError;
 use crate::hosts::cluster::warnings::Warning;
 use crate::model::recording::Recorder;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::trials::chaos::openings::describe_doubt;
 use crate::trials::chaos::reach::describe_openings_in_cuts;
 use crate::trials::harness::temporary_cluster::{Booting, TemporaryCluster};
@@ -284,7 +285,7 @@ impl<'a> Grader<'a> {
         graded.finding.adapt_to(&self.setup.program);
         self.collect_warnings(cluster, &mut graded);
 
-        if let Some(store) = cluster.host().store() {
+        if let StoreUnderTest::Other(store) = cluster.host().store() {
             let openings = describe_openings_in_cuts(&store, lang);
             graded.finding.notes.extend(openings);
 

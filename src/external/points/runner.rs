@@ -25,6 +25,7 @@ use crate::hosts::cluster::requests::RequestWatch;
 use crate::model::engine::{Caller, EngineError};
 use crate::model::recording::Recorder;
 use crate::model::wire::pace::NO_VERDICT;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::triggers::{Trigger, TriggerState};
 use crate::os::process::Guardian;
 use crate::trials::harness::cluster_observation::ClusterObservation;
@@ -273,15 +274,15 @@ fn check_fault_reach(trigger: &Trigger, store: &StoreFacts) -> Result<(), RunErr
 fn store_facts(cluster: &TemporaryCluster) -> StoreFacts {
     let host = cluster.host();
     let has_lost_disks = false;
-    let promise = host.store().map_or_else(
-        || host.info().mode.mode().promise(has_lost_disks),
-        |store| store.promise,
-    );
+    let promise = match host.store() {
+        StoreUnderTest::BuiltIn => host.info().mode.mode().promise(has_lost_disks),
+        StoreUnderTest::Other(store) => store.promise,
+    };
     StoreFacts {
         nodes: host.desired_states(),
         subject: host.subject(),
         protocol: host.protocol(),
-        bypasses: host.store().map(|store| store.bypasses).unwrap_or_default(),
+        bypasses: host.store().bypasses().to_vec(),
         promises_no_lost_acks: promise.no_lost_acks,
         lost_writes: host.lost_writes().count,
     }
@@ -305,7 +306,7 @@ async fn let_first_node_lead(cluster: &TemporaryCluster) {
 
     loop {
         if let Ok(status) = cluster.control.status().await
-            && let observed = ClusterObservation::of(&status, store.as_ref())
+            && let observed = ClusterObservation::of(&status, &store)
             && observed.why_incomplete().is_none()
             && observed.agrees_on_leader()
         {

@@ -17,6 +17,7 @@ use crate::model::faults::{DiskDamage, Fault};
 use crate::model::wire::control::{ClusterInfo, ModeInfo, NodeAddress};
 use crate::model::wire::lost::UncheckedWrites;
 use crate::model::wire::store::{Capabilities, LinkControl, StoreInfo, Timers};
+use crate::model::wire::subject::StoreUnderTest;
 use crate::stores::{StoreClient, StoreClients};
 
 /// A recipe shortens the timers of its engine. Other people's clusters usually keep the defaults.
@@ -175,8 +176,8 @@ impl NodeHost for AttachedHost {
         Some(self.monitor.get()?.unchecked_writes())
     }
 
-    fn store(&self) -> Option<StoreInfo> {
-        Some(self.store.clone())
+    fn store(&self) -> StoreUnderTest {
+        self.store.clone().into()
     }
 
     fn store_clients(&self) -> Option<StoreClients> {

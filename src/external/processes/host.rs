@@ -37,6 +37,7 @@ use crate::model::wire::lost::{LostWrites, UncheckedWrites};
 use crate::model::wire::programs::ProjectStart;
 use crate::model::wire::services::{Entrance, Replaced, Replacement, ServiceExit, ServiceRow};
 use crate::model::wire::store::{NO_CLIENT, OutputLine, StoreInfo};
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::triggers::Protocol;
 use crate::os::process::STOP_GRACE;
 use crate::stores::StoreClients;
@@ -523,7 +524,7 @@ impl NodeHost for ProcessHost {
             .unwrap_or_default()
     }
 
-    fn store(&self) -> Option<StoreInfo> {
+    fn store(&self) -> StoreUnderTest {
         let mut store = self.store.lock().clone();
         let escapes = self.environment.escapes.borrow().clone();
         store
@@ -538,7 +539,7 @@ impl NodeHost for ProcessHost {
             let of_starts = of_starts.map(|warning| warning.describe(Lang::En));
             programs.start_warnings = of_starts.collect();
         }
-        Some(store)
+        store.into()
     }
 
     fn protocol(&self) -> Protocol {

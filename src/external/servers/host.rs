@@ -35,6 +35,7 @@ use crate::model::wire::control::{ClusterInfo, NodeAddress};
 use crate::model::wire::store::{
     Capabilities, LinkControl, NOT_OUR_SERVER, Promise, StoreInfo, Timers,
 };
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::triggers::Protocol;
 
 /// Servers have no failover. These make the faults of chaos last a second or two.
@@ -305,8 +306,8 @@ impl NodeHost for ServerHost {
         boxed(async move { not_ours() })
     }
 
-    fn store(&self) -> Option<StoreInfo> {
-        Some(self.store.clone())
+    fn store(&self) -> StoreUnderTest {
+        self.store.clone().into()
     }
 
     fn protocol(&self) -> Protocol {

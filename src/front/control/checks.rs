@@ -49,7 +49,7 @@ pub(super) async fn has_equal_data(host: &dyn NodeHost) -> Option<Result<bool, S
         return None;
     }
     let rows = gateway::rows(host).await;
-    if let Some(why) = why_unobserved(rows.iter(), host.store().as_ref()) {
+    if let Some(why) = why_unobserved(rows.iter(), &host.store()) {
         return Some(Err(why));
     }
     let running = rows.into_iter().filter(|row| row.answer.is_some());

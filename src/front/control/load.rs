@@ -49,7 +49,7 @@ fn describe(shared: &ControlState) -> LoadState {
 }
 
 fn refusal(shared: &ControlState) -> Option<String> {
-    let store = shared.host.store()?;
+    let store = shared.host.store();
     if store.subject().has_operator() {
         return Some(ATTACHED.to_owned());
     }
@@ -105,13 +105,13 @@ async fn send_while_wanted(
 }
 
 fn destination(shared: &ControlState, control: &ControlClient) -> Destination {
-    let store = shared.other_store().and_then(|host| host.store());
+    let store = shared.host.store();
 
     let mut nodes = shared.host.info().nodes;
-    if store.is_some() {
+    if !store.is_built_in() {
         for node in &mut nodes {
             node.url = control.gateway_url(&node.id);
         }
     }
-    Destination::new(nodes, store.as_ref(), None).with_time_of(control)
+    Destination::new(nodes, &store, None).with_time_of(control)
 }

@@ -10,7 +10,6 @@ use crate::front::control::response::respond;
 use crate::front::control::status::query_status;
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::wire::control::{NodeRow, NodeState};
-use crate::model::wire::store::LinkControl;
 use crate::model::wire::visible::Visible;
 
 #[derive(Default)]
@@ -44,8 +43,8 @@ fn label(name: &str, value: &str) -> String {
 
 pub(super) async fn serve(State(shared): Shared) -> Response {
     let status = query_status(&shared).await;
-    let store = shared.other_store().and_then(NodeHost::store);
-    let visible = Visible::of(store.as_ref());
+    let store = shared.host.store();
+    let visible = Visible::of(&store);
     let mut text = Exposition::default();
     let mut of_nodes = |name, help, is_visible: bool, value: fn(&NodeRow) -> Option<u64>| {
         let rows = status.nodes.iter().filter(|_| is_visible);
@@ -120,7 +119,7 @@ pub(super) async fn serve(State(shared): Shared) -> Response {
         "Events since the cluster started.",
         single(status.last_event),
     );
-    if store.is_none_or(|store| store.capabilities.links == LinkControl::Messages) {
+    if store.is_built_in() || store.carries_http() {
         let counts = shared.host.core().net.message_counts();
         let samples = [
             (label("kind", "heartbeat"), counts.heartbeats),

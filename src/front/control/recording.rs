@@ -136,9 +136,9 @@ fn french(shared: &ControlState, recorder: &Recorder) -> Option<French> {
         return None;
     }
 
-    let store = shared.other_store().and_then(|host| host.store());
+    let store = shared.host.store();
     Some(French {
-        has_several_leaders: store.is_some_and(|store| !store.sites.is_empty()),
+        has_several_leaders: !store.sites().is_empty(),
     })
 }
 
@@ -272,8 +272,9 @@ fn node_entry(desired: DesiredState, failed_disk: Option<String>) -> NodeEntry {
 pub(super) async fn page(State(shared): Shared) -> Response {
     // The page reaches the nodes of an engine only through this server.
     let nodes = shared
-        .other_store()
-        .is_none()
+        .host
+        .store()
+        .is_built_in()
         .then(|| shared.host.info().nodes);
     let policy = page::policy(&nodes.unwrap_or_default());
     Response::builder()
@@ -366,9 +367,9 @@ pub(super) async fn stream(State(shared): Shared, Query(query): Query<RecordingQ
     };
     // Nodes run on the same threads, and must not wait until all messages are in words.
     let lines = task::run_blocking(|| lines.into_lines()).await;
-    let store = shared.other_store().and_then(|host| host.store());
+    let store = shared.host.store();
     let present = [
-        recorder.header(&shared.host.info(), store.as_ref()),
+        recorder.header(&shared.host.info(), &store),
         lines.unwrap_or_default(),
     ];
     let present = stream::iter(present).map(Bytes::from);

@@ -36,7 +36,7 @@ pub(super) fn engine_error_with_hint(
         EngineError::Unsupported(_) => (StatusCode::NOT_IMPLEMENTED, ErrorCode::Unsupported),
     };
     let hint = match error {
-        EngineError::Unsupported(_) if shared.other_store().is_none() => {
+        EngineError::Unsupported(_) if shared.host.store().is_built_in() => {
             Some("use a cluster that was started with `cluster up --raft`".to_owned())
         }
         EngineError::UnknownFaults { .. } => {

@@ -48,8 +48,8 @@ pub(super) async fn query_status(shared: &ControlState) -> ClusterStatus {
     let info = shared.host.info();
     // Read before the rows, so that a client that follows events from this number misses no change.
     let last_event = shared.host.core().events.last();
-    let other_store = shared.other_store();
-    let rows = match other_store {
+    let store = shared.host.store();
+    let rows = match shared.other_store() {
         Some(host) => gateway::rows(host).await,
         None if is_stepped(shared) => {
             cluster_status::query_living_nodes(&shared.nodes, shared.host.desired_states()).await
@@ -61,16 +61,11 @@ pub(super) async fn query_status(shared: &ControlState) -> ClusterStatus {
         name: info.name.clone(),
         pid: Some(info.pid),
         started_at: Some(info.started_at.clone()),
-        mode: other_store.is_none().then(|| info.mode.clone()),
+        mode: store.is_built_in().then(|| info.mode.clone()),
         storage: Some(info.storage.clone()),
     };
-    let mut status = cluster_status::summarize_store(
-        brief,
-        other_store.and_then(NodeHost::store).as_ref(),
-        rows,
-        shared.host.lost_writes(),
-        last_event,
-    );
+    let mut status =
+        cluster_status::summarize_store(brief, &store, rows, shared.host.lost_writes(), last_event);
     status.faults = shared.host.faults();
     status.recording = shared.host.recorder().map(Recorder::reach);
     status

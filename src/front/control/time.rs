@@ -15,6 +15,7 @@ use crate::front::views::step::{step_lines, step_sentences};
 use crate::hosts::cluster::host::StepCondition;
 use crate::model::engine::{Caller, EngineError};
 use crate::model::wire::control::NodeState;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::time::{TimeReport, TimeRequest};
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::condition::{Condition, POLL_INTERVAL};
@@ -121,7 +122,12 @@ impl StepCondition for Until<'_> {
             }
 
             let has_equal_data = ClusterObservation::from(&status).has_equal_logs();
-            Condition::unmet(&self.conditions, &status, None, has_equal_data)
+            Condition::unmet(
+                &self.conditions,
+                &status,
+                &StoreUnderTest::BuiltIn,
+                has_equal_data,
+            )
         })
     }
 }

@@ -92,15 +92,12 @@ async fn poll(shared: &Arc<ControlState>, query: &WaitQuery) -> Result<Response,
     let mut conditions = query.conditions().map_err(EngineError::InvalidRequest)?;
     let limit = query.timeout().map_err(EngineError::InvalidRequest)?;
 
-    let store = shared.other_store().and_then(NodeHost::store);
-    if !Visible::of(store.as_ref()).roles && conditions.iter().any(Condition::needs_roles) {
+    let store = shared.host.store();
+    if !Visible::of(&store).roles && conditions.iter().any(Condition::needs_roles) {
         return Err(EngineError::Unsupported(NO_ROLES.to_owned()));
     }
     resolve_nodes(shared, &mut conditions).await?;
-    let (began, limit) = (
-        Instant::now(),
-        limit.unwrap_or(default_timeout(store.as_ref())),
-    );
+    let (began, limit) = (Instant::now(), limit.unwrap_or(default_timeout(&store)));
     loop {
         let pace = time_or_running(shared).await.pace;
         let status = query_status(shared).await;
@@ -112,7 +109,7 @@ async fn poll(shared: &Arc<ControlState>, query: &WaitQuery) -> Result<Response,
             None => Ok(ClusterObservation::from(&status).has_equal_logs()),
         };
         let is_equal = has_equal_data == Ok(true);
-        let Some(unmet) = Condition::unmet(&conditions, &status, store.as_ref(), is_equal) else {
+        let Some(unmet) = Condition::unmet(&conditions, &status, &store, is_equal) else {
             return Ok(json(StatusCode::OK, &status));
         };
 
@@ -130,7 +127,7 @@ async fn poll(shared: &Arc<ControlState>, query: &WaitQuery) -> Result<Response,
             let unmet = with_cause(unmet, has_equal_data.as_ref().err());
             let (limit, now) = (
                 humantime::format_duration(limit),
-                ClusterObservation::of(&status, store.as_ref()).describe(),
+                ClusterObservation::of(&status, &store).describe(),
             );
             let message = format!("the condition did not hold within {limit}: {unmet}; now: {now}");
             return Ok(error_response(

@@ -57,7 +57,7 @@ impl Collector {
         };
 
         recorder.collect();
-        let header = recorder.header(&host.info(), host.store().as_ref());
+        let header = recorder.header(&host.info(), &host.store());
         let records = recorder.read(|recording| recording.from(0)).into_lines();
 
         Excerpt::new(

@@ -25,7 +25,7 @@ const MIN_NODES: usize = 3;
 pub(in crate::front) fn desk_for(host: &dyn NodeHost) -> Desk {
     let info = host.info();
     let is_known_mode = [Mode::default(), Mode::RAFT].contains(&info.mode.mode());
-    let has_tours = host.store().is_none() && is_known_mode && info.nodes.len() >= MIN_NODES;
+    let has_tours = host.store().is_built_in() && is_known_mode && info.nodes.len() >= MIN_NODES;
     let tours: &[_] = if has_tours { &TOURS } else { &[] };
 
     let lang = Lang::named(&info.lang);

@@ -35,6 +35,7 @@ use crate::base::event::event_text::Lang;
 use crate::base::task;
 use crate::model::recording::Recorder;
 use crate::model::wire::control::ClusterInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use arrows::Names;
 use row::{Row, Subject};
 use run::Run;
@@ -124,7 +125,7 @@ pub(crate) async fn draw(
 ) -> String {
     // A read may miss a write from before the period, so that must be known too.
     let start = options.period.as_ref().map_or(0, |period| period.start);
-    let mut recording = recorder.header(cluster, None);
+    let mut recording = recorder.header(cluster, &StoreUnderTest::BuiltIn);
     let records = recorder.read(|recording| recording.with_all_operations(start));
 
     // Nodes run on the same threads.

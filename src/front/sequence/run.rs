@@ -356,11 +356,11 @@ impl Run {
 
         let mode = &header.cluster.mode;
         Run {
-            election: header.store.is_none().then_some(mode.election),
+            election: header.store.is_built_in().then_some(mode.election),
             is_asynchronous: mode.replication == Replication::Async,
             missing_rules: header.without,
             lang: Lang::named(&header.cluster.lang),
-            is_other_store: header.store.is_some(),
+            is_other_store: !header.store.is_built_in(),
             nodes: Vec::from_iter(header.cluster.nodes.into_iter().map(|node| node.id)),
             gaps: Vec::from_iter(gaps.into_iter().filter(|(at, _)| *at > 0)),
             ..Run::default()

@@ -45,9 +45,9 @@ impl RunPage<'_> {
         };
 
         // The values of other stores may be secret. Only our own nodes have sites.
-        let store = header.and_then(|header| header.store);
+        let store = header.map(|header| header.store).unwrap_or_default();
         let mut records = self.records(began, at);
-        if store.is_some_and(|store| store.sites.is_empty()) {
+        if !store.subject().is_in_process() {
             records.iter_mut().for_each(remove_value);
         }
 

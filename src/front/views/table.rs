@@ -16,7 +16,7 @@ use crate::front::views::time::span_text;
 use crate::model::wire::control::{ClusterStatus, GoneEntries, NodeRow, NodeState, RecordingReach};
 use crate::model::wire::data::MemberState;
 use crate::model::wire::store::StoreInfo;
-use crate::model::wire::subject::Subject;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::time::TimeState;
 use crate::model::wire::violation::SafetyViolation;
 use crate::model::wire::visible::Visible;
@@ -40,17 +40,7 @@ type FormatCommand<'a> = &'a dyn Fn(CommandLine) -> String;
 /// needs it there.
 pub fn status(
     status: &ClusterStatus,
-    width: Option<usize>,
-    name_cluster: impl Fn(&str) -> String,
-) -> String {
-    status_with(status, None, &TimeState::default(), width, &|command| {
-        name_cluster(&command.to_string())
-    })
-}
-
-pub(crate) fn status_with(
-    status: &ClusterStatus,
-    store: Option<&StoreInfo>,
+    store: &StoreUnderTest,
     time: &TimeState,
     width: Option<usize>,
     name_cluster: FormatCommand,
@@ -209,7 +199,7 @@ fn unaligned(table: &Table, columns: &[usize], width: usize) -> String {
     join(lines.iter().map(|line| wrap(line, width)), "\n")
 }
 
-fn headline(status: &ClusterStatus, store: Option<&StoreInfo>) -> String {
+fn headline(status: &ClusterStatus, store: &StoreUnderTest) -> String {
     let visible = Visible::of(store);
     let name = clean(&status.info.name);
     let leader = match (&status.leader, status.term) {
@@ -223,10 +213,10 @@ fn headline(status: &ClusterStatus, store: Option<&StoreInfo>) -> String {
     };
     let (up, total) = (status.up, status.total);
     let head = format!("{name}: {leader}{up} of {total} up");
-    if let Some(store) = store {
+    if let StoreUnderTest::Other(info) = store {
         return format!(
             "{head}, {}",
-            describe_engine(store, status.recording.as_ref())
+            describe_engine(store, info, status.recording.as_ref())
         );
     }
     let Some(mode) = &status.info.mode else {
@@ -258,15 +248,19 @@ pub(crate) fn site_leaders(status: &ClusterStatus) -> String {
     format!("{} {verb}", join_names(&names))
 }
 
-fn describe_engine(store: &StoreInfo, reach: Option<&RecordingReach>) -> String {
+fn describe_engine(
+    store: &StoreUnderTest,
+    info: &StoreInfo,
+    reach: Option<&RecordingReach>,
+) -> String {
     let subject = store.subject();
     let attached = if subject.has_operator() {
         ", attached"
     } else {
         ""
     };
-    let mut lines = vec![clean(&store.engine) + attached];
-    let promise = Some(&store.promise.text).filter(|it| !it.is_empty());
+    let mut lines = vec![clean(&info.engine) + attached];
+    let promise = Some(&info.promise.text).filter(|it| !it.is_empty());
     lines.extend(promise.map(|it| format!("what to expect: {}", clean(it))));
     lines.extend(store.describe_network(Lang::En));
     if store.only_runs() && !store.beside().is_empty() {
@@ -277,7 +271,7 @@ fn describe_engine(store: &StoreInfo, reach: Option<&RecordingReach>) -> String 
     }
     lines.extend(store.explain_unknown_api().as_deref().map(clean));
     if subject.has_sites() {
-        lines.push(describe_sites(store));
+        lines.push(describe_sites(info));
     }
     if subject.faults_only_connections() {
         lines.push("cluster does not probe your server, so it counts as up".to_owned());
@@ -314,7 +308,7 @@ struct Column {
 }
 
 /// Returns the columns to show. The columns for votes and snapshots appear only if a node has any.
-fn columns(status: &ClusterStatus, store: Option<&StoreInfo>) -> Vec<Column> {
+fn columns(status: &ClusterStatus, store: &StoreUnderTest) -> Vec<Column> {
     let column = |header, is_number, cell| Column {
         header,
         is_number,
@@ -360,7 +354,7 @@ fn columns(status: &ClusterStatus, store: Option<&StoreInfo>) -> Vec<Column> {
     columns.retain(|column| match column.header {
         "vote" => details().any(|detail| detail.voted_for.is_some()),
         "snapshot" => details().any(|detail| detail.snapshot_index > 0),
-        "since" => !Subject::of(store).has_operator(),
+        "since" => !store.subject().has_operator(),
         header => Visible::of(store).has_column(header),
     });
     columns
@@ -584,7 +578,13 @@ mod tests {
             warnings: vec![escape_sequence()],
             ..ClusterStatus::default()
         };
-        let shown = status(&answer, None, str::to_owned);
+        let shown = status(
+            &answer,
+            &StoreUnderTest::BuiltIn,
+            &TimeState::default(),
+            None,
+            &|command| command.to_string(),
+        );
         let moves = |c: char| c.is_control() && c != '\n';
         assert!(!shown.contains(moves), "{shown:?}");
         assert_eq!(shown.matches("\\u{1b}[2J").count(), 5, "{shown}");

@@ -15,7 +15,7 @@ use crate::model::wire::control::{ClusterInfo, KeptData, LostTotals, NodeAddress
 use crate::model::wire::entries::LogTails;
 use crate::model::wire::faults::ActiveFault;
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::subject::Subject;
 use crate::model::wire::time::{TimeReport, TimeRequest, TimeState};
 use crate::model::wire::triggers::Protocol;
@@ -174,8 +174,8 @@ pub trait NodeHost: Send + Sync + 'static {
     }
 
     /// Describes the store, unless it is the built-in one.
-    fn store(&self) -> Option<StoreInfo> {
-        None
+    fn store(&self) -> StoreUnderTest {
+        StoreUnderTest::BuiltIn
     }
 
     /// Returns the password that we have given to the store. The URLs of this host lack it, because they enter
@@ -185,7 +185,7 @@ pub trait NodeHost: Send + Sync + 'static {
     }
 
     fn subject(&self) -> Subject {
-        Subject::of(self.store().as_ref())
+        self.store().subject()
     }
 
     /// Returns the protocol that the proxy expects of clients, besides those that it recognizes anywhere.

@@ -33,7 +33,7 @@ use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault, of_links, of_nodes};
 use crate::model::wire::control::{ClusterInfo, KeptData, LostTotals, ModeInfo, NodeAddress};
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::replica::disk::DiskError;
 use crate::replica::disk::disk_faults::DiskFaults;
 use crate::replica::disk::io::Io;
@@ -545,11 +545,8 @@ impl NodeHost for SitesHost {
         Some(!nodes.is_empty() && nodes.windows(2).all(are_equal))
     }
 
-    fn store(&self) -> Option<StoreInfo> {
-        Some(store_info(
-            self.shared.topology,
-            self.shared.options.election_timeout,
-        ))
+    fn store(&self) -> StoreUnderTest {
+        store_info(self.shared.topology, self.shared.options.election_timeout).into()
     }
 
     fn store_clients(&self) -> Option<StoreClients> {

@@ -17,7 +17,7 @@ use crate::model::recording::{
 };
 use crate::model::wire::control::ClusterInfo;
 use crate::model::wire::lost::ExplainedLoss;
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::time::TimeState;
 
 /// The version of the format. Fields may be added under the same version.
@@ -49,8 +49,8 @@ pub struct Header {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) without_text: Option<String>,
     /// Absent for the built-in store with one leader.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) store: Option<StoreInfo>,
+    #[serde(skip_serializing_if = "StoreUnderTest::is_built_in", default)]
+    pub(crate) store: StoreUnderTest,
 }
 
 impl Header {

@@ -12,7 +12,7 @@ use crate::model::recording::operations::PortOperation;
 use crate::model::recording::tape::Excerpt;
 use crate::model::recording::{ClientWrite, Header, Recorder, Recording, missing_rules_warning};
 use crate::model::wire::control::{ClusterInfo, RecordingReach};
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 
 /// Records that were read. It takes time to put messages into words, so this happens when the recording is not locked
 /// any more.
@@ -65,7 +65,7 @@ impl Recorder {
     }
 
     /// Returns the first line of the recording.
-    pub(crate) fn header(&self, cluster: &ClusterInfo, store: Option<&StoreInfo>) -> Vec<u8> {
+    pub(crate) fn header(&self, cluster: &ClusterInfo, store: &StoreUnderTest) -> Vec<u8> {
         let now = self.now();
         self.read(|recording| recording.header(cluster, store, self.0.started_at, now))
     }
@@ -74,7 +74,7 @@ impl Recorder {
 impl Recording {
     /// Returns the header and all records. `started_at` is in milliseconds since 1970, or 0 if the time is virtual.
     pub fn text(&self, cluster: &ClusterInfo, started_at: u64, now: Time) -> String {
-        let mut text = self.header(cluster, None, started_at, now);
+        let mut text = self.header(cluster, &StoreUnderTest::BuiltIn, started_at, now);
         text.extend(self.from(0).into_lines());
         String::from_utf8(text).expect("JSON is UTF-8")
     }
@@ -83,7 +83,7 @@ impl Recording {
     fn header(
         &self,
         cluster: &ClusterInfo,
-        store: Option<&StoreInfo>,
+        store: &StoreUnderTest,
         started_at: u64,
         now: Time,
     ) -> Vec<u8> {
@@ -98,7 +98,7 @@ impl Recording {
             active_messages_from: Some(self.old_messages.first()),
             without: self.missing_rules,
             without_text: missing_rules_warning(self.missing_rules, self.lang),
-            store: store.cloned(),
+            store: store.clone(),
         };
 
         let mut line = serde_json::to_vec(&header).expect("headers are always JSON");

@@ -13,7 +13,7 @@ use crate::model::wire::entries::LogTail;
 use crate::model::wire::faults::ActiveFault;
 use crate::model::wire::replay::ReplayDirection;
 use crate::model::wire::services::ServiceRow;
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::time::TimeState;
 use crate::model::wire::violation::SafetyViolation;
 
@@ -167,9 +167,9 @@ pub struct ClusterStatus {
     /// How far back the recording reaches; null without one, and with `--peers`.
     pub recording: Option<RecordingReach>,
     /// The store, unless it is the built-in one. Only commands add it; the API has `GET /api/store`.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "StoreUnderTest::is_built_in", default)]
     #[cfg_attr(test, schemars(skip))]
-    pub(crate) store: Option<StoreInfo>,
+    pub(crate) store: StoreUnderTest,
     /// The state of the time; missing while it runs.
     #[serde(default, skip_serializing_if = "TimeState::runs")]
     pub(crate) time: TimeState,

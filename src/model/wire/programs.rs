@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::event::event_text::{Lang, say};
 use crate::base::text::{clean, join};
 use crate::base::types::NodeId;
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -68,9 +68,9 @@ impl Networking {
     }
 }
 
-impl StoreInfo {
+impl StoreUnderTest {
     pub(crate) fn network(&self) -> Option<Networking> {
-        self.programs.as_ref()?.network
+        self.programs()?.network
     }
 
     /// Returns the line that every result about a Compose project has.
@@ -83,7 +83,7 @@ impl StoreInfo {
                 "réseau : shared, avec des adresses réécrites ; --network private ne réécrit rien"
             ),
         };
-        Some(match clean(&join(&self.programs.as_ref()?.beside, ", ")) {
+        Some(match clean(&join(&self.programs()?.beside, ", ")) {
             beside if beside.is_empty() || self.only_runs() => line,
             beside => say!(
                 lang,
@@ -95,13 +95,11 @@ impl StoreInfo {
 
     /// Returns the services that run although they are no nodes.
     pub(crate) fn beside(&self) -> &[NodeId] {
-        self.programs
-            .as_ref()
-            .map_or(&[], |programs| &programs.beside)
+        self.programs().map_or(&[], |programs| &programs.beside)
     }
 
     pub(crate) fn project_start(&self) -> Option<&ProjectStart> {
-        self.programs.as_ref()?.start.as_ref()
+        self.programs()?.start.as_ref()
     }
 
     /// Whether `cluster compose` has started the cluster.
@@ -122,8 +120,6 @@ impl StoreInfo {
     }
 
     pub(crate) fn program_warnings(&self) -> &[String] {
-        self.programs
-            .as_ref()
-            .map_or(&[], |programs| &programs.warnings)
+        self.programs().map_or(&[], |programs| &programs.warnings)
     }
 }

@@ -28,7 +28,7 @@ pub(crate) const NOT_OUR_SERVER: &str = "cluster does not run that server, and c
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct StoreInfo {
+pub struct StoreInfo {
     /// The name of the engine, for people.
     pub(crate) engine: String,
     /// What the store supports.
@@ -224,9 +224,8 @@ impl StoreInfo {
         self.capabilities.client.as_ref()
     }
 
-    /// See [`ClientCapabilities::not_done`].
-    pub(crate) fn not_done(&self) -> Option<&str> {
-        self.client()?.not_done.as_deref()
+    pub(crate) fn offered_reads(&self) -> &[Consistency] {
+        self.client().map_or(&[], |client| &client.reads)
     }
 
     /// Whether a duplicate is a second HTTP request, which a node cannot tell from a new one.

@@ -1,12 +1,116 @@
 //! What is under test.
 //!
-//! The flags choose the nodes of a new cluster (`external/launch.rs`). Their description says which subject they are, before
-//! the boot and after it, and only [`StoreInfo::subject`] reads that. Other code asks the questions below, or matches on
-//! all variants. No question has a default answer, so the compiler lists what a new subject needs.
+//! A [`StoreUnderTest`] is the built-in store, or another one with its description. The flags choose the nodes of a new
+//! cluster (`external/launch.rs`), so it is known before the boot as well as after it.
+//!
+//! A description also says which kind of [`Subject`] it is, and only [`StoreInfo::subject`] reads that. Other code asks
+//! the questions below, or matches on all variants. No question has a default answer, so the compiler lists what a new
+//! subject needs.
 
 use Subject::{Attached, BareEngine, BuiltIn, Engine, Program, Servers, Service, Sites};
 
-use crate::model::wire::store::StoreInfo;
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::types::NodeId;
+use crate::model::wire::data::Consistency;
+use crate::model::wire::programs::Programs;
+use crate::model::wire::store::{ClientCapabilities, LinkControl, Promise, StoreInfo, Timers};
+
+/// In JSON, the built-in store is null.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum StoreUnderTest {
+    /// Our own nodes, with one leader. Their mode says everything about them.
+    #[default]
+    BuiltIn,
+    Other(Box<StoreInfo>),
+}
+
+impl From<StoreInfo> for StoreUnderTest {
+    fn from(info: StoreInfo) -> StoreUnderTest {
+        StoreUnderTest::Other(Box::new(info))
+    }
+}
+
+impl StoreUnderTest {
+    pub(crate) fn is_built_in(&self) -> bool {
+        matches!(self, StoreUnderTest::BuiltIn)
+    }
+
+    fn info(&self) -> Option<&StoreInfo> {
+        match self {
+            StoreUnderTest::BuiltIn => None,
+            StoreUnderTest::Other(info) => Some(info),
+        }
+    }
+
+    pub(crate) fn subject(&self) -> Subject {
+        self.info().map_or(BuiltIn, StoreInfo::subject)
+    }
+
+    /// Returns the name of the engine, unless a mode names the store.
+    pub(crate) fn engine(&self) -> Option<&str> {
+        Some(&self.info()?.engine)
+    }
+
+    /// Returns the promise, unless it follows from a mode.
+    pub(crate) fn promise(&self) -> Option<&Promise> {
+        Some(&self.info()?.promise)
+    }
+
+    /// Returns how slow the store is, unless that follows from the election timeout.
+    pub(crate) fn timers(&self) -> Option<Timers> {
+        Some(self.info()?.timers)
+    }
+
+    /// Returns what the gateway's client can do, if the operations pass the gateway.
+    pub(crate) fn client(&self) -> Option<&ClientCapabilities> {
+        self.info()?.client()
+    }
+
+    /// Returns the reads of that client, from the weakest to the strongest.
+    pub(crate) fn offered_reads(&self) -> &[Consistency] {
+        self.info().map_or(&[], StoreInfo::offered_reads)
+    }
+
+    /// See [`ClientCapabilities::not_done`].
+    pub(crate) fn not_done(&self) -> Option<&str> {
+        self.client()?.not_done.as_deref()
+    }
+
+    pub(crate) fn has_siblings(&self) -> bool {
+        self.promise().is_some_and(|promise| promise.siblings)
+    }
+
+    pub(crate) fn programs(&self) -> Option<&Programs> {
+        self.info()?.programs.as_ref()
+    }
+
+    pub(crate) fn sites(&self) -> &[Vec<NodeId>] {
+        self.info().map_or(&[], |info| &info.sites)
+    }
+
+    pub(crate) fn bypasses(&self) -> &[String] {
+        self.info().map_or(&[], |info| &info.bypasses)
+    }
+
+    /// Returns the further addresses of `node` for clients, by name.
+    pub(crate) fn addresses_of(&self, node: &NodeId) -> Option<&BTreeMap<String, String>> {
+        self.info()?.addresses.get(node)
+    }
+
+    /// Whether the nodes send each other HTTP messages that faults can read.
+    pub(crate) fn carries_http(&self) -> bool {
+        self.info()
+            .is_some_and(|info| info.capabilities.links == LinkControl::Messages)
+    }
+
+    pub(crate) fn duplicates_are_requests(&self) -> bool {
+        self.info().is_some_and(StoreInfo::duplicates_are_requests)
+    }
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Subject {
@@ -43,11 +147,6 @@ impl StoreInfo {
 }
 
 impl Subject {
-    /// Only the built-in store has no description, because its mode says everything.
-    pub(crate) fn of(store: Option<&StoreInfo>) -> Subject {
-        store.map_or(BuiltIn, StoreInfo::subject)
-    }
-
     /// Whether the nodes report their logs, their votes and their lost writes, so that we need not infer those.
     pub(crate) fn shows_logs(self) -> bool {
         match self {

@@ -38,7 +38,7 @@ pub(crate) enum TimePace {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct TimeState {
+pub struct TimeState {
     /// How the time passes.
     pub(crate) pace: TimePace,
     /// The time of the cluster since its start, in microseconds.

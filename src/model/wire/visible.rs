@@ -1,8 +1,7 @@
 //! Which facts about its nodes a store shows. Tables and sentences leave out the others.
 
 use crate::base::types::{NodeId, Term};
-use crate::model::wire::store::StoreInfo;
-use crate::model::wire::subject::Subject;
+use crate::model::wire::subject::StoreUnderTest;
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Visible {
@@ -17,16 +16,16 @@ pub(crate) struct Visible {
 
 impl Visible {
     /// `store` is `None` for the built-in store, which shows everything.
-    pub(crate) fn of(store: Option<&StoreInfo>) -> Visible {
-        let all = Subject::of(store).shows_logs();
-        let client = store.and_then(StoreInfo::client);
+    pub(crate) fn of(store: &StoreUnderTest) -> Visible {
+        let all = store.subject().shows_logs();
+        let client = store.client();
         Visible {
             roles: client.map_or(all, |client| client.leaders),
             terms: client.map_or(all, |client| client.terms),
             keys: client.map_or(all, |client| client.scan),
             logs: all,
             operations: all || client.is_some(),
-            sites: Subject::of(store).has_sites(),
+            sites: store.subject().has_sites(),
         }
     }
 

@@ -154,7 +154,7 @@ impl Judge<'_> {
     }
 
     fn needs_all_nodes(&self) -> bool {
-        self.store.is_none() && self.plan.mode.replication == Replication::Sync
+        self.store.is_built_in() && self.plan.mode.replication == Replication::Sync
     }
 
     /// Other faults, such as those of a single link, block `sync` too. They do not show that a node was away.
@@ -359,6 +359,7 @@ mod tests {
     use crate::check::history::{Call, Completion};
     use crate::model::faults::{DiskDamage, Fault};
     use crate::model::plan::AdminOperation;
+    use crate::model::wire::subject::StoreUnderTest;
     use crate::trials::chaos::verdict::tests::plan;
     use crate::trials::harness::recorded_run::{RecordedFault, TimedEvent};
 
@@ -401,7 +402,7 @@ mod tests {
     fn judged(replication: Replication, run: &RecordedRun) -> Finding {
         let mut plan = plan();
         plan.mode.replication = replication;
-        Judge::new(&plan, None).availability(run)
+        Judge::new(&plan, &StoreUnderTest::BuiltIn).availability(run)
     }
 
     #[test]

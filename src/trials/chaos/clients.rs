@@ -279,10 +279,7 @@ impl Client {
             result,
             OperationResult::Refused(_) | OperationResult::Rejected(_)
         );
-        let has_list = self
-            .driver
-            .store()
-            .is_some_and(|store| store.not_done().is_some());
+        let has_list = self.driver.store().not_done().is_some();
 
         is_write && is_refused && has_list
     }

@@ -10,6 +10,7 @@ use crate::base::error_code::ErrorCode;
 use crate::client::control::{ControlClient, ControlError};
 use crate::model::wire::messages::Traffic;
 use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::subject::Subject;
 use crate::trials::chaos::trial::PlannedRun;
 use crate::trials::harness::condition::NOT_COMPARED;
@@ -75,7 +76,7 @@ impl CommandEvidence<'_> {
 
         // On an engine, settling has compared only the keys of our own clients.
         let has_settled = state.not_converged.is_none() && state.not_observed.is_none();
-        if let Some(store) = &self.planned.store
+        if let StoreUnderTest::Other(store) = &self.planned.store
             && !store.subject().is_judged_by_command()
             && has_settled
         {

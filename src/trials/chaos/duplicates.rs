@@ -5,7 +5,7 @@
 //! duplicate only what the leader sends. If the user names the fault, a violation comes with a [`doubt`].
 
 use crate::base::event::event_text::{Lang, say};
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 
 /// Why the default faults have no duplicates on a store whose leader is unknown.
 pub(super) const NO_ROLES: &str = "the nodes report no leader, so a duplicate could repeat a \
@@ -23,8 +23,8 @@ pub(crate) enum Duplicates {
 
 impl Duplicates {
     /// `names_faults`: the user gave `--faults`.
-    pub(crate) fn of(store: Option<&StoreInfo>, names_faults: bool) -> Duplicates {
-        if !store.is_some_and(StoreInfo::duplicates_are_requests) {
+    pub(crate) fn of(store: &StoreUnderTest, names_faults: bool) -> Duplicates {
+        if !store.duplicates_are_requests() {
             Duplicates::Harmless
         } else if names_faults {
             Duplicates::AnyRequest

@@ -10,6 +10,7 @@ use crate::base::types::Replication;
 use crate::model::plan::Expect;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::Promise;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::trials::chaos::losses::{Losses, final_history};
 use crate::trials::chaos::run_facts::{describe_write, has_lost_disks};
 use crate::trials::chaos::verdict::Judge;
@@ -116,7 +117,7 @@ impl Judge<'_> {
     }
 
     fn why_not_compared(&self, run: &RecordedRun) -> Option<Finding> {
-        if let Some(store) = self.store
+        if let StoreUnderTest::Other(store) = self.store
             && !store.offered_reads().contains(&Consistency::Local)
         {
             let why = "the store client cannot read a single node's data";
@@ -171,7 +172,7 @@ impl Judge<'_> {
 
     /// Where the promise allows losses, our own nodes must have reported them.
     fn assess_allowed_losses(&self, run: &RecordedRun, losses: &Losses, record: &mut Record) {
-        if self.store.is_none()
+        if self.store.is_built_in()
             && self.plan.mode.replication == Replication::Sync
             && has_lost_disks(run)
         {
@@ -209,7 +210,7 @@ impl Judge<'_> {
     }
 
     fn why_losses_unobserved(&self, run: &RecordedRun) -> Option<String> {
-        if self.store.is_some()
+        if !self.store.is_built_in()
             && let Some(why) = describe_unread_keys(run)
         {
             return Some(why);

@@ -86,9 +86,10 @@ fn assert_verdict(
     expected: &str,
 ) -> Vec<Claim> {
     let plan = Plan { expect, ..plan() };
+    let store = store.clone().into();
     let judge = Judge {
         consistency: Some(Consistency::Local),
-        ..Judge::new(&plan, Some(store))
+        ..Judge::new(&plan, &store)
     };
     let record = judge.assess_chaos(run, &judge.losses(run), &measure(run));
     let verdict = match record.verdict() {
@@ -207,7 +208,7 @@ fn leader_that_no_node_replaces_is_named_as_an_untested_failover() {
     run.schedule_end = 5_000;
     let untested = |run: &RecordedRun| {
         let mut record = Record::default();
-        Judge::new(&plan, Some(&store)).assess_faults(run, &mut record);
+        Judge::new(&plan, &store.clone().into()).assess_faults(run, &mut record);
         record.gaps().first().map(|gap| gap.claim)
     };
     run.events = vec![leads(1, 0)];
@@ -287,7 +288,7 @@ fn loss_among_three_leaders_names_the_successor_of_its_own() {
         leader: NodeId::nth(2),
         incarnation: 0,
     });
-    let losses = Judge::new(&plan(), Some(&store())).losses(&run);
+    let losses = Judge::new(&plan(), &store().into()).losses(&run);
     assert_eq!(
         explain_losses(&run, &losses)[0].to_string(),
         "1 lost: node-2 acknowledged it at 1.000 s, during fault 1 (split); node-3 took over"
@@ -311,7 +312,7 @@ fn loss_at_a_fixed_leader_names_its_kill_and_not_the_fault_during_the_write() {
     };
     run.faults
         .push(RecordedFault::new(2, kill, "kill".to_owned(), 2_000_000));
-    let losses = Judge::new(&plan(), Some(&store())).losses(&run);
+    let losses = Judge::new(&plan(), &store().into()).losses(&run);
     assert_eq!(
         explain_losses(&run, &losses)[0].to_string(),
         "1 lost: node-1 acknowledged it at 1.000 s, before fault 2 (kill); afterwards node-1 was \

@@ -154,7 +154,7 @@ struct Scheduler<'a> {
 
 impl<'a> Scheduler<'a> {
     fn new(options: &'a ChaosOptions, seed: u64, store: StoreOptions) -> Scheduler<'a> {
-        let subject = Subject::of(store.store);
+        let subject = store.store.subject();
         let quiet = (options.time / 8).min(MAX_QUIET);
 
         let mut timeout = options.election_timeout.as_micros() as Micros;

@@ -15,6 +15,7 @@ use crate::base::event::Event;
 use crate::base::types::{LeaderTerm, NodeId, Term};
 use crate::model::plan::{Expect, Plan};
 use crate::model::wire::store::{Promise, StoreInfo};
+use crate::model::wire::subject::StoreUnderTest;
 use crate::trials::chaos::final_log::leader_term;
 use crate::trials::chaos::node_states::{self, Overlap};
 use crate::trials::chaos::run_facts::{
@@ -30,13 +31,13 @@ impl Judge<'_> {
     pub(super) fn assess_leaders(&self, promise: &Promise, run: &RecordedRun, record: &mut Record) {
         if self.demands_one_leader(promise) {
             self.add_part(promise, Claim::OneLeader, self.one_leader(run), record);
-        } else if self.store.is_none() && promise.one_leader_per_term {
+        } else if self.store.is_built_in() && promise.one_leader_per_term {
             record.add(Claim::OneLeader, Role::Invariant, self.one_leader(run));
         }
     }
 
     fn one_leader(&self, run: &RecordedRun) -> Finding {
-        if let Some(store) = self.store
+        if let StoreUnderTest::Other(store) = self.store
             && let Some(not_shown) = why_terms_prove_nothing(store, run)
         {
             return not_shown;
@@ -51,8 +52,8 @@ impl Judge<'_> {
             self.store,
         ) {
             (Some(evidence), _) => Finding::Held(evidence),
-            (None, Some(_)) => Finding::unobserved("no probe saw a leader"),
-            (None, None) => Finding::untested("no node ever led"),
+            (None, StoreUnderTest::Other(_)) => Finding::unobserved("no probe saw a leader"),
+            (None, StoreUnderTest::BuiltIn) => Finding::untested("no node ever led"),
         };
 
         if self.plan.expect == Expect::OneLeader {
@@ -67,7 +68,7 @@ impl Judge<'_> {
         let timed = self.in_node_time(run);
         let overlap = check_overlap(self.plan, &timed);
 
-        if self.store.is_some() {
+        if !self.store.is_built_in() {
             return match overlap {
                 Some(overlap) => Finding::unobserved(format!(
                     "it seems that {}, but a node that fails its probes keeps its last role",
@@ -259,7 +260,7 @@ mod tests {
             expect: Expect::OneLeader,
             ..plan()
         };
-        let judge = Judge::new(&plan, None);
+        let judge = Judge::new(&plan, &StoreUnderTest::BuiltIn);
 
         let mut run = RecordedRun::default();
         assert_eq!(judge.one_leader(&run).cause(), Some(Cause::Untested));

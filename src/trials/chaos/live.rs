@@ -17,7 +17,7 @@ use crate::base::value::Key;
 use crate::client::control::ControlClient;
 use crate::model::plan::history_check::FINAL_READER;
 use crate::model::plan::{Expect, Micros, Plan, PlanStep, TimedStep};
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::trials::chaos::client_schedule::ClientSchedule;
 use crate::trials::chaos::clients::{self, RESPONSE_TIMEOUT, Workload};
 use crate::trials::chaos::nemesis::Nemesis;
@@ -150,7 +150,10 @@ impl LiveRun {
             return;
         }
 
-        let limit = driver.store().map(|store| store.timers.settle_ms / 1000);
+        let limit = driver
+            .store()
+            .timers()
+            .map(|timers| timers.settle_ms / 1000);
         let limit = limit.map(|seconds| format!(" (this can take {seconds} s)"));
         (self.log)(&format!(
             "all faults are healed; waiting until the cluster settles{}",
@@ -301,8 +304,8 @@ fn note_panic(ended: Result<(), JoinError>, workload: &Workload) {
 }
 
 /// A client of an engine waits for about one failover.
-fn response_timeout(store: Option<&StoreInfo>) -> Duration {
-    let failover = store.map_or(Duration::ZERO, StoreInfo::failover);
+fn response_timeout(store: &StoreUnderTest) -> Duration {
+    let failover = Duration::from_millis(store.timers().unwrap_or_default().failover_ms);
     failover.clamp(RESPONSE_TIMEOUT, MAX_RESPONSE_TIMEOUT)
 }
 

@@ -14,6 +14,7 @@
 use crate::base::event::event_text::{Lang, say};
 use crate::check::history::Completion;
 use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::trials::chaos::reach::affects_links;
 use crate::trials::chaos::run_facts::has_crash;
 use crate::trials::chaos::verdict::Judge;
@@ -23,7 +24,8 @@ use crate::trials::record::{BrokenPromise, Claim, Record};
 impl Judge<'_> {
     /// Whether connections of a user's nodes opened during a cut, and may explain a failure of `run`.
     pub(crate) fn has_doubtful_openings(&self, run: &RecordedRun) -> bool {
-        let has_openings = self.store.is_some_and(|store| store.opened_in_cuts > 0);
+        let has_openings =
+            matches!(self.store, StoreUnderTest::Other(store) if store.opened_in_cuts > 0);
         has_openings && self.subject().is_users_program() && !has_crash(run)
     }
 
@@ -82,7 +84,11 @@ pub(crate) fn describe_doubt(store: &StoreInfo, lang: Lang) -> String {
         qu'un vrai réseau ne permet pas"
     );
 
-    match store.network() {
+    match store
+        .programs
+        .as_ref()
+        .and_then(|programs| programs.network)
+    {
         Some(_) => say!(
             lang,
             "{cause}; for a verdict, judge the project with --network private (only on Linux)",

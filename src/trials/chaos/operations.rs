@@ -16,7 +16,7 @@ use crate::model::plan::{
     ClientCall, Expect, Micros, NodeIndex, PlanStep, ReadConsistency, TimedStep,
 };
 use crate::model::wire::data::Consistency;
-use crate::model::wire::store::{ClientCapabilities, StoreInfo};
+use crate::model::wire::store::ClientCapabilities;
 use crate::trials::chaos::plan_generator::ChaosOptions;
 use crate::trials::chaos::store_plan::StoreOptions;
 
@@ -71,7 +71,7 @@ impl Generator<'_> {
         let mut client = self.rng.below(self.options.clients as u64) as u16;
         let mut call = self.draw_call();
 
-        if let Some(offered) = self.store.store.and_then(StoreInfo::client) {
+        if let Some(offered) = self.store.store.client() {
             call = self.fit_to_engine(call, offered);
             if call.reading().is_some() && self.rng.chance(READER_SHARE) {
                 client = self.draw_reader();

@@ -9,7 +9,7 @@ use crate::base::types::{Mode, RaftOptions};
 use crate::model::faults::target::Target;
 use crate::model::plan::PlanStep;
 use crate::model::plan::{Expect, FaultKind, Finale, Intensity, Micros, Plan, Scale};
-use crate::model::wire::subject::Subject;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::trials::chaos::fault_schedule::{restarts_processes, schedule_faults};
 use crate::trials::chaos::operations::draw_operations;
 use crate::trials::chaos::store_plan::{self, LeftOut, PlanRefusal, StoreOptions, StorePlan};
@@ -58,8 +58,8 @@ pub(crate) fn for_store(
         .retain(|kind| left_out.iter().all(|other| other.kind != *kind));
 
     let mut notes = match store.store {
-        Some(engine) => store_plan::adapt(&mut options, engine),
-        None => Vec::new(),
+        StoreUnderTest::Other(engine) => store_plan::adapt(&mut options, engine),
+        StoreUnderTest::BuiltIn => Vec::new(),
     };
 
     // Without a target, no fault is possible.
@@ -80,7 +80,7 @@ pub(crate) fn for_store(
     }
 
     let wants_quick_restart =
-        restarts_processes(Subject::of(store.store)) && options.faults.contains(&FaultKind::Crash);
+        restarts_processes(store.store.subject()) && options.faults.contains(&FaultKind::Crash);
     if wants_quick_restart && !plan.steps.iter().any(|step| plan.is_quick_restart(step)) {
         notes.push(NO_QUICK_RESTART.to_owned());
     }
@@ -97,7 +97,7 @@ pub(super) fn generate(options: &ChaosOptions, seed: u64, store: StoreOptions) -
     let operations = draw_operations(options, seed, store);
 
     // Each node of an engine has one more client, which only reads.
-    let is_engine = Subject::of(store.store).is_behind_gateway();
+    let is_engine = store.store.subject().is_behind_gateway();
     let readers = if is_engine { options.nodes } else { 0 };
 
     Plan {

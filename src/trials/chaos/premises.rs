@@ -10,6 +10,7 @@ use crate::base::types::NodeId;
 use crate::model::faults::{Direction, Fault};
 use crate::model::plan::Micros;
 use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::subject::Subject;
 use crate::trials::chaos::measures::{Measures, OutsideFaults};
 use crate::trials::chaos::reach::describe_openings_in_cuts;
@@ -27,7 +28,7 @@ const MIN_PERCENT_OF_ENGINE: usize = 10;
 impl Judge<'_> {
     /// Adds what the proxy has found out about the network between the nodes. A bypass puts each violation in doubt.
     pub(super) fn assess_network(&self, record: &mut Record) {
-        let Some(store) = self.store else {
+        let StoreUnderTest::Other(store) = self.store else {
             return;
         };
 
@@ -58,7 +59,7 @@ impl Judge<'_> {
         let why = "no fault took effect: there was nothing to survive";
         record.require(Claim::Faults, Finding::held_if(faults, why));
 
-        if let Some(store) = self.store
+        if let StoreUnderTest::Other(store) = self.store
             && !self.subject().is_in_process()
             && !self.subject().is_judged_by_command()
             && let Some(why) = why_failover_untested(store, run)

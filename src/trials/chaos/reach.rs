@@ -7,6 +7,7 @@ use crate::base::event::event_text::{Lang, say};
 use crate::client::control::{ControlClient, ControlError};
 use crate::model::faults::Fault;
 use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::trials::harness::recorded_run::{RecordedAction, RecordedFault, RecordedRun};
 
 /// Says that faults have missed these connections or processes; `None` without any.
@@ -56,9 +57,9 @@ pub(crate) async fn store_after(
     control: &ControlClient,
     run: &RecordedRun,
     lang: Lang,
-) -> Result<Option<StoreInfo>, ControlError> {
-    let Some(mut store) = control.store().await? else {
-        return Ok(None);
+) -> Result<StoreUnderTest, ControlError> {
+    let StoreUnderTest::Other(mut store) = control.store().await? else {
+        return Ok(StoreUnderTest::BuiltIn);
     };
 
     // The check for bypasses sees only TCP connections that last. A silent proxy reveals the other kinds.
@@ -69,7 +70,7 @@ pub(crate) async fn store_after(
             store.bypasses.push(describe_silent_proxy(lang));
         }
     }
-    Ok(Some(store))
+    Ok(StoreUnderTest::Other(store))
 }
 
 fn describe_silent_proxy(lang: Lang) -> String {

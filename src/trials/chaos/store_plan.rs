@@ -15,6 +15,7 @@ use crate::model::faults::{DiskDamage, Fault, LinkFault};
 use crate::model::plan::{FaultKind, Plan};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::subject::Subject;
 use crate::trials::chaos::duplicates::{self, Duplicates};
 use crate::trials::chaos::plan_generator::ChaosOptions;
@@ -29,10 +30,9 @@ const MIN_FAILOVER: Duration = Duration::from_millis(300);
 const MIN_FAILOVERS_PER_RUN: u64 = 4;
 
 /// What decides a plan besides [`ChaosOptions`].
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy)]
 pub(crate) struct StoreOptions<'a> {
-    /// `None`: the built-in store.
-    pub(crate) store: Option<&'a StoreInfo>,
+    pub(crate) store: &'a StoreUnderTest,
     /// The level of all reads. `None`: the expectation decides.
     pub(crate) consistency: Option<Consistency>,
     /// Whether the user chose the faults, so that at least one of them must be possible.
@@ -68,6 +68,17 @@ pub(crate) struct PlanRefusal {
     pub(crate) hint: String,
 }
 
+#[cfg(test)]
+impl Default for StoreOptions<'_> {
+    fn default() -> Self {
+        StoreOptions {
+            store: &StoreUnderTest::BuiltIn,
+            consistency: None,
+            names_faults: false,
+        }
+    }
+}
+
 impl StoreOptions<'_> {
     pub(crate) fn duplicates(&self) -> Duplicates {
         Duplicates::of(self.store, self.names_faults)
@@ -77,19 +88,21 @@ impl StoreOptions<'_> {
     pub(super) fn reads(&self, options: &ChaosOptions) -> &[Consistency] {
         use Consistency::{Leader, Linearizable, Local};
         match self.store {
-            Some(store) => store.client().map_or(&[], |client| &client.reads),
-            None if options.mode.is_linearizable() => &[Local, Leader, Linearizable],
-            None => &[Local, Leader],
+            StoreUnderTest::Other(store) => store.client().map_or(&[], |client| &client.reads),
+            StoreUnderTest::BuiltIn if options.mode.is_linearizable() => {
+                &[Local, Leader, Linearizable]
+            }
+            StoreUnderTest::BuiltIn => &[Local, Leader],
         }
     }
 
     /// Refuses clients or reads that the store cannot have.
     pub(super) fn check_workload(&self, options: &ChaosOptions) -> Result<(), PlanRefusal> {
-        let subject = Subject::of(self.store);
+        let subject = self.store.subject();
         let reads = self.reads(options);
         let name = match self.store {
-            Some(store) => store.engine.clone(),
-            None => options.mode.to_string(),
+            StoreUnderTest::Other(store) => store.engine.clone(),
+            StoreUnderTest::BuiltIn => options.mode.to_string(),
         };
 
         if reads.is_empty() && options.clients > 0 {
@@ -169,7 +182,7 @@ impl StoreOptions<'_> {
         let needs_peer = matches!(
             kind,
             Partition | Delay | Drop | Duplicate | Reorder | Membership
-        ) && !Subject::of(self.store).faults_only_connections();
+        ) && !self.store.subject().faults_only_connections();
         if needs_peer && options.nodes == 1 && !self.can_grow(options) {
             return Some("the cluster has only one node");
         }
@@ -178,7 +191,9 @@ impl StoreOptions<'_> {
 
     /// Returns why no cluster of this store can have faults of `kind`, whatever its size.
     fn refusal_of_store(&self, kind: FaultKind) -> Option<&str> {
-        let store = self.store?;
+        let StoreUnderTest::Other(store) = self.store else {
+            return None;
+        };
         if let Some(why) = refusal_of_kind(store, kind) {
             return Some(why);
         }
@@ -193,7 +208,7 @@ impl StoreOptions<'_> {
 
     /// Only the built-in store can get more nodes during a run.
     fn can_grow(&self, options: &ChaosOptions) -> bool {
-        self.store.is_none() && options.faults.contains(&FaultKind::Membership)
+        self.store.is_built_in() && options.faults.contains(&FaultKind::Membership)
     }
 
     /// Removes the targets that no node of this cluster can be. If none remains, returns why no fault is possible.
@@ -203,7 +218,7 @@ impl StoreOptions<'_> {
         }
 
         let first = options.targets.first()?.clone();
-        let leaders = self.store.map_or(1, |store| store.sites.len().max(1));
+        let leaders = self.store.sites().len().max(1);
         options.targets.retain(|target| match target {
             Target::Follower => options.nodes > leaders,
             Target::Minority => options.nodes >= 3,
@@ -229,7 +244,7 @@ pub(super) fn adapt_fault(fault: &mut Fault, store: StoreOptions) {
             fault.spares_leader = store.duplicates() == Duplicates::FromLeader;
         }
         Fault::Client { fault, .. } if fault.cut => {
-            fault.outage = Subject::of(store.store).faults_only_connections();
+            fault.outage = store.store.subject().faults_only_connections();
         }
         _ => {}
     }
@@ -356,9 +371,9 @@ mod tests {
         }
     }
 
-    fn on(store: &StoreInfo) -> StoreOptions<'_> {
+    fn on(store: &StoreInfo) -> StoreOptions<'static> {
         StoreOptions {
-            store: Some(store),
+            store: Box::leak(Box::new(store.clone().into())),
             ..StoreOptions::default()
         }
     }
@@ -501,10 +516,7 @@ mod tests {
                 rate: 1,
                 ..options(&FaultKind::ALL[..9], &Target::ROLES)
             };
-            let store = StoreOptions {
-                store,
-                ..StoreOptions::default()
-            };
+            let store = store.map_or_else(StoreOptions::default, on);
             for seed in 0..50 {
                 for fault in faults(&for_store(&options, seed, store).unwrap().plan) {
                     let text = serde_json::to_string(fault).unwrap();

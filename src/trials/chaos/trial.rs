@@ -21,7 +21,7 @@ use crate::base::event::event_text::Lang;
 use crate::client::control::ControlClient;
 use crate::model::plan::{Plan, TimedStep};
 use crate::model::wire::data::Consistency;
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::subject::Subject;
 use crate::os::process::describe_exit;
 use crate::trials::chaos::command::{CommandEvidence, TrafficSamples};
@@ -42,7 +42,7 @@ use crate::trials::record::{BrokenPromise, Claim, Evidence, Finding, Record, Rol
 
 pub(crate) struct PlannedRun {
     pub(crate) plan: Arc<Plan>,
-    pub(crate) store: Option<StoreInfo>,
+    pub(crate) store: StoreUnderTest,
     pub(crate) left_out: Vec<LeftOut>,
     /// Whether chaos has clients of its own, whose history can carry a verdict.
     pub(crate) has_clients: bool,
@@ -79,13 +79,13 @@ pub(crate) struct ChaosResult {
 
 impl PlannedRun {
     pub(crate) fn subject(&self) -> Subject {
-        Subject::of(self.store.as_ref())
+        self.store.subject()
     }
 
     pub(crate) fn judge(&self) -> Judge<'_> {
         Judge {
             consistency: self.consistency,
-            ..Judge::new(&self.plan, self.store.as_ref())
+            ..Judge::new(&self.plan, &self.store)
         }
     }
 
@@ -162,13 +162,13 @@ impl PlannedRun {
 
     /// Adds to the description of an engine what the run has revealed: bypasses, and a doubt about its replication.
     async fn examine_store(&mut self, control: &ControlClient, run: &mut RecordedRun) {
-        let Some(store) = &mut self.store else {
+        let StoreUnderTest::Other(store) = &mut self.store else {
             return;
         };
         // The proxy sees bytes, and counts no messages.
         run.messages = None;
 
-        if let Ok(Some(latest)) = store_after(control, run, Lang::En).await {
+        if let Ok(StoreUnderTest::Other(latest)) = store_after(control, run, Lang::En).await {
             *store = latest;
         } else {
             let why = "the control server does not answer".to_owned();
@@ -266,7 +266,8 @@ impl PlannedRun {
     /// reasons. Returns whether it has, so that the caller can repeat the run.
     fn doubt_openings(&self, run: &RecordedRun, record: &mut Record) -> bool {
         let judge = self.judge();
-        let (Some(store), Some((_, seen))) = (&self.store, record.failure()) else {
+        let (StoreUnderTest::Other(store), Some((_, seen))) = (&self.store, record.failure())
+        else {
             return false;
         };
         if !judge.has_doubtful_openings(run) {

@@ -23,6 +23,7 @@ use crate::check::history::Completion;
 use crate::model::plan::{Expect, Plan};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::{Promise, StoreInfo};
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::subject::Subject;
 use crate::trials::chaos::leaders::why_terms_prove_nothing;
 use crate::trials::chaos::losses::{
@@ -45,14 +46,16 @@ pub const JUDGING_TIMEOUT: Duration = Duration::from_secs(60);
 /// Judges a run on the built-in store. A run without a violation counts as unknown if it is too
 /// uneventful to prove anything.
 pub fn judge(plan: &Plan, run: &RecordedRun, losses: &Losses, measures: &Measures) -> Verdict {
-    let record = Judge::new(plan, None).assess_chaos(run, losses, measures);
+    let record = Judge::new(plan, &StoreUnderTest::BuiltIn).assess_chaos(run, losses, measures);
     record.verdict()
 }
 
 /// Judges a run on the built-in store that needs no fault and no load. It must only have tested a promise that its
 /// plan names.
 pub fn judge_observations(plan: &Plan, run: &RecordedRun, losses: &Losses) -> Verdict {
-    Judge::new(plan, None).assess(run, losses).verdict()
+    Judge::new(plan, &StoreUnderTest::BuiltIn)
+        .assess(run, losses)
+        .verdict()
 }
 
 /// Judges runs on any store.
@@ -60,7 +63,7 @@ pub fn judge_observations(plan: &Plan, run: &RecordedRun, losses: &Losses) -> Ve
 pub(crate) struct Judge<'a> {
     pub(crate) plan: &'a Plan,
     /// As fetched after the run, so that it names all bypasses. `None`: the built-in store.
-    pub(crate) store: Option<&'a StoreInfo>,
+    pub(crate) store: &'a StoreUnderTest,
     /// The reads that the user chose. An expectation other than the promise covers them, however weak they are.
     pub(crate) consistency: Option<Consistency>,
     /// `None` for `chaos`.
@@ -76,7 +79,7 @@ pub(crate) struct ScenarioFacts<'a> {
 }
 
 impl<'a> Judge<'a> {
-    pub(crate) fn new(plan: &'a Plan, store: Option<&'a StoreInfo>) -> Judge<'a> {
+    pub(crate) fn new(plan: &'a Plan, store: &'a StoreUnderTest) -> Judge<'a> {
         Judge {
             plan,
             store,
@@ -86,7 +89,7 @@ impl<'a> Judge<'a> {
     }
 
     pub(crate) fn subject(&self) -> Subject {
-        Subject::of(self.store)
+        self.store.subject()
     }
 
     /// Finds the lost writes. What probes report about an engine is no proof, so only its history counts.
@@ -160,7 +163,7 @@ impl<'a> Judge<'a> {
         self.assess_ending(promise, run, losses, &mut record);
         self.assess_availability(run, &mut record);
 
-        if let Some(store) = self.store
+        if let StoreUnderTest::Other(store) = self.store
             && !self.is_named()
             && main_part(promise).is_none()
         {
@@ -217,7 +220,7 @@ impl<'a> Judge<'a> {
     /// Under `not-done`, a user lists the responses after which a write certainly had no effect. That list may be
     /// wrong, so this adds a note to a violation that disappears if such writes may have happened.
     fn note_dependence_on_not_done(&self, run: &RecordedRun, record: &mut Record) {
-        let Some(place) = self.store.and_then(StoreInfo::not_done) else {
+        let Some(place) = self.store.not_done() else {
             return;
         };
         if record.failure().is_none() {
@@ -236,13 +239,13 @@ impl<'a> Judge<'a> {
 
     /// Names the connections and processes that the faults have missed, if there are any.
     pub(crate) fn bypass(&self) -> Option<String> {
-        describe_bypasses(&self.store?.bypasses, Lang::En)
+        describe_bypasses(self.store.bypasses(), Lang::En)
     }
 
     pub(crate) fn promise(&self, run: &RecordedRun) -> Promise {
         match self.store {
-            Some(store) => store.promise.clone(),
-            None => self.plan.mode.promise(has_lost_disks(run)),
+            StoreUnderTest::Other(store) => store.promise.clone(),
+            StoreUnderTest::BuiltIn => self.plan.mode.promise(has_lost_disks(run)),
         }
     }
 
@@ -273,7 +276,7 @@ impl<'a> Judge<'a> {
 
     /// Whether a run that cannot show all that is expected may still find a violation.
     pub(crate) fn can_fail(&self) -> bool {
-        let Some(store) = self.store else {
+        let StoreUnderTest::Other(store) = self.store else {
             return true;
         };
 

@@ -63,7 +63,7 @@ pub(crate) async fn measure(
         ..SiteFindings::default()
     };
     let driver = scenario::connect(control.clone(), setup).await?;
-    let sends_context = driver.store().is_some_and(|store| store.promise.siblings);
+    let sends_context = driver.store().has_siblings();
     let writes = Load::Put { sends_context };
     load::measure(&control, time, &mut findings.put, writes).await?;
     let observed = settle(&driver, &[])

@@ -8,7 +8,7 @@ use crate::model::faults::{DiskDamage, Fault};
 use crate::model::plan::{AdminOperation, Micros};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::outcome::Outcome;
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::subject::Subject;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::live::LiveDriver;
@@ -104,12 +104,12 @@ pub(crate) struct FaultHandle {
 /// same time.
 pub(crate) trait ClusterDriver {
     /// Returns what the store offered when the driver connected; `None` for the built-in store.
-    fn store(&self) -> Option<&StoreInfo> {
-        None
+    fn store(&self) -> &StoreUnderTest {
+        &StoreUnderTest::BuiltIn
     }
 
     fn subject(&self) -> Subject {
-        Subject::of(self.store())
+        self.store().subject()
     }
 
     /// Returns the driver if its nodes have ports and take concurrent clients.

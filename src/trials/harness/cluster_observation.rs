@@ -7,8 +7,7 @@ use crate::base::types::{EntryId, NodeId, Role, Term};
 use crate::client::cluster_status::is_unobserved;
 use crate::client::takeover;
 use crate::model::wire::control::{ClusterStatus, NodeRow, NodeState};
-use crate::model::wire::store::StoreInfo;
-use crate::model::wire::subject::Subject;
+use crate::model::wire::subject::StoreUnderTest;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ClusterObservation {
@@ -76,7 +75,7 @@ pub(crate) enum Liveness {
 
 impl From<&ClusterStatus> for ClusterObservation {
     fn from(status: &ClusterStatus) -> ClusterObservation {
-        ClusterObservation::of(status, None)
+        ClusterObservation::of(status, &StoreUnderTest::BuiltIn)
     }
 }
 
@@ -106,11 +105,11 @@ impl From<&NodeRow> for NodeObservation {
 
 impl ClusterObservation {
     /// `store` is `None` for the built-in store.
-    pub(crate) fn of(status: &ClusterStatus, store: Option<&StoreInfo>) -> ClusterObservation {
+    pub(crate) fn of(status: &ClusterStatus, store: &StoreUnderTest) -> ClusterObservation {
         let silent = status.members().filter(|row| is_unobserved(row, store));
         // Only the contract of a user's own program demands that followers report the leader's term.
-        let is_users = Subject::of(store).is_users_program();
-        let has_terms = store.and_then(StoreInfo::client).is_some_and(|it| it.terms);
+        let is_users = store.subject().is_users_program();
+        let has_terms = store.client().is_some_and(|it| it.terms);
         let shares_term = is_users && has_terms;
         let is_candidate =
             |row: &&NodeRow| (row.answer.as_ref()).is_some_and(|it| it.role == Role::Candidate);
@@ -127,12 +126,12 @@ impl ClusterObservation {
             silent: silent.map(|row| row.id.clone()).collect(),
             lost: status.lost.count,
             lacks_terms: is_users && !has_terms,
-            sites: store.map(|store| store.sites.clone()).unwrap_or_default(),
-            agreement: match store.map(StoreInfo::client) {
-                None => Agreement::LeaderAndTerm,
-                Some(Some(client)) if client.leaders && shares_term => Agreement::LeaderAndTerm,
-                Some(Some(client)) if client.leaders => Agreement::Leader,
-                Some(_) => Agreement::Nothing,
+            sites: store.sites().to_vec(),
+            agreement: match store.client() {
+                _ if store.is_built_in() => Agreement::LeaderAndTerm,
+                Some(client) if client.leaders && shares_term => Agreement::LeaderAndTerm,
+                Some(client) if client.leaders => Agreement::Leader,
+                _ => Agreement::Nothing,
             },
         }
     }

@@ -8,8 +8,7 @@ use crate::base::types::Role;
 use crate::client::cluster_status::{self, runs_separately};
 use crate::client::takeover;
 use crate::model::wire::control::{ClusterStatus, NodeRow, NodeState};
-use crate::model::wire::store::StoreInfo;
-use crate::model::wire::subject::Subject;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -105,7 +104,7 @@ impl Condition {
     pub(crate) fn unmet(
         conditions: &[Condition],
         status: &ClusterStatus,
-        store: Option<&StoreInfo>,
+        store: &StoreUnderTest,
         has_equal_data: bool,
     ) -> Option<String> {
         let holds = |condition: &Condition| match condition {
@@ -132,7 +131,7 @@ impl Condition {
         };
         let unmet = conditions.iter().filter(|condition| !holds(condition));
         let describe = |condition: &Condition| match condition {
-            Condition::Leader if Subject::of(store).has_sites() => {
+            Condition::Leader if store.subject().has_sites() => {
                 format!("leader ({SITE_LEADERS})")
             }
             Condition::Leader if takeover::successor(status).is_some() => {
@@ -150,8 +149,8 @@ impl Condition {
     }
 
     /// Names a running node that the condition covers, and that cannot be seen.
-    fn why_unobserved(&self, status: &ClusterStatus, store: Option<&StoreInfo>) -> Option<String> {
-        let subject = Subject::of(store);
+    fn why_unobserved(&self, status: &ClusterStatus, store: &StoreUnderTest) -> Option<String> {
+        let subject = store.subject();
         let silent = || cluster_status::why_unobserved(status.members(), store);
         match self {
             // A silent node that someone else runs is as likely paused or switched off.
@@ -179,9 +178,9 @@ pub(crate) fn with_cause(unmet: String, unread: Option<&String>) -> String {
     }
 }
 
-pub(crate) fn default_timeout(store: Option<&StoreInfo>) -> Duration {
+pub(crate) fn default_timeout(store: &StoreUnderTest) -> Duration {
     DEFAULT_TIMEOUT.max(Duration::from_millis(
-        store.map_or(0, |store| store.timers.settle_ms),
+        store.timers().unwrap_or_default().settle_ms,
     ))
 }
 

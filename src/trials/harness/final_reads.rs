@@ -8,7 +8,7 @@ use crate::base::value::{Key, MAX_KEY};
 use crate::check::history::Call;
 use crate::model::plan::{NodeIndex, ReadConsistency};
 use crate::model::wire::data::Consistency;
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::trials::harness::cluster_driver::{ClusterDriver, OperationKind, OperationResult};
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::recorded_run::RecordedOperation;
@@ -18,18 +18,12 @@ use crate::trials::harness::settle::{FinalReader, SettleError, poll_interval, se
 /// So many keys of an engine are read at once. A run on the built-in store has few keys, and reads them in turn.
 pub(super) const CONCURRENT_READS: usize = 8;
 
-impl StoreInfo {
-    pub(crate) fn offered_reads(&self) -> &[Consistency] {
-        self.client().map_or(&[], |client| &client.reads)
-    }
-}
-
 /// `mode` counts only for the built-in store.
-pub(crate) fn strongest_read(store: Option<&StoreInfo>, mode: Mode) -> Consistency {
+pub(crate) fn strongest_read(store: &StoreUnderTest, mode: Mode) -> Consistency {
     match store {
-        Some(store) => store.offered_reads().last().copied().unwrap_or_default(),
-        None if mode.is_linearizable() => Consistency::Linearizable,
-        None => Consistency::Leader,
+        StoreUnderTest::Other(_) => store.offered_reads().last().copied().unwrap_or_default(),
+        StoreUnderTest::BuiltIn if mode.is_linearizable() => Consistency::Linearizable,
+        StoreUnderTest::BuiltIn => Consistency::Leader,
     }
 }
 
@@ -66,7 +60,11 @@ pub(super) async fn read_all<D: ClusterDriver>(
     reader: FinalReader,
 ) -> Result<(), SettleError> {
     let strongest = strongest_read(driver.store(), mode);
-    let width = driver.store().map_or(1, |_| CONCURRENT_READS);
+    let width = if driver.store().is_built_in() {
+        1
+    } else {
+        CONCURRENT_READS
+    };
     let count = recorder.run.keys.len();
     let server = observed
         .leader()

@@ -19,7 +19,7 @@ use crate::model::plan::{AdminOperation, Micros};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::faults::{FaultRequest, HealRequest};
 use crate::model::wire::siblings;
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::trials::harness::cluster_driver::{
     ClusterDriver, FaultHandle, OperationKind, OperationResult, Precondition,
 };
@@ -41,7 +41,7 @@ pub enum LiveError {
 #[derive(Clone)]
 pub(crate) struct LiveDriver {
     pub(crate) observer: Arc<ClusterObserver>,
-    store: Option<Arc<StoreInfo>>,
+    store: Arc<StoreUnderTest>,
     /// The author of the faults, as the cluster shows it.
     issuer: &'static str,
     client: DataClient,
@@ -63,7 +63,7 @@ impl LiveDriver {
         let stop = CancellationToken::new();
         let driver = LiveDriver {
             observer: observer.clone(),
-            store: store.map(Arc::new),
+            store: Arc::new(store),
             issuer,
             client: DataClient::new(response_timeout)?,
             observer_client: DataClient::observer(Duration::from_secs(2))?,
@@ -86,8 +86,8 @@ impl LiveDriver {
 
     /// Returns a driver that makes no local reads, for nodes that may refuse them.
     pub(crate) fn with_linearizable_reads_only(mut self) -> LiveDriver {
-        let store = self.store.as_mut().map(Arc::make_mut);
-        if let Some(client) = store.and_then(|store| store.capabilities.client.as_mut())
+        if let StoreUnderTest::Other(store) = Arc::make_mut(&mut self.store)
+            && let Some(client) = &mut store.capabilities.client
             && client.reads.contains(&Consistency::Linearizable)
         {
             client.reads = vec![Consistency::Linearizable];
@@ -98,9 +98,9 @@ impl LiveDriver {
     fn url(&self, node: &NodeId) -> Option<String> {
         let nodes = self.observer.nodes();
         let node = nodes.into_iter().find(|other| other.id == *node)?;
-        Some(match self.store {
-            Some(_) => self.observer.control.gateway_url(&node.id),
-            None => node.url,
+        Some(match *self.store {
+            StoreUnderTest::Other(_) => self.observer.control.gateway_url(&node.id),
+            StoreUnderTest::BuiltIn => node.url,
         })
     }
 
@@ -224,8 +224,8 @@ fn failed(error: RequestError) -> OperationResult {
 }
 
 impl ClusterDriver for LiveDriver {
-    fn store(&self) -> Option<&StoreInfo> {
-        self.store.as_deref()
+    fn store(&self) -> &StoreUnderTest {
+        &self.store
     }
 
     fn live(&self) -> Option<&LiveDriver> {

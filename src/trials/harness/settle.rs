@@ -11,7 +11,7 @@ use crate::base::value::{Key, Value};
 use crate::model::faults::DiskDamage;
 use crate::model::plan::Micros;
 use crate::model::wire::data::Consistency;
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::trials::harness::cluster_driver::{
     ClusterDriver, OperationKind, OperationResult, Precondition,
 };
@@ -26,14 +26,18 @@ use crate::trials::harness::recorder::OperationRecorder;
 pub(crate) const SETTLE_TIMEOUT: Micros = 60_000_000;
 
 pub(super) fn settle_timeout(driver: &impl ClusterDriver) -> Micros {
-    driver.store().map_or(SETTLE_TIMEOUT, |store| {
-        store.timers.settle_ms.saturating_mul(1000)
+    driver.store().timers().map_or(SETTLE_TIMEOUT, |timers| {
+        timers.settle_ms.saturating_mul(1000)
     })
 }
 
 /// Each poll of an engine probes all its processes.
 pub(super) fn poll_interval(driver: &impl ClusterDriver) -> Micros {
-    driver.store().map_or(5_000, |_| 50_000)
+    if driver.store().is_built_in() {
+        5_000
+    } else {
+        50_000
+    }
 }
 
 /// Why the final state of a run is not as it should be.
@@ -256,11 +260,9 @@ async fn settle_and_read<D: ClusterDriver>(
     mode: Mode,
     mut reader: FinalReader,
 ) -> Result<(), SettleError> {
-    let offers = |level| {
-        driver
-            .store()
-            .map(StoreInfo::offered_reads)
-            .map(|reads| reads.contains(&level))
+    let offers = |level| match driver.store() {
+        StoreUnderTest::BuiltIn => None,
+        StoreUnderTest::Other(store) => Some(store.offered_reads().contains(&level)),
     };
     // An engine shows no logs, so its nodes must return equal values instead.
     let compared = match offers(Consistency::Local) {

@@ -16,7 +16,7 @@ use crate::hosts::cluster::StartError;
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::wire::control::ClusterStatus;
 use crate::model::wire::log::LogPosition;
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::visible::Visible;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 
@@ -32,7 +32,7 @@ pub(crate) fn poll_interval(began: tokio::time::Instant) -> Duration {
 }
 
 /// Whether all nodes that answer follow one leader, as far as the store shows that.
-pub(crate) fn is_ready(status: &ClusterStatus, store: Option<&StoreInfo>) -> bool {
+pub(crate) fn is_ready(status: &ClusterStatus, store: &StoreUnderTest) -> bool {
     let observed = ClusterObservation::of(status, store);
     match Visible::of(store).roles {
         true => observed.settled_leader().is_some(),
@@ -41,8 +41,14 @@ pub(crate) fn is_ready(status: &ClusterStatus, store: Option<&StoreInfo>) -> boo
 }
 
 /// Returns how long a user's own programs take to elect a leader; `None` for any other store.
-pub(crate) fn own_failover(store: Option<&StoreInfo>) -> Option<Duration> {
-    let store = store.filter(|it| it.subject().is_users_program())?;
+pub(crate) fn own_failover(store: &StoreUnderTest) -> Option<Duration> {
+    let StoreUnderTest::Other(store) = store else {
+        return None;
+    };
+    if !store.subject().is_users_program() {
+        return None;
+    }
+
     store.client().map(|_| store.failover())
 }
 

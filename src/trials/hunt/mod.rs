@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use crate::base::event::Event;
 use crate::base::event::event_text::Lang;
 use crate::base::rng::Rng;
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::visible::Visible;
 use crate::trials::chaos::reach::{describe_bypasses, store_after};
 use crate::trials::chaos::replication::find_doubt;
@@ -33,8 +33,7 @@ use crate::trials::scenario::{PlayedScenario, Scenario, Setup, plan, play_live};
 pub(crate) struct Hunt<'a> {
     /// The keys of a scenario that describe the promise and the cluster.
     pub(crate) head: String,
-    /// `None`: the built-in store.
-    pub(crate) store: Option<StoreInfo>,
+    pub(crate) store: StoreUnderTest,
     pub(crate) nodes: usize,
     pub(crate) failover: Duration,
     pub(crate) seed: u64,
@@ -97,8 +96,8 @@ impl Hunt<'_> {
     fn parse(&self, text: &str) -> Result<Scenario, Unplayable> {
         let source = ScenarioSource::parse(text)?;
         match &self.store {
-            Some(store) => source.for_store(store),
-            None => Ok(source.for_built_in(None)?),
+            StoreUnderTest::Other(store) => source.for_store(store),
+            StoreUnderTest::BuiltIn => Ok(source.for_built_in(None)?),
         }
     }
 
@@ -113,17 +112,19 @@ impl Hunt<'_> {
         let schedule = shape.draw(&mut Rng::new(self.seed), Some(self.failover));
         let Unplayable { error, lack } = self.parse(&self.text(&schedule, 1)).err()?;
         // The advice for the author of a scenario does not help here.
-        let lack = lack.zip(self.store.as_ref());
-        Some(lack.map_or(error.message, |(lack, store)| lack.describe(store)))
+        match (lack, &self.store) {
+            (Some(lack), StoreUnderTest::Other(store)) => Some(lack.describe(store)),
+            _ => Some(error.message),
+        }
     }
 
     fn has_fixed_leader(&self) -> bool {
-        self.store.as_ref().is_some_and(StoreInfo::has_fixed_leader)
+        matches!(&self.store, StoreUnderTest::Other(store) if store.has_fixed_leader())
     }
 
     /// Whether a schedule can make another node lead, and we would see that.
     pub(crate) fn expects_failover(&self) -> bool {
-        Visible::of(self.store.as_ref()).roles && self.nodes >= 3 && !self.has_fixed_leader()
+        Visible::of(&self.store).roles && self.nodes >= 3 && !self.has_fixed_leader()
     }
 
     /// Plays the shapes in turns, and begins no schedule after `time`.
@@ -214,19 +215,19 @@ impl Hunt<'_> {
         let plan = plan(scenario, seed);
         let store = store_after(&cluster.control, &played.run, Lang::En).await;
         let store = store.map_err(describe_error)?;
-        let bypasses = store.as_ref().map_or(&[][..], |store| &store.bypasses);
+        let bypasses = store.bypasses();
         if let Some(why) = describe_bypasses(bypasses, Lang::En) {
             return Err(why);
         }
 
-        let judge = ScenarioJudge::new(scenario, &plan, store.as_ref(), &played);
+        let judge = ScenarioJudge::new(scenario, &plan, &store, &played);
         let mut outcome = judge.assess();
         let record = &mut outcome.record;
 
         let is_broken = matches!(record.verdict(), Verdict::Broken(_));
         let is_kept = !is_broken && why_unobserved(record).is_none();
         if is_kept
-            && let Some(store) = &store
+            && let StoreUnderTest::Other(store) = &store
             && shows_replication(scenario, &played)
             && let Some(doubt) = find_doubt(&cluster.control, store, &played.run).await
         {

@@ -8,7 +8,7 @@ use crate::client::control::ControlClient;
 use crate::client::registry::{self, StateFile};
 use crate::model::wire::control::NodeAddress;
 use crate::model::wire::data::Consistency;
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::subject::Subject;
 use crate::model::wire::time::TimeState;
 
@@ -54,11 +54,11 @@ impl Destination {
     /// `store` is `None` for the built-in store. `owner` is the cluster of the nodes, if the traffic can outlive it.
     pub(crate) fn new(
         nodes: Vec<NodeAddress>,
-        store: Option<&StoreInfo>,
+        store: &StoreUnderTest,
         owner: Option<&StateFile>,
     ) -> Destination {
-        let reads = store.and_then(|store| store.client()?.reads.first().copied());
-        let built_in = owner.filter(|_| store.is_none());
+        let reads = store.offered_reads().first().copied();
+        let built_in = owner.filter(|_| store.is_built_in());
         let control =
             built_in.and_then(|state| ControlClient::new(&state.control, &state.token).ok());
         let owner = owner.map(|state| Owner {
@@ -70,7 +70,7 @@ impl Destination {
         Destination {
             nodes,
             reads: reads.unwrap_or(Consistency::Local),
-            has_one_leader: Subject::of(store) != Subject::Sites,
+            has_one_leader: store.subject() != Subject::Sites,
             owner: owner.map(Mutex::new),
             control,
         }

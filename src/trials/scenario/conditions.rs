@@ -272,9 +272,7 @@ async fn read(
             .map_or(Read::Failed, Read::Found);
     }
 
-    let strongest = driver
-        .store()
-        .and_then(|store| store.offered_reads().last());
+    let strongest = driver.store().offered_reads().last();
     let request = OperationKind::Read(*strongest.unwrap_or(&Consistency::Linearizable));
     let is_follower = observed.leader().is_some_and(|leader| leader.id != *node);
 
@@ -289,17 +287,13 @@ async fn read(
 
 /// Whether the routes of a user say that followers answer no read.
 pub(super) fn reads_only_at_leader(driver: &impl ClusterDriver) -> bool {
-    let weakest = driver
-        .store()
-        .and_then(|store| store.offered_reads().first());
+    let weakest = driver.store().offered_reads().first();
     driver.subject().is_users_program() && weakest == Some(&Consistency::Leader)
 }
 
 /// In a check, this holds for each store that has linearizable reads, because the driver then offers no other level.
 pub(super) fn has_linearizable_reads_only(driver: &impl ClusterDriver) -> bool {
-    driver
-        .store()
-        .is_some_and(|store| store.offered_reads() == [Consistency::Linearizable])
+    driver.store().offered_reads() == [Consistency::Linearizable]
 }
 
 fn describe_value(node: &NodeId, key: &str, value: Option<&str>, lang: Lang) -> String {

@@ -12,7 +12,7 @@ use crate::base::event::event_text::Lang;
 use crate::model::faults::Hold;
 use crate::model::plan::{Expect, Micros, Plan};
 use crate::model::wire::data::Consistency;
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::trials::chaos::duplicates;
 use crate::trials::chaos::losses::Losses;
 use crate::trials::chaos::measures::{Measures, measure};
@@ -68,7 +68,7 @@ fn describe_failure(record: &Record) -> Option<StepFailure> {
 }
 
 /// Returns the judge of a scenario's promise. `None` is the built-in store.
-pub(super) fn judge_for<'a>(plan: &'a Plan, store: Option<&'a StoreInfo>) -> Judge<'a> {
+pub(super) fn judge_for<'a>(plan: &'a Plan, store: &'a StoreUnderTest) -> Judge<'a> {
     Judge {
         // The author chose each read, so the author's own promise covers them all.
         consistency: (plan.expect != Expect::Promised).then_some(Consistency::Local),
@@ -88,7 +88,7 @@ impl<'a> ScenarioJudge<'a> {
     pub(crate) fn new(
         scenario: &'a Scenario,
         plan: &'a Plan,
-        store: Option<&'a StoreInfo>,
+        store: &'a StoreUnderTest,
         played: &'a PlayedScenario,
     ) -> ScenarioJudge<'a> {
         let facts = ScenarioFacts {
@@ -159,7 +159,9 @@ impl<'a> ScenarioJudge<'a> {
 
     /// Takes back a failure that [`weigh_openings`](Self::weigh_openings) doubts.
     pub(crate) fn withdraw_failure(&self, record: &mut Record) {
-        let (Some(store), Some(failed)) = (self.judge.store, describe_failure(record)) else {
+        let (StoreUnderTest::Other(store), Some(failed)) =
+            (self.judge.store, describe_failure(record))
+        else {
             return;
         };
 
@@ -173,10 +175,7 @@ impl<'a> ScenarioJudge<'a> {
 
     /// Adds to a failure that a repeated request may be its cause, if the scenario allows that.
     pub(crate) fn doubt_duplicates(&self, record: &mut Record) {
-        let repeats_requests = self
-            .judge
-            .store
-            .is_some_and(StoreInfo::duplicates_are_requests);
+        let repeats_requests = self.judge.store.duplicates_are_requests();
 
         if repeats_requests && self.scenario.may_repeat_forwarded() {
             let doubt = duplicates::doubt(Lang::En);

@@ -12,6 +12,8 @@ use cluster::wire::control::{
     NodeState,
 };
 use cluster::wire::data::{FailedResponse, NodeStatus, NotLeaderResponse, ReadResponse};
+use cluster::wire::subject::StoreUnderTest;
+use cluster::wire::time::TimeState;
 use serde_json::{from_slice, to_vec};
 
 /// The first byte selects the type as which the rest is read.
@@ -26,7 +28,7 @@ pub fn run(data: &[u8]) {
         3 => check_round_trip::<Meta>(json, |meta| meta),
         4 => check_round_trip::<NodeList>(json, |node_list| node_list),
         5 => check_round_trip::<ClusterStatus>(json, |status| {
-            assert_no_control_characters(&table::status(&status, None, str::to_owned));
+            assert_no_control_characters(&table_of(&status));
             status
         }),
         6 => check_round_trip::<EventRecord>(json, |record| {
@@ -112,5 +114,12 @@ fn check_status_table(status: &NodeStatus) {
     let rows = vec![row(Some(status.clone())), row(Some(other)), row(None)];
     let status = cluster_status::summarize(info, rows, LostTotals::default(), 0);
     assert_eq!((status.up, status.total), (3, 3));
-    assert_no_control_characters(&table::status(&status, None, str::to_owned));
+    assert_no_control_characters(&table_of(&status));
+}
+
+fn table_of(status: &ClusterStatus) -> String {
+    let store = StoreUnderTest::BuiltIn;
+    table::status(status, &store, &TimeState::default(), None, &|command| {
+        command.to_string()
+    })
 }

@@ -22,6 +22,7 @@ use crate::model::faults::target::Target;
 use crate::model::wire::control::NodeAddress;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::dump::{CATCH_UP_TIMEOUT, EntryPage};
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::time::TimePace;
 
 const CLOSE_GAP: &str = "heal the faults and revive the dead nodes first; or export each replica to a file of its own, \
@@ -112,13 +113,13 @@ impl<'a> Source<'a> {
         }
 
         let status = target::status(self.cluster.global, self.cluster.peers).await?;
-        let store = self.cluster.store.as_ref();
+        let store = &self.cluster.store;
         Ok(Gap::of_status(&self.node.id, &status, store))
     }
 
     /// Asks a built-in node whose writes it lacks, once it is ready to lead. Returns `None` for another store.
     async fn ask_own_node(&mut self) -> Result<Option<EntryPage<IgnoredAny>>, CliError> {
-        if self.cluster.store.is_some() && !self.cluster.has_sites {
+        if !self.cluster.store.is_built_in() && !self.cluster.has_sites {
             return Ok(None);
         }
 
@@ -153,7 +154,7 @@ impl<'a> Source<'a> {
 
     /// Whether all nodes of an external store answer, and hold the same data.
     async fn are_all_equal(&self) -> Result<bool, CliError> {
-        if self.cluster.store.is_none() {
+        if self.cluster.store.is_built_in() {
             return Ok(false);
         }
 
@@ -240,7 +241,7 @@ impl<'a> Source<'a> {
     }
 
     fn has_linearizable_pages(&self) -> bool {
-        let Some(store) = &self.cluster.store else {
+        let StoreUnderTest::Other(store) = &self.cluster.store else {
             return self.consistency == Consistency::Linearizable;
         };
 

@@ -9,7 +9,7 @@ use crate::base::text::join;
 use crate::base::types::{NodeId, Role};
 use crate::model::wire::control::{ClusterStatus, NodeRow};
 use crate::model::wire::data::NodeStatus;
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 
 /// Why an export may be incomplete.
 pub(super) struct Gap {
@@ -40,7 +40,7 @@ impl Gap {
     pub(super) fn of_status(
         source: &NodeId,
         status: &ClusterStatus,
-        store: Option<&StoreInfo>,
+        store: &StoreUnderTest,
     ) -> Option<Gap> {
         let own_row = status.nodes.iter().find(|row| row.id == *source);
         let mut others = status.nodes.iter().filter(|row| row.id != *source);
@@ -65,12 +65,12 @@ fn count_members(node: &NodeStatus) -> usize {
     detail.map_or(0, |detail| detail.members.len())
 }
 
-fn compare(own: &NodeStatus, row: &NodeRow, store: Option<&StoreInfo>) -> Option<Evidence> {
+fn compare(own: &NodeStatus, row: &NodeRow, store: &StoreUnderTest) -> Option<Evidence> {
     let id = row.id.clone();
 
     // The latest leader of such a store has every acknowledged write.
-    let keeps_writes = store.is_some_and(|store| store.promise.no_lost_acks);
-    let client = store.and_then(StoreInfo::client);
+    let keeps_writes = store.promise().is_some_and(|promise| promise.no_lost_acks);
+    let client = store.client();
     let needs_followers = !keeps_writes && client.is_none_or(|client| client.leaders);
 
     let Some(other) = &row.answer else {

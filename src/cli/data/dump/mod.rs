@@ -22,8 +22,8 @@ use crate::cli::shared::time_watch::TimeWatch;
 use crate::cli::shared::{CliError, GlobalArgs, target};
 use crate::client::data::RequestError;
 use crate::model::wire::control::NodeAddress;
-use crate::model::wire::store::{ClientCapabilities, StoreInfo};
-use crate::model::wire::subject::Subject;
+use crate::model::wire::store::ClientCapabilities;
+use crate::model::wire::subject::StoreUnderTest;
 
 fn progress_of(global: &GlobalArgs) -> ProgressLine<'_> {
     ProgressLine::alone(global, Some(Duration::from_secs(2))).unless(global.json)
@@ -43,8 +43,7 @@ struct Cluster<'a> {
     global: &'a GlobalArgs,
     peers: &'a Peers,
     nodes: Vec<NodeAddress>,
-    /// `None` for the built-in store.
-    store: Option<StoreInfo>,
+    store: StoreUnderTest,
     has_sites: bool,
     time: TimeWatch<'a>,
 }
@@ -55,9 +54,9 @@ impl<'a> Cluster<'a> {
             let running = target::find_running(global)?;
             (running.data_nodes().await?, running.store().await?)
         } else {
-            (target::nodes(global, peers).await?, None)
+            (target::nodes(global, peers).await?, StoreUnderTest::BuiltIn)
         };
-        let has_sites = Subject::of(store.as_ref()).has_sites();
+        let has_sites = store.subject().has_sites();
         Ok(Cluster {
             global,
             peers,
@@ -102,7 +101,7 @@ impl<'a> Cluster<'a> {
     }
 
     fn store_client(&self) -> Option<&ClientCapabilities> {
-        self.store.as_ref()?.client()
+        self.store.client()
     }
 
     fn has(&self, id: &NodeId) -> bool {

@@ -7,7 +7,7 @@ use std::collections::HashSet;
 use crate::base::types::{NodeId, Role};
 use crate::model::wire::control::{ClusterStatus, NodeRow};
 use crate::model::wire::lost::LostWrites;
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::subject::Subject;
 
 #[derive(Default)]
@@ -73,10 +73,10 @@ pub(super) enum Risk {
 }
 
 impl Risk {
-    pub(super) fn of(status: &ClusterStatus, store: Option<&StoreInfo>) -> Option<Risk> {
+    pub(super) fn of(status: &ClusterStatus, store: &StoreUnderTest) -> Option<Risk> {
         let keeps_writes = match store {
-            Some(store) => store.promise.no_lost_acks,
-            None => {
+            StoreUnderTest::Other(store) => store.promise.no_lost_acks,
+            StoreUnderTest::BuiltIn => {
                 status
                     .info
                     .mode
@@ -96,7 +96,7 @@ impl Risk {
                 .is_some_and(|answer| answer.role == Role::Leader)
         };
         let leaders = Vec::from_iter(status.nodes.iter().filter(leads).map(|row| row.id.clone()));
-        let subject = Subject::of(store);
+        let subject = store.subject();
         if leaders.len() > 1 && subject != Subject::Sites {
             return Some(Risk::Leaders(leaders));
         }

@@ -104,7 +104,7 @@ pub(crate) async fn run(args: &Load, global: &GlobalArgs) -> Result<(), CliError
     let destination = Destination::new(nodes, observer.store(), observer.state());
     let stop = stop_at_signal()?;
 
-    if Subject::of(observer.store()) == Subject::Attached {
+    if observer.store().subject() == Subject::Attached {
         out::warn(QUOTA_WARNING);
     }
 

@@ -16,8 +16,7 @@ use crate::cli::shared::target::{Peers, RunningCluster};
 use crate::cli::shared::{CliError, GlobalArgs, target};
 use crate::client::registry::{self, StateFile, stopped};
 use crate::model::wire::control::{EventRecord, MissingWrites};
-use crate::model::wire::store::StoreInfo;
-use crate::model::wire::subject::Subject;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::visible::Visible;
 use crate::trials::load::tally::Outage;
 use crate::trials::load::{Destination, Traffic};
@@ -40,7 +39,7 @@ const DELAY_OF_EFFECT: Duration = Duration::from_secs(1);
 #[derive(Default)]
 pub(super) struct Observer {
     cluster: Option<RunningCluster>,
-    store: Option<StoreInfo>,
+    store: StoreUnderTest,
     last_event: u64,
     data_dir: Option<DataDirectory>,
     /// Absent if the cluster counts no losses.
@@ -103,8 +102,8 @@ impl Observer {
         let status = cluster.status().await?;
 
         // These are the stores for which `cluster lost` has an answer.
-        let is_attached = Subject::of(store.as_ref()).has_operator();
-        let counts_losses = !is_attached && Visible::of(store.as_ref()).roles;
+        let is_attached = store.subject().has_operator();
+        let counts_losses = !is_attached && Visible::of(&store).roles;
 
         Ok(Observer {
             data_dir: data_dir_of(&cluster.state),
@@ -116,8 +115,8 @@ impl Observer {
         })
     }
 
-    pub(super) fn store(&self) -> Option<&StoreInfo> {
-        self.store.as_ref()
+    pub(super) fn store(&self) -> &StoreUnderTest {
+        &self.store
     }
 
     pub(super) fn state(&self) -> Option<&StateFile> {
@@ -125,7 +124,7 @@ impl Observer {
     }
 
     pub(super) fn is_own_store(&self) -> bool {
-        self.cluster.is_some() && !Subject::of(self.store()).has_operator()
+        self.cluster.is_some() && !self.store().subject().has_operator()
     }
 
     pub(super) async fn has_gone_back(&self) -> bool {
@@ -136,7 +135,7 @@ impl Observer {
     }
 
     pub(super) fn sees_all_losses(&self) -> bool {
-        Subject::of(self.store()).shows_logs()
+        self.store().subject().shows_logs()
     }
 
     /// What this cannot read in time belongs to the next line.
@@ -202,12 +201,12 @@ impl Observer {
         // Another cluster may have taken the name, and that must not get our keys.
         let store = found.store().await.ok()?;
         let is_new = found.state.nonce != known.nonce;
-        let is_same_kind = Subject::of(store.as_ref()) == Subject::of(self.store());
+        let is_same_kind = store.subject() == self.store().subject();
         if is_new && !(is_same_kind && self.is_own_store() && self.is_continued_by(&found.state)) {
             return None;
         }
         let nodes = found.data_nodes().await.ok()?;
-        traffic.send_to(Destination::new(nodes, store.as_ref(), Some(&found.state)));
+        traffic.send_to(Destination::new(nodes, &store, Some(&found.state)));
 
         if is_new {
             self.is_stopped = false;
@@ -261,7 +260,7 @@ impl Observer {
 
     /// Gives the monitor of an engine time to read the writes back, as `cluster lost` does.
     async fn await_check(&self) {
-        let Some(cluster) = self.cluster.as_ref().filter(|_| self.store.is_some()) else {
+        let Some(cluster) = self.cluster.as_ref().filter(|_| !self.store.is_built_in()) else {
             return;
         };
 

@@ -328,7 +328,7 @@ impl RunningProject {
     /// Without records, only the process of the earlier version knows with which settings its services run.
     async fn replace_changed(&self, plan: &Plan) -> Result<bool, CliError> {
         let store = self.cluster.store().await?;
-        let has_route = store.is_some_and(|store| store.only_runs());
+        let has_route = store.only_runs();
         if !has_route {
             return Ok(true);
         }

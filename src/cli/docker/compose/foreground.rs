@@ -18,7 +18,6 @@ use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, out, target};
 use crate::model::wire::programs::ProjectStart;
 use crate::model::wire::services::{ServiceRow, ServiceState};
-use crate::model::wire::store::StoreInfo;
 
 impl Project {
     /// Returns at Ctrl-C, after a failed start, or once each service has ended by itself. With `is_new`, this command has
@@ -139,9 +138,7 @@ impl Project {
         let Ok(store) = cluster.started_store().await else {
             return Ok(());
         };
-        if let Some(ProjectStart::Failed { why }) =
-            store.as_ref().and_then(StoreInfo::project_start)
-        {
+        if let Some(ProjectStart::Failed { why }) = store.project_start() {
             return Err(detach::failed_project(why).context(&self.file_name()));
         }
 

@@ -27,7 +27,6 @@ use crate::external::compose::plan::{self, Action, Command, Plan};
 use crate::external::compose::{BuildOrder, Building, OUTDATED};
 use crate::model::wire::programs::{Networking, ProjectStart};
 use crate::model::wire::services::{ServiceRow, ServiceState};
-use crate::model::wire::store::StoreInfo;
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Docker first looks at the services after this time, so a program that fails at once has ended by then.
@@ -120,7 +119,7 @@ impl Up {
 /// Whether the start of the project has its result, and no service waits for its dependencies.
 async fn have_all_started(cluster: &RunningCluster) -> Result<bool, CliError> {
     let store = cluster.store().await?;
-    if store.as_ref().and_then(StoreInfo::project_start) == Some(&ProjectStart::UnderWay) {
+    if store.project_start() == Some(&ProjectStart::UnderWay) {
         return Ok(false);
     }
 

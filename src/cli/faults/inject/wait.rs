@@ -16,6 +16,7 @@ use crate::cli::shared::target::{Peers, RunningCluster};
 use crate::cli::shared::time_watch::TimeWatch;
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::model::wire::control::ClusterStatus;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::visible::Visible;
 use crate::trials::harness::condition::{NO_ROLES, POLL_INTERVAL, pause_after_poll};
 
@@ -65,10 +66,10 @@ pub(super) async fn wait_after_fault(
     }
     let info = running.ask(running.control.info()).await?;
     let store = running.store().await?;
-    let visible = Visible::of(store.as_ref());
+    let visible = Visible::of(&store);
     let quiet_time = match store {
-        Some(store) => QUIET_FAILOVERS * store.failover(),
-        None => QUIET_TIMEOUTS * Duration::from_millis(info.election_timeout_ms),
+        StoreUnderTest::Other(store) => QUIET_FAILOVERS * store.failover(),
+        StoreUnderTest::BuiltIn => QUIET_TIMEOUTS * Duration::from_millis(info.election_timeout_ms),
     };
     let mut seq = running.status().await?.last_event;
     let deadline = Instant::now() + waiting.timeout;

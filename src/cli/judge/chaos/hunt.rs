@@ -59,7 +59,7 @@ pub(super) async fn run(
     let hunt = Hunt {
         head: scenario_head(args.expect, &up.subject.store, &launch, nodes),
         failover: launch.failover().max(MIN_FAILOVER),
-        store: launch.engine().map(EngineSpec::store),
+        store: launch.store(),
         nodes,
         seed: seed_or_random(args.seed)?,
         boot: &|setup| clusters.boot(setup),
@@ -108,7 +108,7 @@ impl Clusters<'_, '_> {
         };
 
         let launch = temporary_cluster::launch(nodes, None, self.global);
-        self.ending.name_network(launch.store().as_ref(), Lang::En);
+        self.ending.name_network(&launch.store(), Lang::En);
         self.private.set(launch.nodes).is_ok()
     }
 }
@@ -145,7 +145,7 @@ async fn prepare_launch(
         launch.nodes = spec.with_chosen_network().into();
     }
 
-    ending.name_network(launch.store().as_ref(), Lang::En);
+    ending.name_network(&launch.store(), Lang::En);
     Ok(launch)
 }
 

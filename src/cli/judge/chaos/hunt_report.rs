@@ -22,6 +22,7 @@ use crate::front::views::chaos::RunPage;
 use crate::front::views::intervals;
 use crate::front::views::page::Tone;
 use crate::model::plan::Expect;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::trials::hunt::shapes::SHAPES;
 use crate::trials::hunt::shrink::{ROUNDS, Violation};
 use crate::trials::hunt::{Hunt, Run, Search};
@@ -60,8 +61,8 @@ impl<'a> HuntReport<'a> {
             None => Some(format!("cluster {}", env!("CARGO_PKG_VERSION"))),
         };
         let store = match &hunt.store {
-            Some(store) => store.engine.clone(),
-            None => launch.options.mode.to_string(),
+            StoreUnderTest::Other(store) => store.engine.clone(),
+            StoreUnderTest::BuiltIn => launch.options.mode.to_string(),
         };
 
         let mut left_out = Vec::new();
@@ -210,14 +211,14 @@ impl<'a> HuntReport<'a> {
         json["unknown"] = json!(unknown);
         Summary {
             name: self.case_name(),
-            not_tried: report::no_power_failure(self.hunt.store.as_ref(), self.args.expect),
+            not_tried: report::no_power_failure(&self.hunt.store, self.args.expect),
             ..Summary::of_record(&record, text, &json)
         }
     }
 
     fn promise(&self) -> String {
-        match (self.args.expect, &self.hunt.store) {
-            (Expect::Promised, Some(store)) => store.promise.text.clone(),
+        match (self.args.expect, self.hunt.store.promise()) {
+            (Expect::Promised, Some(promise)) => promise.text.clone(),
             (Expect::Promised, None) => format!("what {} promises", self.store),
             (expect, _) => name_of(expect),
         }

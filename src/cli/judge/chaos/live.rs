@@ -202,7 +202,7 @@ impl LiveChaos<'_> {
         stops: u64,
     ) -> Result<PlayedRun, CliError> {
         let time_stopped = CancellationToken::new();
-        let store = planned.store.as_ref();
+        let store = &planned.store;
         let command = self
             .command
             .map(|command| command.direct(self.launch, &cluster.state, store));

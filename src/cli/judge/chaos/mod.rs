@@ -44,7 +44,7 @@ use crate::cli::shared::{
 };
 use crate::client::registry;
 use crate::external::launch::{Launch, Nodes};
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::subject::Subject;
 use crate::sim;
 use crate::trials::chaos::trial::{ChaosResult, PlannedRun};
@@ -93,10 +93,12 @@ async fn run_chaos(
     let config = config_before_boot(&args, global, launch.as_ref()).await?;
 
     // A running cluster reports its store. For a temporary cluster, only the flags describe it so far.
-    let store = config.as_ref().and_then(|config| config.store.clone());
-    let store = store.or(launch.as_ref().and_then(Launch::store));
-    ending.name_network(store.as_ref(), Lang::En);
-    let mut args = fit_to_store(&args, store.as_ref())?;
+    let store = match &config {
+        Some(config) => config.store.clone(),
+        None => launch.as_ref().map(Launch::store).unwrap_or_default(),
+    };
+    ending.name_network(&store, Lang::En);
+    let mut args = fit_to_store(&args, &store)?;
 
     if let Some(launch) = &launch {
         announce_servers(
@@ -123,7 +125,7 @@ async fn run_chaos(
                 args: &args,
                 global,
                 launch: launch.as_ref(),
-                subject: Subject::of(store.as_ref()),
+                subject: store.subject(),
                 command,
             };
             live.run(plan_if_known).await?
@@ -149,7 +151,7 @@ async fn run_chaos(
         .note_missing_rules(judged.planned.plan.raft_options.missing_rules);
 
     // The boot may have changed the network.
-    ending.name_network(judged.planned.store.as_ref(), Lang::En);
+    ending.name_network(&judged.planned.store, Lang::En);
     let report = ChaosReport {
         args: &args,
         global,
@@ -223,8 +225,8 @@ async fn config_before_boot(
 
 /// Rejects the flags that the store does not support. Returns the flags, with no clients if only the user's command
 /// may send requests to this store.
-fn fit_to_store(args: &Chaos, store: Option<&StoreInfo>) -> Result<Chaos, CliError> {
-    let subject = Subject::of(store);
+fn fit_to_store(args: &Chaos, store: &StoreUnderTest) -> Result<Chaos, CliError> {
+    let subject = store.subject();
     if args.sim
         && let Some(why) = why_not_simulated(subject)
     {
@@ -232,7 +234,7 @@ fn fit_to_store(args: &Chaos, store: Option<&StoreInfo>) -> Result<Chaos, CliErr
         return Err(CliError::usage(why).hint(hint));
     }
 
-    let engine = store.map_or("", |store| store.engine.as_str());
+    let engine = store.engine().unwrap_or_default();
     args.for_subject(subject, engine)
 }
 

@@ -17,7 +17,7 @@ use crate::external::launch::Launch;
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::tasks::layout::ClusterLayout;
 use crate::model::plan::FaultKind;
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::subject::Subject;
 use crate::trials::chaos::plan_generator;
 use crate::trials::chaos::store_plan::{LeftOut, StoreOptions};
@@ -35,8 +35,7 @@ pub(super) struct ClusterConfig {
     nodes: usize,
     /// Only its mode, its timers, `raft` and `snapshot_every` count.
     options: ClusterOptions,
-    /// `None`: the built-in store.
-    pub(super) store: Option<StoreInfo>,
+    pub(super) store: StoreUnderTest,
 }
 
 impl ClusterConfig {
@@ -46,7 +45,7 @@ impl ClusterConfig {
         Ok(ClusterConfig {
             nodes: layout.nodes.len(),
             options: launch.options.clone(),
-            store: None,
+            store: StoreUnderTest::BuiltIn,
         })
     }
 
@@ -79,7 +78,7 @@ impl ClusterConfig {
     }
 
     fn subject(&self) -> Subject {
-        Subject::of(self.store.as_ref())
+        self.store.subject()
     }
 
     /// Only a linearizable mode of the built-in store can change its members. The plan generator decides for an engine.
@@ -121,7 +120,7 @@ impl PlannedRun {
 
     /// Returns the name of the engine, or the mode of the built-in store.
     pub(super) fn store_name(&self) -> String {
-        let engine = self.store.as_ref().map(|store| clean(&store.engine));
+        let engine = self.store.engine().map(clean);
         engine.unwrap_or_else(|| self.plan.mode.to_string())
     }
 
@@ -153,7 +152,7 @@ fn make_plan(args: &Chaos, config: ClusterConfig) -> Result<(PlannedRun, Vec<Str
     let seed = seed_or_random(args.seed)?;
 
     let store = StoreOptions {
-        store: config.store.as_ref(),
+        store: &config.store,
         consistency: args.consistency(),
         names_faults: format_kinds(&args.faults.0) != FAULTS,
     };
@@ -187,11 +186,7 @@ fn check_limits(args: &Chaos, config: &ClusterConfig) -> Result<(), CliError> {
         return Err(CliError::usage(message).hint("give a lower --rate, or a shorter --for"));
     }
 
-    let has_siblings = config
-        .store
-        .as_ref()
-        .is_some_and(|store| store.promise.siblings);
-    if args.history.is_some() && has_siblings {
+    if args.history.is_some() && config.store.has_siblings() {
         let message =
             "--history does not work with siblings: in a history, a read returns one value";
         return Err(CliError::usage(message).hint("leave it out"));

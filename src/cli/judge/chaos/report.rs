@@ -69,7 +69,7 @@ impl ChaosReport<'_> {
         }
 
         let not_tried = if self.planned.has_clients {
-            report::no_power_failure(self.planned.store.as_ref(), self.planned.plan.expect)
+            report::no_power_failure(&self.planned.store, self.planned.plan.expect)
         } else {
             None
         };
@@ -154,7 +154,7 @@ impl ChaosReport<'_> {
         if plan.nodes <= MAX_NODES && up.ok().flatten().as_ref().is_some_and(stores_nothing) {
             return args.subject.repeat(args.up.as_deref(), hunt);
         }
-        if self.planned.store.is_some() {
+        if !self.planned.store.is_built_in() {
             return CommandLine::new("manual").arg("hunt");
         }
 

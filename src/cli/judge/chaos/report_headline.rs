@@ -17,6 +17,7 @@ use crate::cli::shared::command_line::name_of;
 use crate::cli::shared::report::verdict_name;
 use crate::model::plan::Expect;
 use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::trials::chaos::run_facts::effective_faults;
 use crate::trials::record::{Claim, Role, Verdict};
 
@@ -77,7 +78,7 @@ impl ChaosReport<'_> {
         if subject.is_judged_by_command() {
             return "success of the command".to_owned();
         }
-        if let Some(store) = &self.planned.store
+        if let StoreUnderTest::Other(store) = &self.planned.store
             && subject.is_users_program()
         {
             return self.demands_in_plain_words(store);

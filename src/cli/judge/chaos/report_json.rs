@@ -65,16 +65,16 @@ impl ChaosReport<'_> {
             result,
             ..
         } = *self;
-        let store = planned.store.as_ref();
+        let store = &planned.store;
         let shows_logs = planned.subject().shows_logs();
 
         ChaosJson {
             verdict: verdict_name(&self.verdict),
             command_exit_code: result.command_status.map(exit_code),
             expect: name_of(planned.plan.expect),
-            mode: store.is_none().then(|| planned.store_name()),
+            mode: store.is_built_in().then(|| planned.store_name()),
             without: planned.plan.raft_options.missing_rules,
-            engine: store.map(|store| store.engine.as_str()),
+            engine: store.engine(),
             consistency: args.consistency(),
             nodes: planned.plan.nodes,
             seed: planned.plan.seed,

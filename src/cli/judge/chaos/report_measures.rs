@@ -4,7 +4,6 @@
 
 use crate::base::text::{format_count, join};
 use crate::cli::judge::chaos::report::ChaosReport;
-use crate::model::wire::store::StoreInfo;
 use crate::os::process::describe_exit;
 use crate::trials::chaos::loss_causes::{LossGroup, LostWrite, explain_losses};
 use crate::trials::chaos::measures::{Measures, outage_threshold};
@@ -67,7 +66,7 @@ impl ChaosReport<'_> {
 
     /// Returns `None` if the store reports no leaders.
     pub(super) fn leader_changes(&self) -> Option<usize> {
-        match self.planned.store.as_ref().and_then(StoreInfo::client) {
+        match self.planned.store.client() {
             Some(client) if !client.leaders => None,
             _ => Some(self.result.measures.leader_changes),
         }

@@ -230,8 +230,9 @@ fn takes_further_engine(args: &Crashtest, subjects: &[UsedStore]) -> bool {
 }
 
 fn name_network(ending: &Ending<'_>, subjects: &[UsedStore]) {
-    let store = subjects.first().and_then(|subject| subject.launch.store());
-    ending.name_network(store.as_ref(), Lang::En);
+    if let Some(subject) = subjects.first() {
+        ending.name_network(&subject.launch.store(), Lang::En);
+    }
 }
 
 /// Runs the command without faults and then at each point, and shows the progress.

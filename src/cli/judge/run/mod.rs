@@ -29,7 +29,7 @@ use crate::cli::shared::subject_args::{StoreArgs, with_needs};
 use crate::cli::shared::{CliError, GlobalArgs, out, output_file, temporary_cluster};
 use crate::external::launch::Nodes;
 use crate::model::plan::Plan;
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::trials::chaos::reach::store_after;
 use crate::trials::chaos::replication;
 use crate::trials::harness::observer::describe_error;
@@ -162,7 +162,7 @@ async fn play(
         report.outcome.record.note_first_run();
     }
 
-    ending.name_network(report.store.as_ref(), Lang::En);
+    ending.name_network(&report.store, Lang::En);
     ending.report(report.write(global));
     Ok(())
 }
@@ -191,7 +191,7 @@ struct Experiment<'a> {
 struct RawRun {
     played: PlayedScenario,
     /// The description of the store after the run; `None` for the built-in one.
-    store: Option<StoreInfo>,
+    store: StoreUnderTest,
 }
 
 impl Experiment<'_> {
@@ -223,7 +223,7 @@ impl Experiment<'_> {
     fn simulate(&self, log: LogFn<'_>) -> RawRun {
         RawRun {
             played: scenario::play_simulated(&self.scenario, self.seed, log),
-            store: None,
+            store: StoreUnderTest::BuiltIn,
         }
     }
 
@@ -273,7 +273,7 @@ impl Experiment<'_> {
         let mut store = store_after(control, &played.run, Lang::En)
             .await
             .map_err(describe_error)?;
-        if let Some(store) = &mut store
+        if let StoreUnderTest::Other(store) = &mut store
             && shows_replication(&self.scenario, &played)
         {
             replication::examine(control, store, &played.run).await;
@@ -286,7 +286,7 @@ impl Experiment<'_> {
         let Experiment { scenario, plan, .. } = self;
         let RawRun { played, store } = run;
 
-        let judge = ScenarioJudge::new(scenario, plan, store.as_ref(), &played);
+        let judge = ScenarioJudge::new(scenario, plan, &store, &played);
         let mut outcome = judge.assess();
         let record = &mut outcome.record;
 

@@ -16,7 +16,7 @@ use crate::cli::shared::report::{
 use crate::front::views::chaos::RunPage;
 use crate::front::views::page::Tone;
 use crate::model::plan::Expect;
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::sim;
 use crate::trials::chaos::verdict::Judge;
 use crate::trials::record::{Gap, Verdict};
@@ -26,8 +26,7 @@ use crate::trials::scenario::{ExpectedVerdict, PlayedScenario, StepFailure, Step
 pub(super) struct ScenarioReport<'a> {
     pub(super) experiment: &'a Experiment<'a>,
     pub(super) played: PlayedScenario,
-    /// `None`: the built-in store.
-    pub(super) store: Option<StoreInfo>,
+    pub(super) store: StoreUnderTest,
     pub(super) outcome: ScenarioOutcome,
     /// The run failed, but that may come from connections that opened during a cut.
     pub(super) is_doubted: bool,
@@ -49,7 +48,7 @@ impl ScenarioReport<'_> {
         }
 
         let not_tried = if scenario.verdict == ExpectedVerdict::Kept {
-            report::no_power_failure(self.store.as_ref(), plan.expect)
+            report::no_power_failure(&self.store, plan.expect)
         } else {
             None
         };
@@ -68,7 +67,7 @@ impl ScenarioReport<'_> {
     fn promise(&self) -> String {
         let plan = &self.experiment.plan;
         match &self.store {
-            Some(store) if plan.expect == Expect::Promised => store.engine.clone(),
+            StoreUnderTest::Other(store) if plan.expect == Expect::Promised => store.engine.clone(),
             _ => promise(plan),
         }
     }
@@ -95,7 +94,7 @@ impl ScenarioReport<'_> {
         let mut reasons = Vec::from_iter(verdict_reason(verdict));
         reasons.extend(losses.lost.iter().map(|number| self.describe_loss(*number)));
 
-        let judge = Judge::new(&self.experiment.plan, self.store.as_ref());
+        let judge = Judge::new(&self.experiment.plan, &self.store);
         reasons.extend(judge.witness(&self.played.run, losses, verdict, &self.played.asked));
 
         // A reason can quote values that clients read, so control characters are escaped.
@@ -309,8 +308,8 @@ impl ScenarioReport<'_> {
             "lost": self.outcome.losses.lost.len(),
             "ambiguous": measures.ambiguous,
             "leaderChanges": measures.leader_changes,
-            "mode": self.store.is_none().then(|| plan.mode.to_string()),
-            "engine": self.store.as_ref().map(|store| &store.engine),
+            "mode": self.store.is_built_in().then(|| plan.mode.to_string()),
+            "engine": self.store.engine(),
             "notChecked": self.outcome.record.released_gaps(),
             "nodes": plan.nodes,
             "seed": seed,

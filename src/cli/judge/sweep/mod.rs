@@ -165,7 +165,7 @@ async fn sweep(args: &Sweep, global: &GlobalArgs, ending: &Ending<'_>) -> Result
     let guard = Launch::guard(vec![&mut launch], &words, notify)?;
     let launch = &launch;
     ending.hide_secrets_of(launch);
-    ending.name_network(launch.store().as_ref(), Lang::En);
+    ending.name_network(&launch.store(), Lang::En);
     announce_servers(
         launch,
         "the sweep repeats the writes of the command there many times",
@@ -197,7 +197,7 @@ async fn sweep(args: &Sweep, global: &GlobalArgs, ending: &Ending<'_>) -> Result
         .await;
     guard.check()?;
     // The first boot may have changed the network.
-    ending.name_network(launch.store().as_ref(), Lang::En);
+    ending.name_network(&launch.store(), Lang::En);
     let baseline = &baseline?.ok_or(CliError::silent(INTERRUPTED))?;
 
     let plan = Plan {

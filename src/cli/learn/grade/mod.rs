@@ -118,7 +118,7 @@ fn files(args: &Grade) -> Files {
 
 async fn grade(args: &Grade, global: &GlobalArgs, ending: &Ending<'_>) -> Result<(), CliError> {
     let mut program = args.program(global)?;
-    ending.name_network(Some(&program.store()), args.lang);
+    ending.name_network(&program.store().into(), args.lang);
 
     // A report quotes responses, and a node may echo a secret that it has inherited.
     let mut launch = temporary_cluster::launch(program.clone().into(), None, global);
@@ -135,7 +135,7 @@ async fn grade(args: &Grade, global: &GlobalArgs, ending: &Ending<'_>) -> Result
         let starting = stop.run_until_cancelled(args.try_start(&program, global));
         first_failure.set(starting.await.ok_or(CliError::silent(INTERRUPTED))??);
         program = program.with_chosen_network();
-        ending.name_network(Some(&program.store()), args.lang);
+        ending.name_network(&program.store().into(), args.lang);
         checks = args.load_checks(&program)?;
     }
     let start = |setup: &Setup, engine: EngineSpec, recorder| {

@@ -31,7 +31,7 @@ use crate::model::wire::control::NodeState;
 use crate::model::wire::faults::{FaultRequest, HealRequest};
 use crate::model::wire::log::{LogPage, LogPosition};
 use crate::model::wire::replay::{BackRequest, ForwardRequest};
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::time::{StepDetail, TimePace, TimeRequest};
 
 /// The interval between two frames, unless a key was pressed.
@@ -51,7 +51,7 @@ const PAST_ITEMS: u64 = 2000;
 
 /// Everything that happens to the board.
 enum Input {
-    Connected(Arc<RunningCluster>, Box<Header>, Option<Box<StoreInfo>>),
+    Connected(Arc<RunningCluster>, Box<Header>, StoreUnderTest),
     Disconnected(String),
     ExerciseEnded,
     Record(Box<Record>),
@@ -154,7 +154,7 @@ impl LiveBoard<'_> {
                 self.clock = (Instant::now(), header.now);
                 self.running = running;
                 self.board.connect(*header);
-                self.board.set_store(store.map(|store| *store));
+                self.board.set_store(store);
             }
             Input::Disconnected(why) => self.board.disconnect(why),
             Input::ExerciseEnded => return Ok(Next::Break(())),
@@ -421,7 +421,7 @@ async fn follow(mut running: Arc<RunningCluster>, inputs: Sender<Input>) {
             let recording = running.control.recording(last.map_or(past, Start::After));
             let recording = running.ask(recording).await?;
             let store = running.ask(running.control.store()).await?;
-            Ok::<_, CliError>((store.map(Box::new), recording))
+            Ok::<_, CliError>((store, recording))
         };
         let error = match connecting.await {
             Ok((_, (header, _))) if header.started_at != started_at && last.is_some() => {

@@ -30,7 +30,7 @@ impl<'a> FactPrinter<'a> {
         let replays = ReplayWatch::since(&info);
 
         let store = running.store().await?;
-        let is_built_in = store.is_none_or(|store| store.subject().has_sites());
+        let is_built_in = store.subject().is_in_process();
         if global.json || info.course || !is_built_in {
             return Ok(None);
         }

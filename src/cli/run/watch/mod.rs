@@ -127,7 +127,7 @@ async fn print_from_now(running: &RunningCluster, global: &GlobalArgs) -> Result
         true => out::print_json(&status)?,
         false => out::print_coloured(&format!(
             "{}\n",
-            status_table(&status, running.store().await?.as_ref(), &time, global)
+            status_table(&status, &running.store().await?, &time, global)
         ))?,
     }
 
@@ -341,8 +341,8 @@ async fn print_events_and_output(
 ) -> Result<(), CliError> {
     let global = printer.global;
     let store = running.store().await?;
-    let shows_output = store.is_some() && !args.events;
-    let only_runs = store.is_some_and(|store| store.only_runs());
+    let shows_output = !store.is_built_in() && !args.events;
+    let only_runs = store.only_runs();
     printer.hides_kills = only_runs && !args.events && !global.json;
 
     let past = running.ask(running.control.events(0, false)).await?;

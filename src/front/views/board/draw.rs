@@ -17,6 +17,7 @@ use crate::front::views::log_lines::Kind;
 use crate::model::faults::Link;
 use crate::model::recording::NodeEntry;
 use crate::model::wire::control::NodeState;
+use crate::model::wire::subject::StoreUnderTest;
 
 const PLAIN: Style = Style::new();
 const BOLD: Style = PLAIN.add_modifier(Modifier::BOLD);
@@ -153,8 +154,8 @@ fn headline(board: &Board, mut canvas: Canvas) {
     if let Some(header) = &board.header {
         let cluster = &header.cluster;
         let store = match &board.store {
-            Some(store) => clean(&store.engine),
-            None => cluster.mode.mode().to_string(),
+            StoreUnderTest::Other(store) => clean(&store.engine),
+            StoreUnderTest::BuiltIn => cluster.mode.mode().to_string(),
         };
         let name = format!("{}: {store} ", clean(&cluster.name));
         canvas.write_right(row, width, Span::styled(name, style));
@@ -164,7 +165,7 @@ fn headline(board: &Board, mut canvas: Canvas) {
 /// A site whose nodes are all dead has none.
 fn has_one_leader_in_each_site(board: &Board) -> bool {
     let leaders = board.state.leaders();
-    let mut sites = board.store.iter().flat_map(|store| &store.sites);
+    let mut sites = board.store.sites().iter();
     board.visible().sites
         && sites.all(|site| leaders.iter().filter(|(id, _)| site.contains(id)).count() <= 1)
 }

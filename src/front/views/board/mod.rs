@@ -20,7 +20,7 @@ use crate::model::faults::Link;
 use crate::model::recording::{Content, Header, NodeEntry, Record, State};
 use crate::model::wire::control::NodeState;
 use crate::model::wire::log::LogPage;
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::subject::Subject;
 use crate::model::wire::time::TimePace;
 use crate::model::wire::visible::Visible;
@@ -31,8 +31,7 @@ pub use canvas::without_colours;
 #[derive(Debug, Default)]
 pub struct Board {
     header: Option<Header>,
-    /// `None` for the built-in store.
-    store: Option<StoreInfo>,
+    store: StoreUnderTest,
     state: State,
     /// The links that faults affect.
     links: BTreeMap<Link, LinkState>,
@@ -70,7 +69,7 @@ impl Board {
         self.header = Some(header);
     }
 
-    pub(crate) fn set_store(&mut self, store: Option<StoreInfo>) {
+    pub(crate) fn set_store(&mut self, store: StoreUnderTest) {
         self.store = store;
     }
 
@@ -83,11 +82,11 @@ impl Board {
     }
 
     fn subject(&self) -> Subject {
-        Subject::of(self.store.as_ref())
+        self.store.subject()
     }
 
     fn visible(&self) -> Visible {
-        Visible::of(self.store.as_ref())
+        Visible::of(&self.store)
     }
 
     /// The node of an engine is silent while its probes fail.

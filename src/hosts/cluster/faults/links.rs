@@ -12,6 +12,7 @@ use crate::model::faults::target::Target;
 use crate::model::faults::{self, DeliveryRules, Fault, Hold, Link, LinkFault, of_nodes};
 use crate::model::journal::Input;
 use crate::model::wire::faults::{ActiveFault, Healed, HoldState};
+use crate::model::wire::subject::StoreUnderTest;
 
 /// Groups `links` by sender, for one rule each. A fault with bursts gets a rule for each link, because each link has
 /// its own bursts.
@@ -95,11 +96,13 @@ impl ClusterCore {
     }
 
     pub(super) fn check_hold(&self, hold: Hold) -> Result<(), EngineError> {
-        let refusal = self.host()?.store().and_then(|store| {
-            let why = store.hold_refusal(hold)?;
-            Some(format!("{} cannot have this fault: {why}", store.engine))
-        });
-        refusal.map_or(Ok(()), |why| Err(EngineError::Unsupported(why)))
+        if let StoreUnderTest::Other(store) = self.host()?.store()
+            && let Some(why) = store.hold_refusal(hold)
+        {
+            let why = format!("{} cannot have this fault: {why}", store.engine);
+            return Err(EngineError::Unsupported(why));
+        }
+        Ok(())
     }
 
     pub(crate) fn holds(&self) -> Vec<HoldState> {

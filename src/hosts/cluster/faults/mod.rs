@@ -26,8 +26,7 @@ use crate::model::faults::{Fault, Link, fault_text};
 use crate::model::journal::{Injection, Input};
 use crate::model::recording::TimedEvent;
 use crate::model::wire::faults::{ActiveFault, FaultRequest, HealRequest, Healed, NO_PATHS};
-use crate::model::wire::store::{LinkControl, StoreInfo};
-use crate::model::wire::subject::Subject;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::time::Period;
 
 /// The active faults, each with a unique name.
@@ -113,8 +112,7 @@ struct NewFault {
 struct FaultContext {
     /// The fault with its roles.
     requested: Fault,
-    /// `None` for the built-in store.
-    store: Option<StoreInfo>,
+    store: StoreUnderTest,
     /// Only the built-in store has one.
     prediction: Prediction,
     roles: Vec<ResolvedRole>,
@@ -127,7 +125,7 @@ struct FaultContext {
 
 impl FaultContext {
     fn expected_effect(&self, fault: &Fault) -> String {
-        let Some(store) = &self.store else {
+        let StoreUnderTest::Other(store) = &self.store else {
             return self.prediction.to_string();
         };
 
@@ -137,7 +135,7 @@ impl FaultContext {
             fault_text::expected_site_effect(fault, store.promise.siblings).to_owned()
         } else {
             let keeps_writes = store.promise.no_lost_acks;
-            fault_text::expected_engine_effect(fault, carries_messages(store), keeps_writes)
+            fault_text::expected_engine_effect(fault, self.store.carries_http(), keeps_writes)
         }
     }
 }
@@ -249,10 +247,6 @@ fn check_duration(for_ms: Option<u64>) -> Result<(), EngineError> {
     Err(EngineError::InvalidRequest(why.to_owned()))
 }
 
-fn carries_messages(store: &StoreInfo) -> bool {
-    store.capabilities.links == LinkControl::Messages
-}
-
 impl ClusterCore {
     /// Returns the active faults, oldest first.
     pub(crate) fn faults(&self) -> Vec<ActiveFault> {
@@ -300,7 +294,7 @@ impl ClusterCore {
 
     /// Refuses a fault that the store cannot have.
     pub(in crate::hosts) fn check_supported(&self, fault: &Fault) -> Result<(), EngineError> {
-        let Some(store) = self.host()?.store() else {
+        let StoreUnderTest::Other(store) = self.host()?.store() else {
             return Ok(());
         };
         match store.refusal(fault) {
@@ -352,9 +346,8 @@ impl ClusterCore {
     }
 
     /// Returns the nodes, and those services beside them that `fault` concerns.
-    fn ids_for(&self, fault: &Fault, store: Option<&StoreInfo>) -> Vec<NodeId> {
+    fn ids_for(&self, fault: &Fault, store: &StoreUnderTest) -> Vec<NodeId> {
         let mut ids = self.ids();
-        let Some(store) = store else { return ids };
 
         let mut fault = fault.clone();
         let is_isolation = matches!(fault, Fault::Isolate { .. });
@@ -373,11 +366,7 @@ impl ClusterCore {
     }
 
     /// Checks that the store can have `fault`, and sets the fields that follow from others.
-    fn check_request(
-        &self,
-        fault: &mut Fault,
-        store: Option<&StoreInfo>,
-    ) -> Result<(), EngineError> {
+    fn check_request(&self, fault: &mut Fault, store: &StoreUnderTest) -> Result<(), EngineError> {
         if let Fault::Client { fault, .. } = fault {
             fault.cut |= fault.outage;
         }
@@ -386,17 +375,17 @@ impl ClusterCore {
         fault.check().map_err(nodes::invalid_request)?;
         fault.hold().map_or(Ok(()), |hold| self.check_hold(hold))?;
 
-        if fault.is_outage() && !Subject::of(store).faults_only_connections() {
+        if fault.is_outage() && !store.subject().faults_only_connections() {
             let why = "an outage is for a server that cluster does not run (--server, --env); kill the node instead";
             return Err(EngineError::Unsupported(why.to_owned()));
         }
-        if fault.selects_paths() && !store.is_some_and(carries_messages) {
+        if fault.selects_paths() && !store.carries_http() {
             return Err(EngineError::InvalidRequest(NO_PATHS.to_owned()));
         }
 
         // Our own nodes forward no write over their links.
         if let Fault::Links { fault, .. } = fault {
-            fault.spares_leader &= store.is_some_and(StoreInfo::duplicates_are_requests);
+            fault.spares_leader &= store.duplicates_are_requests();
         }
         Ok(())
     }
@@ -417,7 +406,7 @@ impl ClusterCore {
         }
 
         let store = self.host()?.store();
-        self.check_request(&mut request.fault, store.as_ref())?;
+        self.check_request(&mut request.fault, &store)?;
 
         let seed = request
             .seed
@@ -435,7 +424,7 @@ impl ClusterCore {
         let duration = request.for_ms.map(Duration::from_millis);
         let context = FaultContext {
             requested: as_requested.fault.clone(),
-            nodes: self.ids_for(&fault, store.as_ref()),
+            nodes: self.ids_for(&fault, &store),
             store,
             prediction: self.predict(&fault, duration).await?,
             roles,

@@ -17,6 +17,7 @@ use crate::model::engine::{Caller, EngineError};
 use crate::model::faults::target::{Target, targets};
 use crate::model::faults::{Hold, MessageSelector};
 use crate::model::wire::faults::{FaultRequest, NO_PATHS};
+use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::triggers::{
     ClientRequest, Moment, NO_DURATION, RequestFault, TURN, Trigger, TriggerState,
 };
@@ -118,7 +119,7 @@ impl ClusterCore {
         if let Some(why) = self.host()?.subject().request_refusal(trigger.fault) {
             return Err(EngineError::Unsupported(why.to_owned()));
         }
-        if let Some(store) = self.host()?.store()
+        if let StoreUnderTest::Other(store) = self.host()?.store()
             && let Some(why) = store.trigger_refusal(trigger.at)
         {
             return Err(EngineError::Unsupported(format!(
@@ -177,17 +178,19 @@ impl ClusterCore {
         }
         let lacks =
             |methods: &[&str]| trigger.method.is_some() && !trigger.has_method_among(methods);
-        let Some(store) = host.store().filter(|_| !subject.is_in_process()) else {
+        if subject.is_in_process() {
             let why = "the methods of the built-in store are GET, HEAD, PUT and DELETE";
             return Ok(lacks(&["GET", "HEAD", "PUT", "DELETE"]).then(|| why.to_owned()));
-        };
+        }
         // Each server has a protocol of its own.
         if subject.faults_only_connections() && nodes.len() > 1 {
             return Ok(None);
         }
         let scheme = nodes.first().and_then(|node| node.url.split(':').next());
         // The scheme describes only the client port.
-        let has_one_port = store.addresses.values().all(BTreeMap::is_empty);
+        let store = host.store();
+        let mut further = nodes.iter().filter_map(|node| store.addresses_of(&node.id));
+        let has_one_port = further.all(BTreeMap::is_empty);
         let why = match scheme.unwrap_or_default() {
             _ if subject.is_users_program() && trigger.has_method_among(&["OPTIONS"]) => {
                 "OPTIONS does not count as a request".to_owned()

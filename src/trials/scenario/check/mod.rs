@@ -20,6 +20,7 @@ use crate::base::task;
 use crate::client::control::ControlClient;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::StoreUnderTest;
 use crate::stores::StoreClients;
 use crate::stores::responses::ResponseLog;
 use crate::trials::chaos::own_copies::{self, OwnCopies};
@@ -145,13 +146,16 @@ pub(crate) async fn play_check(
     let store = store_after(&control, &played.run, lang)
         .await
         .map_err(describe_error)?;
-    let store = store.ok_or("a check needs nodes that run as processes")?;
+    let StoreUnderTest::Other(store) = store else {
+        return Err("a check needs nodes that run as processes".to_owned());
+    };
 
     // A long search must not hold up the checks that run beside this one.
     let own_scenario = scenario.clone();
     let judging = task::run_blocking(move || {
         let plan = plan(&own_scenario, seed);
-        let judge = ScenarioJudge::new(&own_scenario, &plan, Some(&store), &played);
+        let tested = StoreUnderTest::Other(store.clone());
+        let judge = ScenarioJudge::new(&own_scenario, &plan, &tested, &played);
         let mut outcome = judge.assess();
 
         // A check has its own rule for missed schedules.

@@ -89,10 +89,10 @@ impl<D: ClusterDriver> Player<'_, D> {
 
     async fn read_version(&self, node: &NodeId, key: &Key) -> OperationResult {
         // A follower of an engine may accept the write although its replica is stale.
-        let level = match self.driver.store().map(|store| store.offered_reads()) {
-            Some([.., Consistency::Linearizable]) => Consistency::Linearizable,
-            Some([weakest, ..]) => *weakest,
-            _ => Consistency::Local,
+        let level = match self.driver.store().offered_reads() {
+            [.., Consistency::Linearizable] => Consistency::Linearizable,
+            [weakest, ..] => *weakest,
+            [] => Consistency::Local,
         };
         self.execute(node, key, &OperationKind::Read(level)).await
     }

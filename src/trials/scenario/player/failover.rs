@@ -21,9 +21,9 @@ const MAX_SCALED_DELAY: Duration = Duration::from_millis(200);
 impl<D: ClusterDriver> Player<'_, D> {
     /// Returns the time from the loss of a leader to a new one: as measured, or else as the store declares it.
     pub(super) fn failover(&self) -> Micros {
-        match (self.measured_failover, self.driver.store()) {
+        match (self.measured_failover, self.driver.store().timers()) {
             (Some(measured), _) => measured,
-            (None, Some(store)) => store.timers.failover_ms * 1000,
+            (None, Some(timers)) => timers.failover_ms * 1000,
             (None, None) => self.setup.election_timeout.as_micros() as Micros,
         }
     }

@@ -130,7 +130,7 @@ impl<D: ClusterDriver> Player<'_, D> {
             return Routing::Fixed;
         }
 
-        match self.driver.store().and_then(|store| store.client()) {
+        match self.driver.store().client() {
             Some(client) if !client.leaders => Routing::RoundRobin,
             _ => Routing::Leader,
         }

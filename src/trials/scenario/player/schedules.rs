@@ -226,10 +226,10 @@ impl<D: ClusterDriver> Player<'_, D> {
         }
 
         let plan = plan(scenario, self.seed);
-        let store = self.driver.store().cloned();
+        let store = self.driver.store().clone();
         let run = self.recorder.lock().run.clone();
 
-        let judge = move || judge_for(&plan, store.as_ref()).has_violating_reads(&run);
+        let judge = move || judge_for(&plan, &store).has_violating_reads(&run);
         task::run_blocking(judge).await.unwrap_or(false)
     }
 }

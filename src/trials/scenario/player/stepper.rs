@@ -90,7 +90,7 @@ impl<'s> Stepper<'s> {
 
     /// Does nothing with several leaders, whose time always runs.
     pub(crate) async fn set_pace(&mut self, pace: TimePace) -> Result<(), String> {
-        if self.player.driver.store().is_some() {
+        if !self.player.driver.store().is_built_in() {
             return Ok(());
         }
 

@@ -112,7 +112,10 @@ impl<D: ClusterDriver> Player<'_, D> {
 
     /// Returns `None` if the time of this cluster cannot be stopped.
     pub(super) async fn time_state(&self) -> Option<TimeState> {
-        let live = self.driver.live().filter(|live| live.store().is_none())?;
+        let live = self
+            .driver
+            .live()
+            .filter(|live| live.store().is_built_in())?;
         live.observer.control.time().await.ok()
     }
 
