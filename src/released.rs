@@ -6,7 +6,7 @@
 #[doc(hidden)]
 pub use crate::{
     base::{event, mutants, rng, server, task, text, types, value},
-    model::{engine, faults, plan, wire},
+    model::{faults, host, plan, wire},
     replica::{disk as storage, driver, kv as store, protocol},
 };
 #[cfg(not(feature = "simulator-only"))]

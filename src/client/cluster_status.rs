@@ -9,7 +9,7 @@ use crate::base::shell::{self, CommandLine};
 use crate::base::text::join;
 use crate::base::types::{ClusterId, Election, LeaderTerm, Mode, NodeId, Replication};
 use crate::client::data::{DataClient, Forbidden, RequestError};
-use crate::model::engine::DesiredState;
+use crate::model::host::DesiredState;
 use crate::model::wire::control::{
     ClusterInfoBrief, ClusterStatus, LostTotals, ModeInfo, NodeRow, NodeState, STATUS_VERSION,
 };

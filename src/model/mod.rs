@@ -4,7 +4,7 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `engine` | what a host of nodes takes and returns: callers, results and errors of changes |
+//! | `host` | what a host of nodes takes and returns: callers, results and errors of changes |
 //! | `journal` | the inputs of a repeatable run, and the script that repeats them |
 //! | `given_logs` | the logs with which the nodes of `up --logs` begin |
 //! | `recording` | what happened to the nodes, as people look at it, and its format |
@@ -13,9 +13,9 @@
 //! | `wire` | the JSON of the data API, the control API, and the messages between nodes |
 //! | `faults` | every `Fault` and its description; resolves targets such as `leader`; decides the fate of each message |
 
-pub mod engine;
 pub mod faults;
 pub(crate) mod given_logs;
+pub mod host;
 pub(crate) mod journal;
 pub mod plan;
 pub mod recording;

@@ -22,7 +22,7 @@ use crate::base::task;
 use crate::base::types::{NodeId, Role, Term};
 use crate::client::data::RequestError;
 use crate::hosts::cluster::core::ClusterCore;
-use crate::model::engine::{DesiredState, EngineError};
+use crate::model::host::{DesiredState, HostError};
 use crate::model::recording::ProbedView;
 use crate::model::wire::control::LostTotals;
 use crate::model::wire::data::NodeStatus;
@@ -120,19 +120,18 @@ impl Monitor {
     }
 
     /// Transfers the leadership to `to`, or to the first follower. Returns once that node leads.
-    pub(crate) async fn transfer(&self, to: Option<NodeId>) -> Result<NodeId, EngineError> {
+    pub(crate) async fn transfer(&self, to: Option<NodeId>) -> Result<NodeId, HostError> {
         if !self.shared.capabilities.transfer {
             let why = "the client of this store cannot transfer the leadership";
-            return Err(EngineError::Unsupported(why.to_owned()));
+            return Err(HostError::Unsupported(why.to_owned()));
         }
         let answers = self.shared.probe_all().await;
-        let no_leader = || EngineError::Refused("no node leads at present".to_owned());
+        let no_leader = || HostError::Refused("no node leads at present".to_owned());
         let leader = leader_of(&answers).ok_or_else(no_leader)?;
         let to = self.successor(&answers, &leader, to)?;
         if to != leader {
             let result = timeout(TRANSFER_TIMEOUT, self.hand_over(&leader, &to)).await;
-            result
-                .map_err(|_| EngineError::OutcomeUnknown(format!("{to} does not lead yet")))??;
+            result.map_err(|_| HostError::OutcomeUnknown(format!("{to} does not lead yet")))??;
         }
         Ok(to)
     }
@@ -142,34 +141,34 @@ impl Monitor {
         answers: &[NodeStatus],
         leader: &NodeId,
         to: Option<NodeId>,
-    ) -> Result<NodeId, EngineError> {
+    ) -> Result<NodeId, HostError> {
         let followers = answers
             .iter()
             .filter(|answer| answer.leader_id.as_ref() == Some(leader));
         let mut followers = followers.map(|answer| answer.node_id.clone());
         let Some(to) = to else {
-            let alone = || EngineError::Refused(format!("no node follows {leader}"));
+            let alone = || HostError::Refused(format!("no node follows {leader}"));
             return followers.find(|id| id != leader).ok_or_else(alone);
         };
         match self.shared.nodes().iter().find(|node| node.id == to) {
-            None => Err(EngineError::UnknownNode(to.to_string())),
+            None => Err(HostError::UnknownNode(to.to_string())),
             Some(node) if !node.alive => Err(self.shared.core.node_is_dead(&to)),
             Some(_) if followers.any(|id| id == to) => Ok(to),
-            Some(_) => Err(EngineError::Refused(format!(
+            Some(_) => Err(HostError::Refused(format!(
                 "{to} does not follow {leader} at present"
             ))),
         }
     }
 
-    async fn hand_over(&self, leader: &NodeId, to: &NodeId) -> Result<(), EngineError> {
+    async fn hand_over(&self, leader: &NodeId, to: &NodeId) -> Result<(), HostError> {
         let result = self.shared.observer.transfer(leader, to).await;
         result.map_err(|error| match error {
             RequestError::ConnectionRefused => {
-                EngineError::Refused(format!("the port of {leader} refuses connections"))
+                HostError::Refused(format!("the port of {leader} refuses connections"))
             }
-            RequestError::Unavailable(why) => EngineError::Refused(why),
+            RequestError::Unavailable(why) => HostError::Refused(why),
             RequestError::OutcomeUnknown(why) | RequestError::UnexpectedResponse(why) => {
-                EngineError::OutcomeUnknown(why)
+                HostError::OutcomeUnknown(why)
             }
         })?;
         while self.find_leader().await.as_ref() != Some(to) {

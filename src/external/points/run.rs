@@ -8,7 +8,7 @@ use crate::base::text::cut;
 use crate::external::points::errors::StatedError;
 use crate::hosts::cluster::StartError;
 use crate::hosts::cluster::requests::{LoggedRequest, Unwatched};
-use crate::model::engine::DesiredState;
+use crate::model::host::DesiredState;
 use crate::model::wire::subject::Subject;
 use crate::model::wire::triggers::Protocol;
 use crate::os::process::describe_exit;

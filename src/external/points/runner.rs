@@ -22,7 +22,7 @@ use crate::external::points::run::{Ending, Run, RunError, StoreFacts};
 use crate::external::points::schedule::Budget;
 use crate::external::servers::bypasses::DirectConnections;
 use crate::hosts::cluster::requests::RequestWatch;
-use crate::model::engine::{Caller, EngineError};
+use crate::model::host::{Caller, HostError};
 use crate::model::recording::Recorder;
 use crate::model::wire::pace::NO_VERDICT;
 use crate::model::wire::subject::StoreUnderTest;
@@ -317,7 +317,7 @@ async fn let_first_node_lead(cluster: &TemporaryCluster) {
                 .host()
                 .transfer(&Caller::default(), Some(first.clone()))
                 .await;
-            can_transfer = !matches!(transferred, Err(EngineError::Unsupported(_)));
+            can_transfer = !matches!(transferred, Err(HostError::Unsupported(_)));
         }
         sleep(poll_interval(began)).await;
     }

@@ -12,8 +12,8 @@ use crate::hosts::cluster::boot::random_seed;
 use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::{BootError, ClusterOptions, boot};
-use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault};
+use crate::model::host::{Caller, DesiredState, HostError, Revived};
 use crate::model::wire::control::{ClusterInfo, ModeInfo, NodeAddress};
 use crate::model::wire::lost::UncheckedWrites;
 use crate::model::wire::store::{Capabilities, LinkControl, StoreInfo, Timers};
@@ -97,9 +97,9 @@ pub(crate) fn always_running(info: &ClusterInfo) -> Vec<DesiredState> {
     info.nodes.iter().map(running).collect()
 }
 
-fn not_ours<T>() -> Result<T, EngineError> {
+fn not_ours<T>() -> Result<T, HostError> {
     let why = "someone else runs the nodes of an attached cluster, so cluster neither stops nor starts them";
-    Err(EngineError::Unsupported(why.to_owned()))
+    Err(HostError::Unsupported(why.to_owned()))
 }
 
 impl NodeHost for AttachedHost {
@@ -124,7 +124,7 @@ impl NodeHost for AttachedHost {
         _: &'a Caller,
         _: &'a NodeId,
         _: DiskDamage,
-    ) -> BoxFuture<'a, Result<bool, EngineError>> {
+    ) -> BoxFuture<'a, Result<bool, HostError>> {
         boxed(async move { not_ours() })
     }
 
@@ -133,7 +133,7 @@ impl NodeHost for AttachedHost {
         _: &'a Caller,
         _: &'a NodeId,
         _: bool,
-    ) -> BoxFuture<'a, Result<Revived, EngineError>> {
+    ) -> BoxFuture<'a, Result<Revived, HostError>> {
         boxed(async move { not_ours() })
     }
 
@@ -141,7 +141,7 @@ impl NodeHost for AttachedHost {
         &'a self,
         _: &'a NodeId,
         _: &'a Fault,
-    ) -> BoxFuture<'a, Result<(), EngineError>> {
+    ) -> BoxFuture<'a, Result<(), HostError>> {
         boxed(async move { not_ours() })
     }
 
@@ -149,7 +149,7 @@ impl NodeHost for AttachedHost {
         &'a self,
         _: &'a NodeId,
         _: &'a Fault,
-    ) -> BoxFuture<'a, Result<(), EngineError>> {
+    ) -> BoxFuture<'a, Result<(), HostError>> {
         boxed(async move { not_ours() })
     }
 
@@ -157,7 +157,7 @@ impl NodeHost for AttachedHost {
         &'a self,
         _: &'a NodeId,
         _: &'a Fault,
-    ) -> BoxFuture<'a, Result<(), EngineError>> {
+    ) -> BoxFuture<'a, Result<(), HostError>> {
         boxed(async move { not_ours() })
     }
 
@@ -165,9 +165,9 @@ impl NodeHost for AttachedHost {
         &'a self,
         _: &'a Caller,
         to: Option<NodeId>,
-    ) -> BoxFuture<'a, Result<NodeId, EngineError>> {
+    ) -> BoxFuture<'a, Result<NodeId, HostError>> {
         boxed(async move {
-            let monitor = self.monitor.get().ok_or(EngineError::Stopping)?;
+            let monitor = self.monitor.get().ok_or(HostError::Stopping)?;
             monitor.transfer(to).await
         })
     }

@@ -30,8 +30,8 @@ use crate::hosts::cluster::net::Network;
 use crate::hosts::cluster::process_control::{ProcessControl, ServiceControl};
 use crate::hosts::cluster::warnings::Warning;
 use crate::hosts::cluster::{BootError, ClusterOptions};
-use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault, of_links};
+use crate::model::host::{Caller, DesiredState, HostError, Revived};
 use crate::model::wire::control::{ClusterInfo, KeptData, LostTotals};
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
 use crate::model::wire::programs::ProjectStart;
@@ -175,9 +175,9 @@ impl ProcessHost {
         !self.core.faults().is_empty() || self.nodes().iter().any(|slot| slot.is_dead())
     }
 
-    pub(super) fn slot(&self, id: &NodeId) -> Result<&Arc<Slot>, EngineError> {
+    pub(super) fn slot(&self, id: &NodeId) -> Result<&Arc<Slot>, HostError> {
         let slot = self.slots.iter().find(|slot| slot.id == *id);
-        slot.ok_or_else(|| EngineError::UnknownNode(id.to_string()))
+        slot.ok_or_else(|| HostError::UnknownNode(id.to_string()))
     }
 
     /// Whether a service is about to start: after its dependencies, or because of its `restart`.
@@ -191,7 +191,7 @@ impl ProcessHost {
         caller: &Caller,
         slot: &Slot,
         runner: Runner,
-    ) -> Result<bool, EngineError> {
+    ) -> Result<bool, HostError> {
         let failed = |why| system(&slot.id, "cannot start again", io::Error::other(why));
         let jobs = caller.wait_for(self.environment.await_jobs(slot.position));
         jobs.await?.map_err(failed)?;
@@ -207,7 +207,7 @@ impl ProcessHost {
             runner.await_start().await
         };
         let started = self.tasks.stopping.run_until_cancelled(starting).await;
-        started.ok_or(EngineError::Stopping)?.map_err(failed)?;
+        started.ok_or(HostError::Stopping)?.map_err(failed)?;
         Ok(true)
     }
 
@@ -248,7 +248,7 @@ impl ProcessHost {
         Ok(None)
     }
 
-    async fn set_paused(&self, id: &NodeId, is_paused: bool) -> Result<(), EngineError> {
+    async fn set_paused(&self, id: &NodeId, is_paused: bool) -> Result<(), HostError> {
         let mut processes = self.slot(id)?.take_turn(&Caller::default()).await?;
         if processes.running.is_empty() {
             return Err(self.core.node_is_dead(id));
@@ -329,8 +329,8 @@ async fn watch_bypasses(host: Weak<ProcessHost>) {
     }
 }
 
-pub(super) fn system(node: &NodeId, what: &'static str, source: io::Error) -> EngineError {
-    EngineError::System {
+pub(super) fn system(node: &NodeId, what: &'static str, source: io::Error) -> HostError {
+    HostError::System {
         node: node.clone(),
         what,
         source,
@@ -338,7 +338,7 @@ pub(super) fn system(node: &NodeId, what: &'static str, source: io::Error) -> En
 }
 
 /// A pause is the only fault that this host carries out. `Capabilities::refusal` tells users why.
-fn check_pause(fault: &Fault) -> Result<(), EngineError> {
+fn check_pause(fault: &Fault) -> Result<(), HostError> {
     match fault {
         Fault::Pause { .. } => Ok(()),
         Fault::ClockSkew { .. }
@@ -349,7 +349,7 @@ fn check_pause(fault: &Fault) -> Result<(), EngineError> {
         | Fault::CorruptTail { .. }
         | Fault::Kill { .. }
         | Fault::Client { .. }
-        | of_links!() => Err(EngineError::Unsupported(
+        | of_links!() => Err(HostError::Unsupported(
             "a process cannot have this fault".to_owned(),
         )),
     }
@@ -385,7 +385,7 @@ impl NodeHost for ProcessHost {
         caller: &'a Caller,
         id: &'a NodeId,
         damage: DiskDamage,
-    ) -> BoxFuture<'a, Result<bool, EngineError>> {
+    ) -> BoxFuture<'a, Result<bool, HostError>> {
         boxed(async move {
             let slot = self.slot(id)?;
             if damage == DiskDamage::Wipe {
@@ -421,7 +421,7 @@ impl NodeHost for ProcessHost {
         caller: &'a Caller,
         id: &'a NodeId,
         force_voter: bool,
-    ) -> BoxFuture<'a, Result<Revived, EngineError>> {
+    ) -> BoxFuture<'a, Result<Revived, HostError>> {
         boxed(async move {
             let slot = self.slot(id)?;
             let untrusted =
@@ -439,7 +439,7 @@ impl NodeHost for ProcessHost {
                     .tasks
                     .stopping
                     .run_until_cancelled(self.start_again(&mut processes));
-                awaited = match started.await.ok_or(EngineError::Stopping)? {
+                awaited = match started.await.ok_or(HostError::Stopping)? {
                     Ok(awaited) => awaited,
                     Err(why) => {
                         let why = slot.crash(&self.core, &mut processes, &why).await;
@@ -462,7 +462,7 @@ impl NodeHost for ProcessHost {
         &'a self,
         id: &'a NodeId,
         _: &'a Fault,
-    ) -> BoxFuture<'a, Result<(), EngineError>> {
+    ) -> BoxFuture<'a, Result<(), HostError>> {
         boxed(async move { self.slot(id).map(drop) })
     }
 
@@ -470,7 +470,7 @@ impl NodeHost for ProcessHost {
         &'a self,
         id: &'a NodeId,
         fault: &'a Fault,
-    ) -> BoxFuture<'a, Result<(), EngineError>> {
+    ) -> BoxFuture<'a, Result<(), HostError>> {
         boxed(async move {
             check_pause(fault)?;
             self.set_paused(id, true).await
@@ -481,12 +481,12 @@ impl NodeHost for ProcessHost {
         &'a self,
         id: &'a NodeId,
         fault: &'a Fault,
-    ) -> BoxFuture<'a, Result<(), EngineError>> {
+    ) -> BoxFuture<'a, Result<(), HostError>> {
         boxed(async move {
             check_pause(fault)?;
             match self.set_paused(id, false).await {
                 // The node has died, which ends a pause too.
-                Err(EngineError::Refused(_)) => Ok(()),
+                Err(HostError::Refused(_)) => Ok(()),
                 resumed => resumed,
             }
         })
@@ -496,12 +496,12 @@ impl NodeHost for ProcessHost {
         &'a self,
         _caller: &'a Caller,
         to: Option<NodeId>,
-    ) -> BoxFuture<'a, Result<NodeId, EngineError>> {
+    ) -> BoxFuture<'a, Result<NodeId, HostError>> {
         boxed(async move {
             let monitor = self
                 .monitor
                 .get()
-                .ok_or_else(|| EngineError::Unsupported(NO_CLIENT.to_owned()))?;
+                .ok_or_else(|| HostError::Unsupported(NO_CLIENT.to_owned()))?;
             monitor.transfer(to).await
         })
     }
@@ -562,10 +562,7 @@ impl NodeHost for ProcessHost {
         self.environment.layout.password.as_deref()
     }
 
-    fn keep_data<'a>(
-        &'a self,
-        _caller: &'a Caller,
-    ) -> BoxFuture<'a, Result<KeptData, EngineError>> {
+    fn keep_data<'a>(&'a self, _caller: &'a Caller) -> BoxFuture<'a, Result<KeptData, HostError>> {
         boxed(async move {
             if self.keeps_data {
                 return Ok(KeptData::default());
@@ -597,7 +594,7 @@ impl ProcessControl for ProcessHost {
         self.environment.program_warnings(self.monitor.get())
     }
 
-    fn check_bypasses(&self) -> BoxFuture<'_, Result<(), EngineError>> {
+    fn check_bypasses(&self) -> BoxFuture<'_, Result<(), HostError>> {
         boxed(async move {
             let Some(bypass) = self.find_bypasses().await else {
                 return Ok(());
@@ -607,7 +604,7 @@ impl ProcessControl for ProcessHost {
                 false => "the recipe must advertise only {{front.NAME}} ports",
             };
             let why = format!("the fault would miss a connection: {bypass}; {advice}");
-            Err(EngineError::Refused(why))
+            Err(HostError::Refused(why))
         })
     }
 
@@ -620,7 +617,7 @@ impl ProcessControl for ProcessHost {
         caller: &'a Caller,
         id: &'a NodeId,
         grace: Duration,
-    ) -> BoxFuture<'a, Result<bool, EngineError>> {
+    ) -> BoxFuture<'a, Result<bool, HostError>> {
         boxed(async move {
             let slot = self.slot(id)?;
             let services = &self.environment.services;
@@ -674,11 +671,11 @@ impl ServiceControl for ProcessHost {
         &'a self,
         caller: &'a Caller,
         request: Replacement,
-    ) -> BoxFuture<'a, Result<Replaced, EngineError>> {
+    ) -> BoxFuture<'a, Result<Replaced, HostError>> {
         boxed(async move { self.replace(caller, request).await })
     }
 
-    fn entrance(&self, id: &NodeId) -> Result<Entrance, EngineError> {
+    fn entrance(&self, id: &NodeId) -> Result<Entrance, HostError> {
         self.environment.entrance(self.slot(id)?.position)
     }
 
@@ -687,7 +684,7 @@ impl ServiceControl for ProcessHost {
         caller: &'a Caller,
         id: &'a NodeId,
         signal: i32,
-    ) -> BoxFuture<'a, Result<bool, EngineError>> {
+    ) -> BoxFuture<'a, Result<bool, HostError>> {
         boxed(async move {
             let slot = self.slot(id)?;
             let processes = slot.take_turn(caller).await?;
@@ -720,7 +717,7 @@ impl ServiceControl for ProcessHost {
         &'a self,
         id: &'a NodeId,
         is_published: bool,
-    ) -> BoxFuture<'a, Result<(), EngineError>> {
+    ) -> BoxFuture<'a, Result<(), HostError>> {
         boxed(async move {
             if !self.environment.spec.only_runs() {
                 return Ok(());

@@ -12,7 +12,7 @@ use crate::external::processes::failure::NodeFailure;
 use crate::external::processes::node::NodeProcesses;
 use crate::hosts::cluster::clock::rfc3339;
 use crate::hosts::cluster::core::ClusterCore;
-use crate::model::engine::{Caller, DesiredState, EngineError};
+use crate::model::host::{Caller, DesiredState, HostError};
 use crate::os::process::OutputLog;
 
 pub(super) struct Slot {
@@ -61,10 +61,10 @@ impl Slot {
     pub(super) async fn take_turn(
         &self,
         caller: &Caller,
-    ) -> Result<MutexGuard<'_, NodeProcesses>, EngineError> {
+    ) -> Result<MutexGuard<'_, NodeProcesses>, HostError> {
         let processes = caller.wait_for(self.processes.lock()).await?;
         if processes.is_stopped {
-            return Err(EngineError::Stopping);
+            return Err(HostError::Stopping);
         }
         Ok(processes)
     }

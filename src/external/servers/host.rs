@@ -29,8 +29,8 @@ use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::net::Network;
 use crate::hosts::cluster::sockets::ReservedPort;
 use crate::hosts::cluster::{ClusterOptions, StartError};
-use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault};
+use crate::model::host::{Caller, DesiredState, HostError, Revived};
 use crate::model::wire::control::{ClusterInfo, NodeAddress};
 use crate::model::wire::store::{
     Capabilities, LinkControl, NOT_OUR_SERVER, Promise, StoreInfo, Timers,
@@ -214,15 +214,15 @@ fn cannot_listen(id: &NodeId, error: &io::Error) -> StartError {
 }
 
 impl ServerHost {
-    fn front(&self, id: &NodeId) -> Result<&Front, EngineError> {
+    fn front(&self, id: &NodeId) -> Result<&Front, HostError> {
         let position = self.info.nodes.iter().position(|node| node.id == *id);
-        let position = position.ok_or_else(|| EngineError::UnknownNode(id.to_string()))?;
+        let position = position.ok_or_else(|| HostError::UnknownNode(id.to_string()))?;
         Ok(&self.fronts[position])
     }
 }
 
-fn not_ours<T>() -> Result<T, EngineError> {
-    Err(EngineError::Unsupported(NOT_OUR_SERVER.to_owned()))
+fn not_ours<T>() -> Result<T, HostError> {
+    Err(HostError::Unsupported(NOT_OUR_SERVER.to_owned()))
 }
 
 impl NodeHost for ServerHost {
@@ -247,7 +247,7 @@ impl NodeHost for ServerHost {
         _: &'a Caller,
         _: &'a NodeId,
         _: DiskDamage,
-    ) -> BoxFuture<'a, Result<bool, EngineError>> {
+    ) -> BoxFuture<'a, Result<bool, HostError>> {
         boxed(async move { not_ours() })
     }
 
@@ -256,7 +256,7 @@ impl NodeHost for ServerHost {
         _: &'a Caller,
         _: &'a NodeId,
         _: bool,
-    ) -> BoxFuture<'a, Result<Revived, EngineError>> {
+    ) -> BoxFuture<'a, Result<Revived, HostError>> {
         boxed(async move { not_ours() })
     }
 
@@ -265,7 +265,7 @@ impl NodeHost for ServerHost {
         &'a self,
         id: &'a NodeId,
         _: &'a Fault,
-    ) -> BoxFuture<'a, Result<(), EngineError>> {
+    ) -> BoxFuture<'a, Result<(), HostError>> {
         boxed(async move { self.front(id).map(drop) })
     }
 
@@ -273,7 +273,7 @@ impl NodeHost for ServerHost {
         &'a self,
         id: &'a NodeId,
         _: &'a Fault,
-    ) -> BoxFuture<'a, Result<(), EngineError>> {
+    ) -> BoxFuture<'a, Result<(), HostError>> {
         boxed(async move {
             self.front(id)?.close().await;
             Ok(())
@@ -284,13 +284,13 @@ impl NodeHost for ServerHost {
         &'a self,
         id: &'a NodeId,
         _: &'a Fault,
-    ) -> BoxFuture<'a, Result<(), EngineError>> {
+    ) -> BoxFuture<'a, Result<(), HostError>> {
         boxed(async move {
             if self.stopping.is_cancelled() {
-                return Err(EngineError::Stopping);
+                return Err(HostError::Stopping);
             }
             let opened = self.front(id)?.open().await;
-            opened.map_err(|source| EngineError::System {
+            opened.map_err(|source| HostError::System {
                 node: id.clone(),
                 what: "cannot listen again",
                 source,
@@ -302,7 +302,7 @@ impl NodeHost for ServerHost {
         &'a self,
         _: &'a Caller,
         _: Option<NodeId>,
-    ) -> BoxFuture<'a, Result<NodeId, EngineError>> {
+    ) -> BoxFuture<'a, Result<NodeId, HostError>> {
         boxed(async move { not_ours() })
     }
 

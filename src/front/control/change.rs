@@ -12,10 +12,10 @@ use serde::Serialize;
 use crate::base::event::Event;
 use crate::base::task::{self, BoxFuture, boxed};
 use crate::front::control::ControlState;
-use crate::front::control::response::{engine_error, json, panicked};
+use crate::front::control::response::{host_error, json, panicked};
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::journal::Turn;
-use crate::model::engine::{Caller, EngineError};
+use crate::model::host::{Caller, HostError};
 
 tokio::task_local! {
     /// The command or click to which the present request belongs, if its client says so.
@@ -29,7 +29,7 @@ pub(super) fn run_change<T: Serialize + Send + 'static, F>(
     change: impl FnOnce(Arc<ControlState>, Caller) -> F,
 ) -> impl Future<Output = Response>
 where
-    F: Future<Output = Result<T, EngineError>> + Send + 'static,
+    F: Future<Output = Result<T, HostError>> + Send + 'static,
 {
     let takes_turn = true;
     spawn_change(shared, request, takes_turn, change)
@@ -43,10 +43,10 @@ pub(super) async fn spawn_change<T: Serialize + Send + 'static, F>(
     change: impl FnOnce(Arc<ControlState>, Caller) -> F,
 ) -> Response
 where
-    F: Future<Output = Result<T, EngineError>> + Send + 'static,
+    F: Future<Output = Result<T, HostError>> + Send + 'static,
 {
     let result = try_change(shared, request, takes_turn, change).await;
-    result.unwrap_or_else(|error| engine_error(shared, &error))
+    result.unwrap_or_else(|error| host_error(shared, &error))
 }
 
 /// Performs a change in a separate task, so that it is completed even if the client leaves. Its result then goes to the
@@ -56,9 +56,9 @@ pub(super) async fn try_change<T: Serialize + Send + 'static, F>(
     request: String,
     takes_turn: bool,
     change: impl FnOnce(Arc<ControlState>, Caller) -> F,
-) -> Result<Response, EngineError>
+) -> Result<Response, HostError>
 where
-    F: Future<Output = Result<T, EngineError>> + Send + 'static,
+    F: Future<Output = Result<T, HostError>> + Send + 'static,
 {
     let caller = Caller::default();
     // Dropped with this future when the client leaves.
@@ -74,7 +74,7 @@ where
             Err(error) => Err(error),
         };
         if caller.has_left() {
-            let error = result.as_ref().err().map(EngineError::to_string);
+            let error = result.as_ref().err().map(HostError::to_string);
             host.core()
                 .report(None, Event::ClientLeft { request, error });
         }
@@ -89,7 +89,7 @@ where
 pub(super) fn await_turn(
     host: Arc<dyn NodeHost>,
     caller: Caller,
-) -> BoxFuture<'static, Result<Option<Turn>, EngineError>> {
+) -> BoxFuture<'static, Result<Option<Turn>, HostError>> {
     let action_id = ACTION_ID.try_with(|id| *id).ok().flatten();
 
     boxed(async move {
@@ -157,7 +157,7 @@ mod tests {
         );
         // The server drops this future when the client leaves.
         assert!(response.now_or_never().is_none());
-        let error = Some(EngineError::Abandoned.to_string());
+        let error = Some(HostError::Abandoned.to_string());
         let request = "remove node-1".to_owned();
         let expected = Event::ClientLeft { request, error };
         let is_expected = |record: &EventRecord| record.event == expected;

@@ -16,9 +16,9 @@ use crate::front::control::response::{bad_request, json};
 use crate::front::control::{ControlState, Shared, roles};
 use crate::hosts::cluster::actions;
 use crate::hosts::cluster::host::NodeHost;
-use crate::model::engine::{Caller, EngineError};
 use crate::model::faults::Fault;
 use crate::model::faults::target::Target;
+use crate::model::host::{Caller, HostError};
 use crate::model::wire::control::{NodeChanged, NodeState};
 use crate::model::wire::faults::{FaultList, FaultRequest, HealRequest, HoldList, InjectedFaults};
 
@@ -104,7 +104,7 @@ async fn pause_role(shared: &Arc<ControlState>, role: Target) -> Response {
                 .flat_map(|fault| fault.affected_nodes)
                 .next();
             Ok(NodeChanged {
-                node: node.ok_or_else(|| EngineError::Refused("no node was paused".to_owned()))?,
+                node: node.ok_or_else(|| HostError::Refused("no node was paused".to_owned()))?,
                 changed: true,
                 state: NodeState::Paused,
                 note: None,
@@ -119,7 +119,7 @@ pub(super) async fn resume(State(shared): Shared, Path(name): Path<String>) -> R
     let resume = |host: Arc<dyn NodeHost>, caller, id: NodeId| async move {
         let is_node = host.desired_states().iter().any(|node| node.id == id);
         if !is_node && services.iter().all(|service| service.id != id) {
-            return Err(EngineError::UnknownNode(id.to_string()));
+            return Err(HostError::UnknownNode(id.to_string()));
         }
         Ok((end_pause(&*host, &caller, &id).await?, None))
     };
@@ -137,7 +137,7 @@ pub(super) async fn end_pause(
     host: &dyn NodeHost,
     caller: &Caller,
     id: &NodeId,
-) -> Result<bool, EngineError> {
+) -> Result<bool, HostError> {
     let Some(fault) = pause_of(host, id) else {
         return Ok(false);
     };

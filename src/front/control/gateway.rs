@@ -26,7 +26,7 @@ use crate::front::control::{ControlState, NODE_TIMEOUT, Shared, auth};
 use crate::hosts::cluster::access::has_token;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::tasks::http::{key, response};
-use crate::model::engine::DesiredState;
+use crate::model::host::DesiredState;
 use crate::model::wire::control::{NodeRow, NodeState};
 use crate::model::wire::data::{Consistency, LOAD_HEADER, OBSERVER_HEADER};
 use crate::model::wire::siblings::{

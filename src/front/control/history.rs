@@ -9,12 +9,12 @@ use crate::base::error_code::ErrorCode;
 use crate::base::shell::CommandLine;
 use crate::base::task;
 use crate::front::control::replay::describe_changes;
-use crate::front::control::response::{engine_error_with_hint, error_response, json, panicked};
+use crate::front::control::response::{error_response, host_error_with_hint, json, panicked};
 use crate::front::control::{ControlState, Shared, auth};
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::journal::{Journal, Run};
 use crate::hosts::cluster::unrepeatable::{NotRepeatable, Unrepeatable};
-use crate::model::engine::EngineError;
+use crate::model::host::HostError;
 use crate::model::journal::Entry;
 use crate::model::journal::script::{Script, UnwritableRequest, unwritable_request};
 use crate::model::wire::control::ErrorDetail;
@@ -33,18 +33,18 @@ pub(super) struct NoHistory {
 }
 
 /// Fails for a store whose time cannot stop.
-pub(super) async fn journal_of(host: &dyn NodeHost) -> Result<&Journal, EngineError> {
-    if let Err(EngineError::Unsupported(_)) = host.time_state().await {
+pub(super) async fn journal_of(host: &dyn NodeHost) -> Result<&Journal, HostError> {
+    if let Err(HostError::Unsupported(_)) = host.time_state().await {
         let why = "only the built-in store with one leader has repeatable runs; \
                    start one with: cluster up --detach --time stopped";
-        return Err(EngineError::Unsupported(why.to_owned()));
+        return Err(HostError::Unsupported(why.to_owned()));
     }
 
     Ok(host.core().net.journal())
 }
 
 /// Returns the response for `error`. If time has run, it names the way back to that moment.
-pub(super) fn refuse(shared: &ControlState, error: &EngineError) -> Response {
+pub(super) fn refuse(shared: &ControlState, error: &HostError) -> Response {
     let core = shared.host.core();
     let run = core.net.journal().read_repeatable_part().ok();
 
@@ -53,7 +53,7 @@ pub(super) fn refuse(shared: &ControlState, error: &EngineError) -> Response {
         let back = back.option("to", run.timeline.present());
         format!("to return to the moment before time ran, which discards all later writes: {back}")
     });
-    engine_error_with_hint(shared, error, hint)
+    host_error_with_hint(shared, error, hint)
 }
 
 pub(super) async fn history(State(shared): Shared, headers: HeaderMap) -> Response {

@@ -10,10 +10,10 @@ use crate::base::shell::{CommandLine, unless_default};
 use crate::base::text::join;
 use crate::front::control::change::try_change;
 use crate::front::control::input::Query;
-use crate::front::control::response::{engine_error, engine_error_with_hint};
+use crate::front::control::response::{host_error, host_error_with_hint};
 use crate::front::control::{ControlState, Shared, roles};
-use crate::model::engine::{Caller, EngineError};
 use crate::model::faults::Fault;
+use crate::model::host::{Caller, HostError};
 use crate::model::wire::control::{LeadershipTransferred, NodeRemoved};
 use crate::model::wire::faults::ActiveFault;
 use crate::model::wire::time::TimePace;
@@ -28,20 +28,18 @@ async fn change_members<T: Serialize + Send + 'static, F>(
     change: impl FnOnce(Arc<ControlState>, Caller) -> F,
 ) -> Response
 where
-    F: Future<Output = Result<T, EngineError>> + Send + 'static,
+    F: Future<Output = Result<T, HostError>> + Send + 'static,
 {
     let takes_turn = true;
     let result = try_change(shared, request, takes_turn, change).await;
 
     result.unwrap_or_else(|error| {
-        let is_failure_of_nodes = matches!(
-            error,
-            EngineError::Refused(_) | EngineError::OutcomeUnknown(_)
-        );
+        let is_failure_of_nodes =
+            matches!(error, HostError::Refused(_) | HostError::OutcomeUnknown(_));
         let hint = is_failure_of_nodes
             .then(|| hint_of_faults(shared))
             .flatten();
-        engine_error_with_hint(shared, &error, hint)
+        host_error_with_hint(shared, &error, hint)
     })
 }
 
@@ -99,7 +97,7 @@ pub(super) async fn add(State(shared): Shared) -> Response {
 pub(super) async fn remove(State(shared): Shared, Path(name): Path<String>) -> Response {
     let node = match roles::running(&shared, &name).await {
         Ok(node) => node,
-        Err(error) => return engine_error(&shared, &error),
+        Err(error) => return host_error(&shared, &error),
     };
     change_members(
         &shared,
@@ -127,7 +125,7 @@ pub(super) async fn transfer(
         None => None,
         Some(name) => match roles::running(&shared, name).await {
             Ok(node) => Some(node),
-            Err(error) => return engine_error(&shared, &error),
+            Err(error) => return host_error(&shared, &error),
         },
     };
     let target = to.as_ref().map(|to| format!(" {to}")).unwrap_or_default();

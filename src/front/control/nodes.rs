@@ -11,12 +11,12 @@ use serde::Deserialize;
 use crate::base::types::NodeId;
 use crate::front::control::change::run_change;
 use crate::front::control::input::Query;
-use crate::front::control::response::engine_error;
+use crate::front::control::response::host_error;
 use crate::front::control::{ControlState, Shared, roles};
 use crate::hosts::cluster::actions;
 use crate::hosts::cluster::host::NodeHost;
-use crate::model::engine::{Caller, EngineError};
 use crate::model::faults::DiskDamage;
+use crate::model::host::{Caller, HostError};
 use crate::model::wire::control::{NodeChanged, NodeState};
 use crate::model::wire::services::DEFAULT_STOP_GRACE;
 
@@ -125,16 +125,16 @@ pub(super) async fn revive(
 pub(super) async fn change_node<F>(
     shared: &Arc<ControlState>,
     verb: &str,
-    node: Result<NodeId, EngineError>,
+    node: Result<NodeId, HostError>,
     state: NodeState,
     perform: impl FnOnce(Arc<dyn NodeHost>, Caller, NodeId) -> F,
 ) -> Response
 where
-    F: Future<Output = Result<(bool, Option<String>), EngineError>> + Send + 'static,
+    F: Future<Output = Result<(bool, Option<String>), HostError>> + Send + 'static,
 {
     let node = match node {
         Ok(node) => node,
-        Err(error) => return engine_error(shared, &error),
+        Err(error) => return host_error(shared, &error),
     };
     run_change(shared, format!("{verb} {node}"), |shared, caller| {
         let changing = perform(shared.host.clone(), caller, node.clone());

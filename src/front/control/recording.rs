@@ -27,7 +27,7 @@ use crate::front::control::{ControlState, Shared};
 use crate::front::page;
 use crate::front::sequence::{self, DiagramOptions};
 use crate::hosts::cluster::host::NodeHost;
-use crate::model::engine::DesiredState;
+use crate::model::host::DesiredState;
 use crate::model::recording::{
     COLLECTION_INTERVAL, ClusterView, French, NodeEntry, Recorder, Recording, Records,
 };

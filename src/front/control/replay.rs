@@ -18,7 +18,7 @@ use tokio::time::timeout;
 
 use crate::base::text::cut;
 use crate::client::data::DataClient;
-use crate::front::control::response::engine_error;
+use crate::front::control::response::host_error;
 use crate::front::control::{ControlState, auth, time};
 use crate::front::views::results;
 use crate::front::views::time::report_lines;
@@ -26,7 +26,7 @@ use crate::hosts::cluster::actions;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::journal::REPLAY;
 use crate::hosts::cluster::replay_gate::{self, Intent, NotAdmitted, refuse_during_replay};
-use crate::model::engine::{Caller, EngineError};
+use crate::model::host::{Caller, HostError};
 use crate::model::journal::timeline::Timeline;
 use crate::model::journal::{ClientRequest, Effect, Entry, Input};
 use crate::model::wire::data::{NO_WAIT_HEADER, OBSERVER_HEADER};
@@ -54,7 +54,7 @@ pub(super) async fn guard<F: Future<Output = Response>>(
     next: impl FnOnce(Request<Body>) -> F,
 ) -> Response {
     let journal = shared.host.core().net.journal();
-    let refuse = |why: NotAdmitted| engine_error(shared, &EngineError::Refused(why.to_string()));
+    let refuse = |why: NotAdmitted| host_error(shared, &HostError::Refused(why.to_string()));
 
     let intent = match request.uri().path() {
         // The client that has asked to go back pings the first route meanwhile.
@@ -145,7 +145,7 @@ async fn perform(
     shared: &ControlState,
     client: &HttpClient,
     input: Input,
-) -> Result<Vec<String>, EngineError> {
+) -> Result<Vec<String>, HostError> {
     let host = &*shared.host;
     let caller = &Caller::default();
 
@@ -185,7 +185,7 @@ async fn perform(
 async fn change_time(
     shared: &ControlState,
     request: TimeRequest,
-) -> Result<Vec<String>, EngineError> {
+) -> Result<Vec<String>, HostError> {
     let is_verbose = request.detail() == Some(StepDetail::Verbose);
     let has_conditions = request.has_conditions();
     let report = time::perform(shared, &Caller::default(), request).await?;
@@ -200,10 +200,10 @@ async fn send(
     host: &dyn NodeHost,
     client: &HttpClient,
     request: &ClientRequest,
-) -> Result<(StatusCode, Bytes), EngineError> {
+) -> Result<(StatusCode, Bytes), HostError> {
     let mut nodes = host.info().nodes.into_iter();
     let node = nodes.find(|node| node.id == request.node);
-    let node = node.ok_or_else(|| EngineError::UnknownNode(request.node.to_string()))?;
+    let node = node.ok_or_else(|| HostError::UnknownNode(request.node.to_string()))?;
 
     let exchange = async {
         let response = client.request(http_request(&node.url, request).ok()?).await;
@@ -213,7 +213,7 @@ async fn send(
 
     match timeout(REQUEST_TIMEOUT, exchange).await {
         Ok(Some(response)) => Ok(response),
-        Ok(None) | Err(_) => Err(EngineError::OutcomeUnknown(format!(
+        Ok(None) | Err(_) => Err(HostError::OutcomeUnknown(format!(
             "{} does not respond",
             node.id
         ))),

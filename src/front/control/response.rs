@@ -8,38 +8,38 @@ use serde::Serialize;
 use crate::base::error_code::ErrorCode;
 use crate::base::text::{MAX_ERROR_LINE, abridge_lines};
 use crate::front::control::ControlState;
-use crate::model::engine::EngineError;
+use crate::model::host::HostError;
 use crate::model::wire::control::{ErrorBody, ErrorDetail, VERSION_HEADER};
 
 /// Returns the response for an error of the host.
-pub(super) fn engine_error(shared: &ControlState, error: &EngineError) -> Response {
-    engine_error_with_hint(shared, error, None)
+pub(super) fn host_error(shared: &ControlState, error: &HostError) -> Response {
+    host_error_with_hint(shared, error, None)
 }
 
 /// `hint` applies unless the error has one of its own.
-pub(super) fn engine_error_with_hint(
+pub(super) fn host_error_with_hint(
     shared: &ControlState,
-    error: &EngineError,
+    error: &HostError,
     hint: Option<String>,
 ) -> Response {
     let (status, code) = match error {
-        EngineError::UnknownNode(name) => return unknown_node(shared, name),
-        EngineError::UnknownFaults { .. } => (StatusCode::NOT_FOUND, ErrorCode::UnknownFault),
-        EngineError::InvalidRequest(_) => (StatusCode::BAD_REQUEST, ErrorCode::Usage),
-        EngineError::System { .. } | EngineError::PartlyHealed { .. } => {
+        HostError::UnknownNode(name) => return unknown_node(shared, name),
+        HostError::UnknownFaults { .. } => (StatusCode::NOT_FOUND, ErrorCode::UnknownFault),
+        HostError::InvalidRequest(_) => (StatusCode::BAD_REQUEST, ErrorCode::Usage),
+        HostError::System { .. } | HostError::PartlyHealed { .. } => {
             (StatusCode::INTERNAL_SERVER_ERROR, ErrorCode::System)
         }
-        EngineError::Stopping => (StatusCode::CONFLICT, ErrorCode::Stopping),
-        EngineError::Abandoned => (StatusCode::REQUEST_TIMEOUT, ErrorCode::ClientLeft),
-        EngineError::Refused(_) => (StatusCode::CONFLICT, ErrorCode::Refused),
-        EngineError::OutcomeUnknown(_) => (StatusCode::GATEWAY_TIMEOUT, ErrorCode::OutcomeUnknown),
-        EngineError::Unsupported(_) => (StatusCode::NOT_IMPLEMENTED, ErrorCode::Unsupported),
+        HostError::Stopping => (StatusCode::CONFLICT, ErrorCode::Stopping),
+        HostError::Abandoned => (StatusCode::REQUEST_TIMEOUT, ErrorCode::ClientLeft),
+        HostError::Refused(_) => (StatusCode::CONFLICT, ErrorCode::Refused),
+        HostError::OutcomeUnknown(_) => (StatusCode::GATEWAY_TIMEOUT, ErrorCode::OutcomeUnknown),
+        HostError::Unsupported(_) => (StatusCode::NOT_IMPLEMENTED, ErrorCode::Unsupported),
     };
     let hint = match error {
-        EngineError::Unsupported(_) if shared.host.store().is_built_in() => {
+        HostError::Unsupported(_) if shared.host.store().is_built_in() => {
             Some("use a cluster that was started with `cluster up --raft`".to_owned())
         }
-        EngineError::UnknownFaults { .. } => {
+        HostError::UnknownFaults { .. } => {
             Some("list the active faults: cluster faults".to_owned())
         }
         _ => hint,

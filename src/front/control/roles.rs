@@ -4,12 +4,12 @@ use crate::base::types::NodeId;
 use crate::front::control::ControlState;
 use crate::front::control::status::{query_status, time_or_running};
 use crate::hosts::cluster::host::NodeHost;
-use crate::model::engine::EngineError;
 use crate::model::faults::target::Target;
+use crate::model::host::HostError;
 use crate::model::wire::roles::check_single;
 
 /// Returns the node `name`, or the running node with this role.
-pub(super) async fn running(shared: &ControlState, name: &str) -> Result<NodeId, EngineError> {
+pub(super) async fn running(shared: &ControlState, name: &str) -> Result<NodeId, HostError> {
     match parse(name)? {
         Target::Node(id) => Ok(id),
         role => Ok(query_status(shared)
@@ -19,7 +19,7 @@ pub(super) async fn running(shared: &ControlState, name: &str) -> Result<NodeId,
 }
 
 /// Returns the node `name`, or a dead node for `random`.
-pub(super) async fn dead(shared: &ControlState, name: &str) -> Result<NodeId, EngineError> {
+pub(super) async fn dead(shared: &ControlState, name: &str) -> Result<NodeId, HostError> {
     match parse(name)? {
         Target::Node(id) => Ok(id),
         role => Ok(query_status(shared)
@@ -29,7 +29,7 @@ pub(super) async fn dead(shared: &ControlState, name: &str) -> Result<NodeId, En
 }
 
 /// Returns the node `name`, or the first node that was paused by this role.
-pub(super) fn paused(host: &dyn NodeHost, name: &str) -> Result<NodeId, EngineError> {
+pub(super) fn paused(host: &dyn NodeHost, name: &str) -> Result<NodeId, HostError> {
     let role = match parse(name)? {
         Target::Node(id) => return Ok(id),
         role => role,
@@ -40,12 +40,12 @@ pub(super) fn paused(host: &dyn NodeHost, name: &str) -> Result<NodeId, EngineEr
         .into_iter()
         .find(|fault| fault.pauses_as(&role));
     let node = pause.and_then(|fault| fault.affected_nodes.into_iter().next());
-    node.ok_or_else(|| EngineError::Refused(format!("no node is paused that was paused as {role}")))
+    node.ok_or_else(|| HostError::Refused(format!("no node is paused that was paused as {role}")))
 }
 
-fn parse(name: &str) -> Result<Target, EngineError> {
+fn parse(name: &str) -> Result<Target, HostError> {
     name.parse()
-        .map_err(|_| EngineError::UnknownNode(name.to_owned()))
+        .map_err(|_| HostError::UnknownNode(name.to_owned()))
 }
 
 async fn seed(shared: &ControlState) -> u64 {

@@ -15,7 +15,7 @@ use crate::front::control::change::run_change;
 use crate::front::control::faults::end_pause;
 use crate::front::control::input::{Json, Query};
 use crate::front::control::response::json;
-use crate::model::engine::EngineError;
+use crate::model::host::HostError;
 use crate::model::wire::services::{ExitList, Replacement, ServiceList, SignalRequest};
 
 pub(super) async fn list(State(shared): Shared) -> Response {
@@ -57,7 +57,7 @@ pub(super) async fn replace(State(shared): Shared, Json(request): Json<Replaceme
 /// This is a POST, and so needs the token, because the variables may hold secrets.
 pub(super) async fn entrance(State(shared): Shared, Path(name): Path<String>) -> Response {
     run_change(&shared, "exec".to_owned(), |shared, _| async move {
-        let id = NodeId::new(&name).map_err(|_| EngineError::UnknownNode(name))?;
+        let id = NodeId::new(&name).map_err(|_| HostError::UnknownNode(name))?;
         let control = shared.service_control().ok_or_else(no_services)?;
         control.entrance(&id)
     })
@@ -71,12 +71,12 @@ pub(super) async fn signal(
 ) -> Response {
     run_change(&shared, "signal".to_owned(), |shared, caller| async move {
         if Signal::from_named_raw(signal).is_none() {
-            return Err(EngineError::InvalidRequest(format!(
+            return Err(HostError::InvalidRequest(format!(
                 "no such signal: {signal}"
             )));
         }
 
-        let id = NodeId::new(&name).map_err(|_| EngineError::UnknownNode(name))?;
+        let id = NodeId::new(&name).map_err(|_| HostError::UnknownNode(name))?;
         let services = shared.services();
         if services.is_empty() {
             return Err(no_services());
@@ -94,6 +94,6 @@ pub(super) async fn signal(
     .await
 }
 
-fn no_services() -> EngineError {
-    EngineError::Refused("this cluster runs no Compose project".to_owned())
+fn no_services() -> HostError {
+    HostError::Refused("this cluster runs no Compose project".to_owned())
 }

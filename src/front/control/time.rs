@@ -7,13 +7,13 @@ use http::{HeaderMap, StatusCode};
 use crate::base::task::{BoxFuture, boxed};
 use crate::front::control::change::spawn_change;
 use crate::front::control::input::Json;
-use crate::front::control::response::{engine_error, json};
+use crate::front::control::response::{host_error, json};
 use crate::front::control::status::query_status;
 use crate::front::control::{ControlState, Shared, auth, wait};
 use crate::front::views::log_lines::LogStyle;
 use crate::front::views::step::{step_lines, step_sentences};
 use crate::hosts::cluster::host::StepCondition;
-use crate::model::engine::{Caller, EngineError};
+use crate::model::host::{Caller, HostError};
 use crate::model::wire::control::NodeState;
 use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::time::{TimeReport, TimeRequest};
@@ -28,7 +28,7 @@ pub(super) async fn state(State(shared): Shared) -> Response {
             state.violations = host.core().events.violations();
             json(StatusCode::OK, &state)
         }
-        Err(error) => engine_error(&shared, &error),
+        Err(error) => host_error(&shared, &error),
     }
 }
 
@@ -40,7 +40,7 @@ pub(super) async fn entries(State(shared): Shared, headers: HeaderMap) -> Respon
     match host.log_tails().await {
         Ok(logs) if may_see_past => json(StatusCode::OK, &logs),
         Ok(logs) => json(StatusCode::OK, &logs.without_commands()),
-        Err(error) => engine_error(&shared, &error),
+        Err(error) => host_error(&shared, &error),
     }
 }
 
@@ -61,7 +61,7 @@ pub(super) async fn perform(
     shared: &ControlState,
     caller: &Caller,
     request: TimeRequest,
-) -> Result<TimeReport, EngineError> {
+) -> Result<TimeReport, HostError> {
     let until = Until::of(&request, shared).await?;
     let condition = until.as_ref().map(|until| until as &dyn StepCondition);
     let detail = request.detail();
@@ -85,7 +85,7 @@ impl<'a> Until<'a> {
     async fn of(
         request: &TimeRequest,
         shared: &'a ControlState,
-    ) -> Result<Option<Self>, EngineError> {
+    ) -> Result<Option<Self>, HostError> {
         let TimeRequest::Step { for_us, until, .. } = request else {
             return Ok(None);
         };
@@ -94,14 +94,14 @@ impl<'a> Until<'a> {
         }
         if for_us.is_some() {
             let why = "a step takes forUs or until, not both";
-            return Err(EngineError::InvalidRequest(why.to_owned()));
+            return Err(HostError::InvalidRequest(why.to_owned()));
         }
 
         let parsed: Result<Vec<_>, _> = until
             .iter()
             .map(|text| wait::parse_condition(text))
             .collect();
-        let mut conditions = parsed.map_err(EngineError::InvalidRequest)?;
+        let mut conditions = parsed.map_err(HostError::InvalidRequest)?;
         wait::resolve_nodes(shared, &mut conditions).await?;
         Ok(Some(Until { shared, conditions }))
     }

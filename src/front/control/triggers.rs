@@ -6,7 +6,7 @@ use http::StatusCode;
 
 use crate::front::control::Shared;
 use crate::front::control::input::Json;
-use crate::front::control::response::{engine_error, json};
+use crate::front::control::response::{host_error, json};
 use crate::model::wire::triggers::{Trigger, TriggerList};
 
 pub(super) async fn list(State(shared): Shared) -> Response {
@@ -17,6 +17,6 @@ pub(super) async fn list(State(shared): Shared) -> Response {
 pub(super) async fn arm(State(shared): Shared, Json(trigger): Json<Trigger>) -> Response {
     match shared.host.core().arm(trigger).await {
         Ok(armed) => json(StatusCode::OK, &armed),
-        Err(error) => engine_error(&shared, &error),
+        Err(error) => host_error(&shared, &error),
     }
 }

@@ -27,7 +27,7 @@ use crate::front::control::response::bad_request;
 use crate::front::control::{ControlState, Shared};
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::journal::Turn;
-use crate::model::engine::EngineError;
+use crate::model::host::HostError;
 use crate::model::journal::timeline::Timeline;
 use crate::model::wire::replay::{
     BackRequest, ForwardRequest, ReplayDirection, WentBack, WentForward,
@@ -53,7 +53,7 @@ pub(super) async fn back(State(shared): Shared, Json(request): Json<BackRequest>
     result.unwrap_or_else(|error| refuse(&shared, &error))
 }
 
-async fn go_back(shared: Arc<ControlState>, request: BackRequest) -> Result<WentBack, EngineError> {
+async fn go_back(shared: Arc<ControlState>, request: BackRequest) -> Result<WentBack, HostError> {
     let journal = journal_of(&*shared.host).await?;
 
     // Only a user who names the moment discards what has happened while time ran.
@@ -83,17 +83,17 @@ async fn go_back(shared: Arc<ControlState>, request: BackRequest) -> Result<Went
         timeline,
         done,
     });
-    went_back.await.map_err(|_| EngineError::Stopping)
+    went_back.await.map_err(|_| HostError::Stopping)
 }
 
 /// Returns the number of the action before the last `count` ones.
-fn before_last_actions(timeline: &Timeline, count: usize) -> Result<usize, EngineError> {
+fn before_last_actions(timeline: &Timeline, count: usize) -> Result<usize, HostError> {
     let present = timeline.present();
     if let Some(number) = present.checked_sub(count) {
         return Ok(number);
     }
 
-    Err(EngineError::Refused(if present == 0 {
+    Err(HostError::Refused(if present == 0 {
         "the run has no action yet, so there is nothing to undo".to_owned()
     } else {
         let actions = format_count(present, "action", "actions");
@@ -106,7 +106,7 @@ fn check_is_done(
     shared: &ControlState,
     timeline: &Timeline,
     number: usize,
-) -> Result<usize, EngineError> {
+) -> Result<usize, HostError> {
     let present = timeline.present();
     if number <= present {
         return Ok(number);
@@ -122,7 +122,7 @@ fn check_is_done(
     } else {
         format!("action {number} is undone; choose {present} or less")
     };
-    Err(EngineError::Refused(why))
+    Err(HostError::Refused(why))
 }
 
 /// Replays the actions that stay. Calls `announce` before any other request reaches the cluster.
@@ -173,7 +173,7 @@ async fn go_forward(
     shared: &ControlState,
     count: usize,
     turn: Option<Turn>,
-) -> Result<WentForward, EngineError> {
+) -> Result<WentForward, HostError> {
     let journal = journal_of(&*shared.host).await?;
     let mut timeline = journal.read()?.timeline;
     check_are_undone(&timeline, count)?;
@@ -205,13 +205,13 @@ async fn go_forward(
     })
 }
 
-fn check_are_undone(timeline: &Timeline, count: usize) -> Result<(), EngineError> {
+fn check_are_undone(timeline: &Timeline, count: usize) -> Result<(), HostError> {
     let undone = timeline.undone_actions();
     if count <= undone {
         return Ok(());
     }
 
-    Err(EngineError::Refused(if undone == 0 {
+    Err(HostError::Refused(if undone == 0 {
         "the run has no undone action, so there is nothing to redo".to_owned()
     } else {
         let actions = format_count(undone, "undone action", "undone actions");

@@ -12,12 +12,12 @@ use tokio::time::{Instant, sleep};
 use crate::base::error_code::ErrorCode;
 use crate::base::shell::unless_default;
 use crate::front::control::input::Query;
-use crate::front::control::response::{engine_error, error_response, json};
+use crate::front::control::response::{error_response, host_error, json};
 use crate::front::control::status::{query_status, time_or_running};
 use crate::front::control::{ControlState, Shared, checks, roles};
 use crate::front::views::pace::pace_notice;
 use crate::hosts::cluster::host::NodeHost;
-use crate::model::engine::EngineError;
+use crate::model::host::HostError;
 use crate::model::wire::time::TimePace;
 use crate::model::wire::visible::Visible;
 use crate::trials::harness::cluster_observation::ClusterObservation;
@@ -39,7 +39,7 @@ pub(super) struct WaitQuery {
 pub(super) async fn wait(State(shared): Shared, Query(query): Query<WaitQuery>) -> Response {
     match poll(&shared, &query).await {
         Ok(response) => response,
-        Err(error) => engine_error(&shared, &error),
+        Err(error) => host_error(&shared, &error),
     }
 }
 
@@ -52,7 +52,7 @@ pub(super) fn parse_condition(text: &str) -> Result<Condition, String> {
 pub(super) async fn resolve_nodes(
     shared: &ControlState,
     conditions: &mut [Condition],
-) -> Result<(), EngineError> {
+) -> Result<(), HostError> {
     for condition in conditions {
         let Condition::Node(name, _) = condition else {
             continue;
@@ -61,7 +61,7 @@ pub(super) async fn resolve_nodes(
         let node = roles::running(shared, name).await?;
         let known = shared.host.desired_states();
         if known.iter().all(|known| known.id != node) {
-            return Err(EngineError::UnknownNode(node.to_string()));
+            return Err(HostError::UnknownNode(node.to_string()));
         }
         *name = node.to_string();
     }
@@ -88,13 +88,13 @@ impl WaitQuery {
 }
 
 /// Answers with the status in which all conditions hold, or with a sentence that names the unmet ones.
-async fn poll(shared: &Arc<ControlState>, query: &WaitQuery) -> Result<Response, EngineError> {
-    let mut conditions = query.conditions().map_err(EngineError::InvalidRequest)?;
-    let limit = query.timeout().map_err(EngineError::InvalidRequest)?;
+async fn poll(shared: &Arc<ControlState>, query: &WaitQuery) -> Result<Response, HostError> {
+    let mut conditions = query.conditions().map_err(HostError::InvalidRequest)?;
+    let limit = query.timeout().map_err(HostError::InvalidRequest)?;
 
     let store = shared.host.store();
     if !Visible::of(&store).roles && conditions.iter().any(Condition::needs_roles) {
-        return Err(EngineError::Unsupported(NO_ROLES.to_owned()));
+        return Err(HostError::Unsupported(NO_ROLES.to_owned()));
     }
     resolve_nodes(shared, &mut conditions).await?;
     let (began, limit) = (Instant::now(), limit.unwrap_or(default_timeout(&store)));
@@ -105,7 +105,7 @@ async fn poll(shared: &Arc<ControlState>, query: &WaitQuery) -> Result<Response,
             _ if !conditions.contains(&Condition::Equal) => Ok(false),
             Some(host) => checks::has_equal_data(host)
                 .await
-                .ok_or_else(|| EngineError::Unsupported(NOT_COMPARED.to_owned()))?,
+                .ok_or_else(|| HostError::Unsupported(NOT_COMPARED.to_owned()))?,
             None => Ok(ClusterObservation::from(&status).has_equal_logs()),
         };
         let is_equal = has_equal_data == Ok(true);
@@ -141,6 +141,6 @@ async fn poll(shared: &Arc<ControlState>, query: &WaitQuery) -> Result<Response,
             .stop
             .run_until_cancelled(sleep(POLL_INTERVAL))
             .await
-            .ok_or(EngineError::Stopping)?;
+            .ok_or(HostError::Stopping)?;
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 
 use crate::hosts::cluster::host::NodeHost;
-use crate::model::engine::Caller;
+use crate::model::host::Caller;
 use crate::model::wire::time::{TimePace, TimeRequest, TimeState};
 
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);

@@ -6,8 +6,8 @@ use crate::base::types::NodeId;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::journal::Outcome;
 use crate::hosts::cluster::unrepeatable::Unrepeatable;
-use crate::model::engine::{Caller, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault};
+use crate::model::host::{Caller, HostError, Revived};
 use crate::model::journal::Input;
 use crate::model::wire::faults::{HealRequest, Healed};
 
@@ -16,7 +16,7 @@ pub(crate) async fn kill(
     caller: &Caller,
     id: &NodeId,
     disk: DiskDamage,
-) -> Result<bool, EngineError> {
+) -> Result<bool, HostError> {
     let nodes = vec![id.clone().into()];
     let fault = Fault::Kill { nodes, disk };
     host.core().check_supported(&fault)?;
@@ -38,7 +38,7 @@ pub(crate) async fn revive(
     caller: &Caller,
     id: &NodeId,
     force_voter: bool,
-) -> Result<Revived, EngineError> {
+) -> Result<Revived, HostError> {
     let revived = host.revive(caller, id, force_voter).await?;
 
     if revived.changed {
@@ -55,7 +55,7 @@ pub(crate) async fn heal(
     host: &dyn NodeHost,
     caller: &Caller,
     request: HealRequest,
-) -> Result<Healed, EngineError> {
+) -> Result<Healed, HostError> {
     let healed = host.core().heal_faults(caller, request.clone()).await?;
 
     let resumed = match healed.healed.as_slice() {

@@ -15,7 +15,7 @@ use crate::hosts::cluster::events::EventLog;
 use crate::hosts::cluster::faults::FaultRegistry;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::net::Network;
-use crate::model::engine::EngineError;
+use crate::model::host::HostError;
 use crate::model::recording::{Recorder, Timestamp};
 
 pub(crate) struct ClusterCore {
@@ -66,8 +66,8 @@ impl ClusterCore {
         })
     }
 
-    pub(crate) fn host(&self) -> Result<Arc<dyn NodeHost>, EngineError> {
-        self.host.upgrade().ok_or(EngineError::Stopping)
+    pub(crate) fn host(&self) -> Result<Arc<dyn NodeHost>, HostError> {
+        self.host.upgrade().ok_or(HostError::Stopping)
     }
 
     /// Returns all node ids in order.
@@ -108,9 +108,9 @@ impl ClusterCore {
         CommandLine::new(name).in_cluster(shell::unless_default(&self.name))
     }
 
-    pub(crate) fn node_is_dead(&self, id: &NodeId) -> EngineError {
+    pub(crate) fn node_is_dead(&self, id: &NodeId) -> HostError {
         let revive = self.command("revive").operand(id);
-        EngineError::Refused(format!("{id} is dead; first type: {revive}"))
+        HostError::Refused(format!("{id} is dead; first type: {revive}"))
     }
 
     pub(crate) fn seeds(&self) -> MutexGuard<'_, Rng> {

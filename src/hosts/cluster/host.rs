@@ -7,9 +7,9 @@ use crate::base::types::{NodeId, Term};
 use crate::hosts::cluster::access::AccessControl;
 use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::process_control::{ProcessControl, ServiceControl};
-use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::prediction::Baseline;
 use crate::model::faults::{DiskDamage, Fault};
+use crate::model::host::{Caller, DesiredState, HostError, Revived};
 use crate::model::recording::Recorder;
 use crate::model::wire::control::{ClusterInfo, KeptData, LostTotals, NodeAddress, NodeOptions};
 use crate::model::wire::entries::LogTails;
@@ -74,7 +74,7 @@ pub trait NodeHost: Send + Sync + 'static {
         caller: &'a Caller,
         node: &'a NodeId,
         damage: DiskDamage,
-    ) -> BoxFuture<'a, Result<bool, EngineError>>;
+    ) -> BoxFuture<'a, Result<bool, HostError>>;
 
     /// Starts a killed node with its old disk. Returns once the node listens. With `force_voter` the node votes even if
     /// its disk was lost, unless the nodes that still have their data form a majority.
@@ -83,31 +83,31 @@ pub trait NodeHost: Send + Sync + 'static {
         caller: &'a Caller,
         node: &'a NodeId,
         force_voter: bool,
-    ) -> BoxFuture<'a, Result<Revived, EngineError>>;
+    ) -> BoxFuture<'a, Result<Revived, HostError>>;
 
     /// Checks that `fault`, a fault of single nodes, is possible on this node now.
     fn check_fault<'a>(
         &'a self,
         node: &'a NodeId,
         fault: &'a Fault,
-    ) -> BoxFuture<'a, Result<(), EngineError>>;
+    ) -> BoxFuture<'a, Result<(), HostError>>;
 
     /// Carries out a fault of one node, such as a pause. Kills and faults of clients do not come here.
     fn inject_on_node<'a>(
         &'a self,
         node: &'a NodeId,
         fault: &'a Fault,
-    ) -> BoxFuture<'a, Result<(), EngineError>>;
+    ) -> BoxFuture<'a, Result<(), HostError>>;
 
     fn heal_on_node<'a>(
         &'a self,
         node: &'a NodeId,
         fault: &'a Fault,
-    ) -> BoxFuture<'a, Result<(), EngineError>>;
+    ) -> BoxFuture<'a, Result<(), HostError>>;
 
-    /// Adds a node. Returns once it is a voter. After [`EngineError::OutcomeUnknown`] the node keeps running and can be
+    /// Adds a node. Returns once it is a voter. After [`HostError::OutcomeUnknown`] the node keeps running and can be
     /// removed.
-    fn add<'a>(&'a self, _caller: &'a Caller) -> BoxFuture<'a, Result<NodeAddress, EngineError>> {
+    fn add<'a>(&'a self, _caller: &'a Caller) -> BoxFuture<'a, Result<NodeAddress, HostError>> {
         boxed(async move { Err(fixed_members()) })
     }
 
@@ -116,7 +116,7 @@ pub trait NodeHost: Send + Sync + 'static {
         &'a self,
         _caller: &'a Caller,
         _node: &'a NodeId,
-    ) -> BoxFuture<'a, Result<(), EngineError>> {
+    ) -> BoxFuture<'a, Result<(), HostError>> {
         boxed(async move { Err(fixed_members()) })
     }
 
@@ -125,9 +125,9 @@ pub trait NodeHost: Send + Sync + 'static {
         &'a self,
         caller: &'a Caller,
         to: Option<NodeId>,
-    ) -> BoxFuture<'a, Result<NodeId, EngineError>>;
+    ) -> BoxFuture<'a, Result<NodeId, HostError>>;
 
-    fn time_state(&self) -> BoxFuture<'_, Result<TimeState, EngineError>> {
+    fn time_state(&self) -> BoxFuture<'_, Result<TimeState, HostError>> {
         boxed(async move { Err(only_real_time()) })
     }
 
@@ -136,19 +136,19 @@ pub trait NodeHost: Send + Sync + 'static {
         _caller: &'a Caller,
         _request: TimeRequest,
         _condition: Option<&'a dyn StepCondition>,
-    ) -> BoxFuture<'a, Result<TimeReport, EngineError>> {
+    ) -> BoxFuture<'a, Result<TimeReport, HostError>> {
         boxed(async move { Err(only_real_time()) })
     }
 
     /// Ends the nodes without a trace, and boots the same cluster on their ports, for a replay.
-    fn boot_again(&self) -> BoxFuture<'_, Result<Arc<dyn NodeHost>, EngineError>> {
+    fn boot_again(&self) -> BoxFuture<'_, Result<Arc<dyn NodeHost>, HostError>> {
         boxed(async move { Err(only_real_time()) })
     }
 
-    fn log_tails(&self) -> BoxFuture<'_, Result<LogTails, EngineError>> {
+    fn log_tails(&self) -> BoxFuture<'_, Result<LogTails, HostError>> {
         boxed(async move {
             let why = "only the built-in store with one leader shows its log entries; start one with: cluster up";
-            Err(EngineError::Unsupported(why.to_owned()))
+            Err(HostError::Unsupported(why.to_owned()))
         })
     }
 
@@ -208,10 +208,7 @@ pub trait NodeHost: Send + Sync + 'static {
 
     /// Prepares a stop after which the cluster can start again. If the data would end with this process, the host puts it
     /// into a directory that `--data-dir` can open, and returns that directory. It may kill the nodes for that.
-    fn keep_data<'a>(
-        &'a self,
-        _caller: &'a Caller,
-    ) -> BoxFuture<'a, Result<KeptData, EngineError>> {
+    fn keep_data<'a>(&'a self, _caller: &'a Caller) -> BoxFuture<'a, Result<KeptData, HostError>> {
         boxed(async move { Ok(KeptData::default()) })
     }
 
@@ -231,7 +228,7 @@ impl dyn NodeHost {
     }
 
     /// Checks that a fault of links would reach all traffic between the nodes. Only a process can bypass the links.
-    pub(crate) async fn check_links(&self) -> Result<(), EngineError> {
+    pub(crate) async fn check_links(&self) -> Result<(), HostError> {
         match self.process_control() {
             Some(processes) => processes.check_bypasses().await,
             None => Ok(()),
@@ -247,12 +244,12 @@ impl dyn NodeHost {
     }
 }
 
-fn fixed_members() -> EngineError {
-    EngineError::Unsupported("cluster does not change the members of this store".to_owned())
+fn fixed_members() -> HostError {
+    HostError::Unsupported("cluster does not change the members of this store".to_owned())
 }
 
-fn only_real_time() -> EngineError {
+fn only_real_time() -> HostError {
     let why =
         "only the built-in store with one leader can stop its time; start one with: cluster up";
-    EngineError::Unsupported(why.to_owned())
+    HostError::Unsupported(why.to_owned())
 }

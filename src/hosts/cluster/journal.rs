@@ -21,7 +21,7 @@ use crate::base::sync::Mutex;
 use crate::hosts::cluster::boot::ClusterOptions;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::unrepeatable::{NotRepeatable, Unrepeatable};
-use crate::model::engine::EngineError;
+use crate::model::host::HostError;
 use crate::model::journal::timeline::Timeline;
 use crate::model::journal::{Effect, Entry, Input};
 use crate::model::wire::replay::ReplayDirection;
@@ -78,9 +78,9 @@ impl State {
         }
     }
 
-    fn refuse_during_replay(&self) -> Result<(), EngineError> {
+    fn refuse_during_replay(&self) -> Result<(), HostError> {
         match self.replay {
-            Some(direction) => Err(EngineError::Refused(direction.refusal())),
+            Some(direction) => Err(HostError::Refused(direction.refusal())),
             None => Ok(()),
         }
     }
@@ -180,7 +180,7 @@ impl Journal {
     }
 
     /// From now on, the cluster cannot go back. Fails if it is already doing so.
-    pub(in crate::hosts) fn begin_change_of_members(&self) -> Result<(), EngineError> {
+    pub(in crate::hosts) fn begin_change_of_members(&self) -> Result<(), HostError> {
         let mut state = self.0.state.lock();
         state.refuse_during_replay()?;
 
@@ -202,13 +202,13 @@ impl Journal {
     }
 
     /// A request may have waited for its turn behind `time back`. The old cluster must not pretend to perform it.
-    pub(crate) fn refuse_if_replaced(&self) -> Result<(), EngineError> {
+    pub(crate) fn refuse_if_replaced(&self) -> Result<(), HostError> {
         if !self.0.state.lock().is_replaced {
             return Ok(());
         }
 
         let why = "the cluster has just gone back in time, so this command did nothing; type it again if it still fits";
-        Err(EngineError::Refused(why.to_owned()))
+        Err(HostError::Refused(why.to_owned()))
     }
 
     fn change(&self, change: impl FnOnce(&mut State)) {
@@ -397,7 +397,7 @@ impl Journal {
     }
 
     /// Keeps all other inputs out. After time has run, no turn does that, so this can fail.
-    pub(crate) fn begin_replay(&self, direction: ReplayDirection) -> Result<(), EngineError> {
+    pub(crate) fn begin_replay(&self, direction: ReplayDirection) -> Result<(), HostError> {
         let mut state = self.0.state.lock();
         state.refuse_during_replay()?;
         if state.member_changes > 0 {

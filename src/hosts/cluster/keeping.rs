@@ -14,8 +14,8 @@ use tracing::debug;
 
 use crate::base::task;
 use crate::hosts::cluster::host::NodeHost;
-use crate::model::engine::{Caller, EngineError};
 use crate::model::faults::DiskDamage;
+use crate::model::host::{Caller, HostError};
 use crate::replica::disk::DiskError;
 
 /// Kills the nodes of `host`, and returns a directory with their data. `read_disks` runs once they are dead, and returns
@@ -23,8 +23,8 @@ use crate::replica::disk::DiskError;
 pub(crate) async fn write_memory<W>(
     host: &dyn NodeHost,
     caller: &Caller,
-    read_disks: impl Future<Output = Result<W, EngineError>>,
-) -> Result<PathBuf, EngineError>
+    read_disks: impl Future<Output = Result<W, HostError>>,
+) -> Result<PathBuf, HostError>
 where
     W: FnOnce(&Path) -> Result<(), DiskError> + Send + 'static,
 {
@@ -42,7 +42,7 @@ where
         let written = written.unwrap_or_else(|panic| Err(io::Error::other(panic)));
         let directory = written.map_err(|error| {
             let parent = std::env::temp_dir();
-            EngineError::Refused(format!(
+            HostError::Refused(format!(
                 "cannot keep the data in {}: {error}",
                 parent.display()
             ))
@@ -50,7 +50,7 @@ where
 
         if caller.has_left() {
             let why = "the command has left, so the nodes start again";
-            return Err(EngineError::Refused(why.to_owned()));
+            return Err(HostError::Refused(why.to_owned()));
         }
         Ok(directory.keep())
     };

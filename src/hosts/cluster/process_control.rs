@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::base::task::BoxFuture;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::warnings::Warning;
-use crate::model::engine::{Caller, EngineError};
+use crate::model::host::{Caller, HostError};
 use crate::model::wire::services::{Entrance, Replaced, Replacement, ServiceExit, ServiceRow};
 use crate::model::wire::store::OutputLine;
 
@@ -18,7 +18,7 @@ pub(crate) trait ProcessControl: Sync {
     fn warnings(&self) -> Vec<Warning>;
 
     /// Fails if a connection between two nodes has bypassed the proxy.
-    fn check_bypasses(&self) -> BoxFuture<'_, Result<(), EngineError>>;
+    fn check_bypasses(&self) -> BoxFuture<'_, Result<(), HostError>>;
 
     /// Returns the time that the processes of a node get after SIGTERM, unless the user gives another one.
     fn stop_grace(&self, node: &NodeId) -> Option<Duration>;
@@ -29,7 +29,7 @@ pub(crate) trait ProcessControl: Sync {
         caller: &'a Caller,
         node: &'a NodeId,
         grace: Duration,
-    ) -> BoxFuture<'a, Result<bool, EngineError>>;
+    ) -> BoxFuture<'a, Result<bool, HostError>>;
 
     /// Stops the cluster, and kills the processes at once if that loses nothing and leaves nothing behind.
     fn stop_quickly(&self) -> BoxFuture<'_, ()>;
@@ -47,9 +47,9 @@ pub(crate) trait ServiceControl: Sync {
         &'a self,
         caller: &'a Caller,
         request: Replacement,
-    ) -> BoxFuture<'a, Result<Replaced, EngineError>>;
+    ) -> BoxFuture<'a, Result<Replaced, HostError>>;
 
-    fn entrance(&self, service: &NodeId) -> Result<Entrance, EngineError>;
+    fn entrance(&self, service: &NodeId) -> Result<Entrance, HostError>;
 
     /// Sends a signal to the main process of a service. Returns whether it counts as a stop, which cancels `restart`.
     fn signal<'a>(
@@ -57,12 +57,12 @@ pub(crate) trait ServiceControl: Sync {
         caller: &'a Caller,
         service: &'a NodeId,
         signal: i32,
-    ) -> BoxFuture<'a, Result<bool, EngineError>>;
+    ) -> BoxFuture<'a, Result<bool, HostError>>;
 
     /// Opens or closes the published ports of a service. Only `cluster compose` ever closes them.
     fn set_published<'a>(
         &'a self,
         service: &'a NodeId,
         is_published: bool,
-    ) -> BoxFuture<'a, Result<(), EngineError>>;
+    ) -> BoxFuture<'a, Result<(), HostError>>;
 }

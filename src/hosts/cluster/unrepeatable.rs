@@ -3,8 +3,8 @@
 use serde::Serialize;
 
 use crate::base::shell::CommandLine;
-use crate::model::engine::EngineError;
 use crate::model::faults::{DiskDamage, Fault, of_links};
+use crate::model::host::HostError;
 
 /// Why a run is not repeatable.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize)]
@@ -86,8 +86,8 @@ impl NotRepeatable {
     }
 }
 
-impl From<NotRepeatable> for EngineError {
-    fn from(refusal: NotRepeatable) -> EngineError {
-        EngineError::Refused(refusal.to_string())
+impl From<NotRepeatable> for HostError {
+    fn from(refusal: NotRepeatable) -> HostError {
+        HostError::Refused(refusal.to_string())
     }
 }

@@ -29,8 +29,8 @@ use crate::hosts::sites::losses::Losses;
 use crate::hosts::sites::node::{Node, Shared, State};
 use crate::hosts::sites::{SitesError, directory, http, node_id, store_info};
 use crate::hosts::tasks::task_host::{ACCURATE_RATE, check_clock_or_disk};
-use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault, of_links, of_nodes};
+use crate::model::host::{Caller, DesiredState, HostError, Revived};
 use crate::model::wire::control::{ClusterInfo, KeptData, LostTotals, ModeInfo, NodeAddress};
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
 use crate::model::wire::subject::StoreUnderTest;
@@ -158,23 +158,23 @@ impl Slot {
         *self.running.lock() = (node, rfc3339(SystemTime::now()));
     }
 
-    async fn take_turn(&self, caller: &Caller) -> Result<MutexGuard<'_, Remains>, EngineError> {
+    async fn take_turn(&self, caller: &Caller) -> Result<MutexGuard<'_, Remains>, HostError> {
         let remains = caller.wait_for(self.remains.lock()).await?;
         if remains.is_stopped {
-            return Err(EngineError::Stopping);
+            return Err(HostError::Stopping);
         }
         Ok(remains)
     }
 
-    fn failure(&self, what: &'static str, source: io::Error) -> EngineError {
-        EngineError::System {
+    fn failure(&self, what: &'static str, source: io::Error) -> HostError {
+        HostError::System {
             node: self.id.clone(),
             what,
             source,
         }
     }
 
-    fn disk_failure(&self, error: DiskError) -> EngineError {
+    fn disk_failure(&self, error: DiskError) -> HostError {
         self.failure("cannot use its disk", io::Error::other(error))
     }
 }
@@ -218,9 +218,9 @@ impl SitesHost {
         Ok(host)
     }
 
-    fn slot(&self, id: &NodeId) -> Result<&Slot, EngineError> {
+    fn slot(&self, id: &NodeId) -> Result<&Slot, HostError> {
         let slot = self.slots.iter().find(|slot| slot.id == *id);
-        slot.ok_or_else(|| EngineError::UnknownNode(id.to_string()))
+        slot.ok_or_else(|| HostError::UnknownNode(id.to_string()))
     }
 
     fn log_path(&self, slot: &Slot) -> Option<PathBuf> {
@@ -292,11 +292,7 @@ impl SitesHost {
     }
 
     /// Returns the disk from which a dead node starts.
-    async fn recover(
-        &self,
-        slot: &Slot,
-        remains: &Remains,
-    ) -> Result<(u64, Registers), EngineError> {
+    async fn recover(&self, slot: &Slot, remains: &Remains) -> Result<(u64, Registers), HostError> {
         let new = self.header(slot, self.core.seeds().id());
         let Some(path) = self.log_path(slot) else {
             return Ok((remains.disk.unwrap_or(new.disk), remains.registers.clone()));
@@ -390,7 +386,7 @@ impl NodeHost for SitesHost {
         caller: &'a Caller,
         id: &'a NodeId,
         damage: DiskDamage,
-    ) -> BoxFuture<'a, Result<bool, EngineError>> {
+    ) -> BoxFuture<'a, Result<bool, HostError>> {
         boxed(async move {
             let slot = self.slot(id)?;
             let mut remains = slot.take_turn(caller).await?;
@@ -413,7 +409,7 @@ impl NodeHost for SitesHost {
         caller: &'a Caller,
         id: &'a NodeId,
         force_voter: bool,
-    ) -> BoxFuture<'a, Result<Revived, EngineError>> {
+    ) -> BoxFuture<'a, Result<Revived, HostError>> {
         boxed(async move {
             let slot = self.slot(id)?;
             let mut remains = slot.take_turn(caller).await?;
@@ -446,7 +442,7 @@ impl NodeHost for SitesHost {
         &'a self,
         id: &'a NodeId,
         fault: &'a Fault,
-    ) -> BoxFuture<'a, Result<(), EngineError>> {
+    ) -> BoxFuture<'a, Result<(), HostError>> {
         boxed(async move {
             let node = self.slot(id)?.node();
             match fault {
@@ -460,7 +456,7 @@ impl NodeHost for SitesHost {
         &'a self,
         id: &'a NodeId,
         fault: &'a Fault,
-    ) -> BoxFuture<'a, Result<(), EngineError>> {
+    ) -> BoxFuture<'a, Result<(), HostError>> {
         boxed(async move {
             let slot = self.slot(id)?;
             match fault {
@@ -488,7 +484,7 @@ impl NodeHost for SitesHost {
         &'a self,
         id: &'a NodeId,
         fault: &'a Fault,
-    ) -> BoxFuture<'a, Result<(), EngineError>> {
+    ) -> BoxFuture<'a, Result<(), HostError>> {
         boxed(async move {
             let slot = self.slot(id)?;
             match fault {
@@ -515,10 +511,10 @@ impl NodeHost for SitesHost {
         &'a self,
         _: &'a Caller,
         _: Option<NodeId>,
-    ) -> BoxFuture<'a, Result<NodeId, EngineError>> {
+    ) -> BoxFuture<'a, Result<NodeId, HostError>> {
         boxed(async move {
             let why = "the lowest living id of each site leads; to let the next one lead, kill or pause it";
-            Err(EngineError::Unsupported(why.to_owned()))
+            Err(HostError::Unsupported(why.to_owned()))
         })
     }
 
@@ -553,7 +549,7 @@ impl NodeHost for SitesHost {
         Some(self.clients.clone())
     }
 
-    fn keep_data<'a>(&'a self, caller: &'a Caller) -> BoxFuture<'a, Result<KeptData, EngineError>> {
+    fn keep_data<'a>(&'a self, caller: &'a Caller) -> BoxFuture<'a, Result<KeptData, HostError>> {
         boxed(async move {
             if self.shared.options.data_dir.is_some() {
                 return Ok(KeptData::default());

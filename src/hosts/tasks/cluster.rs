@@ -31,8 +31,8 @@ use crate::hosts::tasks::pause::NodePause;
 use crate::hosts::tasks::setup::{EventSink, NodeContext, NodeSetup, PeerUrls};
 use crate::hosts::tasks::slot::{Slot, SlotState, recover_disk};
 use crate::hosts::tasks::time::Predecessor;
-use crate::model::engine::{Caller, EngineError};
 use crate::model::faults::DeliveryRules;
+use crate::model::host::{Caller, HostError};
 use crate::model::wire::control::ClusterInfo;
 use crate::model::wire::time::TimePace;
 use crate::replica::disk::DiskError;
@@ -455,9 +455,9 @@ impl Cluster {
         self.slots.lock().keys().cloned().collect()
     }
 
-    pub(super) fn slot(&self, id: &NodeId) -> Result<Arc<Slot>, EngineError> {
+    pub(super) fn slot(&self, id: &NodeId) -> Result<Arc<Slot>, HostError> {
         let slot = self.slots.lock().get(id).cloned();
-        slot.ok_or_else(|| EngineError::UnknownNode(id.to_string()))
+        slot.ok_or_else(|| HostError::UnknownNode(id.to_string()))
     }
 
     pub(super) fn insert_slot(&self, id: &NodeId, slot: Arc<Slot>) {

@@ -8,7 +8,7 @@ use crate::hosts::cluster::keeping::write_memory;
 use crate::hosts::cluster::time::as_micros;
 use crate::hosts::tasks::cluster::Cluster;
 use crate::hosts::tasks::slot::SlotState;
-use crate::model::engine::{Caller, EngineError};
+use crate::model::host::{Caller, HostError};
 use crate::model::wire::pace::LAST_STEP;
 use crate::model::wire::time::{TimePace, TimeRequest};
 use crate::replica::disk::files::FileDisk;
@@ -28,7 +28,7 @@ impl Cluster {
     pub(super) async fn write_data_directory(
         &self,
         caller: &Caller,
-    ) -> Result<Option<PathBuf>, EngineError> {
+    ) -> Result<Option<PathBuf>, HostError> {
         self.take_last_step().await;
 
         if self.options().data_dir.is_some() {
@@ -69,15 +69,15 @@ impl Cluster {
         self.set_pace(TimePace::Running);
     }
 
-    async fn copy_disks(&self) -> Result<Vec<DiskCopy>, EngineError> {
+    async fn copy_disks(&self) -> Result<Vec<DiskCopy>, HostError> {
         let mut disks = Vec::new();
 
         for (id, slot) in self.slots() {
             let SlotState::Killed(disk, _) = &mut *slot.state.lock().await else {
                 let why = format!("{id} was started or removed meanwhile");
-                return Err(EngineError::Refused(why));
+                return Err(HostError::Refused(why));
             };
-            let state = disk.recover().map_err(|error| EngineError::System {
+            let state = disk.recover().map_err(|error| HostError::System {
                 node: id.clone(),
                 what: "cannot read its disk",
                 source: std::io::Error::other(error),

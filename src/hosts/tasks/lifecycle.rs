@@ -11,8 +11,8 @@ use crate::hosts::cluster::sockets::{ReservedPort, port_taken};
 use crate::hosts::tasks::cluster::Cluster;
 use crate::hosts::tasks::node_task::RunningNode;
 use crate::hosts::tasks::slot::{Slot, SlotState, recover_disk};
-use crate::model::engine::{Caller, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault};
+use crate::model::host::{Caller, HostError, Revived};
 use crate::model::recording::TimedEvent;
 use crate::replica::disk::DiskError;
 use crate::replica::protocol::Node;
@@ -25,7 +25,7 @@ impl Cluster {
         caller: &Caller,
         id: &NodeId,
         damage: DiskDamage,
-    ) -> Result<bool, EngineError> {
+    ) -> Result<bool, HostError> {
         let slot = self.slot(id)?;
 
         // Destroying a disk requires a look at all other disks, so only one is destroyed at a time.
@@ -63,7 +63,7 @@ impl Cluster {
                 Ok(damage == DiskDamage::Wipe)
             }
 
-            SlotState::Gone => Err(EngineError::Stopping),
+            SlotState::Gone => Err(HostError::Stopping),
         }
     }
 
@@ -73,7 +73,7 @@ impl Cluster {
         &self,
         id: &NodeId,
         slot: &Slot,
-    ) -> Result<(), EngineError> {
+    ) -> Result<(), HostError> {
         let has_failed = self.stop_if_failed(id, slot).await?;
         if !slot.is_restart_pending() {
             return Ok(());
@@ -89,7 +89,7 @@ impl Cluster {
         let _fast_disk = self.suspend_slow_disk(id);
         let started = self.revive_node(&Caller::default(), id, occasion).await;
 
-        if has_failed && let Err(EngineError::System { source, .. }) = &started {
+        if has_failed && let Err(HostError::System { source, .. }) = &started {
             let failure = Event::DiskFailed {
                 why: source.to_string(),
                 cannot_start: true,
@@ -100,7 +100,7 @@ impl Cluster {
     }
 
     /// Returns whether the node was running with a failed disk.
-    async fn stop_if_failed(&self, id: &NodeId, slot: &Slot) -> Result<bool, EngineError> {
+    async fn stop_if_failed(&self, id: &NodeId, slot: &Slot) -> Result<bool, HostError> {
         let has_failed = |node: &RunningNode| node.view().read(|view| view.disk_error.is_some());
 
         let mut state = slot.state.lock().await;
@@ -133,7 +133,7 @@ impl Cluster {
         node: RunningNode,
         damage: DiskDamage,
         occasion: Option<Event>,
-    ) -> Result<(), EngineError> {
+    ) -> Result<(), HostError> {
         // Record the kill before the port refuses, so that an observer does not take it for a crash.
         slot.set_desired(false);
 
@@ -234,12 +234,12 @@ impl Cluster {
         caller: &Caller,
         id: &NodeId,
         occasion: Event,
-    ) -> Result<bool, EngineError> {
+    ) -> Result<bool, HostError> {
         let slot = self.slot(id)?;
         let mut state = caller.wait_for(slot.state.lock()).await?;
         let was_dead = match &*state {
             SlotState::Running(_) => false,
-            SlotState::Gone => return Err(EngineError::Stopping),
+            SlotState::Gone => return Err(HostError::Stopping),
             SlotState::Killed(..) => {
                 self.remove_ended_faults(id);
                 let started = self.start(id, &slot, &mut state, Some(occasion));
@@ -251,7 +251,7 @@ impl Cluster {
                     // The node starts as soon as the fault that prevents it is healed.
                     slot.set_restart_pending(true);
                     self.remove_ended_faults(id);
-                    return Err(EngineError::System {
+                    return Err(HostError::System {
                         node: id.clone(),
                         what: "cannot start again",
                         source,
@@ -280,7 +280,7 @@ impl Cluster {
         caller: &Caller,
         id: &NodeId,
         was_started: bool,
-    ) -> Result<Revived, EngineError> {
+    ) -> Result<Revived, HostError> {
         // Another call must see the voter that this one adds, and no disk may be destroyed meanwhile.
         let _wipe_lock = if was_started {
             self.wipe_lock.lock().await
@@ -321,7 +321,7 @@ impl Cluster {
                 "{id} is paused; first type: {}",
                 self.command("resume").operand(id)
             );
-            return Err(EngineError::Refused(why));
+            return Err(HostError::Refused(why));
         }
         if let Some((latest, present)) = latest.zip(present) {
             caller
@@ -337,7 +337,7 @@ impl Cluster {
                     "{id} did not confirm it; {} shows whether it votes",
                     self.command("status")
                 );
-                return Err(EngineError::OutcomeUnknown(why));
+                return Err(HostError::OutcomeUnknown(why));
             }
             revived.changed = true;
         }
@@ -354,7 +354,7 @@ impl Cluster {
         (!are_same).then(|| Members::new(ids))
     }
 
-    async fn force_members(&self, id: &NodeId, members: Members) -> Result<(), EngineError> {
+    async fn force_members(&self, id: &NodeId, members: Members) -> Result<(), HostError> {
         let _fast_disk = self.suspend_slow_disk(id);
         let force = |node: &RunningNode| node.force_members(members);
         if !self.core.is_paused(id)
@@ -363,7 +363,7 @@ impl Cluster {
         {
             return Ok(());
         }
-        Err(EngineError::Refused(format!(
+        Err(HostError::Refused(format!(
             "{id} has the newest data and does not run; first type: {}; {}",
             self.command("heal"),
             self.command("revive").operand(id)
@@ -424,8 +424,8 @@ impl Cluster {
     }
 }
 
-fn system_error(node: &NodeId, what: &'static str, source: std::io::Error) -> EngineError {
-    EngineError::System {
+fn system_error(node: &NodeId, what: &'static str, source: std::io::Error) -> HostError {
+    HostError::System {
         node: node.clone(),
         what,
         source,
@@ -625,7 +625,7 @@ mod tests {
         assert!((&mut changes).now_or_never().is_none());
         drop(stays);
         for change in changes.await {
-            assert!(matches!(change, Err(EngineError::Abandoned)), "{change:?}");
+            assert!(matches!(change, Err(HostError::Abandoned)), "{change:?}");
         }
         drop((another, slow));
         // The leader also rejects a change whose caller has left.

@@ -21,7 +21,7 @@ use crate::hosts::cluster::faults::members::FaultLinks;
 use crate::hosts::tasks::cluster::Cluster;
 use crate::hosts::tasks::node_task::RunningNode;
 use crate::hosts::tasks::slot::{Slot, SlotState};
-use crate::model::engine::{Caller, EngineError};
+use crate::model::host::{Caller, HostError};
 use crate::model::wire::control::NodeAddress;
 use crate::replica::disk::files::mark_path;
 use crate::replica::disk::meta;
@@ -70,9 +70,9 @@ impl ChangeError {
     }
 }
 
-impl From<ChangeError> for EngineError {
-    fn from(error: ChangeError) -> EngineError {
-        EngineError::Refused(error.reason)
+impl From<ChangeError> for HostError {
+    fn from(error: ChangeError) -> HostError {
+        HostError::Refused(error.reason)
     }
 }
 
@@ -91,11 +91,8 @@ struct Addition {
     fault_links: FaultLinks,
 }
 
-fn creation_error(
-    id: &NodeId,
-    error: impl std::error::Error + Send + Sync + 'static,
-) -> EngineError {
-    EngineError::System {
+fn creation_error(id: &NodeId, error: impl std::error::Error + Send + Sync + 'static) -> HostError {
+    HostError::System {
         node: id.clone(),
         what: "cannot be created",
         source: std::io::Error::other(error),
@@ -121,11 +118,11 @@ impl Cluster {
         best.map(|(_, id, slot)| (id, slot))
     }
 
-    fn check_members_can_change(&self) -> Result<(), EngineError> {
+    fn check_members_can_change(&self) -> Result<(), HostError> {
         if self.mode().is_linearizable() {
             Ok(())
         } else {
-            Err(EngineError::Unsupported(format!(
+            Err(HostError::Unsupported(format!(
                 "the members of a cluster in mode {} cannot change; `cluster up --raft` starts one whose members can",
                 self.mode()
             )))
@@ -148,7 +145,7 @@ impl Cluster {
             // If the outcome of an earlier attempt is unknown, the change may have begun. The next attempt finds that
             // out, even for a caller that has left.
             if caller.has_left() && !last.is_unknown {
-                return Err(ChangeError::refused(&EngineError::Abandoned.to_string()));
+                return Err(ChangeError::refused(&HostError::Abandoned.to_string()));
             }
             if let Some((id, slot)) = self.leader().await {
                 let since = role_and_term(&slot).await;
@@ -232,12 +229,12 @@ impl Cluster {
 
     /// Starts a new node and makes it a member. Returns once it votes. If the outcome is unknown, the node stays up,
     /// because a member that is missing still counts for every majority.
-    pub(super) async fn add_node(&self, caller: &Caller) -> Result<NodeAddress, EngineError> {
+    pub(super) async fn add_node(&self, caller: &Caller) -> Result<NodeAddress, HostError> {
         self.check_members_can_change()?;
         let mut unusable = caller.wait_for(self.membership_lock.lock()).await?;
         self.make_room_for_node().map_err(|few| {
             let advice = format!("start the cluster again after: ulimit -n {}", few.needed);
-            EngineError::Refused(format!("{few}; {advice}"))
+            HostError::Refused(format!("{few}; {advice}"))
         })?;
 
         let NewNode {
@@ -261,7 +258,7 @@ impl Cluster {
         let change = MemberChange::Add(id.clone());
         match self.change_members(caller, change).await {
             Ok(()) => Ok(NodeAddress { id, url }),
-            Err(error) if error.is_unknown => Err(EngineError::OutcomeUnknown(format!(
+            Err(error) if error.is_unknown => Err(HostError::OutcomeUnknown(format!(
                 "{}; {id} stays up at {url} and may still become a member: \
                 see {}, or type {} to undo this",
                 error.reason,
@@ -277,7 +274,7 @@ impl Cluster {
 
     /// The name decides the port and the directory. A name for which they are taken fails one `add`, and enters
     /// `unusable`. Later ones skip it, unless it has become free.
-    fn create_next_node(&self, unusable: &mut BTreeSet<NodeId>) -> Result<NewNode, EngineError> {
+    fn create_next_node(&self, unusable: &mut BTreeSet<NodeId>) -> Result<NewNode, HostError> {
         let mut number = self.highest_number.load(Ordering::Relaxed);
 
         loop {
@@ -309,7 +306,7 @@ impl Cluster {
         self.highest_number.swap(number, Ordering::Relaxed)
     }
 
-    fn create_slot(&self, id: &NodeId) -> Result<Arc<Slot>, EngineError> {
+    fn create_slot(&self, id: &NodeId) -> Result<Arc<Slot>, HostError> {
         let reserved = reserve_node_port(self.options(), id, self.slots().len());
         let (reserved, address) = reserved.map_err(|error| creation_error(id, error))?;
 
@@ -368,7 +365,7 @@ impl Cluster {
         }
     }
 
-    async fn start_node(&self, id: &NodeId, slot: &Slot) -> Result<(), EngineError> {
+    async fn start_node(&self, id: &NodeId, slot: &Slot) -> Result<(), HostError> {
         let node_list = self.write_node_list();
         node_list.map_err(|error| creation_error(id, error))?;
         let mut state = slot.state.lock().await;
@@ -381,11 +378,7 @@ impl Cluster {
     }
 
     /// Removes a node from the members and ends it.
-    pub(super) async fn remove_node(
-        &self,
-        caller: &Caller,
-        id: &NodeId,
-    ) -> Result<(), EngineError> {
+    pub(super) async fn remove_node(&self, caller: &Caller, id: &NodeId) -> Result<(), HostError> {
         self.check_members_can_change()?;
         let _membership_lock = caller.wait_for(self.membership_lock.lock()).await?;
         self.slot(id)?;
@@ -393,7 +386,7 @@ impl Cluster {
         let removed = self.change_members(caller, change).await;
         removed.map_err(|error| {
             if error.is_unknown {
-                EngineError::OutcomeUnknown(format!(
+                HostError::OutcomeUnknown(format!(
                     "{}; {id} may have been removed: see {}, or type {} to try again",
                     error.reason,
                     self.command("status"),
@@ -451,23 +444,21 @@ impl Cluster {
         &self,
         caller: &Caller,
         to: Option<NodeId>,
-    ) -> Result<NodeId, EngineError> {
+    ) -> Result<NodeId, HostError> {
         if let Some(id) = &to {
             self.slot(id)?;
         }
         let Some((old, slot)) = self.leader().await else {
-            return Err(EngineError::Refused(NO_LEADER.to_owned()));
+            return Err(HostError::Refused(NO_LEADER.to_owned()));
         };
         let send = |node: &RunningNode| node.transfer(caller.clone(), to.clone());
         let Some(response) = slot.with_node(send).await else {
-            return Err(EngineError::Refused(format!(
-                "{old} does not lead any more"
-            )));
+            return Err(HostError::Refused(format!("{old} does not lead any more")));
         };
         let leader_timeout =
             (MAX_LEADERLESS_TIMEOUTS * self.options().election_timeout).min(CHANGE_TIMEOUT);
         let Ok(reply) = timeout(leader_timeout, response).await else {
-            return Err(EngineError::OutcomeUnknown(format!(
+            return Err(HostError::OutcomeUnknown(format!(
                 "the leader {old} did not answer within {}, and may still hand over; \
                 see {} and {}, or type {} to force an election",
                 humantime::format_duration(leader_timeout),
@@ -479,7 +470,7 @@ impl Cluster {
         match reply {
             Reply::Completed => {}
             Reply::Unsupported => {
-                return Err(EngineError::Unsupported(format!(
+                return Err(HostError::Unsupported(format!(
                     "in mode {}, the node ids decide who leads",
                     self.mode()
                 )));
@@ -487,12 +478,10 @@ impl Cluster {
             Reply::Rejected { reason, .. }
             | Reply::Unknown { reason }
             | Reply::Unavailable { reason } => {
-                return Err(EngineError::Refused(reason));
+                return Err(HostError::Refused(reason));
             }
             _ => {
-                return Err(EngineError::Refused(format!(
-                    "{old} does not lead any more"
-                )));
+                return Err(HostError::Refused(format!("{old} does not lead any more")));
             }
         }
         let deadline = Instant::now() + 4 * self.options().election_timeout;
@@ -503,7 +492,7 @@ impl Cluster {
                 }
                 _ if Instant::now() > deadline => {
                     let reason = format!("no other node leads yet: see {}", self.command("status"));
-                    return Err(EngineError::Refused(reason));
+                    return Err(HostError::Refused(reason));
                 }
                 _ => sleep(POLL_INTERVAL).await,
             }

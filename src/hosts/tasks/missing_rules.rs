@@ -8,7 +8,7 @@ use crate::base::text::join_names;
 use crate::base::types::{Election, Mode, NodeId};
 use crate::hosts::tasks::cluster::Cluster;
 use crate::hosts::tasks::disks::WorkingDiskGuard;
-use crate::model::engine::EngineError;
+use crate::model::host::HostError;
 use crate::model::wire::lost::{Cause, LostWrites};
 use crate::replica::disk::Disk;
 
@@ -32,14 +32,14 @@ impl Cluster {
     }
 
     /// Fails if a rule is missing. A later run would take the data for that of a safe cluster.
-    pub(super) fn check_may_keep_data(&self) -> Result<(), EngineError> {
+    pub(super) fn check_may_keep_data(&self) -> Result<(), HostError> {
         let missing_rules = self.options().raft.missing_rules;
         if missing_rules.is_empty() {
             return Ok(());
         }
 
         let why = format!("a cluster with --without {missing_rules} stores nothing");
-        Err(EngineError::Unsupported(why))
+        Err(HostError::Unsupported(why))
     }
 
     /// Explains the lost writes of a cluster that lacks a rule, of one key if `key` is given.

@@ -11,7 +11,7 @@ use crate::base::types::NodeId;
 use crate::base::value::Key;
 use crate::hosts::cluster::loss_causes::AcknowledgedWrite;
 use crate::hosts::cluster::time::{ClusterTime, WaitingRequest};
-use crate::model::engine::{Caller, EngineError};
+use crate::model::host::{Caller, HostError};
 use crate::model::recording::OpenOperation;
 use crate::model::wire::time::EventSubject;
 use crate::model::wire::waiting::{CallSummary, ReadAnswer, RequestSummary, WriteAnswer};
@@ -77,7 +77,7 @@ impl PendingRequests {
 
         // The client has left, but the cluster still waits for a reply.
         if caller.has_left() {
-            let reason = EngineError::Abandoned.to_string();
+            let reason = HostError::Abandoned.to_string();
             let _ = reply_to.send(Reply::Unavailable { reason });
             return None;
         }

@@ -14,7 +14,7 @@ use crate::hosts::tasks::pause::NodePause;
 use crate::hosts::tasks::task_input::{PeerReply, TaskInput};
 use crate::hosts::tasks::time::await_idle;
 use crate::hosts::tasks::view::SharedView;
-use crate::model::engine::Caller;
+use crate::model::host::Caller;
 use crate::replica::disk::Disk;
 use crate::replica::protocol::{Input, MemberChange, Reply};
 

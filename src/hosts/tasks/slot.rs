@@ -16,7 +16,7 @@ use crate::hosts::cluster::sockets::ReservedPort;
 use crate::hosts::tasks::node_task::RunningNode;
 use crate::hosts::tasks::task_input::TaskInput;
 use crate::hosts::tasks::time::WORK_TIMEOUT;
-use crate::model::engine::DesiredState;
+use crate::model::host::DesiredState;
 use crate::replica::disk::{Disk, DiskError};
 use crate::replica::protocol::log::{Log, id_in, last_common_index};
 use crate::replica::protocol::{DurableState, LeaderEpoch, Snapshot};

@@ -13,9 +13,9 @@ use crate::hosts::cluster::host::{NodeHost, StepCondition};
 use crate::hosts::tasks::cluster::Cluster;
 use crate::hosts::tasks::membership::role_and_term;
 use crate::hosts::tasks::slot::{Slot, SlotState};
-use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::prediction::Baseline;
 use crate::model::faults::{DiskDamage, Fault, of_links, of_nodes};
+use crate::model::host::{Caller, DesiredState, HostError, Revived};
 use crate::model::wire::control::{ClusterInfo, KeptData, LostTotals, NodeAddress, NodeOptions};
 use crate::model::wire::entries::LogTails;
 use crate::model::wire::lost::LostWrites;
@@ -32,7 +32,7 @@ pub(crate) fn check_clock_or_disk(
     id: &NodeId,
     fault: &Fault,
     options: &ClusterOptions,
-) -> Result<(), EngineError> {
+) -> Result<(), HostError> {
     match fault {
         Fault::ClockSkew {
             rate_ppm: ACCURATE_RATE,
@@ -45,7 +45,7 @@ pub(crate) fn check_clock_or_disk(
             Err(invalid_request("a duration of 0 has no effect"))
         }
         Fault::CorruptTail { .. } if options.data_dir.is_none() => {
-            Err(EngineError::Refused(format!(
+            Err(HostError::Refused(format!(
                 "{id} keeps its data in memory, and only a log on disk \
                     can be corrupted: start the cluster with --data-dir"
             )))
@@ -121,7 +121,7 @@ impl NodeHost for Cluster {
         caller: &'a Caller,
         id: &'a NodeId,
         damage: DiskDamage,
-    ) -> BoxFuture<'a, Result<bool, EngineError>> {
+    ) -> BoxFuture<'a, Result<bool, HostError>> {
         boxed(async move { self.kill_node(caller, id, damage).await })
     }
 
@@ -130,7 +130,7 @@ impl NodeHost for Cluster {
         caller: &'a Caller,
         id: &'a NodeId,
         force_voter: bool,
-    ) -> BoxFuture<'a, Result<Revived, EngineError>> {
+    ) -> BoxFuture<'a, Result<Revived, HostError>> {
         boxed(async move {
             let changed = self.revive_node(caller, id, Event::Revived).await?;
             if force_voter {
@@ -144,7 +144,7 @@ impl NodeHost for Cluster {
         })
     }
 
-    fn add<'a>(&'a self, caller: &'a Caller) -> BoxFuture<'a, Result<NodeAddress, EngineError>> {
+    fn add<'a>(&'a self, caller: &'a Caller) -> BoxFuture<'a, Result<NodeAddress, HostError>> {
         boxed(self.as_change_of_members(self.add_node(caller)))
     }
 
@@ -152,7 +152,7 @@ impl NodeHost for Cluster {
         &'a self,
         caller: &'a Caller,
         id: &'a NodeId,
-    ) -> BoxFuture<'a, Result<(), EngineError>> {
+    ) -> BoxFuture<'a, Result<(), HostError>> {
         boxed(self.as_change_of_members(self.remove_node(caller, id)))
     }
 
@@ -160,14 +160,14 @@ impl NodeHost for Cluster {
         &'a self,
         caller: &'a Caller,
         to: Option<NodeId>,
-    ) -> BoxFuture<'a, Result<NodeId, EngineError>> {
+    ) -> BoxFuture<'a, Result<NodeId, HostError>> {
         boxed(async move {
             self.check_time_runs()?;
             self.transfer_to(caller, to).await
         })
     }
 
-    fn time_state(&self) -> BoxFuture<'_, Result<TimeState, EngineError>> {
+    fn time_state(&self) -> BoxFuture<'_, Result<TimeState, HostError>> {
         boxed(async move { Ok(self.describe_time().await) })
     }
 
@@ -176,15 +176,15 @@ impl NodeHost for Cluster {
         caller: &'a Caller,
         request: TimeRequest,
         condition: Option<&'a dyn StepCondition>,
-    ) -> BoxFuture<'a, Result<TimeReport, EngineError>> {
+    ) -> BoxFuture<'a, Result<TimeReport, HostError>> {
         boxed(async move { self.carry_out(caller, request, condition).await })
     }
 
-    fn boot_again(&self) -> BoxFuture<'_, Result<Arc<dyn NodeHost>, EngineError>> {
+    fn boot_again(&self) -> BoxFuture<'_, Result<Arc<dyn NodeHost>, HostError>> {
         boxed(async move { Ok(self.replace().await? as Arc<dyn NodeHost>) })
     }
 
-    fn log_tails(&self) -> BoxFuture<'_, Result<LogTails, EngineError>> {
+    fn log_tails(&self) -> BoxFuture<'_, Result<LogTails, HostError>> {
         boxed(async move { Ok(self.read_log_tails().await) })
     }
 
@@ -192,7 +192,7 @@ impl NodeHost for Cluster {
         &'a self,
         id: &'a NodeId,
         fault: &'a Fault,
-    ) -> BoxFuture<'a, Result<(), EngineError>> {
+    ) -> BoxFuture<'a, Result<(), HostError>> {
         boxed(async move {
             let slot = self.slot(id)?;
             match fault {
@@ -202,7 +202,7 @@ impl NodeHost for Cluster {
                     match &*slot.state.lock().await {
                         SlotState::Running(_) => Ok(()),
                         SlotState::Killed(..) => Err(self.core.node_is_dead(id)),
-                        SlotState::Gone => Err(EngineError::Stopping),
+                        SlotState::Gone => Err(HostError::Stopping),
                     }
                 }
                 Fault::Client { .. }
@@ -222,14 +222,14 @@ impl NodeHost for Cluster {
         &'a self,
         id: &'a NodeId,
         fault: &'a Fault,
-    ) -> BoxFuture<'a, Result<(), EngineError>> {
+    ) -> BoxFuture<'a, Result<(), HostError>> {
         boxed(async move {
             let (slot, disk_faults) = (self.slot(id)?, self.disk_faults(id));
             match fault {
                 Fault::Pause { .. } => match &*slot.state.lock().await {
                     SlotState::Running(node) => node.pause(),
                     SlotState::Killed(..) => return Err(self.core.node_is_dead(id)),
-                    SlotState::Gone => return Err(EngineError::Stopping),
+                    SlotState::Gone => return Err(HostError::Stopping),
                 },
                 Fault::ClockSkew { rate_ppm, .. } => slot.clock.set_rate(*rate_ppm),
                 Fault::ClockJump { by, .. } => slot.clock.jump(*by),
@@ -250,7 +250,7 @@ impl NodeHost for Cluster {
         &'a self,
         id: &'a NodeId,
         fault: &'a Fault,
-    ) -> BoxFuture<'a, Result<(), EngineError>> {
+    ) -> BoxFuture<'a, Result<(), HostError>> {
         boxed(async move {
             // The node may have been removed.
             let Ok(slot) = self.slot(id) else {
@@ -299,7 +299,7 @@ impl NodeHost for Cluster {
         }
     }
 
-    fn keep_data<'a>(&'a self, caller: &'a Caller) -> BoxFuture<'a, Result<KeptData, EngineError>> {
+    fn keep_data<'a>(&'a self, caller: &'a Caller) -> BoxFuture<'a, Result<KeptData, HostError>> {
         boxed(async move {
             self.check_may_keep_data()?;
 
@@ -321,14 +321,14 @@ impl Cluster {
     /// Performs `change`, which rules out going back in time unless it is refused.
     async fn as_change_of_members<T>(
         &self,
-        change: impl Future<Output = Result<T, EngineError>>,
-    ) -> Result<T, EngineError> {
+        change: impl Future<Output = Result<T, HostError>>,
+    ) -> Result<T, HostError> {
         self.check_time_runs()?;
         let journal = self.core.net.journal();
         journal.begin_change_of_members()?;
 
         let result = change.await;
-        if !matches!(result, Ok(_) | Err(EngineError::OutcomeUnknown(_))) {
+        if !matches!(result, Ok(_) | Err(HostError::OutcomeUnknown(_))) {
             journal.cancel_change_of_members();
         }
         result

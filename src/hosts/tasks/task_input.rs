@@ -9,7 +9,7 @@ use crate::base::value::Key;
 use crate::hosts::cluster::requests::WatchedRequest;
 use crate::hosts::cluster::time::WaitingRequest;
 use crate::hosts::tasks::time::{NodeOutlook, Timers};
-use crate::model::engine::Caller;
+use crate::model::host::Caller;
 use crate::model::recording::OpenOperation;
 use crate::replica::kv::Preconditions;
 use crate::replica::protocol::{Input, MemberChange, Message, MessageKind, Reply, WriteOp};

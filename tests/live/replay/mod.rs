@@ -9,8 +9,8 @@ mod test_cluster;
 
 use std::path::Path;
 
-use cluster::engine::Caller;
 use cluster::faults::DiskDamage;
+use cluster::host::Caller;
 use cluster::protocol::{DurableState, Input, MessageKind, Node, Output, Reply, WalOp};
 use cluster::runtime::NodeHost;
 use cluster::types::{Election, Mode, Replication};

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use cluster::client::data::{DataClient, WriteOptions, WriteOutcome};
-use cluster::engine::{Caller, EngineError};
 use cluster::faults::DiskDamage;
+use cluster::host::{Caller, HostError};
 use cluster::rng::Rng;
 use cluster::runtime::{Cluster, ClusterOptions, NodeHost};
 use cluster::types::{Mode, NodeId, Role};
@@ -176,7 +176,7 @@ impl TestCluster {
     pub async fn retry<T>(
         &self,
         what: &str,
-        mut ask: impl AsyncFnMut() -> Result<T, EngineError>,
+        mut ask: impl AsyncFnMut() -> Result<T, HostError>,
     ) -> T {
         let mut result = None;
         let succeeds = async || {

@@ -14,7 +14,7 @@ use crate::external::processes::own_program::with_own_directory;
 use crate::external::programs::inherited::Heir;
 use crate::external::programs::removal::remove_volumes;
 use crate::external::programs::{BorrowedVolume, Files, files, home, machine};
-use crate::model::engine::EngineError;
+use crate::model::host::HostError;
 use crate::model::wire::services::Entrance;
 
 /// The user may have removed a mounted folder while the service was stopped. Docker makes it again at each start.
@@ -210,9 +210,9 @@ impl Environment {
     pub(in crate::external::processes) fn entrance(
         &self,
         position: usize,
-    ) -> Result<Entrance, EngineError> {
+    ) -> Result<Entrance, HostError> {
         let Some(service) = self.isolated(position) else {
-            return Err(EngineError::Refused(
+            return Err(HostError::Refused(
                 "a command inside a service needs private networks; \
                 here it would change the files of your machine"
                     .to_owned(),
@@ -222,7 +222,7 @@ impl Environment {
         let present = self.services.get(position);
         if !present.is_some_and(|present| present.state.has_process()) {
             let id = &service.program.id;
-            return Err(EngineError::Refused(format!("{id} is not running")));
+            return Err(HostError::Refused(format!("{id} is not running")));
         }
 
         let network = service.networks.switch.network(position);

@@ -14,7 +14,7 @@ use crate::external::processes::host::{ProcessHost, system};
 use crate::external::programs::{AnonymousVolumes, Placement, Program, ServiceSettings};
 use crate::hosts::cluster::StartError;
 use crate::hosts::cluster::process_control::ProcessControl;
-use crate::model::engine::{Caller, EngineError};
+use crate::model::host::{Caller, HostError};
 use crate::model::wire::services::{Replaced, Replacement, ReplacementKind, ServiceState};
 
 type Variables = BTreeMap<String, String>;
@@ -31,10 +31,10 @@ impl Rereader {
         Rereader(Arc::new(read))
     }
 
-    async fn read(self, variables: Variables) -> Result<Vec<Program>, EngineError> {
+    async fn read(self, variables: Variables) -> Result<Vec<Program>, HostError> {
         let reading = task::run_blocking(move || (self.0)(variables));
-        let services = reading.await.map_err(|_| EngineError::Stopping)?;
-        services.map_err(|error| EngineError::InvalidRequest(error.to_string()))
+        let services = reading.await.map_err(|_| HostError::Stopping)?;
+        services.map_err(|error| HostError::InvalidRequest(error.to_string()))
     }
 }
 
@@ -49,9 +49,9 @@ impl ProcessHost {
         &self,
         caller: &Caller,
         request: Replacement,
-    ) -> Result<Replaced, EngineError> {
+    ) -> Result<Replaced, HostError> {
         let rereader = self.environment.spec.rereader.clone().ok_or_else(|| {
-            EngineError::Unsupported(
+            HostError::Unsupported(
                 "only `cluster compose up` starts services that can be replaced".to_owned(),
             )
         })?;
@@ -59,7 +59,7 @@ impl ProcessHost {
             .services
             .iter()
             .map(|id| Ok(self.slot(id)?.position));
-        let mut positions = positions.collect::<Result<Vec<_>, EngineError>>()?;
+        let mut positions = positions.collect::<Result<Vec<_>, HostError>>()?;
 
         let present = self.environment.services.all();
         let wanted = match request.kind {
@@ -90,7 +90,7 @@ impl ProcessHost {
         caller: &Caller,
         wanted: Program,
         kind: ReplacementKind,
-    ) -> Result<NodeId, EngineError> {
+    ) -> Result<NodeId, HostError> {
         let id = wanted.id.clone();
         let slot = self.slot(&id)?;
         let environment = &self.environment;
@@ -102,9 +102,7 @@ impl ProcessHost {
         let mut processes = slot.take_turn(caller).await?;
         let service = environment.services.get(slot.position);
         if service.is_some_and(|service| service.state.is_active()) {
-            return Err(EngineError::Refused(format!(
-                "{id} runs, so its files stay"
-            )));
+            return Err(HostError::Refused(format!("{id} runs, so its files stay")));
         }
 
         let replaced = environment.services.all().swap_remove(slot.position);
@@ -135,7 +133,7 @@ impl ProcessHost {
         };
         let removed = task::run_blocking(removing)
             .await
-            .map_err(|_| EngineError::Stopping)?;
+            .map_err(|_| HostError::Stopping)?;
         removed.map_err(|error| system(&id, "cannot remove its files", error))?;
 
         processes.needs_copy = true;

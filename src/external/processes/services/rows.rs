@@ -7,7 +7,7 @@ use crate::external::processes::host::ProcessHost;
 use crate::external::processes::node::Environment;
 use crate::hosts::cluster::clock::rfc3339;
 use crate::hosts::cluster::warnings::Warning;
-use crate::model::engine::EngineError;
+use crate::model::host::HostError;
 use crate::model::wire::services::{PublishedPort, ServiceRow, ServiceState};
 
 /// Docker shows as much. Anybody on this machine can read the rows, and a password may follow.
@@ -67,7 +67,7 @@ impl Environment {
     pub(in crate::external::processes) fn check_wipe(
         &self,
         position: usize,
-    ) -> Result<(), EngineError> {
+    ) -> Result<(), HostError> {
         let service = self
             .services
             .get(position)
@@ -77,7 +77,7 @@ impl Environment {
             .and_then(|it| it.description.files.as_ref());
 
         match files.and_then(|files| files.enclosed_external_volume()) {
-            Some(name) => Err(EngineError::Refused(format!(
+            Some(name) => Err(HostError::Refused(format!(
                 "a wipe would remove the external volume {name}, which lies among the files of this service in a shared network; nothing was changed"
             ))),
             None => Ok(()),

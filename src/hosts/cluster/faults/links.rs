@@ -6,10 +6,10 @@ use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::faults::nodes::check_burst;
 use crate::hosts::cluster::faults::{Amendment, FaultContext, NewFault};
 use crate::hosts::cluster::journal::Outcome;
-use crate::model::engine::EngineError;
 use crate::model::faults::partitions::BlockedLinks;
 use crate::model::faults::target::Target;
 use crate::model::faults::{self, DeliveryRules, Fault, Hold, Link, LinkFault, of_nodes};
+use crate::model::host::HostError;
 use crate::model::journal::Input;
 use crate::model::wire::faults::{ActiveFault, Healed, HoldState};
 use crate::model::wire::subject::StoreUnderTest;
@@ -46,11 +46,11 @@ impl ClusterCore {
         &self,
         fault: Fault,
         context: &FaultContext,
-    ) -> Result<ActiveFault, EngineError> {
+    ) -> Result<ActiveFault, HostError> {
         let (effect, _) = fault.effect_on_links();
         let blocks = fault
             .blocks(&context.nodes)
-            .map_err(EngineError::InvalidRequest)?;
+            .map_err(HostError::InvalidRequest)?;
         let links: Vec<Link> = faults::list_links(&blocks).into_iter().collect();
         if links.is_empty() {
             let why = match fault {
@@ -64,10 +64,10 @@ impl ClusterCore {
                 | Fault::Isolate { .. }
                 | of_nodes!() => "there is no link between these nodes",
             };
-            return Err(EngineError::InvalidRequest(why.to_owned()));
+            return Err(HostError::InvalidRequest(why.to_owned()));
         }
         if effect == LinkFault::default() {
-            return Err(EngineError::InvalidRequest(
+            return Err(HostError::InvalidRequest(
                 "no fault given: set cut, delay, jitter, loss, …".to_owned(),
             ));
         }
@@ -95,12 +95,12 @@ impl ClusterCore {
         Ok(active)
     }
 
-    pub(super) fn check_hold(&self, hold: Hold) -> Result<(), EngineError> {
+    pub(super) fn check_hold(&self, hold: Hold) -> Result<(), HostError> {
         if let StoreUnderTest::Other(store) = self.host()?.store()
             && let Some(why) = store.hold_refusal(hold)
         {
             let why = format!("{} cannot have this fault: {why}", store.engine);
-            return Err(EngineError::Unsupported(why));
+            return Err(HostError::Unsupported(why));
         }
         Ok(())
     }
@@ -110,14 +110,14 @@ impl ClusterCore {
     }
 
     /// Lets later messages pass the hold `name`, which keeps those that it has.
-    pub(crate) async fn let_pass(&self, name: &str) -> Result<HoldState, EngineError> {
+    pub(crate) async fn let_pass(&self, name: &str) -> Result<HoldState, HostError> {
         let _change_lock = self.fault_registry.change_lock.lock().await;
         let registered = self.fault_registry.find(name);
         let Some(((number, state), mut registered)) =
             registered.and_then(|it| Some((self.net.holds().open(name)?, it)))
         else {
             let faults = self.command("faults");
-            return Err(EngineError::InvalidRequest(format!(
+            return Err(HostError::InvalidRequest(format!(
                 "no active hold is called {name}; see: {faults}"
             )));
         };
@@ -139,11 +139,11 @@ impl ClusterCore {
         a: &Target,
         b: &Target,
         by: &str,
-    ) -> Result<Healed, EngineError> {
+    ) -> Result<Healed, HostError> {
         let resolver = self.resolver(self.next_seed()).await?;
         let (a, b) = (resolver.clone().node(a)?, resolver.node(b)?);
         if a == b {
-            return Err(EngineError::InvalidRequest(format!(
+            return Err(HostError::InvalidRequest(format!(
                 "there is no link between {a} and itself"
             )));
         }

@@ -19,10 +19,10 @@ use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::journal::Outcome;
 use crate::hosts::cluster::time::as_micros;
 use crate::hosts::cluster::unrepeatable::Unrepeatable;
-use crate::model::engine::{Caller, DesiredState, EngineError};
 use crate::model::faults::prediction::Prediction;
 use crate::model::faults::target::{ResolvedRole, Resolver, Target};
 use crate::model::faults::{Fault, Link, fault_text};
+use crate::model::host::{Caller, DesiredState, HostError};
 use crate::model::journal::{Injection, Input};
 use crate::model::recording::TimedEvent;
 use crate::model::wire::faults::{ActiveFault, FaultRequest, HealRequest, Healed, NO_PATHS};
@@ -236,7 +236,7 @@ const MAX_DURATION_MS: u64 = 86_400_000;
 /// The pause between two attempts to heal a fault whose duration has passed.
 const HEAL_RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-fn check_duration(for_ms: Option<u64>) -> Result<(), EngineError> {
+fn check_duration(for_ms: Option<u64>) -> Result<(), HostError> {
     let why = match for_ms {
         Some(0) => "a fault that lasts no time has no effect",
         Some(time) if time > MAX_DURATION_MS => {
@@ -244,7 +244,7 @@ fn check_duration(for_ms: Option<u64>) -> Result<(), EngineError> {
         }
         _ => return Ok(()),
     };
-    Err(EngineError::InvalidRequest(why.to_owned()))
+    Err(HostError::InvalidRequest(why.to_owned()))
 }
 
 impl ClusterCore {
@@ -293,12 +293,12 @@ impl ClusterCore {
     }
 
     /// Refuses a fault that the store cannot have.
-    pub(in crate::hosts) fn check_supported(&self, fault: &Fault) -> Result<(), EngineError> {
+    pub(in crate::hosts) fn check_supported(&self, fault: &Fault) -> Result<(), HostError> {
         let StoreUnderTest::Other(store) = self.host()?.store() else {
             return Ok(());
         };
         match store.refusal(fault) {
-            Some(why) => Err(EngineError::Unsupported(format!(
+            Some(why) => Err(HostError::Unsupported(format!(
                 "{} cannot have this fault: {why}",
                 store.engine
             ))),
@@ -311,7 +311,7 @@ impl ClusterCore {
         &self,
         fault: &Fault,
         duration: Option<Duration>,
-    ) -> Result<Prediction, EngineError> {
+    ) -> Result<Prediction, HostError> {
         if self.fault_registry.has_any(|_| true) {
             return Ok(Prediction::default());
         }
@@ -322,11 +322,11 @@ impl ClusterCore {
     }
 
     /// Returns the nodes that targets select now.
-    async fn resolver(&self, seed: u64) -> Result<Resolver, EngineError> {
+    async fn resolver(&self, seed: u64) -> Result<Resolver, HostError> {
         self.resolver_with(self.host()?.find_leader().await, seed)
     }
 
-    fn resolver_with(&self, leader: Option<NodeId>, seed: u64) -> Result<Resolver, EngineError> {
+    fn resolver_with(&self, leader: Option<NodeId>, seed: u64) -> Result<Resolver, HostError> {
         let host = self.host()?;
         let desired = host.desired_states();
         let is_running =
@@ -366,7 +366,7 @@ impl ClusterCore {
     }
 
     /// Checks that the store can have `fault`, and sets the fields that follow from others.
-    fn check_request(&self, fault: &mut Fault, store: &StoreUnderTest) -> Result<(), EngineError> {
+    fn check_request(&self, fault: &mut Fault, store: &StoreUnderTest) -> Result<(), HostError> {
         if let Fault::Client { fault, .. } = fault {
             fault.cut |= fault.outage;
         }
@@ -377,10 +377,10 @@ impl ClusterCore {
 
         if fault.is_outage() && !store.subject().faults_only_connections() {
             let why = "an outage is for a server that cluster does not run (--server, --env); kill the node instead";
-            return Err(EngineError::Unsupported(why.to_owned()));
+            return Err(HostError::Unsupported(why.to_owned()));
         }
         if fault.selects_paths() && !store.carries_http() {
-            return Err(EngineError::InvalidRequest(NO_PATHS.to_owned()));
+            return Err(HostError::InvalidRequest(NO_PATHS.to_owned()));
         }
 
         // Our own nodes forward no write over their links.
@@ -395,7 +395,7 @@ impl ClusterCore {
         &self,
         caller: &Caller,
         mut request: FaultRequest,
-    ) -> Result<Vec<ActiveFault>, EngineError> {
+    ) -> Result<Vec<ActiveFault>, HostError> {
         let _change_lock = caller
             .wait_for(self.fault_registry.change_lock.lock())
             .await?;
@@ -540,7 +540,7 @@ impl ClusterCore {
                 // The fault may be healed already. Healing fails if it has to restart a node that cannot start yet.
                 while let Some(cluster) = cluster.upgrade()
                     && let Err(error) = cluster.core().heal_fault(&name, "its time is over").await
-                    && !matches!(error, EngineError::Stopping)
+                    && !matches!(error, HostError::Stopping)
                 {
                     drop(cluster);
                     end = clock.schedule_end_of_fault(HEAL_RETRY_PAUSE);
@@ -556,7 +556,7 @@ impl ClusterCore {
         &self,
         caller: &Caller,
         request: HealRequest,
-    ) -> Result<Healed, EngineError> {
+    ) -> Result<Healed, HostError> {
         // If the client leaves before its turn, nothing is healed. After that, each fault takes the lock for itself.
         drop(
             caller
@@ -581,7 +581,7 @@ impl ClusterCore {
         let is_unknown = |name: &&String| !active.contains(name);
         let unknown: Vec<String> = names.iter().filter(is_unknown).cloned().collect();
         if !unknown.is_empty() {
-            return Err(EngineError::UnknownFaults {
+            return Err(HostError::UnknownFaults {
                 names: unknown,
                 active,
             });
@@ -599,14 +599,14 @@ impl ClusterCore {
                 healed,
                 reduced: Vec::new(),
             }),
-            Some(source) => Err(EngineError::PartlyHealed {
+            Some(source) => Err(HostError::PartlyHealed {
                 undone: healed.into_iter().map(|fault| fault.name).collect(),
                 source: Box::new(source),
             }),
         }
     }
 
-    async fn heal_fault(&self, name: &str, by: &str) -> Result<Option<ActiveFault>, EngineError> {
+    async fn heal_fault(&self, name: &str, by: &str) -> Result<Option<ActiveFault>, HostError> {
         let _change_lock = self.fault_registry.change_lock.lock().await;
         self.heal_fault_locked(name, by).await
     }
@@ -616,7 +616,7 @@ impl ClusterCore {
         &self,
         name: &str,
         by: &str,
-    ) -> Result<Option<ActiveFault>, EngineError> {
+    ) -> Result<Option<ActiveFault>, HostError> {
         let Some(registered) = self.fault_registry.find(name) else {
             return Ok(None);
         };

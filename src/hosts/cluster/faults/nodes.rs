@@ -5,12 +5,12 @@ use crate::base::rng::mix;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::faults::{FaultContext, NewFault};
-use crate::model::engine::{Caller, EngineError};
 use crate::model::faults::{Fault, Link, LinkFault, of_links};
+use crate::model::host::{Caller, HostError};
 use crate::model::wire::faults::{ActiveFault, DISCONNECT};
 
-pub(in crate::hosts) fn invalid_request(why: &str) -> EngineError {
-    EngineError::InvalidRequest(why.to_owned())
+pub(in crate::hosts) fn invalid_request(why: &str) -> HostError {
+    HostError::InvalidRequest(why.to_owned())
 }
 
 /// Whether the second fault of two on the same node would replace the first.
@@ -24,7 +24,7 @@ fn is_disconnect(fault: &Fault, by: &str) -> bool {
 }
 
 /// A burst continues a loss, so it requires a loss rate.
-pub(super) fn check_burst(fault: &LinkFault) -> Result<(), EngineError> {
+pub(super) fn check_burst(fault: &LinkFault) -> Result<(), HostError> {
     if fault.burst > 0 && fault.loss == 0 {
         Err(invalid_request("burst requires loss: set loss, too"))
     } else {
@@ -32,7 +32,7 @@ pub(super) fn check_burst(fault: &LinkFault) -> Result<(), EngineError> {
     }
 }
 
-fn check_client(fault: &LinkFault) -> Result<(), EngineError> {
+fn check_client(fault: &LinkFault) -> Result<(), HostError> {
     if fault.duplicate > 0 || fault.reorder > 0 || fault.bandwidth > 0 {
         return Err(invalid_request(
             "a client fault supports only cut, delay, jitter, loss and burst",
@@ -100,7 +100,7 @@ impl ClusterCore {
         &self,
         fault: Fault,
         context: &FaultContext,
-    ) -> Result<Vec<ActiveFault>, EngineError> {
+    ) -> Result<Vec<ActiveFault>, HostError> {
         let mut ready = Vec::new();
         for (id, fault) in fault.split_by_node() {
             self.check_fault(&id, &fault).await?;
@@ -129,7 +129,7 @@ impl ClusterCore {
         Ok(injected)
     }
 
-    async fn set_published(&self, id: &NodeId, is_published: bool) -> Result<(), EngineError> {
+    async fn set_published(&self, id: &NodeId, is_published: bool) -> Result<(), HostError> {
         match self.host()?.service_control() {
             Some(services) => services.set_published(id, is_published).await,
             None => Ok(()),
@@ -150,14 +150,14 @@ impl ClusterCore {
     }
 
     /// Checks that `fault` is possible on this node now.
-    async fn check_fault(&self, id: &NodeId, fault: &Fault) -> Result<(), EngineError> {
+    async fn check_fault(&self, id: &NodeId, fault: &Fault) -> Result<(), HostError> {
         let is_same = |active: &ActiveFault| is_same_kind(&active.fault, fault);
         let active_faults = self.fault_registry.list();
         let mut on_node = active_faults
             .iter()
             .filter(|active| active.affected_nodes.contains(id));
         if let Some(active) = on_node.find(|active| is_same(active)) {
-            return Err(EngineError::Refused(format!(
+            return Err(HostError::Refused(format!(
                 "{id} already has such a fault: {} ({}); first type: {}",
                 active.name,
                 active.description,
@@ -184,7 +184,7 @@ impl ClusterCore {
 
         fault: &Fault,
         (number, seed): (u32, u64),
-    ) -> Result<(), EngineError> {
+    ) -> Result<(), HostError> {
         match fault {
             Fault::Client { .. } if fault.is_outage() => {
                 self.host()?.inject_on_node(id, fault).await?
@@ -218,7 +218,7 @@ impl ClusterCore {
         &self,
         fault: &ActiveFault,
         number: u32,
-    ) -> Result<(), EngineError> {
+    ) -> Result<(), HostError> {
         for id in &fault.affected_nodes {
             if is_disconnect(&fault.fault, &fault.by) {
                 self.set_published(id, true).await?;

@@ -13,9 +13,9 @@ use crate::hosts::cluster::faults::check_duration;
 use crate::hosts::cluster::faults::nodes::invalid_request;
 use crate::hosts::cluster::requests::MAX_TRIGGERS;
 use crate::hosts::cluster::unrepeatable::Unrepeatable;
-use crate::model::engine::{Caller, EngineError};
 use crate::model::faults::target::{Target, targets};
 use crate::model::faults::{Hold, MessageSelector};
+use crate::model::host::{Caller, HostError};
 use crate::model::wire::faults::{FaultRequest, NO_PATHS};
 use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::triggers::{
@@ -44,7 +44,7 @@ const UNREAD_SCHEMES: [&str; 12] = [
 ];
 
 impl ClusterCore {
-    pub(crate) async fn arm(&self, trigger: Trigger) -> Result<TriggerState, EngineError> {
+    pub(crate) async fn arm(&self, trigger: Trigger) -> Result<TriggerState, HostError> {
         let turn = self.net.journal().take_turn(None).await;
         let seeds = self.seeds().clone();
         let armed = self.try_to_arm(trigger).await;
@@ -58,7 +58,7 @@ impl ClusterCore {
         armed
     }
 
-    async fn try_to_arm(&self, mut trigger: Trigger) -> Result<TriggerState, EngineError> {
+    async fn try_to_arm(&self, mut trigger: Trigger) -> Result<TriggerState, HostError> {
         // The paths that it must match are masked too.
         let is_path = |key: &&mut String| key.starts_with('/');
         if let Some(path) = trigger.key.as_mut().filter(is_path) {
@@ -102,7 +102,7 @@ impl ClusterCore {
         }
         let terms = join_few(nodes.iter().map(|node| host.term_of(node))).await;
         trigger.old_term = terms.into_iter().flatten().max().ok_or_else(|| {
-            EngineError::Refused(
+            HostError::Refused(
                 "none of these nodes tells its term; arm the trigger while one of them runs"
                     .to_owned(),
             )
@@ -114,15 +114,15 @@ impl ClusterCore {
         Ok(armed)
     }
 
-    fn check_moment(&self, trigger: &Trigger) -> Result<(), EngineError> {
+    fn check_moment(&self, trigger: &Trigger) -> Result<(), HostError> {
         check_duration(trigger.for_ms)?;
         if let Some(why) = self.host()?.subject().request_refusal(trigger.fault) {
-            return Err(EngineError::Unsupported(why.to_owned()));
+            return Err(HostError::Unsupported(why.to_owned()));
         }
         if let StoreUnderTest::Other(store) = self.host()?.store()
             && let Some(why) = store.trigger_refusal(trigger.at)
         {
-            return Err(EngineError::Unsupported(format!(
+            return Err(HostError::Unsupported(format!(
                 "{} cannot have this trigger: {why}",
                 store.engine
             )));
@@ -131,24 +131,21 @@ impl ClusterCore {
     }
 
     /// Arms a trigger for a request that an earlier run has seen, whatever its method.
-    pub(crate) fn arm_for_seen_request(
-        &self,
-        trigger: Trigger,
-    ) -> Result<TriggerState, EngineError> {
+    pub(crate) fn arm_for_seen_request(&self, trigger: Trigger) -> Result<TriggerState, HostError> {
         self.check_moment(&trigger)?;
         self.net
             .requests()
             .arm(trigger, self.host.clone())
             .ok_or_else(|| {
                 let heal = self.command("heal");
-                EngineError::Refused(format!(
+                HostError::Refused(format!(
                     "{MAX_TRIGGERS} triggers wait already; to remove them: {heal}"
                 ))
             })
     }
 
     /// Returns why no request to these nodes can fire `trigger`, or why its fault would do nothing.
-    fn why_never(&self, trigger: &Trigger) -> Result<Option<String>, EngineError> {
+    fn why_never(&self, trigger: &Trigger) -> Result<Option<String>, HostError> {
         let host = self.host()?;
         let (nodes, subject) = (host.info().nodes, host.subject());
         if trigger.fault == RequestFault::Drop
@@ -233,7 +230,7 @@ impl ClusterCore {
         &self,
         fired: &TriggerState,
         request: &ClientRequest,
-    ) -> Result<Vec<String>, EngineError> {
+    ) -> Result<Vec<String>, HostError> {
         let (
             Trigger {
                 fault, at, for_ms, ..

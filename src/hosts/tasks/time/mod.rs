@@ -27,7 +27,7 @@ use crate::hosts::cluster::journal::Outcome;
 use crate::hosts::cluster::time::{ClusterTime, QueuedMessage, as_micros};
 use crate::hosts::cluster::unrepeatable::Unrepeatable;
 use crate::hosts::tasks::Cluster;
-use crate::model::engine::{Caller, EngineError};
+use crate::model::host::{Caller, HostError};
 use crate::model::journal::Input;
 use crate::model::wire::selection::{MessageChoice, RequestSelection};
 use crate::model::wire::time::{
@@ -161,7 +161,7 @@ impl Cluster {
         caller: &Caller,
         request: TimeRequest,
         condition: Option<&dyn StepCondition>,
-    ) -> Result<TimeReport, EngineError> {
+    ) -> Result<TimeReport, HostError> {
         // A new pace ends a long step, so it does not wait for its turn.
         match request {
             TimeRequest::Stop => self.request_pace(TimePace::Stopped),
@@ -231,11 +231,7 @@ impl Cluster {
     }
 
     /// Drops all of the messages, or none.
-    fn drop_messages(
-        &self,
-        first: &MessageChoice,
-        also: &[u64],
-    ) -> Result<TimeReport, EngineError> {
+    fn drop_messages(&self, first: &MessageChoice, also: &[u64]) -> Result<TimeReport, HostError> {
         let mut messages = vec![self.find_message(first)?];
         for number in also {
             messages.push(self.message_with_number(*number)?);
@@ -270,7 +266,7 @@ impl Cluster {
         step: TimeStep<'_>,
         choice: &MessageChoice,
         detail: StepDetail,
-    ) -> Result<TimeReport, EngineError> {
+    ) -> Result<TimeReport, HostError> {
         let chosen = self.find_message(choice)?;
         self.check_can_step(&chosen.envelope.to)?;
 
@@ -279,7 +275,7 @@ impl Cluster {
         Ok(step.go(Goal::Delivery(chosen.number)).await)
     }
 
-    fn abandon(&self, selection: &RequestSelection) -> Result<TimeReport, EngineError> {
+    fn abandon(&self, selection: &RequestSelection) -> Result<TimeReport, HostError> {
         let chosen = self.find_request(selection)?;
 
         let request = self.time().selection_of(&chosen);
@@ -292,7 +288,7 @@ impl Cluster {
         })
     }
 
-    fn check_can_step(&self, node: &NodeId) -> Result<(), EngineError> {
+    fn check_can_step(&self, node: &NodeId) -> Result<(), HostError> {
         let why = if !self.time().stands_still() {
             let stop = self.core.command("time").operand("stop");
             format!("the time runs; first type: {stop}")
@@ -302,7 +298,7 @@ impl Cluster {
         } else {
             return Ok(());
         };
-        Err(EngineError::Refused(why))
+        Err(HostError::Refused(why))
     }
 
     fn request_pace(&self, pace: TimePace) {
@@ -330,7 +326,7 @@ impl Cluster {
     }
 
     /// Refuses a change that needs many messages within a real timeout.
-    pub(super) fn check_time_runs(&self) -> Result<(), EngineError> {
+    pub(super) fn check_time_runs(&self) -> Result<(), HostError> {
         let pace = match self.time().pace() {
             TimePace::Running => return Ok(()),
             TimePace::Slow => "slow",
@@ -338,12 +334,12 @@ impl Cluster {
         };
 
         let run = self.core.command("time").operand("run");
-        Err(EngineError::Refused(format!(
+        Err(HostError::Refused(format!(
             "the time is {pace}; first type: {run}"
         )))
     }
 
-    async fn check_timer(&self, node: &NodeId) -> Result<(), EngineError> {
+    async fn check_timer(&self, node: &NodeId) -> Result<(), HostError> {
         let state = self.describe_time().await;
         let Some(timer) = state.timers.iter().find(|timer| timer.node == *node) else {
             let slot = self.slot(node)?;
@@ -352,7 +348,7 @@ impl Cluster {
             }
 
             let heal = self.core.command("heal");
-            return Err(EngineError::Refused(format!(
+            return Err(HostError::Refused(format!(
                 "the disk of {node} has failed; first type: {heal}"
             )));
         };
@@ -360,7 +356,7 @@ impl Cluster {
         self.check_can_step(node)?;
         if timer.left_us.is_none() {
             let why = format!("{node} leads, so it has no election timeout; name another node");
-            return Err(EngineError::Refused(why));
+            return Err(HostError::Refused(why));
         }
         Ok(())
     }
@@ -398,10 +394,10 @@ impl Cluster {
     }
 }
 
-fn check_span(for_us: Option<u64>) -> Result<(), EngineError> {
+fn check_span(for_us: Option<u64>) -> Result<(), HostError> {
     if for_us.is_some_and(|span| span > as_micros(MAX_STEP)) {
         let why = "a step goes at most 10 minutes; take several steps";
-        return Err(EngineError::InvalidRequest(why.to_owned()));
+        return Err(HostError::InvalidRequest(why.to_owned()));
     }
     Ok(())
 }

@@ -13,7 +13,7 @@ use crate::hosts::cluster::boot::ClusterOptions;
 use crate::hosts::cluster::sockets::{ReservedPort, port_taken};
 use crate::hosts::tasks::Cluster;
 use crate::hosts::tasks::slot::{Slot, SlotState};
-use crate::model::engine::EngineError;
+use crate::model::host::HostError;
 use crate::model::recording::Recorder;
 
 /// What a cluster inherits from the one that it replaces.
@@ -24,7 +24,7 @@ pub(in crate::hosts::tasks) struct Predecessor {
 
 impl Cluster {
     /// After an error, no node runs any more.
-    pub(in crate::hosts::tasks) async fn replace(&self) -> Result<Arc<Cluster>, EngineError> {
+    pub(in crate::hosts::tasks) async fn replace(&self) -> Result<Arc<Cluster>, HostError> {
         // Going back stops a time that runs. A judge such as `chaos` learns that from the count, and gives no verdict.
         let has_time_run = !self.core.net.journal().is_kept();
         let own_stops = if has_time_run { self.time().stops() } else { 0 };
@@ -55,22 +55,22 @@ impl Cluster {
 }
 
 /// Ends the node, and returns its port.
-async fn vacate(id: &NodeId, slot: &Slot) -> Result<ReservedPort, EngineError> {
+async fn vacate(id: &NodeId, slot: &Slot) -> Result<ReservedPort, HostError> {
     let state = std::mem::replace(&mut *slot.state.lock().await, SlotState::Gone);
 
     match state {
         SlotState::Running(node) => drop(node.kill().await),
         SlotState::Killed(_, Some(port)) => return Ok(port),
         SlotState::Killed(_, None) => {}
-        SlotState::Gone => return Err(EngineError::Stopping),
+        SlotState::Gone => return Err(HostError::Stopping),
     }
 
     let port = ReservedPort::rebind(slot.address).await;
     port.map_err(|error| cannot_start(id, port_taken(slot.address.port(), error)))
 }
 
-fn cannot_start(node: &NodeId, source: io::Error) -> EngineError {
-    EngineError::System {
+fn cannot_start(node: &NodeId, source: io::Error) -> HostError {
+    HostError::System {
         node: node.clone(),
         what: "cannot start again",
         source,

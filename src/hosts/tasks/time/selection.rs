@@ -6,8 +6,8 @@ use crate::base::shell::option;
 use crate::base::text::join;
 use crate::hosts::cluster::time::{QueuedMessage, WaitingRequest};
 use crate::hosts::tasks::Cluster;
-use crate::model::engine::EngineError;
 use crate::model::faults::MessageName;
+use crate::model::host::HostError;
 use crate::model::recording::outcome_text::request_text;
 use crate::model::wire::selection::{
     MessageChoice, MessageSelection, RequestSelection, SelectionOptions, pick, position_among,
@@ -46,30 +46,27 @@ impl Cluster {
         selection
     }
 
-    pub(super) fn find_message(
-        &self,
-        choice: &MessageChoice,
-    ) -> Result<QueuedMessage, EngineError> {
+    pub(super) fn find_message(&self, choice: &MessageChoice) -> Result<QueuedMessage, HostError> {
         match choice {
             MessageChoice::Number(number) => self.message_with_number(*number),
             MessageChoice::Selection(selection) => self.selected_message(selection),
         }
     }
 
-    pub(super) fn message_with_number(&self, number: u64) -> Result<QueuedMessage, EngineError> {
+    pub(super) fn message_with_number(&self, number: u64) -> Result<QueuedMessage, HostError> {
         let mut queued = self.time().messages().into_iter();
 
         queued
             .find(|message| message.number == number)
             .ok_or_else(|| {
                 let list = self.core.command("time");
-                EngineError::Refused(format!(
+                HostError::Refused(format!(
                     "message {number} is not on its way; list the messages with: {list}"
                 ))
             })
     }
 
-    fn selected_message(&self, selection: &MessageSelection) -> Result<QueuedMessage, EngineError> {
+    fn selected_message(&self, selection: &MessageSelection) -> Result<QueuedMessage, HostError> {
         let fitting = self.messages_that_fit(selection);
         if let Some(message) = pick(&fitting, selection.position) {
             return Ok(message.clone());
@@ -98,7 +95,7 @@ impl Cluster {
     pub(super) fn find_request(
         &self,
         selection: &RequestSelection,
-    ) -> Result<Arc<WaitingRequest>, EngineError> {
+    ) -> Result<Arc<WaitingRequest>, HostError> {
         let all = self.time().requests();
         let mut fitting = all.clone();
         fitting.retain(|request| {
@@ -142,7 +139,7 @@ fn refusal(
     is_ambiguous: bool,
     mut lines: Vec<String>,
     count: usize,
-) -> EngineError {
+) -> HostError {
     let selection = as_typed(selection);
     let problem = if is_ambiguous {
         format!("{count} {noun}s fit {selection}")
@@ -151,12 +148,12 @@ fn refusal(
     };
 
     if lines.is_empty() {
-        return EngineError::Refused(format!("{problem}, because there is none at all"));
+        return HostError::Refused(format!("{problem}, because there is none at all"));
     }
     if count > lines.len() {
         lines.push(format!("and {} more", count - lines.len()));
     }
-    EngineError::Refused(format!(
+    HostError::Refused(format!(
         "{problem}, so nothing has changed; choose one of these:\n  {}",
         lines.join("\n  ")
     ))

@@ -29,7 +29,7 @@ use crate::hosts::cluster::time::{Envelope, QueuedMessage, Work};
 use crate::hosts::tasks::Cluster;
 use crate::hosts::tasks::time::report::ReportBuilder;
 use crate::hosts::tasks::time::{NodeOutlook, Timers, WORK_TIMEOUT, outlook};
-use crate::model::engine::Caller;
+use crate::model::host::Caller;
 use crate::model::wire::time::{StepDetail, TimeReport, UNTIL_HORIZON};
 
 /// While a step waits for work, it looks this often whether another terminal has paused a node, or changed the pace.

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use crate::base::types::Replication;
 use crate::hosts::cluster::host::NodeHost;
-use crate::model::engine::Caller;
+use crate::model::host::Caller;
 use crate::model::plan::Micros;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::time::{TimePace, TimeRequest, TimeState};

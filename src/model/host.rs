@@ -26,10 +26,10 @@ impl Caller {
     }
 
     /// Waits until `turn` completes; fails if the caller disconnects first.
-    pub async fn wait_for<T>(&self, turn: impl Future<Output = T>) -> Result<T, EngineError> {
+    pub async fn wait_for<T>(&self, turn: impl Future<Output = T>) -> Result<T, HostError> {
         tokio::select! {
             biased;
-            () = self.0.cancelled() => Err(EngineError::Abandoned),
+            () = self.0.cancelled() => Err(HostError::Abandoned),
             turn = turn => Ok(turn),
         }
     }
@@ -62,7 +62,7 @@ pub struct DesiredState {
 
 /// Why a host could not carry out a request.
 #[derive(Debug, thiserror::Error)]
-pub enum EngineError {
+pub enum HostError {
     #[error("no node is called {0}")]
     UnknownNode(String),
     /// No active fault has one of these names.
@@ -77,7 +77,7 @@ pub enum EngineError {
     PartlyHealed {
         /// The names of the healed faults.
         undone: Vec<String>,
-        source: Box<EngineError>,
+        source: Box<HostError>,
     },
     /// The request can never succeed.
     #[error("{0}")]
@@ -107,12 +107,12 @@ pub enum EngineError {
     Stopping,
 }
 
-impl From<TargetError> for EngineError {
-    fn from(error: TargetError) -> EngineError {
+impl From<TargetError> for HostError {
+    fn from(error: TargetError) -> HostError {
         match error {
-            TargetError::Unknown(id) => EngineError::UnknownNode(id.to_string()),
-            TargetError::NoMatch(why) => EngineError::Refused(why),
-            TargetError::Invalid(why) => EngineError::InvalidRequest(why),
+            TargetError::Unknown(id) => HostError::UnknownNode(id.to_string()),
+            TargetError::NoMatch(why) => HostError::Refused(why),
+            TargetError::Invalid(why) => HostError::InvalidRequest(why),
         }
     }
 }
