@@ -143,7 +143,7 @@ impl Message {
             MessageKind::Append => MessageKind::AppendAck,
             MessageKind::InstallSnapshot => MessageKind::SnapshotAck,
             MessageKind::PreVote | MessageKind::RequestVote => MessageKind::VoteResponse,
-            MessageKind::LegacyHeartbeat | MessageKind::LegacyMap => MessageKind::LegacyAck,
+            MessageKind::ChapterHeartbeat | MessageKind::ChapterMap => MessageKind::ChapterAck,
             other => other,
         });
         Exchange {

@@ -108,7 +108,7 @@ impl SenderKind {
     fn of(message: MessageKind) -> SenderKind {
         match message {
             MessageKind::Heartbeat
-            | MessageKind::LegacyHeartbeat
+            | MessageKind::ChapterHeartbeat
             | MessageKind::Ping
             | MessageKind::PreVote
             | MessageKind::TimeoutNow

@@ -70,17 +70,17 @@ impl MessageClass {
         MessageClass::Reads,
     ];
 
-    /// Returns the class of `kind`. For a `LegacyAck` the class depends on the message it answers, so callers pass the
+    /// Returns the class of `kind`. For a `ChapterAck` the class depends on the message it answers, so callers pass the
     /// kind of that message instead.
     pub fn of(kind: MessageKind) -> MessageClass {
         match kind {
-            MessageKind::Append | MessageKind::AppendAck | MessageKind::LegacyMap => {
+            MessageKind::Append | MessageKind::AppendAck | MessageKind::ChapterMap => {
                 MessageClass::Replicate
             }
             MessageKind::Heartbeat
             | MessageKind::HeartbeatAck
-            | MessageKind::LegacyHeartbeat
-            | MessageKind::LegacyAck => MessageClass::Heartbeats,
+            | MessageKind::ChapterHeartbeat
+            | MessageKind::ChapterAck => MessageClass::Heartbeats,
             MessageKind::Ping
             | MessageKind::Pong
             | MessageKind::PreVote

@@ -39,7 +39,7 @@ const PRINTED: [Row; 27] = {
     use MessageKind::*;
 
     [
-        all_of(&[Append, LegacyMap], "replicate"),
+        all_of(&[Append, ChapterMap], "replicate"),
         all_of(&[Append], "copy"),
         all_of(&[Append, Heartbeat], "AppendEntries"),
         all_of(&[AppendAck, HeartbeatAck], "AppendEntriesResponse"),
@@ -94,7 +94,7 @@ const PRINTED: [Row; 27] = {
             "read index request, request for the commit index",
         ),
         all_of(&[ReadIndexResponse], "read index response"),
-        all_of(&[LegacyMap], "replicate all keys, copy of all keys"),
+        all_of(&[ChapterMap], "replicate all keys, copy of all keys"),
     ]
 };
 

@@ -103,9 +103,9 @@ impl Caption {
             Body::TimeoutNow { .. } => Caption::TimeoutNow,
             Body::VotingRestored { .. } => Caption::VotingRestored,
 
-            Body::LegacyHeartbeat => Caption::BareHeartbeat,
-            Body::LegacyMap { .. } => Caption::WholeMap,
-            Body::LegacyAck { .. } => Caption::EmptyResponse,
+            Body::ChapterHeartbeat => Caption::BareHeartbeat,
+            Body::ChapterMap { .. } => Caption::WholeMap,
+            Body::ChapterAck { .. } => Caption::EmptyResponse,
         }
     }
 

@@ -217,9 +217,9 @@ impl BodyFields {
             | Body::Pong { .. }
             | Body::TimeoutNow { .. }
             | Body::ReadIndex
-            | Body::LegacyHeartbeat
-            | Body::LegacyMap { .. }
-            | Body::LegacyAck { .. } => BodyFields::Nothing {},
+            | Body::ChapterHeartbeat
+            | Body::ChapterMap { .. }
+            | Body::ChapterAck { .. } => BodyFields::Nothing {},
         }
     }
 

@@ -127,8 +127,8 @@ impl SentMessage {
                 });
                 (body, chunk.items.len())
             }
-            Body::LegacyMap { data } => {
-                let body = Body::LegacyMap {
+            Body::ChapterMap { data } => {
+                let body = Body::ChapterMap {
                     data: Arc::default(),
                 };
                 (body, data.len())

@@ -73,9 +73,11 @@ impl Topic {
         match kind {
             MessageKind::Heartbeat
             | MessageKind::HeartbeatAck
-            | MessageKind::LegacyHeartbeat
-            | MessageKind::LegacyAck => Topic::Heartbeats,
-            MessageKind::Append | MessageKind::AppendAck | MessageKind::LegacyMap => Topic::Entries,
+            | MessageKind::ChapterHeartbeat
+            | MessageKind::ChapterAck => Topic::Heartbeats,
+            MessageKind::Append | MessageKind::AppendAck | MessageKind::ChapterMap => {
+                Topic::Entries
+            }
             MessageKind::Ping
             | MessageKind::Pong
             | MessageKind::PreVote

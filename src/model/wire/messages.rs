@@ -79,8 +79,8 @@ pub fn is_heartbeat(kind: MessageKind) -> bool {
         kind,
         MessageKind::Heartbeat
             | MessageKind::HeartbeatAck
-            | MessageKind::LegacyHeartbeat
-            | MessageKind::LegacyAck
+            | MessageKind::ChapterHeartbeat
+            | MessageKind::ChapterAck
     )
 }
 
@@ -251,15 +251,15 @@ fn describe(Message { header, body }: &Message, omitted: usize, commit_label: &s
             let commit = describe_position(commit);
             format!("voting restored: the log is complete up to {commit}")
         }
-        Body::LegacyHeartbeat => format!("heartbeat of the chapter's program, {leads}"),
-        Body::LegacyMap { data } => {
+        Body::ChapterHeartbeat => format!("heartbeat of the chapter's program, {leads}"),
+        Body::ChapterMap { data } => {
             let keys = match data.len() + omitted {
                 1 => "the only key".to_owned(),
                 count => format!("all {count} keys"),
             };
             format!("{keys} of the chapter's program, {leads}")
         }
-        Body::LegacyAck { .. } => "success".to_owned(),
+        Body::ChapterAck { .. } => "success".to_owned(),
     }
 }
 

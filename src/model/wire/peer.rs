@@ -25,8 +25,8 @@ pub const MAX_BODY: usize = 64 << 20;
 
 pub fn route(kind: MessageKind) -> &'static str {
     match kind {
-        MessageKind::Heartbeat | MessageKind::LegacyHeartbeat => "/internal/heartbeat",
-        MessageKind::LegacyMap => "/internal/replicate",
+        MessageKind::Heartbeat | MessageKind::ChapterHeartbeat => "/internal/heartbeat",
+        MessageKind::ChapterMap => "/internal/replicate",
         MessageKind::Append => "/internal/append",
         MessageKind::InstallSnapshot => "/internal/snapshot",
         MessageKind::Ping => "/internal/probe",
@@ -41,7 +41,7 @@ pub fn route(kind: MessageKind) -> &'static str {
         | MessageKind::SnapshotAck
         | MessageKind::Pong
         | MessageKind::VoteResponse
-        | MessageKind::LegacyAck => "/internal/answer",
+        | MessageKind::ChapterAck => "/internal/answer",
     }
 }
 
@@ -135,12 +135,15 @@ struct ResponseBody {
 /// Encodes the body of a request. `timestamp` is Unix time in milliseconds, for the chapter's programs.
 pub fn encode(from: &NodeId, mode: Mode, message: &Message, timestamp: u64) -> Bytes {
     let (kind, data) = match &message.body {
-        Body::Heartbeat { .. } | Body::LegacyHeartbeat => (Some("heartbeat"), None),
-        Body::LegacyMap { data } => (Some("replicate"), Some(&data[..])),
+        Body::Heartbeat { .. } | Body::ChapterHeartbeat => (Some("heartbeat"), None),
+        Body::ChapterMap { data } => (Some("replicate"), Some(&data[..])),
         _ => (None, None),
     };
     // The chapter's programs get only the fields they know.
-    let is_ours = !matches!(message.body, Body::LegacyHeartbeat | Body::LegacyMap { .. });
+    let is_ours = !matches!(
+        message.body,
+        Body::ChapterHeartbeat | Body::ChapterMap { .. }
+    );
     let leader_id = message.header.leader.as_ref().filter(|_| kind.is_some());
     let body = RequestBody {
         r#type: kind,
@@ -204,9 +207,9 @@ fn decode_chapter_message(path: &str, body: ReceivedBody) -> Result<Received, In
     let header = leader_term.into();
     let is_type = |name| body.r#type.as_deref().is_none_or(|kind| kind == name);
     let body = match (path, body.data) {
-        ("/internal/heartbeat", _) if is_type("heartbeat") => Body::LegacyHeartbeat,
+        ("/internal/heartbeat", _) if is_type("heartbeat") => Body::ChapterHeartbeat,
         ("/internal/replicate", Some(map)) if is_type("replicate") => {
-            Body::LegacyMap { data: map.0.into() }
+            Body::ChapterMap { data: map.0.into() }
         }
         _ => return Err(InvalidMessage::Malformed),
     };
@@ -231,7 +234,7 @@ pub fn decode_response(to: MessageKind, body: &[u8]) -> Option<(Option<NodeId>, 
     let body: ResponseBody = serde_json::from_str(str::from_utf8(body).ok()?).ok()?;
     let bare = || Message {
         header: Header::default(),
-        body: Body::LegacyAck { to },
+        body: Body::ChapterAck { to },
     };
     let message = body.message.unwrap_or_else(bare);
     let is_accepted = body.success && message.is_answer() && is_valid(&message);
@@ -323,9 +326,9 @@ pub fn is_valid(message: &Message) -> bool {
         | Body::VoteResponse { .. }
         | Body::TimeoutNow { .. }
         | Body::ReadIndex
-        | Body::LegacyHeartbeat
-        | Body::LegacyMap { .. }
-        | Body::LegacyAck { .. } => true,
+        | Body::ChapterHeartbeat
+        | Body::ChapterMap { .. }
+        | Body::ChapterAck { .. } => true,
     };
     let names_leader = message.header.leader.is_some() || !message.is_from_leader();
     are_ids_valid && names_leader && message.header.term < TERM_LIMIT
@@ -413,8 +416,8 @@ mod tests {
         }
         let pairs = vec![(Key::new("a"), Value::string("b"))];
         for body in [
-            Body::LegacyHeartbeat,
-            Body::LegacyMap { data: pairs.into() },
+            Body::ChapterHeartbeat,
+            Body::ChapterMap { data: pairs.into() },
         ] {
             let header = header.leader_term().expect("a leader").into();
             let message = Message { header, body };
@@ -448,7 +451,7 @@ mod tests {
             let received = decode("/internal/heartbeat", Mode::default(), body.as_bytes());
             let message = Message {
                 header: leader_term.clone().into(),
-                body: Body::LegacyHeartbeat,
+                body: Body::ChapterHeartbeat,
             };
             assert_eq!(
                 received,
@@ -482,7 +485,7 @@ mod tests {
     fn repeated_key_of_a_map_takes_the_last_value() {
         let body = br#"{"leaderId":"n","term":1,"data":{"a":1,"b":2,"a":3}}"#;
         let received = decode("/internal/replicate", Mode::default(), body).expect("a map");
-        let Body::LegacyMap { data } = received.message.body else {
+        let Body::ChapterMap { data } = received.message.body else {
             panic!("not a map")
         };
         let pairs: Vec<String> = data.iter().map(|(k, v)| format!("{k:?}={v:?}")).collect();

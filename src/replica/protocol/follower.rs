@@ -61,8 +61,8 @@ impl Node {
 
         // The course chapter's messages prove only that their sender leads. Where leaders need votes, a program that
         // cannot count votes is no leader.
-        let is_legacy = matches!(body, Body::LegacyHeartbeat | Body::LegacyMap { .. });
-        if is_legacy && self.config.mode.election != Election::LowestId {
+        let is_of_chapter = matches!(body, Body::ChapterHeartbeat | Body::ChapterMap { .. });
+        if is_of_chapter && self.config.mode.election != Election::LowestId {
             return;
         }
 
@@ -131,7 +131,7 @@ impl Node {
                 self.on_restored(leader_term.leader, incarnation, commit);
                 None
             }
-            Body::LegacyMap { data } => {
+            Body::ChapterMap { data } => {
                 self.merge(&leader_term, &data);
                 None
             }

@@ -230,7 +230,7 @@ impl Node {
 fn all_members_follow(leader: &LeaderState) -> bool {
     leader.followers.iter().all(|(_, progress)| {
         // Programs of the course chapter have no identity.
-        let is_legacy = matches!(progress.state, ReplicationState::LegacyMap(_));
-        progress.incarnation.is_some() || is_legacy
+        let is_of_chapter = matches!(progress.state, ReplicationState::ChapterMap(_));
+        progress.incarnation.is_some() || is_of_chapter
     })
 }

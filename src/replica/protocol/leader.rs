@@ -210,7 +210,7 @@ impl Node {
                 self.next_chunk(to)
             }
             ReplicationState::Snapshot(_) => self.next_chunk(to),
-            ReplicationState::LegacyMap(_) => self.next_legacy_map(to),
+            ReplicationState::ChapterMap(_) => self.next_chapter_map(to),
         }
     }
 
@@ -700,7 +700,7 @@ impl Node {
             }
             ReplicationState::Snapshot(transfer) => !transfer.is_sent,
             // The chapter's maps cannot express deletes, so an empty one says nothing.
-            ReplicationState::LegacyMap(sent) => {
+            ReplicationState::ChapterMap(sent) => {
                 let has_grown = sent.unwrap_or(0) < last;
                 has_grown && !self.store.is_empty() && progress.flow.is_idle()
             }
@@ -794,7 +794,7 @@ impl Node {
                 Some(Outgoing::empty(body, upto))
             }
             ReplicationState::Snapshot(transfer) => transfer.empty_chunk(),
-            ReplicationState::Probe | ReplicationState::LegacyMap(_) => None,
+            ReplicationState::Probe | ReplicationState::ChapterMap(_) => None,
         }
     }
 
@@ -802,7 +802,7 @@ impl Node {
     pub(super) fn replication_connection_refused(&mut self, peer: &NodeId, message: MessageKind) {
         let carried_data = matches!(
             message,
-            MessageKind::Append | MessageKind::InstallSnapshot | MessageKind::LegacyMap
+            MessageKind::Append | MessageKind::InstallSnapshot | MessageKind::ChapterMap
         );
 
         if carried_data && let Some(progress) = self.progress_mut(peer) {
@@ -885,24 +885,24 @@ impl Node {
     }
 
     /// Returns the whole map, which a program of the chapter gets in place of entries.
-    fn next_legacy_map(&mut self, to: &NodeId) -> Option<Outgoing> {
+    fn next_chapter_map(&mut self, to: &NodeId) -> Option<Outgoing> {
         let upto = self.log.last_index();
-        self.progress_mut(to)?.state = ReplicationState::LegacyMap(Some(upto));
+        self.progress_mut(to)?.state = ReplicationState::ChapterMap(Some(upto));
 
         let slots = self.store.iter();
         let pairs = slots.map(|(key, slot)| (key.clone(), slot.value.clone()));
         let data = Arc::new(pairs.collect());
 
         Some(Outgoing {
-            body: Body::LegacyMap { data },
+            body: Body::ChapterMap { data },
             bytes: self.store.bytes(),
             upto,
         })
     }
 
     /// Handles a bare `{"success":true}`: the peer is a program of the chapter.
-    pub(super) fn on_legacy_ack(&mut self, now: Time, from: &NodeId, to: MessageKind) {
-        let understood = matches!(to, MessageKind::Heartbeat | MessageKind::LegacyMap);
+    pub(super) fn on_chapter_ack(&mut self, now: Time, from: &NodeId, to: MessageKind) {
+        let understood = matches!(to, MessageKind::Heartbeat | MessageKind::ChapterMap);
         if !understood || self.config.mode.election != Election::LowestId {
             return;
         }
@@ -916,9 +916,9 @@ impl Node {
         // Such a program has no log that this node could copy.
         progress.recovery.get_or_insert_default();
 
-        if !matches!(progress.state, ReplicationState::LegacyMap(_)) {
-            progress.become_state(ReplicationState::LegacyMap(None));
-        } else if to == MessageKind::LegacyMap {
+        if !matches!(progress.state, ReplicationState::ChapterMap(_)) {
+            progress.become_state(ReplicationState::ChapterMap(None));
+        } else if to == MessageKind::ChapterMap {
             // Only one map is in flight at a time, so the response must belong to it.
             progress.flow.acknowledged_last(now, &limits);
         } else if progress.flow.is_overdue(now, &limits) {

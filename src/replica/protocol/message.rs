@@ -138,14 +138,17 @@ pub enum Body {
         commit: Option<EntryId>,
     },
     /// The chapter's heartbeat. It says nothing about the sender's log.
-    LegacyHeartbeat,
+    #[serde(rename = "legacyHeartbeat")]
+    ChapterHeartbeat,
     /// The chapter's replication: the leader's whole map. The receiver keeps keys that are missing in it.
-    LegacyMap {
+    #[serde(rename = "legacyMap")]
+    ChapterMap {
         /// All keys and values, sorted by key.
         data: Arc<Vec<(Key, Value)>>,
     },
     /// A response that is only `{"success":true}`: the peer is a program of the chapter.
-    LegacyAck {
+    #[serde(rename = "legacyAck")]
+    ChapterAck {
         /// The kind of the request.
         to: MessageKind,
     },
@@ -261,11 +264,11 @@ pub enum MessageKind {
     #[serde(rename = "restored")]
     VotingRestored,
     #[serde(rename = "bare-heartbeat")]
-    LegacyHeartbeat,
+    ChapterHeartbeat,
     #[serde(rename = "whole-map")]
-    LegacyMap,
+    ChapterMap,
     #[serde(rename = "bare-ack")]
-    LegacyAck,
+    ChapterAck,
 }
 
 impl MessageKind {
@@ -285,9 +288,9 @@ impl MessageKind {
         MessageKind::ReadIndex,
         MessageKind::ReadIndexResponse,
         MessageKind::VotingRestored,
-        MessageKind::LegacyHeartbeat,
-        MessageKind::LegacyMap,
-        MessageKind::LegacyAck,
+        MessageKind::ChapterHeartbeat,
+        MessageKind::ChapterMap,
+        MessageKind::ChapterAck,
     ];
 }
 
@@ -330,9 +333,9 @@ impl Message {
             Body::ReadIndex => MessageKind::ReadIndex,
             Body::ReadIndexResponse { .. } => MessageKind::ReadIndexResponse,
             Body::VotingRestored { .. } => MessageKind::VotingRestored,
-            Body::LegacyHeartbeat => MessageKind::LegacyHeartbeat,
-            Body::LegacyMap { .. } => MessageKind::LegacyMap,
-            Body::LegacyAck { .. } => MessageKind::LegacyAck,
+            Body::ChapterHeartbeat => MessageKind::ChapterHeartbeat,
+            Body::ChapterMap { .. } => MessageKind::ChapterMap,
+            Body::ChapterAck { .. } => MessageKind::ChapterAck,
         }
     }
 
@@ -349,7 +352,7 @@ impl Message {
                 let epochs = (chunk.history.len() + log) * size_of::<LeaderEpoch>();
                 size_of_val(&chunk.items[..]) + items.sum::<usize>() + epochs
             }
-            Body::LegacyMap { data } => {
+            Body::ChapterMap { data } => {
                 let items = data.iter();
                 let text = items.map(|(key, value)| key.as_str().len() + value.as_str().len());
                 size_of_val(&data[..]) + text.sum::<usize>()
@@ -367,7 +370,7 @@ impl Message {
                 | Body::SnapshotAck { .. }
                 | Body::Pong { .. }
                 | Body::VoteResponse { .. }
-                | Body::LegacyAck { .. }
+                | Body::ChapterAck { .. }
         )
     }
 

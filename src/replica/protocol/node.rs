@@ -413,8 +413,8 @@ impl Node {
             | Body::TimeoutNow { .. }
             | Body::ReadIndexResponse { .. }
             | Body::VotingRestored { .. }
-            | Body::LegacyHeartbeat
-            | Body::LegacyMap { .. } => self.on_leader_message(now, from, &header, body),
+            | Body::ChapterHeartbeat
+            | Body::ChapterMap { .. } => self.on_leader_message(now, from, &header, body),
 
             // A follower responds to its leader. The response counts only in the leader's present term (§3.3).
             Body::HeartbeatAck { .. } | Body::AppendAck(_) | Body::SnapshotAck { .. } => {
@@ -451,7 +451,7 @@ impl Node {
             Body::ReadIndex => self.on_read_index(now, from, header.seq),
 
             // A program of the course chapter responds.
-            Body::LegacyAck { to } => self.on_legacy_ack(now, &from, to),
+            Body::ChapterAck { to } => self.on_chapter_ack(now, &from, to),
         }
     }
 
@@ -686,7 +686,10 @@ impl Node {
     pub(super) fn approach_term(&mut self, now: Time, message: &Message) {
         match message.body {
             // These do not count, because their terms bind no node.
-            Body::Ping | Body::PreVote { .. } | Body::LegacyHeartbeat | Body::LegacyMap { .. } => {
+            Body::Ping
+            | Body::PreVote { .. }
+            | Body::ChapterHeartbeat
+            | Body::ChapterMap { .. } => {
                 return;
             }
             // A candidate must not depose a leader that this node hears (§4.2.3).

@@ -91,7 +91,7 @@ pub(crate) enum ReplicationState {
     Snapshot(Box<SnapshotTransfer>),
     /// The follower is a program of the course chapter. The leader sends its whole map whenever the log has grown
     /// beyond this index.
-    LegacyMap(Option<Index>),
+    ChapterMap(Option<Index>),
 }
 
 /// A snapshot that is being sent. Items are identified by their places in the store.
@@ -207,7 +207,7 @@ impl Progress {
             ReplicationState::Snapshot(_) => true,
             // The response to an append in flight will tell more.
             ReplicationState::Replicate { .. } => !self.flow.is_idle(),
-            ReplicationState::Probe | ReplicationState::LegacyMap(_) => false,
+            ReplicationState::Probe | ReplicationState::ChapterMap(_) => false,
         }
     }
 
@@ -298,7 +298,7 @@ impl Progress {
             ReplicationState::Snapshot(transfer) if !transfer.is_sent => usize::MAX,
             ReplicationState::Probe
             | ReplicationState::Snapshot(_)
-            | ReplicationState::LegacyMap(_) => 0,
+            | ReplicationState::ChapterMap(_) => 0,
         }
     }
 
@@ -330,7 +330,7 @@ impl Progress {
                 *next_index = (*next_index).min(self.match_index + 1)
             }
             ReplicationState::Snapshot(transfer) => transfer.resume(transfer.stored),
-            ReplicationState::LegacyMap(sent) => *sent = None,
+            ReplicationState::ChapterMap(sent) => *sent = None,
         }
     }
 }

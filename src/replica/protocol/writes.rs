@@ -551,7 +551,7 @@ impl Node {
         let position = |progress: &Progress| match &progress.state {
             ReplicationState::Snapshot(transfer) => Some(index_of(transfer.snapshot.last.as_ref())),
             ReplicationState::Replicate { .. } => Some(progress.match_index),
-            ReplicationState::Probe | ReplicationState::LegacyMap(_) => None,
+            ReplicationState::Probe | ReplicationState::ChapterMap(_) => None,
         };
 
         let followers = leader.followers.iter();

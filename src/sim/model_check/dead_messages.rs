@@ -170,8 +170,8 @@ fn death(message: &Message, election: Election, highest_raft_term: Term) -> Deat
         | Body::ReadIndex
         | Body::ReadIndexResponse { .. }
         | Body::VotingRestored { .. }
-        | Body::LegacyHeartbeat
-        | Body::LegacyMap { .. }
-        | Body::LegacyAck { .. } => Death::NEVER,
+        | Body::ChapterHeartbeat
+        | Body::ChapterMap { .. }
+        | Body::ChapterAck { .. } => Death::NEVER,
     }
 }

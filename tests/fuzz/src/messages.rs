@@ -130,8 +130,8 @@ impl Scene<'_> {
                 incarnation: make::incarnation(draw),
                 commit: self.entry_id(draw),
             },
-            17 => Body::LegacyHeartbeat,
-            18 => Body::LegacyMap {
+            17 => Body::ChapterHeartbeat,
+            18 => Body::ChapterMap {
                 data: make::several(draw, 4, |draw| (make::key(draw), make::value(draw))).into(),
             },
             _ => self.any_answer(draw),
@@ -216,8 +216,8 @@ impl Scene<'_> {
             Body::PreVote { .. } => self.vote_response(draw, request.header.term, true),
             Body::RequestVote { .. } => self.vote_response(draw, request.header.term, false),
             Body::ReadIndex => self.read_index_response(draw),
-            Body::LegacyMap { .. } => Body::LegacyAck {
-                to: MessageKind::LegacyMap,
+            Body::ChapterMap { .. } => Body::ChapterAck {
+                to: MessageKind::ChapterMap,
             },
             _ => return None,
         })
@@ -239,12 +239,12 @@ impl Scene<'_> {
                 let (term, pre) = (self.term(draw), draw.chance());
                 self.vote_response(draw, term, pre)
             }
-            5 => Body::LegacyAck {
+            5 => Body::ChapterAck {
                 to: MessageKind::Heartbeat,
             },
-            _ => Body::LegacyAck {
+            _ => Body::ChapterAck {
                 to: *draw.pick(&[
-                    MessageKind::LegacyMap,
+                    MessageKind::ChapterMap,
                     MessageKind::Append,
                     MessageKind::Ping,
                 ]),

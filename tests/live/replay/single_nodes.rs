@@ -105,8 +105,8 @@ async fn replay_of_nodes_that_know_each_other_by_url_is_identical() {
     }
     let kinds = [
         "in PeerIdLearned",
-        "in LegacyHeartbeat",
-        "in LegacyMap",
+        "in ChapterHeartbeat",
+        "in ChapterMap",
         "in Append",
         "report Merged",
     ];

@@ -234,7 +234,7 @@ fn perform(world: &mut World, words: &[&str]) -> Option<()> {
         ["bare", x, term, "->", a] => {
             let message = Message {
                 header: leader_term(x, term)?.into(),
-                body: Body::LegacyHeartbeat,
+                body: Body::ChapterHeartbeat,
             };
             world.step(
                 &id(a),
@@ -253,7 +253,7 @@ fn perform(world: &mut World, words: &[&str]) -> Option<()> {
             let data = Arc::new(pairs.iter().map(pair).collect::<Option<Vec<_>>>()?);
             let message = Message {
                 header: leader_term(x, term)?.into(),
-                body: Body::LegacyMap { data },
+                body: Body::ChapterMap { data },
             };
             world.step(
                 &id(a),

@@ -92,7 +92,10 @@ pub(super) async fn respond(
 /// Whether a program from the course chapter sent the message. Such a program counts no votes, so it cannot lead where
 /// votes decide.
 fn is_from_chapter_program(message: &Message) -> bool {
-    matches!(message.body, Body::LegacyHeartbeat | Body::LegacyMap { .. })
+    matches!(
+        message.body,
+        Body::ChapterHeartbeat | Body::ChapterMap { .. }
+    )
 }
 
 fn mode_mismatch(service: &Service) -> Response {

@@ -458,7 +458,7 @@ fn sketch_replication_state(state: &ReplicationState, sketch: &mut Sketch<'_>) {
             sketch.maybe(*sent, Sketch::number);
             sketch.flag(*is_sent);
         }
-        ReplicationState::LegacyMap(sent) => {
+        ReplicationState::ChapterMap(sent) => {
             sketch.number(3);
             sketch.maybe(*sent, Sketch::number);
         }
