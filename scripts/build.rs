@@ -62,7 +62,7 @@ mod copy {
     const FOLDERS: [(&str, &str); 3] = [
         ("base", "mod base;"),
         ("replica", "mod replica;"),
-        ("sim", "#[doc(hidden)] pub mod sim;"),
+        ("sim", "mod sim;"),
     ];
 
     /// Writes the folders, and the file `planted.rs` that declares them in place of the real ones.

@@ -29,10 +29,10 @@
 //! Each node describes its HTTP API at `/openapi.json`. To try faults at the requests of a test, in any language,
 //! run it under the program: `cluster sweep -- COMMAND`.
 //!
-//! The rest of the crate is that program. Some of its modules are public too, but these pages leave them out. To change
-//! the code, start with the map in `src/README.md`.
+//! The rest of the crate is that program. To change the code, start with the map in `src/README.md`.
 
 #![cfg_attr(feature = "simulator-only", allow(unused))]
+#![cfg_attr(not(feature = "simulator-only"), warn(unreachable_pub))]
 
 #[cfg(windows)]
 compile_error!(
@@ -46,36 +46,35 @@ include!(concat!(env!("OUT_DIR"), "/planted.rs"));
 
 #[cfg(not(feature = "planted"))]
 mod base;
-#[doc(hidden)]
-pub mod check;
+mod check;
 #[cfg(not(feature = "simulator-only"))]
-#[doc(hidden)]
-pub mod cli;
+mod cli;
 #[cfg(not(feature = "simulator-only"))]
-#[doc(hidden)]
-pub mod client;
+mod client;
 #[cfg(not(feature = "simulator-only"))]
 mod external;
 #[cfg(not(feature = "simulator-only"))]
 mod front;
 #[cfg(not(feature = "simulator-only"))]
 mod hosts;
+#[doc(hidden)]
+pub mod internals;
 mod model;
 #[cfg(not(feature = "simulator-only"))]
 mod os;
-mod released;
 #[cfg(not(feature = "planted"))]
 mod replica;
 #[cfg(not(feature = "planted"))]
-#[doc(hidden)]
-pub mod sim;
+mod sim;
 #[cfg(not(feature = "simulator-only"))]
 mod stores;
 #[cfg(not(feature = "simulator-only"))]
 mod trials;
 
 #[cfg(not(feature = "simulator-only"))]
+#[doc(hidden)]
+pub use cli::main;
+#[cfg(not(feature = "simulator-only"))]
 pub use front::testing::{
     TestCluster, TestClusterBuilder, TestClusterError, TestClusterErrorKind, TestEntry, TestMessage,
 };
-pub use released::*;

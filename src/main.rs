@@ -8,7 +8,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 #[cfg(not(feature = "simulator-only"))]
 fn main() -> ExitCode {
-    cluster::cli::main()
+    cluster::main()
 }
 
 #[cfg(feature = "simulator-only")]

@@ -6,14 +6,14 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use cluster::protocol::{Entry, WalOp};
-use cluster::storage::Disk;
-use cluster::storage::files::FileDisk;
-use cluster::storage::io::Io;
-use cluster::storage::meta::{FORMAT, Meta};
-use cluster::store::Command;
-use cluster::types::{DiskId, EntryId, NodeId};
-use cluster::value::{Key, Value};
+use cluster::internals::base::types::{DiskId, EntryId, NodeId};
+use cluster::internals::base::value::{Key, Value};
+use cluster::internals::replica::disk::Disk;
+use cluster::internals::replica::disk::files::FileDisk;
+use cluster::internals::replica::disk::io::Io;
+use cluster::internals::replica::disk::meta::{FORMAT, Meta};
+use cluster::internals::replica::kv::Command;
+use cluster::internals::replica::protocol::{Entry, WalOp};
 use redb::{Database, TableDefinition};
 
 const TABLE: TableDefinition<u64, &[u8]> = TableDefinition::new("log");

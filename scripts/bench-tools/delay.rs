@@ -8,10 +8,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use cluster::faults::LinkFault;
-use cluster::protocol::{Input, MessageKind};
-use cluster::runtime::{Cluster, ClusterOptions, StepObserver, StepRecord};
-use cluster::types::{NodeId, Time};
+use cluster::internals::base::types::{NodeId, Time};
+use cluster::internals::hosts::cluster::{ClusterOptions, StepObserver, StepRecord};
+use cluster::internals::hosts::tasks::Cluster;
+use cluster::internals::model::faults::LinkFault;
+use cluster::internals::replica::protocol::{Input, MessageKind};
 
 const NODES: usize = 5;
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::process::{Command, ExitCode};
 
 use anyhow::{Context, Result};
-use cluster::mutants::Mutant;
+use cluster::internals::base::mutants::Mutant;
 use serde_json::Value;
 
 /// The modes in which a mutant of the second list is tried, in this order.

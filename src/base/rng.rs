@@ -1,11 +1,11 @@
 //! A seeded random generator of our own. Its numbers never change, while a dependency's could with an update.
 
 /// Added to the state for each number.
-pub const STEP: u64 = 0x9E37_79B9_7F4A_7C15;
+pub(crate) const STEP: u64 = 0x9E37_79B9_7F4A_7C15;
 
 /// The finalizer of SplitMix64. The n-th number of a generator is `mix(seed + n × STEP)`, so that any of them can be
 /// computed without the ones before it.
-pub fn mix(mut z: u64) -> u64 {
+pub(crate) fn mix(mut z: u64) -> u64 {
     z = (z ^ (z >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
     z = (z ^ (z >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
     z ^ (z >> 31)
@@ -42,7 +42,7 @@ impl Rng {
     }
 
     /// Shuffles `items` (Fisher and Yates).
-    pub fn shuffle<T>(&mut self, items: &mut [T]) {
+    pub(crate) fn shuffle<T>(&mut self, items: &mut [T]) {
         for last in (1..items.len()).rev() {
             items.swap(last, self.below(last as u64 + 1) as usize);
         }

@@ -38,20 +38,20 @@ use crate::base::sync::Mutex;
 use crate::base::task;
 
 /// The time in which a client must send the head of a request, and then each [`BODY_PIECE`] of its body.
-pub const READ_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a connection stays open without the first byte of a request.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The number of body bytes that a client must send within [`READ_TIMEOUT`]. A large value may take long on a slow
 /// link, but a client that sends a byte now and then is disconnected.
-pub const BODY_PIECE: usize = 16 << 10;
+pub(crate) const BODY_PIECE: usize = 16 << 10;
 
 /// How long a client may read nothing of a response before it is disconnected.
-pub const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The longest head of a request, in bytes. A longer one gets an error response without a body.
-pub const MAX_HEAD: usize = 128 << 10;
+pub(crate) const MAX_HEAD: usize = 128 << 10;
 
 /// How long a client may send nothing before the server stops reading the rest of a refused request.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -250,13 +250,13 @@ impl ClientConnection {
     /// Some clients close only their sending direction after a request and still read the response (`nc -N`). The
     /// system does not tell these cases apart until data is sent. So this sends a byte of urgent data: a client that
     /// reads never sees it, and a closed connection answers with a reset.
-    pub fn has_left(&self) -> bool {
+    pub(crate) fn has_left(&self) -> bool {
         has_left(&self.stream())
     }
 
     /// Answers the client's requests with `answer` until the client closes the connection. When `finish` is cancelled,
     /// ends after the current response. `write_timeout` limits how long the client may read nothing of a response.
-    pub async fn serve<A, F>(
+    pub(crate) async fn serve<A, F>(
         &self,
         write_timeout: Option<Duration>,
         finish: Option<CancellationToken>,
@@ -330,7 +330,7 @@ impl ClientConnection {
     }
 
     /// Records whether a complete request waits for its response.
-    pub fn set_busy(&self, is_busy: bool) {
+    pub(crate) fn set_busy(&self, is_busy: bool) {
         let activity = &self.0.activity;
         activity.since.store(self.0.pool.now(), Ordering::Relaxed);
         activity.is_busy.store(is_busy, Ordering::Relaxed);
@@ -469,7 +469,7 @@ impl Future for HeadTimer {
 }
 
 /// Reads and writes a client's connection, with a timeout for writes.
-pub struct Socket {
+pub(crate) struct Socket {
     head_timer: HeadTimer,
     client: ClientConnection,
     write_timeout: Option<Duration>,

@@ -30,7 +30,9 @@ pub(crate) fn boxed_local<'a, T>(body: impl Future<Output = T> + 'a) -> LocalBox
 ///
 /// The future is boxed. Otherwise the compiler builds Tokio's code for tasks anew for each future, as
 /// `cargo llvm-lines` shows.
-pub fn spawn<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
+pub(crate) fn spawn<T: Send + 'static>(
+    work: impl Future<Output = T> + Send + 'static,
+) -> JoinHandle<T> {
     tokio::spawn(boxed(work))
 }
 

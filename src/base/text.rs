@@ -9,18 +9,18 @@ pub(crate) const MAX_ERROR_LINE: usize = 1000;
 
 /// Escapes text from clients or servers for one line of a terminal: it cannot move the cursor, or hide or reorder other
 /// text.
-pub fn clean(text: &str) -> String {
+pub(crate) fn clean(text: &str) -> String {
     escaped(text, |_| false)
 }
 
 /// Escapes text like [`clean`], but keeps line breaks and tabs.
-pub fn clean_lines(text: &str) -> String {
+pub(crate) fn clean_lines(text: &str) -> String {
     escaped(text, |c| matches!(c, '\n' | '\t'))
 }
 
 /// Escapes output of this program, but keeps its lines and colours. If the output contains text from elsewhere that was
 /// not escaped, that text can change colours at most.
-pub fn safe(text: &str) -> String {
+pub(crate) fn safe(text: &str) -> String {
     if !text.contains(is_hidden) {
         return text.to_owned();
     }
@@ -38,7 +38,7 @@ pub fn safe(text: &str) -> String {
 }
 
 /// Escapes control characters in JSON. The JSON keeps its meaning.
-pub fn safe_json(json: &str) -> String {
+pub(crate) fn safe_json(json: &str) -> String {
     let escape = |c: char| match c {
         // In JSON, these stand only between the parts, where an escape is not allowed.
         '\n' | '\t' => c.to_string(),
@@ -51,7 +51,7 @@ pub fn safe_json(json: &str) -> String {
 
 /// Prepares text for a terminal: breaks lines at words, so that each takes at most `width` columns, and colours lines
 /// by their first symbol.
-pub fn for_terminal(text: &str, width: usize) -> String {
+pub(crate) fn for_terminal(text: &str, width: usize) -> String {
     let lines = text.lines().map(|line| {
         let colour = match line.trim_start().chars().next() {
             Some('✗') => AnsiColor::Red,
@@ -90,7 +90,7 @@ pub(crate) fn without_line_ending(text: &str) -> &str {
 }
 
 /// Cuts text to at most `most` characters.
-pub fn cut(text: &str, most: usize) -> String {
+pub(crate) fn cut(text: &str, most: usize) -> String {
     match text.chars().count() > most {
         true => text
             .chars()
@@ -122,7 +122,7 @@ fn abridge(line: &str, most: usize) -> String {
 }
 
 /// Formats a number: `1,234,567`.
-pub fn format_number(number: u64) -> String {
+pub(crate) fn format_number(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::new();
     for (at, digit) in digits.chars().enumerate() {
@@ -135,7 +135,7 @@ pub fn format_number(number: u64) -> String {
 }
 
 /// Formats a number with a noun: `1 seed`, `2,000 seeds`.
-pub fn format_count(number: impl TryInto<u64>, singular: &str, plural: &str) -> String {
+pub(crate) fn format_count(number: impl TryInto<u64>, singular: &str, plural: &str) -> String {
     let number = number.try_into().unwrap_or(u64::MAX);
     let noun = if number == 1 { singular } else { plural };
     format!("{} {noun}", format_number(number))
@@ -148,7 +148,7 @@ pub(crate) fn join(items: impl IntoIterator<Item: ToString>, separator: &str) ->
 }
 
 /// Joins names: `a`, `a and b`, `a, b and c`.
-pub fn join_names(names: &[String]) -> String {
+pub(crate) fn join_names(names: &[String]) -> String {
     match names {
         [] => "no node".to_owned(),
         [one] => one.clone(),

@@ -16,7 +16,7 @@ pub const MAX_KEY: usize = 4095;
 pub(crate) const MAX_VALUE: usize = 32 << 20;
 
 /// The deepest nesting of arrays and objects. Many JSON readers are recursive and would overflow their stack on more.
-pub const MAX_DEPTH: usize = 128;
+pub(crate) const MAX_DEPTH: usize = 128;
 
 /// Any text, including the empty one.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -15,23 +15,26 @@
 //! these rules. [`sequential`](mod@sequential) adds the ordering constraints from `reads_from` and `precedence`.
 
 mod collections;
-pub mod explain;
-pub mod history;
+pub(crate) mod explain;
+pub(crate) mod history;
 pub(crate) mod initial;
-pub mod linearizable;
+pub(crate) mod linearizable;
 mod model;
 mod precedence;
 mod pruning;
 pub(crate) mod read;
 mod reads_from;
 mod search;
-pub mod sequential;
-pub mod session;
+pub(crate) mod sequential;
+pub(crate) mod session;
 pub(crate) mod short_cases;
 
-pub use explain::{Explanation, Stuck, explain, explain_sequential};
-pub use history::{History, ParseError};
-pub use linearizable::{Verdict, linearizable, linearizable_key};
+pub use explain::explain_sequential;
+pub(crate) use explain::{Explanation, Stuck, explain};
+pub use history::History;
+pub(crate) use linearizable::linearizable;
+pub use linearizable::{Verdict, linearizable_key};
 pub use search::Budget;
-pub use sequential::{SequentialVerdict, sequential};
+pub use sequential::SequentialVerdict;
+pub(crate) use sequential::sequential;
 pub use session::{Property, PropertyVerdict, check_property};

@@ -21,7 +21,7 @@ use crate::model::wire::visible::Visible;
 const MAX_CONCURRENT: usize = 64;
 
 /// Queries the status of every node. Returns the rows in the given order.
-pub async fn query_nodes(client: &DataClient, nodes: Vec<DesiredState>) -> Vec<NodeRow> {
+pub(crate) async fn query_nodes(client: &DataClient, nodes: Vec<DesiredState>) -> Vec<NodeRow> {
     query_unless(|_| false, client, nodes).await
 }
 
@@ -127,16 +127,6 @@ pub(crate) fn is_unobserved(row: &NodeRow, store: &StoreUnderTest) -> bool {
 
 /// Builds the cluster's status from the rows of its nodes.
 pub fn summarize(
-    info: ClusterInfoBrief,
-    rows: Vec<NodeRow>,
-    lost: LostTotals,
-    last_event: u64,
-) -> ClusterStatus {
-    summarize_store(info, &StoreUnderTest::BuiltIn, rows, lost, last_event)
-}
-
-/// `store` is `None` for the built-in store.
-pub(crate) fn summarize_store(
     info: ClusterInfoBrief,
     store: &StoreUnderTest,
     mut rows: Vec<NodeRow>,
@@ -261,13 +251,13 @@ fn leader_warning(status: &ClusterStatus) -> Option<String> {
 }
 
 /// Whether a leader steps down when it hears no majority.
-pub fn needs_majority_to_lead(status: &ClusterStatus) -> bool {
+pub(crate) fn needs_majority_to_lead(status: &ClusterStatus) -> bool {
     mode(&status.info).is_some_and(|mode| mode.election == Election::Raft)
 }
 
 /// Whether a node that lost its disk will recover without help. A leader without data recovers only once all other
 /// nodes answer, because one of them may have data. Its followers wait with it.
-pub fn is_any_catching_up(status: &ClusterStatus) -> bool {
+pub(crate) fn is_any_catching_up(status: &ClusterStatus) -> bool {
     let is_recovering = |row: &NodeRow| row.detail().is_some_and(|detail| detail.recovering);
     let leader = leader_row(status);
     let answers = |row: &NodeRow| row.state == NodeState::Up && !row.has_failed_disk();
@@ -623,15 +613,6 @@ impl Remedy {
     }
 }
 
-/// Returns a command that probably gives the cluster a leader, if no other cluster runs.
-pub fn remedy(status: &ClusterStatus) -> Option<&'static str> {
-    Remedy::find(status).map(|remedy| match remedy {
-        Remedy::Revive => "start the dead nodes again: cluster revive all",
-        Remedy::Resume => "resume the paused nodes: cluster resume all",
-        Remedy::Heal => "heal the active faults: cluster heal",
-    })
-}
-
 /// Says what to do when a raft cluster has no majority because some of its `voters` lost their disks.
 fn force_voter_hint(
     voters: &[&NodeRow],
@@ -774,7 +755,13 @@ mod tests {
             }),
             storage: None,
         };
-        summarize(info, rows, LostTotals::default(), 0)
+        summarize(
+            info,
+            &StoreUnderTest::BuiltIn,
+            rows,
+            LostTotals::default(),
+            0,
+        )
     }
 
     #[test]

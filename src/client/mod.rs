@@ -2,9 +2,9 @@
 //! Commands find a running cluster in the `registry`.
 
 pub(crate) mod action;
-pub mod cluster_status;
-pub mod control;
-pub mod data;
+pub(crate) mod cluster_status;
+pub(crate) mod control;
+pub(crate) mod data;
 mod dump;
 pub(crate) mod peer_status;
 pub(crate) mod registry;

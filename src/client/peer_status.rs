@@ -8,6 +8,7 @@ use crate::client::cluster_status;
 use crate::model::wire::control::{
     ClusterInfoBrief, ClusterStatus, LostTotals, ModeInfo, NodeRow, NodeState,
 };
+use crate::model::wire::subject::StoreUnderTest;
 
 const HOST_ADVICE: &str = "`cluster node` listens only on 127.0.0.1 by default; \
     if PEERS names other addresses, start each node with CLUSTER_HOST=0.0.0.0 or --host ADDRESS";
@@ -20,7 +21,13 @@ pub(crate) fn summarize(info: ClusterInfoBrief, rows: Vec<NodeRow>) -> ClusterSt
         mode: common_mode(&rows).map(ModeInfo::of),
         ..info.clone()
     };
-    let mut status = cluster_status::summarize(with_mode, rows, LostTotals::default(), 0);
+    let mut status = cluster_status::summarize(
+        with_mode,
+        &StoreUnderTest::BuiltIn,
+        rows,
+        LostTotals::default(),
+        0,
+    );
     if duplicates.is_empty() {
         status.warnings.splice(..0, cause);
     } else {

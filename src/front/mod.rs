@@ -12,10 +12,10 @@
 //! | `sequence` | draws a recording as a sequence diagram in Mermaid |
 //! | `words` | the French words of lessons and of their page |
 
-pub mod control;
+pub(crate) mod control;
 pub(crate) mod lessons;
-pub mod page;
+pub(crate) mod page;
 pub(crate) mod sequence;
 pub(crate) mod testing;
-pub mod views;
+pub(crate) mod views;
 pub(crate) mod words;

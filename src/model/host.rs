@@ -17,16 +17,16 @@ pub struct Caller(CancellationToken);
 
 impl Caller {
     /// Returns a guard; the caller counts as disconnected when it is dropped.
-    pub fn stays_while_held(&self) -> DropGuard {
+    pub(crate) fn stays_while_held(&self) -> DropGuard {
         self.0.clone().drop_guard()
     }
 
-    pub fn has_left(&self) -> bool {
+    pub(crate) fn has_left(&self) -> bool {
         self.0.is_cancelled()
     }
 
     /// Waits until `turn` completes; fails if the caller disconnects first.
-    pub async fn wait_for<T>(&self, turn: impl Future<Output = T>) -> Result<T, HostError> {
+    pub(crate) async fn wait_for<T>(&self, turn: impl Future<Output = T>) -> Result<T, HostError> {
         tokio::select! {
             biased;
             () = self.0.cancelled() => Err(HostError::Abandoned),

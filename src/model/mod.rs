@@ -13,11 +13,11 @@
 //! | `wire` | the JSON of the data API, the control API, and the messages between nodes |
 //! | `faults` | every `Fault` and its description; resolves targets such as `leader`; decides the fate of each message |
 
-pub mod faults;
+pub(crate) mod faults;
 pub(crate) mod given_logs;
-pub mod host;
+pub(crate) mod host;
 pub(crate) mod journal;
-pub mod plan;
-pub mod recording;
+pub(crate) mod plan;
+pub(crate) mod recording;
 pub(crate) mod safety;
-pub mod wire;
+pub(crate) mod wire;

@@ -11,8 +11,8 @@
 //! | `protocol` | elections and replication as a pure state machine: `Node::step(now, Input) -> Output` |
 //! | `kv` | the deterministic key-value state machine |
 
-pub mod disk;
-pub mod driver;
-pub mod kv;
+pub(crate) mod disk;
+pub(crate) mod driver;
+pub(crate) mod kv;
 pub(crate) mod multi_leader;
-pub mod protocol;
+pub(crate) mod protocol;

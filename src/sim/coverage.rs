@@ -112,7 +112,7 @@ coverage! {
 
 impl Coverage {
     /// Whether enough runs of `mode` with these faults should cover it.
-    pub fn is_expected(self, mode: Mode, faults: &[FaultKind]) -> bool {
+    pub(crate) fn is_expected(self, mode: Mode, faults: &[FaultKind]) -> bool {
         let any = |kinds: &[FaultKind]| {
             kinds.is_empty() || kinds.iter().any(|kind| faults.contains(kind))
         };

@@ -13,7 +13,7 @@ use crate::sim::world::{SimEvent, World};
 
 /// What a node answers to a single request.
 #[derive(Debug, Clone, PartialEq)]
-pub enum ManualResponse {
+pub(crate) enum ManualResponse {
     Reply(Reply),
     /// The value and the entry that wrote it; `None`: there is no such key.
     Found(Option<(Value, EntryId)>),

@@ -56,7 +56,7 @@ fn refused_vote(note: Note) -> Option<Fact> {
 
 /// Plays a plan, and returns the text of its recording, with the messages between nodes if it `has_messages`. `words`
 /// puts events into words.
-pub fn record(plan: &Arc<Plan>, words: fn(&Event) -> String, has_messages: bool) -> String {
+pub(crate) fn record(plan: &Arc<Plan>, words: fn(&Event) -> String, has_messages: bool) -> String {
     let recorder = RunRecorder {
         has_messages,
         ..RunRecorder::new(plan, words)
@@ -73,7 +73,7 @@ pub fn record(plan: &Arc<Plan>, words: fn(&Event) -> String, has_messages: bool)
 }
 
 /// Returns the recording of a cluster that recorded nothing.
-pub fn without_views(plan: &Arc<Plan>) -> String {
+pub(crate) fn without_views(plan: &Arc<Plan>) -> String {
     let mut recorder = RunRecorder::new(plan, |_| String::new());
     recorder.record_cluster(Time::ZERO);
     recorder.text()

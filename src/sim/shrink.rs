@@ -33,7 +33,7 @@ impl Shrunk {
 }
 
 /// Returns how many events a plan has: steps, and messages with a delivery of their own.
-pub fn events_of(plan: &Plan) -> usize {
+pub(crate) fn events_of(plan: &Plan) -> usize {
     plan.steps.len() + plan.deliveries.as_ref().map_or(0, Vec::len)
 }
 
@@ -48,7 +48,7 @@ enum Atom {
 pub const SHORT: usize = 2_000;
 
 /// The most runs of a shrinking that goes on until no single event can be left out.
-pub const THOROUGH: usize = 200_000;
+pub(crate) const THOROUGH: usize = 200_000;
 
 /// The most events of a run on average. Long runs are shrunk in fewer attempts.
 const EVENTS_PER_RUN: u64 = 20_000;

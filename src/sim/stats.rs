@@ -105,7 +105,7 @@ impl Stats {
         self.messages[kind as usize]
     }
 
-    pub fn all_messages(&self) -> impl Iterator<Item = (MessageKind, u64)> {
+    pub(crate) fn all_messages(&self) -> impl Iterator<Item = (MessageKind, u64)> {
         MessageKind::ALL
             .iter()
             .map(|kind| (*kind, self.messages(*kind)))
@@ -117,7 +117,7 @@ impl Stats {
     }
 
     /// How many kinds of faults took effect.
-    pub fn kinds_of_faults(&self) -> usize {
+    pub(crate) fn kinds_of_faults(&self) -> usize {
         let happened = |effect: &Coverage| self.count(*effect) > 0;
         let kinds = EFFECTS_OF_FAULTS.iter();
 

@@ -21,7 +21,7 @@ use crate::sim::replica::NodeRequest;
 use crate::sim::trace::Sink;
 use crate::sim::world::World;
 
-pub use crate::sim::manual_requests::ManualResponse;
+pub(crate) use crate::sim::manual_requests::ManualResponse;
 
 /// Stands for all clients in the rules of link faults. No node has this index.
 const CLIENTS: NodeIndex = NodeIndex::MAX;
@@ -36,7 +36,7 @@ const POLL_INTERVAL: Micros = 1_000;
 
 /// What a [`Stepper`] asks of a node.
 #[derive(Debug, Clone)]
-pub enum ManualRequest {
+pub(crate) enum ManualRequest {
     /// Reads the node's store, whatever its role.
     Local,
     /// Reads the node's store if the node leads.
@@ -62,7 +62,7 @@ struct Arrival {
 }
 
 /// A simulated cluster in which time passes only when the caller says so.
-pub struct Stepper {
+pub(crate) struct Stepper {
     world: World,
     /// The highest number of a fault so far. It starts at 1, so the first fault gets 2. The seeds of
     /// `inject_for_clients` depend on the numbers, so another start would change the runs.
@@ -75,7 +75,7 @@ pub struct Stepper {
 
 impl Stepper {
     /// Starts the cluster of `plan`. `sink` receives every event.
-    pub fn new(plan: &Arc<Plan>, sink: Option<Sink>) -> Stepper {
+    pub(crate) fn new(plan: &Arc<Plan>, sink: Option<Sink>) -> Stepper {
         Stepper::of(World::new(plan, sink))
     }
 
@@ -100,12 +100,12 @@ impl Stepper {
         }
     }
 
-    pub fn now(&self) -> Micros {
+    pub(crate) fn now(&self) -> Micros {
         self.world.now / NANOS_PER_MICRO
     }
 
     /// Lets time pass. Faults that have a duration end in time, also while a request waits.
-    pub fn advance(&mut self, by: Micros) {
+    pub(crate) fn advance(&mut self, by: Micros) {
         let end = self.world.now + by * NANOS_PER_MICRO;
 
         while let Some(&(at, number)) = self.ends.first()
@@ -118,7 +118,7 @@ impl Stepper {
         self.world.play_until(end);
     }
 
-    pub fn violation(&self) -> Option<&Violation> {
+    pub(crate) fn violation(&self) -> Option<&Violation> {
         self.world.violation.as_ref()
     }
 
@@ -128,13 +128,13 @@ impl Stepper {
     }
 
     /// Returns the nodes that have not been removed.
-    pub fn present_nodes(&self) -> Vec<NodeIndex> {
+    pub(crate) fn present_nodes(&self) -> Vec<NodeIndex> {
         let is_there = |node_index: &NodeIndex| !self.world.replica(*node_index).is_removed;
         self.world.node_indices().filter(is_there).collect()
     }
 
     /// Returns `(node, is_paused, has_failed)`. `node` is `None` if it is dead, and `has_failed` refers to its disk.
-    pub fn node(&self, node_index: NodeIndex) -> (Option<&Node>, bool, bool) {
+    pub(crate) fn node(&self, node_index: NodeIndex) -> (Option<&Node>, bool, bool) {
         let replica = self.world.replica(node_index);
         (replica.node.as_ref(), replica.is_paused, replica.has_failed)
     }
@@ -144,7 +144,7 @@ impl Stepper {
     /// - `None`: the node is dead or paused.
     /// - `Some(None)`: the node does not have the key.
     /// - `Some(Some(value))`: a reader sees this value.
-    pub fn held(&self, node_index: NodeIndex, key: &Key) -> Option<Option<Value>> {
+    pub(crate) fn held(&self, node_index: NodeIndex, key: &Key) -> Option<Option<Value>> {
         let replica = self.world.replica(node_index);
         if !replica.is_up() || replica.is_paused {
             return None;
@@ -154,7 +154,7 @@ impl Stepper {
     }
 
     /// Whether the disk of any node holds this entry.
-    pub fn is_held(&self, entry: &EntryId) -> bool {
+    pub(crate) fn is_held(&self, entry: &EntryId) -> bool {
         let holds = |node_index: NodeIndex| {
             let disk = &self.world.replica(node_index).disk;
             !disk.is_damaged && disk.holds(entry)
@@ -168,7 +168,7 @@ impl Stepper {
     }
 
     /// Injects a fault with node names in place of roles, and returns its number.
-    pub fn inject(&mut self, fault: &Fault) -> Result<u32, String> {
+    pub(crate) fn inject(&mut self, fault: &Fault) -> Result<u32, String> {
         let number = self.new_fault_number();
 
         // The seed only selects nodes for roles, and this fault has none.
@@ -178,7 +178,7 @@ impl Stepper {
     }
 
     /// Injects a fault on the links between clients and these nodes, in both directions.
-    pub fn inject_for_clients(&mut self, nodes: &[NodeIndex], fault: LinkFault) -> u32 {
+    pub(crate) fn inject_for_clients(&mut self, nodes: &[NodeIndex], fault: LinkFault) -> u32 {
         let number = self.new_fault_number();
 
         // Requests and responses are decided independently of each other.
@@ -192,19 +192,19 @@ impl Stepper {
     }
 
     /// Schedules the end of a fault.
-    pub fn heal_fault_after(&mut self, number: u32, time: Micros) {
+    pub(crate) fn heal_fault_after(&mut self, number: u32, time: Micros) {
         self.ends
             .insert((self.world.now + time * NANOS_PER_MICRO, number));
     }
 
-    pub fn heal_fault(&mut self, number: u32) {
+    pub(crate) fn heal_fault(&mut self, number: u32) {
         self.client_links.remove(number);
         self.world.faults.remove(number);
         self.world.heal(number);
     }
 
     /// Ends all faults. [`Stepper::kill`] injects none, so its nodes stay dead.
-    pub fn heal(&mut self) {
+    pub(crate) fn heal(&mut self) {
         self.ends.clear();
         for number in 1..=self.last_fault {
             self.heal_fault(number);
@@ -212,7 +212,7 @@ impl Stepper {
         self.world.faulty_until = self.world.now;
     }
 
-    pub fn kill(&mut self, node_index: NodeIndex, damage: DiskDamage) {
+    pub(crate) fn kill(&mut self, node_index: NodeIndex, damage: DiskDamage) {
         let loses_power = matches!(damage, DiskDamage::LoseUnsynced | DiskDamage::TearTail);
         self.world.kill(node_index, loses_power);
         if damage == DiskDamage::Wipe {
@@ -221,18 +221,19 @@ impl Stepper {
     }
 
     /// Starts a node on the disk it has.
-    pub fn revive(&mut self, node_index: NodeIndex) {
+    pub(crate) fn revive(&mut self, node_index: NodeIndex) {
         let new_cluster = false;
         self.world.start(node_index, new_cluster);
     }
 
     /// Performs an operation of an operator at the leader. The result goes to the sink.
-    pub fn operate(&mut self, operation: AdminOperation, target: Option<NodeIndex>) {
+    pub(crate) fn operate(&mut self, operation: AdminOperation, target: Option<NodeIndex>) {
         self.world.operate(operation, target);
     }
 
     /// Sends a request to a node and waits for its answer; `None`: no answer came within `timeout`.
-    pub fn ask(
+    #[cfg(test)]
+    pub(crate) fn ask(
         &mut self,
         node_index: NodeIndex,
         key: &Key,
@@ -248,7 +249,7 @@ impl Stepper {
         }
     }
 
-    /// Begins what [`Stepper::ask`] does.
+    /// Sends a request to a node. [`Stepper::wait`] gives its answer, or none after `timeout`.
     pub(crate) fn send(
         &mut self,
         node_index: NodeIndex,

@@ -59,13 +59,13 @@ impl SeedViolation {
         }
     }
 
-    pub fn is_liveness_violation(&self) -> bool {
+    pub(crate) fn is_liveness_violation(&self) -> bool {
         is_liveness_violation(&self.invariant)
     }
 }
 
 /// Whether an invariant is a liveness property, which demands progress in the end. The others are safety properties.
-pub fn is_liveness_violation(invariant: &str) -> bool {
+pub(crate) fn is_liveness_violation(invariant: &str) -> bool {
     matches!(invariant, "availability" | "convergence")
 }
 
@@ -127,7 +127,7 @@ impl Tally {
     }
 
     /// Returns what runs with these options should have covered and never did.
-    pub fn missing_coverage(&self, options: &Options) -> Vec<Coverage> {
+    pub(crate) fn missing_coverage(&self, options: &Options) -> Vec<Coverage> {
         let is_missing = |coverage: &Coverage| {
             coverage.is_expected(options.mode, &options.faults) && self.stats.count(*coverage) == 0
         };
@@ -136,7 +136,7 @@ impl Tally {
     }
 
     /// Explains why the runs prove nothing, if too little happened in them.
-    pub fn too_quiet(&self, options: &Options) -> Option<String> {
+    pub(crate) fn too_quiet(&self, options: &Options) -> Option<String> {
         // A small search is not expected to show much.
         let has_most_faults = options.faults.len() >= NEARLY_ALL_KINDS;
         let is_large = has_most_faults && options.time >= LONG_RUN && self.seeds >= MANY_SEEDS;

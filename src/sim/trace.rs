@@ -10,10 +10,10 @@ use crate::model::recording::NodeSample;
 use crate::replica::protocol::{Message, Reply, WalOp};
 
 /// Receives the events of a run in order.
-pub type Sink = Box<dyn FnMut(TraceEvent) + Send>;
+pub(crate) type Sink = Box<dyn FnMut(TraceEvent) + Send>;
 
 /// Faults with this number or a higher one never end.
-pub const FOR_EVER: u32 = 0xffff_0000;
+pub(crate) const FOR_EVER: u32 = 0xffff_0000;
 
 #[derive(Debug, Clone)]
 pub struct TraceEvent {

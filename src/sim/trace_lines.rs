@@ -17,7 +17,7 @@ pub fn line(event: &TraceEvent) -> String {
 }
 
 /// Whether an event belongs into a summary: what happened to nodes, how their roles changed, and what clients learned.
-pub fn is_in_summary(event: &TraceEvent) -> bool {
+pub(crate) fn is_in_summary(event: &TraceEvent) -> bool {
     match &event.what {
         TraceEventKind::Sent { .. }
         | TraceEventKind::Arrived { .. }
@@ -33,7 +33,7 @@ pub fn is_in_summary(event: &TraceEvent) -> bool {
 }
 
 /// Describes an event without its time. Messages and steps within a node are indented.
-pub fn describe(event: &TraceEvent) -> String {
+pub(crate) fn describe(event: &TraceEvent) -> String {
     let id = name(event.node);
 
     match &event.what {

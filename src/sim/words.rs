@@ -22,7 +22,7 @@ pub fn replied(id: &NodeId, reply: &Reply) -> String {
 }
 
 /// Describes a reply in a few words.
-pub fn answer(reply: &Reply) -> String {
+pub(crate) fn answer(reply: &Reply) -> String {
     match reply {
         Reply::Applied { .. } => "done".to_owned(),
         Reply::ReadReady => "it may read its store".to_owned(),
@@ -55,7 +55,7 @@ pub fn answer(reply: &Reply) -> String {
 }
 
 /// Describes the records that reached a disk.
-pub fn persisted(records: &[WalOp]) -> String {
+pub(crate) fn persisted(records: &[WalOp]) -> String {
     if records.is_empty() {
         return "nothing".to_owned();
     }
@@ -88,7 +88,7 @@ pub fn node_event(id: &NodeId, event: &Event) -> String {
 }
 
 /// Describes an event that a simulated node reports.
-pub fn reported(event: &Event) -> String {
+pub(crate) fn reported(event: &Event) -> String {
     match event {
         // Only a cluster knows which of these writes were acknowledged, and whether other nodes hold them.
         Event::Lost(loss) => format!(
@@ -101,7 +101,7 @@ pub fn reported(event: &Event) -> String {
 }
 
 /// Returns the name of a kind of message in words: `heartbeat ack` for `HeartbeatAck`.
-pub fn kind(kind: MessageKind) -> String {
+pub(crate) fn kind(kind: MessageKind) -> String {
     let name = format!("{kind:?}");
     let mut words = String::new();
     for letter in name.chars() {
@@ -114,7 +114,7 @@ pub fn kind(kind: MessageKind) -> String {
 }
 
 /// Describes what a seed has chosen at random: faults, timers, latencies and load.
-pub fn drawn(plan: &Plan) -> String {
+pub(crate) fn drawn(plan: &Plan) -> String {
     let ms = |micros: u64| format!("{} ms", micros as f64 / 1e3);
     let scale = &plan.scale;
 

@@ -12,10 +12,10 @@
 //! | `harness` | runs a cluster through one interface, live or simulated, and records what happens |
 //! | `record` | holds what a run has shown of each promise and each expectation, and decides its result |
 
-pub mod chaos;
-pub mod compare;
-pub mod harness;
+pub(crate) mod chaos;
+pub(crate) mod compare;
+pub(crate) mod harness;
 pub(crate) mod hunt;
 pub(crate) mod load;
 pub(crate) mod record;
-pub mod scenario;
+pub(crate) mod scenario;

@@ -1,9 +1,9 @@
 //! The page shows the same as the recording inside it, at any moment.
 
-use cluster::recording::{EntryView, Operation, Record, State};
-use cluster::rng::Rng;
-use cluster::types::NodeId;
-use cluster::wire::control::NodeState;
+use cluster::internals::base::rng::Rng;
+use cluster::internals::base::types::NodeId;
+use cluster::internals::model::recording::{EntryView, Operation, Record, State};
+use cluster::internals::model::wire::control::NodeState;
 use serde_json::{Value, json};
 
 use crate::support::{Home, cluster_in};

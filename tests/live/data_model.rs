@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use assert_cmd::assert::Assert;
-use cluster::rng::Rng;
+use cluster::internals::base::rng::Rng;
 
 use crate::stop_and_start::{CALM, User, printed};
 use crate::support::{Home, quoted};

@@ -3,10 +3,12 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
-use cluster::TestClusterErrorKind::{
-    BootFailed, InvalidInput, Refused, TimeStopped, Timeout, UnknownNode,
-};
 use cluster::{TestCluster, TestClusterError, TestClusterErrorKind};
+use cluster::{
+    TestClusterErrorKind::BootFailed, TestClusterErrorKind::InvalidInput,
+    TestClusterErrorKind::Refused, TestClusterErrorKind::TimeStopped,
+    TestClusterErrorKind::Timeout, TestClusterErrorKind::UnknownNode,
+};
 use tempfile::TempDir;
 
 #[track_caller]

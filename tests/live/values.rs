@@ -3,7 +3,7 @@
 //! The values are JSON that a library would change: it rounds numbers, sorts fields, and drops repeated ones. A seed
 //! chooses them, so a failure repeats.
 
-use cluster::rng::Rng;
+use cluster::internals::base::rng::Rng;
 
 use crate::support::{PATIENT, Up, ask, await_that, get};
 

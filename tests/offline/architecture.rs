@@ -176,7 +176,7 @@ fn forbidden_imports_are_detected() {
         ("sim/world.rs", "use crate::hosts::tasks::Cluster;"),
         ("check/search.rs", "use crate::base::rng::Rng;"),
         ("cli/run/up.rs", "use crate::runtime::Cluster;"),
-        ("cli/run/up.rs", "use crate::released::runtime;"),
+        ("cli/run/up.rs", "use crate::internals::base;"),
         ("cli/run/up.rs", "use crate::{types, wire};"),
         ("cli/shared/out.rs", "use crate::cli::run::up;"),
         ("cli/run/up.rs", "use crate::cli::judge::chaos;"),
@@ -200,7 +200,7 @@ fn names_external(text: &str) -> bool {
 #[test]
 fn only_cli_imports_external() {
     for (file, text) in sources() {
-        if !matches!(place(&file).0, "cli" | "external" | "released") {
+        if !matches!(place(&file).0, "cli" | "external" | "internals") {
             assert!(!names_external(&text), "{file} may not use external");
         }
     }
@@ -218,7 +218,7 @@ fn only_cli_imports_external() {
 fn source_holds_the_folders_of_the_map_and_little_else() {
     let mut expected = order(MAP);
     assert_eq!(expected.len(), 13);
-    expected.extend([MAP, "lib.rs", "main.rs", "manual", "released.rs"].map(str::to_owned));
+    expected.extend([MAP, "internals.rs", "lib.rs", "main.rs", "manual"].map(str::to_owned));
     expected.sort();
     let entries = fs::read_dir(root().join("src")).expect("src").flatten();
     let mut found: Vec<String> = entries

@@ -3,8 +3,10 @@
 
 use std::ops::ControlFlow;
 
-use cluster::sim::model_check::{Bounds, Explored, InjectedBug, Invariant, SearchEnd, explore};
-use cluster::types::{Election, Mode, Replication};
+use cluster::internals::base::types::{Election, Mode, Replication};
+use cluster::internals::sim::model_check::{
+    Bounds, Explored, InjectedBug, Invariant, SearchEnd, explore,
+};
 
 fn search(bounds: &Bounds) -> Explored {
     assert_eq!(bounds.problem(), None);

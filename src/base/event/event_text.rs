@@ -474,13 +474,13 @@ pub(crate) fn split_crash(why: &str) -> (&str, &str) {
 const EVENT_KEYS: usize = 5;
 
 /// Lists the keys of a loss.
-pub fn lost_keys_of(loss: &Loss) -> String {
+pub(crate) fn lost_keys_of(loss: &Loss) -> String {
     lost_keys(&loss.writes, loss.count, EVENT_KEYS)
 }
 
 /// Lists the first `max_keys` keys of lost writes, with the number of lost writes if a key lost several. `count` is the
 /// total number of lost writes, which can be greater than the length of `writes`.
-pub fn lost_keys<'a>(
+pub(crate) fn lost_keys<'a>(
     writes: impl IntoIterator<Item = &'a LostWrite>,
     count: u64,
     max_keys: usize,

@@ -1,6 +1,6 @@
 //! Events of nodes and clusters. The protocol reports them; the cluster numbers, stores, prints and serves them.
 
-pub mod event_text;
+pub(crate) mod event_text;
 pub(crate) mod fact;
 pub(crate) mod fact_text;
 pub(crate) mod message_outcome;
@@ -11,7 +11,7 @@ use crate::base::types::{EntryId, Incarnation, Index, NodeId, Term};
 use crate::base::value::Key;
 
 /// How many keys an event lists at most. Its count includes the others.
-pub const KEYS_NAMED: usize = 100;
+pub(crate) const KEYS_NAMED: usize = 100;
 
 /// An event of one node or of the whole cluster. In JSON an object with `"event"` beside its fields.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

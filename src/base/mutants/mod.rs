@@ -2,7 +2,7 @@
 //! warns of.
 //!
 //! The source has only their names. The wrong code is data in `tests/planted/mod.rs`, and the Cargo feature `planted`
-//! builds a copy of the source with it. That copy asks [`is_active`] at the place of each bug, and the environment
+//! builds a copy of the source with it. That copy asks `is_active` at the place of each bug, and the environment
 //! variable `PLANTED` activates one bug by name:
 //!
 //! ```text
@@ -28,19 +28,6 @@ pub const VERSION: &str = match (cfg!(feature = "planted"), cfg!(feature = "unbr
     ),
     (false, false) => env!("CARGO_PKG_VERSION"),
 };
-
-/// Returns whether `mutant` is active in this process.
-#[cfg(not(feature = "planted"))]
-#[inline(always)]
-pub const fn is_active(_: Mutant) -> bool {
-    false
-}
-
-/// Returns the active mutant, if there is one.
-#[cfg(not(feature = "planted"))]
-pub const fn active() -> Option<Mutant> {
-    None
-}
 
 #[cfg(feature = "planted")]
 pub use switch::{activate, active, is_active};

@@ -78,16 +78,16 @@ impl Default for Limits {
 
 impl Config {
     /// The default write timeout.
-    pub const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
+    pub(crate) const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
     /// Returns the default heartbeat interval: 50 ms, and 1 ms for each node in clusters of more than 50, so that
     /// heartbeats cost the same CPU time in clusters of any size.
-    pub fn default_heartbeat(nodes: usize) -> Duration {
+    pub(crate) fn default_heartbeat(nodes: usize) -> Duration {
         Duration::from_millis(nodes.max(50) as u64)
     }
 
     /// Returns the default election timeout: six heartbeats, so that a few lost ones do not cause an election.
-    pub fn default_election_timeout(heartbeat: Duration) -> Duration {
+    pub(crate) fn default_election_timeout(heartbeat: Duration) -> Duration {
         heartbeat * 6
     }
 

@@ -57,7 +57,7 @@ impl EntryId {
     }
 
     /// Whether the same incarnation of the same leader wrote both entries in the same term.
-    pub fn same_origin(&self, other: &EntryId) -> bool {
+    pub(crate) fn same_origin(&self, other: &EntryId) -> bool {
         (self.term, &self.leader, self.incarnation)
             == (other.term, &other.leader, other.incarnation)
     }

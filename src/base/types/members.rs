@@ -51,7 +51,7 @@ impl Members {
     }
 
     /// Returns the members with `id` as a voter.
-    pub fn with_voter(&self, id: &NodeId) -> Members {
+    pub(crate) fn with_voter(&self, id: &NodeId) -> Members {
         let mut members = self.without(id);
         members.voters.push(id.clone());
         members.voters.sort();

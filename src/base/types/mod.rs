@@ -16,8 +16,10 @@ pub use config::{Config, Limits};
 pub use entry::{EntryId, LeaderTerm, index_of};
 pub use members::Members;
 pub use mode::{Election, Mode, RaftOptions, Replication};
-pub use node_id::{InvalidNodeId, NodeId};
-pub use time::{Time, sooner};
+pub(crate) use node_id::InvalidNodeId;
+pub use node_id::NodeId;
+pub use time::Time;
+pub(crate) use time::sooner;
 
 /// A Raft term. Never decreases; below [`TERM_LIMIT`].
 pub type Term = u64;
@@ -34,7 +36,7 @@ pub type Incarnation = u64;
 pub struct DiskId(pub u64);
 
 /// Identifies a cluster, so that nodes of different clusters with the same names do not mix. A number below 2^53.
-pub type ClusterId = u64;
+pub(crate) type ClusterId = u64;
 
 /// The limit of all numbers in JSON: JavaScript reads integers below 2^53 exactly.
 pub const TERM_LIMIT: Term = 1 << 53;

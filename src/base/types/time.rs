@@ -16,7 +16,7 @@ impl Time {
         Time(nanos(since))
     }
 
-    pub fn after_nanos(since: u64) -> Time {
+    pub(crate) fn after_nanos(since: u64) -> Time {
         Time(since)
     }
 
@@ -24,14 +24,14 @@ impl Time {
         Duration::from_nanos(self.0)
     }
 
-    pub fn elapsed_nanos(self) -> u64 {
+    pub(crate) fn elapsed_nanos(self) -> u64 {
         self.0
     }
 }
 
 /// Returns the earlier of two times; `None` counts as never.
 #[inline]
-pub fn sooner(a: Option<Time>, b: Option<Time>) -> Option<Time> {
+pub(crate) fn sooner(a: Option<Time>, b: Option<Time>) -> Option<Time> {
     match (a, b) {
         (Some(a), Some(b)) => Some(a.min(b)),
         (time, None) | (None, time) => time,

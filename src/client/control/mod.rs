@@ -36,7 +36,7 @@ use crate::model::wire::store::OutputLine;
 use crate::model::wire::subject::StoreUnderTest;
 
 /// The timeout of a request. A suspended server does not answer at all.
-pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The timeout of requests that may take long. The server must answer pings meanwhile.
 const LONG_REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
@@ -48,7 +48,7 @@ const PING_INTERVAL: Duration = Duration::from_secs(1);
 const STREAM_TIMEOUT: Duration = Duration::from_secs(25);
 
 #[derive(Debug, Clone)]
-pub struct ControlClient {
+pub(crate) struct ControlClient {
     http: Client,
     url: String,
     token: String,
@@ -56,7 +56,7 @@ pub struct ControlClient {
 }
 
 #[derive(Debug, Clone)]
-pub enum ControlError {
+pub(crate) enum ControlError {
     /// The connection was refused, or it broke before the answer.
     Unreachable,
     /// No answer came in time.
@@ -69,7 +69,7 @@ pub enum ControlError {
 
 impl ControlClient {
     /// Returns a client for the server at `url`. Changes need the cluster's `token`.
-    pub fn new(url: &str, token: &str) -> Result<ControlClient, reqwest::Error> {
+    pub(crate) fn new(url: &str, token: &str) -> Result<ControlClient, reqwest::Error> {
         let http = Client::builder()
             .default_headers(action::headers())
             .no_proxy()
@@ -94,11 +94,11 @@ impl ControlClient {
     }
 
     /// Returns the fixed properties of the cluster, and its present nodes.
-    pub async fn info(&self) -> Result<ClusterInfo, ControlError> {
+    pub(crate) async fn info(&self) -> Result<ClusterInfo, ControlError> {
         self.call(Method::GET, "/api/info").await
     }
 
-    pub async fn status(&self) -> Result<ClusterStatus, ControlError> {
+    pub(crate) async fn status(&self) -> Result<ClusterStatus, ControlError> {
         self.call(Method::GET, "/api/status").await
     }
 
@@ -125,7 +125,7 @@ impl ControlClient {
     }
 
     /// Kills a node and damages its disk as requested.
-    pub async fn kill(
+    pub(crate) async fn kill(
         &self,
         node: &NodeId,
         damage: DiskDamage,
@@ -148,7 +148,7 @@ impl ControlClient {
     }
 
     /// Revives a node. With `force_voter` the node votes even if its disk was lost.
-    pub async fn revive(
+    pub(crate) async fn revive(
         &self,
         node: &NodeId,
         force_voter: bool,
@@ -158,16 +158,16 @@ impl ControlClient {
             .await
     }
 
-    pub async fn add(&self) -> Result<NodeAddress, ControlError> {
+    pub(crate) async fn add(&self) -> Result<NodeAddress, ControlError> {
         self.post_long("/api/members").await
     }
 
-    pub async fn remove(&self, node: &NodeId) -> Result<NodeRemoved, ControlError> {
+    pub(crate) async fn remove(&self, node: &NodeId) -> Result<NodeRemoved, ControlError> {
         self.post_long(&format!("/api/members/{node}/remove")).await
     }
 
     /// Transfers the leadership, to `to` if given.
-    pub async fn transfer(
+    pub(crate) async fn transfer(
         &self,
         to: Option<&NodeId>,
     ) -> Result<LeadershipTransferred, ControlError> {
@@ -176,37 +176,40 @@ impl ControlClient {
     }
 
     /// Returns the lost writes with their causes, of one key if `key` is given.
-    pub async fn lost(&self, key: Option<&Key>) -> Result<LostWrites, ControlError> {
+    pub(crate) async fn lost(&self, key: Option<&Key>) -> Result<LostWrites, ControlError> {
         let key = key.map_or(String::new(), |key| format!("/{}", encode_key(key)));
         self.call(Method::GET, &format!("/api/lost{key}")).await
     }
 
     /// Returns the active faults.
-    pub async fn faults(&self) -> Result<Vec<ActiveFault>, ControlError> {
+    pub(crate) async fn faults(&self) -> Result<Vec<ActiveFault>, ControlError> {
         let list: FaultList = self.call(Method::GET, "/api/faults").await?;
         Ok(list.faults)
     }
 
     /// Injects a fault. Returns the faults that are now active because of it.
-    pub async fn inject(&self, request: &FaultRequest) -> Result<Vec<ActiveFault>, ControlError> {
+    pub(crate) async fn inject(
+        &self,
+        request: &FaultRequest,
+    ) -> Result<Vec<ActiveFault>, ControlError> {
         let injected: InjectedFaults = self.post_json("/api/faults", request).await?;
         Ok(injected.set)
     }
 
-    pub async fn heal(&self, request: &HealRequest) -> Result<Healed, ControlError> {
+    pub(crate) async fn heal(&self, request: &HealRequest) -> Result<Healed, ControlError> {
         self.post_json("/api/heal", request).await
     }
 
-    pub async fn pause(&self, node: &NodeId) -> Result<NodeChanged, ControlError> {
+    pub(crate) async fn pause(&self, node: &NodeId) -> Result<NodeChanged, ControlError> {
         self.post_long(&format!("/api/nodes/{node}/pause")).await
     }
 
-    pub async fn resume(&self, node: &NodeId) -> Result<NodeChanged, ControlError> {
+    pub(crate) async fn resume(&self, node: &NodeId) -> Result<NodeChanged, ControlError> {
         self.post_long(&format!("/api/nodes/{node}/resume")).await
     }
 
     /// Returns how many messages the nodes have sent.
-    pub async fn message_counts(&self) -> Result<MessageCounts, ControlError> {
+    pub(crate) async fn message_counts(&self) -> Result<MessageCounts, ControlError> {
         self.call(Method::GET, "/api/messages").await
     }
 
@@ -265,7 +268,7 @@ impl ControlClient {
     }
 
     /// Returns a ticket with which the live page gets the token.
-    pub async fn ticket(&self) -> Result<String, ControlError> {
+    pub(crate) async fn ticket(&self) -> Result<String, ControlError> {
         let ticket: Ticket = self.call(Method::POST, "/api/tickets").await?;
         Ok(ticket.ticket)
     }
@@ -281,14 +284,14 @@ impl ControlClient {
         self.post_long("/api/keep").await
     }
 
-    pub async fn down(&self) -> Result<(), ControlError> {
+    pub(crate) async fn down(&self) -> Result<(), ControlError> {
         self.call::<serde_json::Value>(Method::POST, "/api/down")
             .await
             .map(drop)
     }
 
     /// Returns the events after number `seq`; with `follow`, the stream continues with new events.
-    pub async fn events(&self, seq: u64, follow: bool) -> Result<EventStream, ControlError> {
+    pub(crate) async fn events(&self, seq: u64, follow: bool) -> Result<EventStream, ControlError> {
         let query = if follow { "" } else { "&follow=no" };
         let response = self
             .send(Method::GET, &format!("/api/events?from={seq}{query}"))
@@ -297,7 +300,10 @@ impl ControlClient {
     }
 
     /// Returns the header of the recording, and the records from `start` on. The stream continues with new records.
-    pub async fn recording(&self, start: Start) -> Result<(Header, RecordStream), ControlError> {
+    pub(crate) async fn recording(
+        &self,
+        start: Start,
+    ) -> Result<(Header, RecordStream), ControlError> {
         let query = match start {
             Start::Ago(time) => format!("last={}", time.as_secs()),
             Start::After(t) => format!("after={t}"),
@@ -317,7 +323,7 @@ impl ControlClient {
     }
 
     /// Returns the `last` part of the cluster's recording, as `manual/schemas/recording.json` describes.
-    pub async fn recorded_text(&self, last: Duration) -> Result<String, ControlError> {
+    pub(crate) async fn recorded_text(&self, last: Duration) -> Result<String, ControlError> {
         let client = self.with_timeout(LONG_REQUEST_TIMEOUT);
         self.ping().await?;
         let path = format!("/api/recording?follow=no&last={}", last.as_secs());
@@ -401,7 +407,7 @@ fn unanswered_change() -> ControlError {
 
 /// Where to begin in a recording.
 #[derive(Debug, Clone, Copy)]
-pub enum Start {
+pub(crate) enum Start {
     /// This long before the present.
     Ago(Duration),
     /// After the record with this time.
@@ -443,11 +449,11 @@ impl Lines {
 }
 
 #[derive(Debug)]
-pub struct EventStream(Lines);
+pub(crate) struct EventStream(Lines);
 
 impl EventStream {
     /// Returns the next event; `None` when the stream has ended or failed.
-    pub async fn next(&mut self) -> Option<EventRecord> {
+    pub(crate) async fn next(&mut self) -> Option<EventRecord> {
         loop {
             let line = self.0.next().await?;
             // The other lines of a server-sent event repeat fields of the record.
@@ -460,7 +466,7 @@ impl EventStream {
     }
 
     /// Returns all remaining events.
-    pub async fn collect(mut self) -> Vec<EventRecord> {
+    pub(crate) async fn collect(mut self) -> Vec<EventRecord> {
         let mut records = Vec::new();
         while let Some(record) = self.next().await {
             records.push(record);
@@ -470,11 +476,11 @@ impl EventStream {
 }
 
 #[derive(Debug)]
-pub struct RecordStream(Lines);
+pub(crate) struct RecordStream(Lines);
 
 impl RecordStream {
     /// Returns the next record; `None` when the stream has ended or failed.
-    pub async fn next(&mut self) -> Option<Record> {
+    pub(crate) async fn next(&mut self) -> Option<Record> {
         loop {
             let line = self.0.next().await?;
             // A later version may add kinds of records.

@@ -23,21 +23,21 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::debug_log::OrLog;
 use crate::base::sync::Mutex;
-pub use crate::client::registry::private::UnsafeReason;
+pub(crate) use crate::client::registry::private::UnsafeReason;
 use crate::client::registry::private::{OpenError, PrivateDirectory};
 use crate::client::registry::stopped::StartOptions;
 use crate::model::wire::control::NodeAddress;
 
 /// The name of a cluster: 1 to 64 letters, digits, `-` and `_`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ClusterName(String);
+pub(crate) struct ClusterName(String);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a cluster's name has 1 to 64 letters, digits, - and _")]
-pub struct InvalidName;
+pub(crate) struct InvalidName;
 
 impl ClusterName {
-    pub fn as_str(&self) -> &str {
+    pub(crate) fn as_str(&self) -> &str {
         &self.0
     }
 }
@@ -100,7 +100,7 @@ struct Contents {
 
 /// Why a cluster's name or the directory of state files cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub enum RegistryError {
+pub(crate) enum RegistryError {
     #[error("a cluster called {name} is running already{}", .pid.map(|pid| format!(" (pid {pid})")).unwrap_or_default())]
     Running {
         name: String,
@@ -123,7 +123,7 @@ pub enum RegistryError {
 
 /// Why no cluster was found.
 #[derive(Debug)]
-pub enum FindError {
+pub(crate) enum FindError {
     /// State files cannot be trusted in any directory.
     Directory(RegistryError),
     /// No cluster runs, or none with that name.
@@ -138,7 +138,7 @@ pub enum FindError {
 
 /// Reserves a cluster's name until it is dropped, which removes the state file.
 #[derive(Debug)]
-pub struct StateFileLock {
+pub(crate) struct StateFileLock {
     name: String,
     options: Option<StartOptions>,
     claim: Mutex<Claim>,
@@ -240,7 +240,7 @@ impl StateFileLock {
     }
 
     /// Renames the log of this process, a [`NewLog`], after the cluster. Returns its path.
-    pub fn adopt_log(&self, log: &str) -> Result<PathBuf, RegistryError> {
+    pub(crate) fn adopt_log(&self, log: &str) -> Result<PathBuf, RegistryError> {
         let name = self.file("log");
         let directory = &self.claim.lock().directory;
 
@@ -274,7 +274,7 @@ impl Drop for StateFileLock {
 }
 
 /// Reserves `name`, unless a running cluster has it.
-pub fn claim_name(name: &ClusterName) -> Result<StateFileLock, RegistryError> {
+pub(crate) fn claim_name(name: &ClusterName) -> Result<StateFileLock, RegistryError> {
     Ok(StateFileLock {
         name: name.as_str().to_owned(),
         options: None,
@@ -316,7 +316,7 @@ impl Drop for Turn {
 /// The log of a process that starts in the background. It has a temporary name until that process has reserved its
 /// cluster's name, because a running cluster with that name may still be writing its own log.
 #[derive(Debug)]
-pub struct NewLog {
+pub(crate) struct NewLog {
     directory: PrivateDirectory,
     name: String,
     /// The file name after [`StateFileLock::adopt_log`].
@@ -326,7 +326,7 @@ pub struct NewLog {
 
 impl NewLog {
     /// Creates an empty log for the cluster `name`.
-    pub fn create(name: &ClusterName) -> Result<NewLog, RegistryError> {
+    pub(crate) fn create(name: &ClusterName) -> Result<NewLog, RegistryError> {
         let directory = own_directory()?;
         let adopted = format!("{}.log", name.as_str());
         let name = format!("{adopted}.{}", std::process::id());
@@ -342,17 +342,17 @@ impl NewLog {
     }
 
     /// Returns the temporary file name, for [`StateFileLock::adopt_log`].
-    pub fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         &self.name
     }
 
     /// Returns a handle for the output of the process.
-    pub fn writer(&self) -> io::Result<File> {
+    pub(crate) fn writer(&self) -> io::Result<File> {
         self.file.try_clone()
     }
 
     /// Returns the last 64 KiB of the log.
-    pub fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         const MAX: u64 = 64 << 10;
         let length = self.file.metadata().map_or(0, |file| file.len());
         let mut text = vec![0; length.min(MAX) as usize];
@@ -373,7 +373,7 @@ impl NewLog {
     }
 
     /// Returns the present path.
-    pub fn path(&self) -> PathBuf {
+    pub(crate) fn path(&self) -> PathBuf {
         let temporary = self.directory.path().join(&self.name);
         match temporary.exists() {
             true => temporary,
@@ -382,7 +382,7 @@ impl NewLog {
     }
 
     /// Removes the log, unless it was adopted.
-    pub fn discard(self) {
+    pub(crate) fn discard(self) {
         let _ = self.directory.remove(&self.name);
     }
 }
@@ -400,7 +400,7 @@ pub(crate) fn directory() -> Result<PathBuf, RegistryError> {
 }
 
 /// Returns all running clusters, sorted by name.
-pub fn list() -> Result<Vec<StateFile>, RegistryError> {
+pub(crate) fn list() -> Result<Vec<StateFile>, RegistryError> {
     let mut running: Vec<StateFile> = Vec::new();
     for directory in directories()? {
         let names = directory.names();
@@ -412,13 +412,13 @@ pub fn list() -> Result<Vec<StateFile>, RegistryError> {
 }
 
 /// Whether the cluster that wrote `state` still runs. Another cluster with the same name does not count.
-pub fn is_running(state: &StateFile) -> bool {
+pub(crate) fn is_running(state: &StateFile) -> bool {
     let running = list().unwrap_or_default();
     running.iter().any(|other| other.nonce == state.nonce)
 }
 
 /// Returns the running cluster `name`, or without a name the only one that runs.
-pub fn find(name: Option<&ClusterName>) -> Result<StateFile, FindError> {
+pub(crate) fn find(name: Option<&ClusterName>) -> Result<StateFile, FindError> {
     let mut states = list().map_err(FindError::Directory)?;
     let names = states.iter().map(|state| state.name.clone()).collect();
     match name {

@@ -33,7 +33,7 @@ pub(super) enum OpenError {
 
 /// Why a directory is unsafe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum UnsafeReason {
+pub(crate) enum UnsafeReason {
     Link,
     /// It belongs to the user with this id.
     Owner(u32),

@@ -12,49 +12,49 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A hash. The values behind it may be secrets, so no record has them.
-pub(crate) type Digest = u64;
-pub(crate) type Names = BTreeSet<String>;
+pub type Digest = u64;
+pub type Names = BTreeSet<String>;
 /// The containers that exist, by the names of their services.
-pub(crate) type Records = BTreeMap<String, Record>;
+pub type Records = BTreeMap<String, Record>;
 
 /// What the Compose file asks for.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct File {
+pub struct File {
     /// Those whose profiles are on, by their names.
-    pub(crate) services: BTreeMap<String, Service>,
+    pub services: BTreeMap<String, Service>,
     /// The other services of the file. They are no orphans.
-    pub(crate) inactive: Names,
+    pub inactive: Names,
     /// The full names of the volumes that `down -v` may remove.
-    pub(crate) volumes: Names,
+    pub volumes: Names,
 }
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Service {
+pub struct Service {
     /// The result of its last build, which may be that of this command.
-    pub(crate) image: Digest,
+    pub image: Digest,
     /// Covers its mounts too, but neither `depends_on` nor `profiles`.
-    pub(crate) configuration: Digest,
+    pub configuration: Digest,
     /// Covers the user's files in its bind mounts.
-    pub(crate) mounted_code: Digest,
+    pub mounted_code: Digest,
     /// By their full names, such as `shop_data`.
-    pub(crate) volumes: Names,
-    pub(crate) dependencies: Names,
+    pub volumes: Names,
+    pub dependencies: Names,
 }
 
 /// From what a container was made. See [`Service`] for the fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Record {
-    pub(crate) image: Digest,
+pub struct Record {
+    pub image: Digest,
     /// Absent if an earlier version has made the container. It then fits any configuration.
-    pub(crate) configuration: Option<Digest>,
-    pub(crate) mounted_code: Digest,
-    pub(crate) volumes: Names,
-    pub(crate) is_running: bool,
+    pub configuration: Option<Digest>,
+    pub mounted_code: Digest,
+    pub volumes: Names,
+    pub is_running: bool,
 }
 
 /// An empty set of `services` stands for all. The booleans are the flags of Compose.
 #[derive(Debug, Clone)]
-pub(crate) enum Command {
+pub enum Command {
     Up(Up),
     Start {
         services: Names,
@@ -72,16 +72,16 @@ pub(crate) enum Command {
 }
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Up {
-    pub(crate) services: Names,
-    pub(crate) no_deps: bool,
-    pub(crate) build: bool,
-    pub(crate) force_recreate: bool,
-    pub(crate) remove_orphans: bool,
+pub struct Up {
+    pub services: Names,
+    pub no_deps: bool,
+    pub build: bool,
+    pub force_recreate: bool,
+    pub remove_orphans: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Action {
+pub enum Action {
     Leave,
     /// Starts the container that exists.
     Start,
@@ -98,25 +98,25 @@ pub(crate) enum Action {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Plan {
+pub struct Plan {
     /// For each service that the command concerns. All others stay as they are.
-    pub(crate) actions: BTreeMap<String, Action>,
-    pub(crate) removed_volumes: Names,
+    pub actions: BTreeMap<String, Action>,
+    pub removed_volumes: Names,
     /// The services that lose the anonymous volumes of their present containers.
-    pub(crate) removed_anonymous_volumes: Names,
+    pub removed_anonymous_volumes: Names,
     /// The services that lose those of their earlier containers.
-    pub(crate) removed_dangling_volumes: Names,
+    pub removed_dangling_volumes: Names,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Refusal {
+pub enum Refusal {
     NoSuchService(String),
     NoContainers,
     /// These containers would have to start with a configuration that the file no longer has.
     Changed(Names),
 }
 
-pub(crate) fn plan(file: &File, records: &Records, command: &Command) -> Result<Plan, Refusal> {
+pub fn plan(file: &File, records: &Records, command: &Command) -> Result<Plan, Refusal> {
     match command {
         Command::Up(up) => plan_up(file, records, up),
         Command::Start { services, no_deps } => plan_start(file, records, services, *no_deps),
@@ -251,7 +251,7 @@ fn refuse_changed(file: &File, records: &Records, mut starting: Names) -> Result
 
 impl Plan {
     /// Returns the services that get one of these actions.
-    pub(crate) fn services(&self, actions: &[Action]) -> Names {
+    pub fn services(&self, actions: &[Action]) -> Names {
         let chosen = self
             .actions
             .iter()
@@ -259,7 +259,7 @@ impl Plan {
         chosen.map(|(name, _)| name.clone()).collect()
     }
 
-    pub(crate) fn started(&self) -> Names {
+    pub fn started(&self) -> Names {
         self.services(&[
             Action::Start,
             Action::Restart,
@@ -270,7 +270,7 @@ impl Plan {
 
     /// Returns this plan for a project whose process must start again. What runs now then starts again too, if the
     /// file has it.
-    pub(crate) fn with_new_process(&self, file: &File, records: &Records) -> Result<Plan, Refusal> {
+    pub fn with_new_process(&self, file: &File, records: &Records) -> Result<Plan, Refusal> {
         let mut plan = self.clone();
 
         for (name, _) in records.iter().filter(|(_, record)| record.is_running) {
@@ -286,7 +286,7 @@ impl Plan {
         Ok(plan)
     }
 
-    pub(crate) fn records_after(&self, file: &File, records: &Records) -> Records {
+    pub fn records_after(&self, file: &File, records: &Records) -> Records {
         let mut after = records.clone();
 
         for (name, action) in &self.actions {
@@ -326,7 +326,7 @@ impl File {
     }
 
     /// Returns the `named` services with all that they depend on, or else all services.
-    pub(crate) fn select(&self, named: &Names, no_deps: bool) -> Result<Names, Refusal> {
+    pub fn select(&self, named: &Names, no_deps: bool) -> Result<Names, Refusal> {
         if let Some(unknown) = named.iter().find(|name| !self.services.contains_key(*name)) {
             return Err(Refusal::NoSuchService(unknown.clone()));
         }
@@ -351,7 +351,7 @@ impl File {
 
 impl Service {
     /// Returns the record of a new container that has not started yet.
-    pub(crate) fn record(&self) -> Record {
+    pub fn record(&self) -> Record {
         Record {
             image: self.image,
             configuration: Some(self.configuration),
@@ -363,7 +363,7 @@ impl Service {
 }
 
 impl Record {
-    pub(crate) fn fits(&self, service: &Service) -> bool {
+    pub fn fits(&self, service: &Service) -> bool {
         self.configuration
             .is_none_or(|own| own == service.configuration)
     }

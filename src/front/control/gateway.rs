@@ -25,10 +25,11 @@ use crate::front::control::response::{bad_request, json, unknown_node};
 use crate::front::control::{ControlState, NODE_TIMEOUT, Shared, auth};
 use crate::hosts::cluster::access::has_token;
 use crate::hosts::cluster::host::NodeHost;
-use crate::hosts::tasks::http::{key, response};
+use crate::hosts::tasks::http::response;
 use crate::model::host::DesiredState;
 use crate::model::wire::control::{NodeRow, NodeState};
 use crate::model::wire::data::{Consistency, LOAD_HEADER, OBSERVER_HEADER};
+use crate::model::wire::key;
 use crate::model::wire::siblings::{
     CONTEXT_HEADER, NO_COMPARE_AND_SET, NO_LINEARIZABLE_READS, SiblingsResponse,
 };

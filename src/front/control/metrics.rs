@@ -8,7 +8,6 @@ use crate::base::types::Role;
 use crate::front::control::Shared;
 use crate::front::control::response::respond;
 use crate::front::control::status::query_status;
-use crate::hosts::cluster::host::NodeHost;
 use crate::model::wire::control::{NodeRow, NodeState};
 use crate::model::wire::visible::Visible;
 

@@ -80,7 +80,7 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(1);
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Who may use the server, and a callback that updates the state file.
-pub struct Access {
+pub(crate) struct Access {
     /// Allows changes.
     pub token: String,
     pub rules: AccessRules,

@@ -7,7 +7,6 @@ use http::StatusCode;
 use crate::client::cluster_status;
 use crate::front::control::response::json;
 use crate::front::control::{ControlState, Shared, gateway};
-use crate::hosts::cluster::host::NodeHost;
 use crate::model::recording::Recorder;
 use crate::model::wire::control::{ClusterInfo, ClusterInfoBrief, ClusterStatus};
 use crate::model::wire::time::TimeState;
@@ -65,7 +64,7 @@ pub(super) async fn query_status(shared: &ControlState) -> ClusterStatus {
         storage: Some(info.storage.clone()),
     };
     let mut status =
-        cluster_status::summarize_store(brief, &store, rows, shared.host.lost_writes(), last_event);
+        cluster_status::summarize(brief, &store, rows, shared.host.lost_writes(), last_event);
     status.faults = shared.host.faults();
     status.recording = shared.host.recorder().map(Recorder::reach);
     status

@@ -16,7 +16,6 @@ use crate::front::control::response::{error_response, host_error, json};
 use crate::front::control::status::{query_status, time_or_running};
 use crate::front::control::{ControlState, Shared, checks, roles};
 use crate::front::views::pace::pace_notice;
-use crate::hosts::cluster::host::NodeHost;
 use crate::model::host::HostError;
 use crate::model::wire::time::TimePace;
 use crate::model::wire::visible::Visible;

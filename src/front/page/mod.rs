@@ -40,8 +40,6 @@ const STYLE: &str = concat!(
 /// `scripts/page/join.rs` makes it from the modules.
 const SCRIPT: &str = include_str!(concat!(env!("OUT_DIR"), "/page.js"));
 
-pub static HTML: LazyLock<String> = LazyLock::new(|| live(Lang::En));
-
 /// Returns the page of a running cluster.
 pub(crate) fn live(lang: Lang) -> String {
     html(lang, &outcomes(), "")
@@ -59,7 +57,7 @@ fn outcomes() -> String {
 }
 
 /// Returns the page with a recording inside it. It works from disk, and may request nothing.
-pub fn saved(recording: &str) -> String {
+pub(crate) fn saved(recording: &str) -> String {
     saved_in(Lang::En, recording)
 }
 
@@ -120,7 +118,7 @@ fn html(lang: Lang, meta: &str, data: &str) -> String {
 
 /// Returns the Content-Security-Policy of the live page: only its own script and style, and requests only to the
 /// control server and the nodes.
-pub fn policy(nodes: &[NodeAddress]) -> String {
+pub(crate) fn policy(nodes: &[NodeAddress]) -> String {
     // A host and not its ports, because nodes can be added while the page is open.
     let host = |node: &NodeAddress| Some(node.url.rsplit_once(':')?.0.to_owned());
     let mut hosts: BTreeSet<String> = nodes
@@ -160,11 +158,12 @@ mod tests {
 
     #[test]
     fn page_is_one_file_whose_script_nothing_ends_early() {
-        assert_eq!(HTML.matches("<script").count(), 1);
-        assert_eq!(HTML.matches("</script").count(), 1);
-        assert_eq!(HTML.matches("</style").count(), 1);
+        let page = live(Lang::En);
+        assert_eq!(page.matches("<script").count(), 1);
+        assert_eq!(page.matches("</script").count(), 1);
+        assert_eq!(page.matches("</style").count(), 1);
         for loaded in [" src=", "@import", "url("] {
-            assert!(!HTML.contains(loaded), "{loaded}");
+            assert!(!page.contains(loaded), "{loaded}");
         }
     }
 

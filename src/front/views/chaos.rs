@@ -11,7 +11,7 @@ use crate::model::recording::{FaultView, Header, RunRecord, VerdictView, append}
 use crate::trials::chaos::verdict::BrokenPromise;
 use crate::trials::harness::recorded_run::RecordedRun;
 
-pub struct RunPage<'a> {
+pub(crate) struct RunPage<'a> {
     /// What the run tested: `raft + quorum, 5 nodes, seed 7`.
     pub name: &'a str,
     pub verdict: &'a str,

@@ -18,7 +18,7 @@ use crate::trials::compare::trial::{FAILOVER_TIMEOUT, WRITES};
 use crate::trials::compare::{DEATHS, LINK_DELAY_RANGE, REPLICATION_DELAY};
 
 #[derive(Debug, Clone)]
-pub struct Comparison {
+pub(crate) struct Comparison {
     /// The results of each pair, grouped by the number of nodes.
     pub pairs: Vec<Findings>,
     /// The number of seeds of the simulated runs.

@@ -62,13 +62,13 @@ fn time_left(fault: &ActiveFault, time: &TimeState) -> Option<String> {
 
 /// What the active faults do to the messages on a link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum LinkState {
+pub(crate) enum LinkState {
     Degraded,
     Cut,
 }
 
 /// Returns the links that faults affect. All others are healthy.
-pub fn affected_links(faults: &[ActiveFault]) -> BTreeMap<Link, LinkState> {
+pub(crate) fn affected_links(faults: &[ActiveFault]) -> BTreeMap<Link, LinkState> {
     let mut links = BTreeMap::new();
     for fault in faults {
         let state = match &fault.fault {
@@ -86,7 +86,7 @@ pub fn affected_links(faults: &[ActiveFault]) -> BTreeMap<Link, LinkState> {
 }
 
 /// Draws the links between nodes: a row for each sender, a column for each receiver.
-pub fn link_matrix(status: &ClusterStatus) -> String {
+pub(crate) fn link_matrix(status: &ClusterStatus) -> String {
     let ids: Vec<&NodeId> = status.nodes.iter().map(|row| &row.id).collect();
     let names: Vec<String> = ids.iter().map(|id| clean(id.as_str())).collect();
     let mut header = vec!["from \\ to"];

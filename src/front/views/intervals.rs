@@ -11,10 +11,10 @@ const EVENT_WIDTH: usize = 3;
 const MAX_VALUE_LENGTH: usize = 40;
 
 /// A larger explanation is listed instead of drawn.
-pub const MAX_OPERATIONS: usize = 40;
+pub(crate) const MAX_OPERATIONS: usize = 40;
 
 /// Says where an operation is in its file.
-pub type Place<'a> = &'a dyn Fn(&Operation) -> String;
+pub(crate) type Place<'a> = &'a dyn Fn(&Operation) -> String;
 
 /// Lists operations, one on each line. Of many, it lists the first and the last.
 pub(crate) fn list(history: &History, operations: &[usize], place: Place) -> Vec<String> {
@@ -62,7 +62,7 @@ fn is_drawn(explanation: &Explanation) -> bool {
 }
 
 /// Says the same as [`explanation`] in words, without the drawing.
-pub fn describe_explanation(explanation: &Explanation) -> Vec<String> {
+pub(crate) fn describe_explanation(explanation: &Explanation) -> Vec<String> {
     let (history, operations) = (&explanation.history, &explanation.operations);
     // An explanation of linearizability is about one key.
     let of_key = match history.keys.first().map_or("", String::as_str) {
@@ -181,7 +181,7 @@ fn list_by_client(explanation: &Explanation, place: Place) -> String {
 }
 
 /// Describes an operation with its key: `x: write 4`.
-pub fn describe_with_key(history: &History, operation: &Operation) -> String {
+pub(crate) fn describe_with_key(history: &History, operation: &Operation) -> String {
     match history.keys[operation.key].as_str() {
         "" => describe_operation(operation),
         key => format!("{}: {}", shorten(key), describe_operation(operation)),
@@ -189,7 +189,7 @@ pub fn describe_with_key(history: &History, operation: &Operation) -> String {
 }
 
 /// Describes an operation and its result: `write 4`, `read → null`.
-pub fn describe_operation(operation: &Operation) -> String {
+pub(crate) fn describe_operation(operation: &Operation) -> String {
     let call = describe_call(&operation.call);
     match &operation.completion {
         Completion::Ok(Some(value)) => format!("{call} → {}", shorten(value)),
@@ -199,7 +199,7 @@ pub fn describe_operation(operation: &Operation) -> String {
     }
 }
 
-pub fn describe_call(call: &Call) -> String {
+pub(crate) fn describe_call(call: &Call) -> String {
     match call {
         Call::Read => "read".to_owned(),
         Call::Write(value) => format!("write {}", shorten(value)),

@@ -11,7 +11,7 @@ use crate::front::views::intervals::{describe_operation, describe_with_key};
 
 /// A drawing of some operations of a history. All operations are indices in `history.operations`.
 #[derive(Debug, Clone)]
-pub struct Lanes<'a> {
+pub(crate) struct Lanes<'a> {
     pub history: &'a History,
     /// The operations to draw, in the order of their invocations.
     pub operations: Vec<usize>,
@@ -101,7 +101,7 @@ fn event_width(events: usize) -> usize {
 }
 
 impl Lanes<'_> {
-    pub fn html(&self) -> String {
+    pub(crate) fn html(&self) -> String {
         let scale = EventScale::new(self);
         let mut clients: Vec<&str> = Vec::new();
         let mut rows: HashMap<&str, usize> = HashMap::new();
@@ -203,7 +203,7 @@ impl Lanes<'_> {
     }
 
     /// Lists the highlighted operations in words.
-    pub fn list(&self) -> String {
+    pub(crate) fn list(&self) -> String {
         let item = |(at, number): (usize, &usize)| {
             let operation = &self.history.operations[*number];
             let until = completion(operation).unwrap_or("never answered".to_owned());

@@ -12,7 +12,7 @@ use crate::model::wire::control::EventRecord;
 use crate::model::wire::store::OutputLine;
 
 /// Returns a line for an event, without its node and time. A sign marks good news, bad news and faults.
-pub fn event_line(lang: Lang, event: &Event) -> String {
+pub(crate) fn event_line(lang: Lang, event: &Event) -> String {
     let line = with_sign(event, &lang.sentence(event));
 
     match event {

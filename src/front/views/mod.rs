@@ -1,23 +1,23 @@
 //! Output for people: event lines, tables, stories of simulated runs, and web pages.
 
-pub mod board;
-pub mod chaos;
-pub mod compare;
+pub(crate) mod board;
+pub(crate) mod chaos;
+pub(crate) mod compare;
 pub(crate) mod entries;
-pub mod faults;
+pub(crate) mod faults;
 pub(crate) mod history;
-pub mod intervals;
+pub(crate) mod intervals;
 pub(crate) mod junit;
-pub mod lanes;
-pub mod lines;
+pub(crate) mod lanes;
+pub(crate) mod lines;
 pub(crate) mod log_lines;
-pub mod lost;
+pub(crate) mod lost;
 pub(crate) mod pace;
-pub mod page;
+pub(crate) mod page;
 pub(crate) mod results;
-pub mod spacetime;
+pub(crate) mod spacetime;
 pub(crate) mod step;
 mod step_events;
-pub mod story;
-pub mod table;
+pub(crate) mod story;
+pub(crate) mod table;
 pub(crate) mod time;

@@ -99,7 +99,7 @@ fn violation_lines(violations: &[SafetyViolation], name_cluster: FormatCommand) 
 }
 
 /// Creates an empty table without borders.
-pub fn plain_table(header: &[&str]) -> Table {
+pub(crate) fn plain_table(header: &[&str]) -> Table {
     let mut table = Table::new();
     table.load_style(comfy_table::presets::NOTHING);
     table
@@ -111,7 +111,7 @@ pub fn plain_table(header: &[&str]) -> Table {
 /// Formats a table for a terminal with `width` columns, or for a file if there is no width. Hides the `dispensable`
 /// columns of a wider table, one after the other, until it fits; then breaks the lines of its widest column. If
 /// that would break words, it gives up the alignment.
-pub fn fitted(
+pub(crate) fn fitted(
     mut table: Table,
     width: Option<usize>,
     dispensable: impl IntoIterator<Item = usize>,
@@ -504,7 +504,7 @@ pub(crate) fn writes_on_absent_disks(
 }
 
 /// Returns how long ago an RFC 3339 time was, roughly: `12s ago`.
-pub fn ago(timestamp: &str) -> String {
+pub(crate) fn ago(timestamp: &str) -> String {
     let Ok(time) = humantime::parse_rfc3339(timestamp) else {
         return "-".to_owned();
     };

@@ -58,7 +58,7 @@ impl HeldLog {
 
 /// How the log on the disk of a node has changed.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct LogChange {
+pub(crate) struct LogChange {
     /// The entries that the node held before and has discarded. Those that no other node holds are lost.
     pub discarded: Vec<EntryRange>,
     /// New entries that counted as lost until now. They were in flight when the last disk that held them was lost.
@@ -250,7 +250,7 @@ impl AcknowledgedEntries {
     }
 
     /// Records that a node of this process leads `term`.
-    pub fn add_leader_term(&self, term: Term, leader: &NodeId) {
+    pub(crate) fn add_leader_term(&self, term: Term, leader: &NodeId) {
         let known = &mut self.0.lock().known_terms;
         known.insert((term, leader.clone()));
         if known.len() > MAX_RANGES {
@@ -268,7 +268,7 @@ impl AcknowledgedEntries {
     }
 
     /// `earlier`: the mode in which the disks were last used, if there are any.
-    pub fn set_mode(&self, mode: Mode, earlier: Option<Mode>, nodes: usize) {
+    pub(crate) fn set_mode(&self, mode: Mode, earlier: Option<Mode>, nodes: usize) {
         let mut state = self.0.lock();
         (state.mode, state.earlier_mode) = (mode, earlier.unwrap_or(mode));
         state.nodes = nodes;
@@ -276,7 +276,7 @@ impl AcknowledgedEntries {
 
     /// Records that the disk of `node` is gone, and that its log had ended at `last`. If the node ran in this process,
     /// its entries are known exactly, and [`record_log`](Self::record_log) finds those that are lost.
-    pub fn add_lost_disk(&self, node: &NodeId, last: Option<Index>) {
+    pub(crate) fn add_lost_disk(&self, node: &NodeId, last: Option<Index>) {
         let mut state = self.0.lock();
         if !state.inherited.contains_key(node) {
             let saved = state.logs.get(node);
@@ -294,7 +294,7 @@ impl AcknowledgedEntries {
     }
 
     /// Whether any node that could read its disk has a log with entries.
-    pub fn has_entries(&self) -> bool {
+    pub(crate) fn has_entries(&self) -> bool {
         let state = self.0.lock();
         let mut logs = state.logs.iter();
         logs.any(|(id, log)| log.last > 0 && state.inherited.contains_key(id))
@@ -305,7 +305,7 @@ impl AcknowledgedEntries {
     /// An entry may have been acknowledged although the node does not know that it is committed. If the
     /// acknowledgements of the last entry's leader are known, every entry is checked against them.
     /// Otherwise, in raft, only applied entries count, because a majority holds whatever was acknowledged.
-    pub fn last_maybe_acknowledged(&self, node: &Node) -> Index {
+    pub(crate) fn last_maybe_acknowledged(&self, node: &Node) -> Index {
         let last = node.log().last();
         let is_known = last.is_some_and(|entry| self.knows_leader_of(&entry));
         if node.config().mode.is_linearizable() && !is_known {
@@ -322,7 +322,7 @@ impl AcknowledgedEntries {
     }
 
     /// Records that the log on the disk of `node` has this history and ends at `last`.
-    pub fn record_log(
+    pub(crate) fn record_log(
         &self,
         node: &NodeId,
         history: &Arc<Vec<LeaderEpoch>>,
@@ -353,14 +353,14 @@ impl AcknowledgedEntries {
     }
 
     /// Records whether the node is running.
-    pub fn set_running(&self, node: &NodeId, is_running: bool) {
+    pub(crate) fn set_running(&self, node: &NodeId, is_running: bool) {
         if let Some(log) = self.0.lock().logs.get_mut(node) {
             log.is_running = is_running;
         }
     }
 
     /// Returns the entries that only lost disks held, if acknowledged writes may be among them.
-    pub fn gone_with_disks(&self) -> Option<GoneEntries> {
+    pub(crate) fn gone_with_disks(&self) -> Option<GoneEntries> {
         self.0.lock().gone_with_disks()
     }
 
@@ -559,7 +559,7 @@ const MAX_COUNTED: usize = 100_000;
 
 /// Counts lost writes from the reports of the nodes, each write once, and keeps their causes.
 #[derive(Debug, Default)]
-pub struct LossCounter {
+pub(crate) struct LossCounter {
     totals: LostTotals,
     pub(super) causes: LossCauses,
     counted: BTreeSet<LostWrite>,
@@ -568,7 +568,7 @@ pub struct LossCounter {
 impl LossCounter {
     /// Reduces `loss`, which `node` reports as discarded, to the acknowledged writes that no node holds any more. Adds
     /// them to the total. Returns `None` if there are none. `was_applied`: whether the node had applied the entries.
-    pub fn count(
+    pub(crate) fn count(
         &mut self,
         node: Option<&NodeId>,
         loss: Loss,
@@ -659,7 +659,7 @@ impl LossCounter {
     }
 
     /// Removes `entries`, which a node now holds, from the total. Returns those of them whose keys are known.
-    pub fn remove_found(&mut self, entries: &[EntryRange]) -> Vec<LostWrite> {
+    pub(crate) fn remove_found(&mut self, entries: &[EntryRange]) -> Vec<LostWrite> {
         self.causes.remove_found(entries);
         self.totals.count -= entries.iter().map(EntryRange::count).sum::<u64>();
         let is_found = |write: &mut LostWrite| {
@@ -673,7 +673,7 @@ impl LossCounter {
         self.counted.len() >= MAX_COUNTED || self.counted.insert(write.clone())
     }
 
-    pub fn totals(&self) -> &LostTotals {
+    pub(crate) fn totals(&self) -> &LostTotals {
         &self.totals
     }
 }

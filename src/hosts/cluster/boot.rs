@@ -149,7 +149,7 @@ pub enum BootError {
 }
 
 /// Reserves `address`. `what` names its purpose in errors.
-pub fn reserve_port(address: SocketAddr, what: &str) -> Result<ReservedPort, BootError> {
+pub(crate) fn reserve_port(address: SocketAddr, what: &str) -> Result<ReservedPort, BootError> {
     ReservedPort::new(address).map_err(|source| match source.kind() {
         io::ErrorKind::AddrInUse => BootError::PortTaken {
             port: address.port(),
@@ -179,7 +179,7 @@ pub(crate) fn reserve_preferring(
     reserve_port(address, what)
 }
 
-pub fn random_seed() -> Result<u64, BootError> {
+pub(crate) fn random_seed() -> Result<u64, BootError> {
     getrandom::u64().map_err(|error| BootError::Random(error.to_string()))
 }
 

@@ -40,7 +40,7 @@ impl Clock {
     }
 
     /// Returns another clock with the same start, without the faults of this one.
-    pub fn accurate_copy(&self) -> Clock {
+    pub(crate) fn accurate_copy(&self) -> Clock {
         Clock::on(self.0.time.clone())
     }
 
@@ -54,7 +54,7 @@ impl Clock {
     }
 
     /// Returns the instant at which this clock shows `time`, if the time of the cluster runs until then.
-    pub fn instant(&self, time: Time) -> Instant {
+    pub(crate) fn instant(&self, time: Time) -> Instant {
         self.0.time.instant(self.cluster_time(time))
     }
 
@@ -81,7 +81,7 @@ impl Clock {
     }
 
     /// Lets the clock run at `ppm` millionths of the normal speed from now on.
-    pub fn set_rate(&self, ppm: u32) {
+    pub(crate) fn set_rate(&self, ppm: u32) {
         let now = nanos(self.0.time.now().elapsed());
         self.change(|clock| clock.set_rate(now, ppm));
     }
@@ -115,7 +115,7 @@ impl Clock {
     }
 
     /// Returns the wall-clock time in Unix milliseconds, which some messages show.
-    pub fn unix_millis() -> u64 {
+    pub(crate) fn unix_millis() -> u64 {
         SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .map_or(0, |since| since.as_millis() as u64)
@@ -123,7 +123,7 @@ impl Clock {
 }
 
 /// Formats `moment` as RFC 3339 in UTC, with milliseconds.
-pub fn rfc3339(moment: SystemTime) -> String {
+pub(crate) fn rfc3339(moment: SystemTime) -> String {
     humantime::format_rfc3339_millis(clamp_to_printable(moment)).to_string()
 }
 

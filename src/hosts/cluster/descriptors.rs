@@ -27,7 +27,7 @@ const CLIENTS: u64 = 1000;
 /// With fewer than these, a cluster does not start.
 const MIN_CLIENTS: u64 = 2 * CONTROL_CLIENTS;
 /// The part of `CLIENTS` that is reserved for the control server.
-pub const CONTROL_CLIENTS: u64 = 100;
+pub(crate) const CONTROL_CLIENTS: u64 = 100;
 /// Files that a node opens in its data directory: the lock, the log, and the files of a new snapshot.
 const DISK: u64 = 6;
 
@@ -41,7 +41,7 @@ pub struct TooFewDescriptors {
 
 /// How many connections a process may accept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ClientLimit {
+pub(crate) struct ClientLimit {
     /// What the ports of all nodes may accept together. The other descriptors are for disks and for connections between
     /// nodes, and clients cannot use them up.
     pub connections: usize,
@@ -51,7 +51,7 @@ pub struct ClientLimit {
 
 /// Raises the soft limit if necessary. If the hard limit is low, clients get fewer connections. Fails if too few
 /// remain.
-pub fn reserve(nodes: usize, on_disk: bool) -> Result<ClientLimit, TooFewDescriptors> {
+pub(crate) fn reserve(nodes: usize, on_disk: bool) -> Result<ClientLimit, TooFewDescriptors> {
     let budget = Budget::reserve(nodes, on_disk)?;
     Ok(ClientLimit {
         connections: budget.accepted_connections(),

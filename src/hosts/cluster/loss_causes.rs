@@ -57,7 +57,7 @@ pub struct AcknowledgedWrite {
 }
 
 impl AcknowledgedWrite {
-    pub fn preview(value: &Value) -> Box<str> {
+    pub(crate) fn preview(value: &Value) -> Box<str> {
         shorten(value.as_str()).into_boxed_str()
     }
 }

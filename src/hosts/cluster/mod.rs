@@ -8,38 +8,39 @@
 //! run, and [`actions`] adds those that change nodes. [`unrepeatable`] says why a run has none.
 //! Before a request reaches a route, it passes [`access`] and the [`replay_gate`].
 
-pub mod access;
-pub mod acknowledged;
+pub(crate) mod access;
+pub(crate) mod acknowledged;
 pub(crate) mod actions;
-pub mod boot;
+pub(crate) mod boot;
 mod carried;
-pub mod clock;
+pub(crate) mod clock;
 mod connection_pool;
 pub(crate) mod core;
-pub mod descriptors;
-pub mod events;
+pub(crate) mod descriptors;
+pub(crate) mod events;
 pub(super) mod faults;
 pub(crate) mod holds;
 pub(crate) mod host;
 pub(crate) mod journal;
 pub(crate) mod keeping;
-pub mod loss_causes;
-pub mod net;
-pub mod observer;
-pub mod origin;
+pub(crate) mod loss_causes;
+pub(crate) mod net;
+pub(crate) mod observer;
+pub(crate) mod origin;
 pub(crate) mod peer_connection;
 pub(crate) mod probed_roles;
 pub(crate) mod process_control;
 pub(crate) mod replay_gate;
 pub(crate) mod requests;
-pub mod sockets;
+pub(crate) mod sockets;
 mod start_error;
 mod terms;
 pub(crate) mod time;
 pub(crate) mod unrepeatable;
 pub(crate) mod warnings;
 
-pub use boot::{BootError, ClusterOptions};
+pub(crate) use boot::BootError;
+pub use boot::ClusterOptions;
 pub use host::NodeHost;
 pub use observer::{StepObserver, StepRecord};
 pub(crate) use start_error::StartError;

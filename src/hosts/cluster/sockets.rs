@@ -33,11 +33,11 @@ static RESERVED_PORTS_REFUSE: LazyLock<bool> = LazyLock::new(|| {
 
 /// A port that is bound but does not listen. No other process can take it.
 #[derive(Debug)]
-pub struct ReservedPort(Socket);
+pub(crate) struct ReservedPort(Socket);
 
 impl ReservedPort {
     /// Reserves `address`. Port 0 stands for any free port.
-    pub fn new(address: SocketAddr) -> io::Result<ReservedPort> {
+    pub(crate) fn new(address: SocketAddr) -> io::Result<ReservedPort> {
         // Some versions of Linux remember that a port was bound with SO_REUSEADDR, and then let others bind it too.
         let socket = tcp_socket(address)?;
         match socket.bind(&address.into()) {
@@ -67,7 +67,7 @@ impl ReservedPort {
     }
 
     /// Reserves `address` again after its listener was closed.
-    pub async fn rebind(address: SocketAddr) -> io::Result<ReservedPort> {
+    pub(crate) async fn rebind(address: SocketAddr) -> io::Result<ReservedPort> {
         let deadline = tokio::time::Instant::now() + RELEASE_TIMEOUT;
         loop {
             match ReservedPort::new(address) {
@@ -94,7 +94,7 @@ impl ReservedPort {
         RESERVED_PORTS_REFUSE.then_some(self)
     }
 
-    pub fn address(&self) -> io::Result<SocketAddr> {
+    pub(crate) fn address(&self) -> io::Result<SocketAddr> {
         let address = self.0.local_addr()?;
         address
             .as_socket()
@@ -102,7 +102,7 @@ impl ReservedPort {
     }
 
     /// Accepts connections from now on.
-    pub fn listen(self) -> io::Result<TcpListener> {
+    pub(crate) fn listen(self) -> io::Result<TcpListener> {
         // No other process can take a port that listens. Connections in state TIME_WAIT must block neither this
         // listener nor the next one; accepted connections inherit the option.
         self.0.set_reuse_address(true)?;
@@ -155,7 +155,7 @@ fn has_listener(address: SocketAddr) -> bool {
 }
 
 /// Returns the process that holds `port`, such as `python3 (pid 812)`, if the system reveals it.
-pub fn owner(port: u16) -> Option<String> {
+pub(crate) fn owner(port: u16) -> Option<String> {
     crate::os::sockets::listener_of(port)
 }
 

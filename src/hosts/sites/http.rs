@@ -24,13 +24,14 @@ use crate::hosts::sites::node::{Node, role};
 use crate::hosts::sites::node_id;
 use crate::hosts::tasks::http::listing::{Listing, NodeFacts};
 use crate::hosts::tasks::http::{
-    INVALID_CONSISTENCY, access, body, client_faults, consistency, invalid_key_response, key,
+    INVALID_CONSISTENCY, access, body, client_faults, consistency, invalid_key_response,
     note_client, query, response, triggers,
 };
 use crate::model::recording::PortReport;
 use crate::model::wire::data::{
     Consistency, LOAD_HEADER, NotLeaderResponse, OBSERVER_HEADER, Redirection, WriteResponse,
 };
+use crate::model::wire::key;
 use crate::model::wire::siblings::{
     self, CONTEXT_HEADER, NO_COMPARE_AND_SET, NO_LINEARIZABLE_READS, SiblingsResponse,
 };

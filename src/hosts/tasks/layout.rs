@@ -10,7 +10,7 @@ use crate::replica::disk::files::{self, last_synced_entry};
 use crate::replica::disk::meta::{self, DataDirectory};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct ClusterLayout {
+pub(crate) struct ClusterLayout {
     /// The nodes to start, in order of their ids.
     pub nodes: Vec<NodeId>,
     /// The members when the cluster was new. The logs contain later changes.
@@ -55,7 +55,7 @@ impl ClusterLayout {
     }
 
     /// Reads the layout from `directory`. Returns `None` if it holds no disk, nor the mark of a lost one.
-    pub fn from_disk(directory: &Path) -> Result<Option<ClusterLayout>, DiskError> {
+    pub(crate) fn from_disk(directory: &Path) -> Result<Option<ClusterLayout>, DiskError> {
         let mut found = meta::scan_data_directory(directory)?;
         let was_here = |id: &NodeId| last_synced_entry(&directory.join(id.as_str())).is_some();
         let listed = found.node_list.iter().flat_map(|list| &list.nodes);
@@ -96,7 +96,7 @@ impl ClusterLayout {
     }
 
     /// Returns the nodes in the data directory if there are any, otherwise as many new nodes as requested.
-    pub fn from_options(options: &ClusterOptions) -> Result<ClusterLayout, BootError> {
+    pub(crate) fn from_options(options: &ClusterOptions) -> Result<ClusterLayout, BootError> {
         let on_disk = match &options.data_dir {
             Some(directory) => ClusterLayout::from_disk(directory)?,
             None => None,

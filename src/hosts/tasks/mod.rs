@@ -7,32 +7,32 @@
 //! `src/README.md` follows a PUT and a kill through these files.
 
 mod baseline;
-pub mod cluster;
+pub(crate) mod cluster;
 mod crash;
 mod directory;
 mod disk_writer;
 mod disks;
 mod entries;
 mod group_commit;
-pub mod http;
+pub(crate) mod http;
 mod keeping;
-pub mod layout;
+pub(crate) mod layout;
 mod lifecycle;
 mod membership;
 mod missing_rules;
-pub mod node_task;
+pub(crate) mod node_task;
 mod observers;
-pub mod pause;
+pub(crate) mod pause;
 mod peer_sender;
 mod pending;
 mod running_node;
-pub mod setup;
+pub(crate) mod setup;
 mod slot;
 pub(crate) mod task_host;
 mod task_input;
 mod time;
-pub mod transport;
-pub mod view;
+pub(crate) mod transport;
+pub(crate) mod view;
 
 pub use cluster::Cluster;
 pub use node_task::RunningNode;

@@ -19,7 +19,7 @@ const HEAD_START: Duration = Duration::from_millis(10);
 
 /// Blocks futures while it is paused. Clones are the same gate.
 #[derive(Debug, Clone, Default)]
-pub struct PauseGate(Arc<GateState>);
+pub(crate) struct PauseGate(Arc<GateState>);
 
 #[derive(Debug, Default)]
 struct GateState {

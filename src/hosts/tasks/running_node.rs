@@ -72,12 +72,12 @@ impl RunningNode {
 
     /// Makes a node vote whose disk was lost. Completes once the node's view shows this, and returns whether its disk
     /// has stored it. `members` are the latest that any node knows.
-    pub fn force_voter(&self, members: Arc<Members>) -> impl Future<Output = bool> + use<> {
+    pub(crate) fn force_voter(&self, members: Arc<Members>) -> impl Future<Output = bool> + use<> {
         self.force(Input::ForceVoter { members })
     }
 
     /// Replaces the members without a majority. Completes like [`RunningNode::force_voter`].
-    pub fn force_members(&self, members: Members) -> impl Future<Output = bool> + use<> {
+    pub(crate) fn force_members(&self, members: Members) -> impl Future<Output = bool> + use<> {
         self.force(Input::ForceMembers { members })
     }
 
@@ -91,7 +91,7 @@ impl RunningNode {
         }
     }
 
-    pub fn change_members(
+    pub(crate) fn change_members(
         &self,
         caller: Caller,
         change: MemberChange,
@@ -104,7 +104,7 @@ impl RunningNode {
     }
 
     /// Confirms that this node leads: a majority has to answer it first (§6.4 of the Raft dissertation).
-    pub fn confirm_leadership(&self) -> impl Future<Output = Reply> + use<> {
+    pub(crate) fn confirm_leadership(&self) -> impl Future<Output = Reply> + use<> {
         ask(self.inbox(), |reply_to| TaskInput::Read {
             operation: None,
             shown: None,

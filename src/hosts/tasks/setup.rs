@@ -18,11 +18,11 @@ use crate::model::recording::Recorder;
 use crate::replica::disk::Disk;
 
 /// Receives events; must not block.
-pub type EventSink = Arc<dyn Fn(&NodeId, Event) + Send + Sync>;
+pub(crate) type EventSink = Arc<dyn Fn(&NodeId, Event) + Send + Sync>;
 
 /// The base URL of each node, such as `http://127.0.0.1:4002`. Shared, because each of a thousand nodes would otherwise
 /// hold a thousand URLs, and because members are added and removed.
-pub type PeerUrls = Arc<RwLock<BTreeMap<NodeId, String>>>;
+pub(crate) type PeerUrls = Arc<RwLock<BTreeMap<NodeId, String>>>;
 
 /// The environment of a node. All nodes of a process share it, except `clock` and `pause`. Cheap to clone.
 #[derive(Clone)]

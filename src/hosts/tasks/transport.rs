@@ -34,7 +34,7 @@ const MIN_BULK_TIMEOUT: Duration = Duration::from_secs(1);
 /// … and at most, after it has doubled several times.
 const MAX_BULK_TIMEOUT: Duration = Duration::from_secs(300);
 
-pub struct Transport {
+pub(crate) struct Transport {
     context: Arc<SenderContext>,
     /// The configured base URLs.
     peers: PeerUrls,
@@ -196,7 +196,7 @@ impl Transport {
     }
 
     /// Sends `message`, or drops it if the queue is full.
-    pub fn send(&mut self, to: &NodeId, message: Message) {
+    pub(crate) fn send(&mut self, to: &NodeId, message: Message) {
         // Without a URL, the message is lost. Ask for the URL, so that the protocol's next attempt arrives.
         let Some(url) = self.url(to) else {
             return self.identify(to);
@@ -320,7 +320,7 @@ impl Transport {
     }
 
     /// Records that the peer at `address` has this id.
-    pub fn set_peer_id(&mut self, address: &NodeId, id: &NodeId) {
+    pub(crate) fn set_peer_id(&mut self, address: &NodeId, id: &NodeId) {
         // The existing senders use the address as the name of the peer.
         self.senders.remove(address);
         self.unidentified.remove(address);
@@ -332,7 +332,7 @@ impl Transport {
 }
 
 /// Returns `host:port` of a base URL.
-pub fn authority(url: &str) -> &str {
+pub(crate) fn authority(url: &str) -> &str {
     url.strip_prefix("http://")
         .unwrap_or(url)
         .trim_end_matches('/')

@@ -117,7 +117,7 @@ impl SharedView {
     }
 
     /// Publishes the state of `node`.
-    pub fn publish(&self, node: &Node, now: Time, syncs: u64) {
+    pub(crate) fn publish(&self, node: &Node, now: Time, syncs: u64) {
         let mut view = self.0.write().unwrap_or_else(PoisonError::into_inner);
         view.follow_store(node);
         (view.status, view.at, view.store_epoch) = (node.status(now), now, node.store_epoch());
@@ -136,7 +136,7 @@ impl SharedView {
     }
 
     /// Publishes that the disk of the node failed. The node then neither leads nor follows.
-    pub fn set_disk_error(&self, why: String) {
+    pub(crate) fn set_disk_error(&self, why: String) {
         let mut view = self.0.write().unwrap_or_else(PoisonError::into_inner);
         view.clear_leader();
         view.disk_error = Some(why);
@@ -144,7 +144,7 @@ impl SharedView {
 
     /// Publishes that the node does not lead, if the view says that it does. The next [`SharedView::publish`] shows its
     /// real state again.
-    pub fn stop_leading(&self) {
+    pub(crate) fn stop_leading(&self) {
         if self.read(|view| view.status.role == Role::Leader) {
             let mut view = self.0.write().unwrap_or_else(PoisonError::into_inner);
             view.clear_leader();

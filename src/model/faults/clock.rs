@@ -11,7 +11,7 @@ const TRUE: u64 = 1_000_000;
 
 /// Translates true time into the time that a node sees.
 #[derive(Debug, Clone, Copy)]
-pub struct Clock {
+pub(crate) struct Clock {
     /// The node's time at `at`.
     shown: Nanos,
     /// True time of the last change of `rate`.
@@ -22,7 +22,7 @@ pub struct Clock {
 
 impl Clock {
     /// Returns a clock that shows true time.
-    pub fn true_from(at: Nanos) -> Clock {
+    pub(crate) fn true_from(at: Nanos) -> Clock {
         Clock {
             shown: at,
             at,
@@ -31,7 +31,7 @@ impl Clock {
     }
 
     /// Returns the node's time at the true time `at`.
-    pub fn shows(&self, at: Nanos) -> Nanos {
+    pub(crate) fn shows(&self, at: Nanos) -> Nanos {
         let passed = at.saturating_sub(self.at);
         match self.rate {
             TRUE => self.shown + passed,
@@ -40,12 +40,12 @@ impl Clock {
     }
 
     /// Returns the node's time at the true time `at`, as [`Time`].
-    pub fn time(&self, at: Nanos) -> Time {
+    pub(crate) fn time(&self, at: Nanos) -> Time {
         Time::after_nanos(self.shows(at))
     }
 
     /// Returns the first true time at which the clock shows `time` or more.
-    pub fn when_shows(&self, time: Time) -> Nanos {
+    pub(crate) fn when_shows(&self, time: Time) -> Nanos {
         let ahead = time.elapsed_nanos().saturating_sub(self.shown);
         match self.rate {
             TRUE => self.at + ahead,
@@ -57,7 +57,7 @@ impl Clock {
     }
 
     /// Changes the speed from `now` on; `rate` is in millionths.
-    pub fn set_rate(&mut self, now: Nanos, rate: u32) {
+    pub(crate) fn set_rate(&mut self, now: Nanos, rate: u32) {
         *self = Clock {
             shown: self.shows(now),
             at: now,
@@ -65,7 +65,7 @@ impl Clock {
         };
     }
 
-    pub fn jump(&mut self, by: Nanos) {
+    pub(crate) fn jump(&mut self, by: Nanos) {
         self.shown += by;
     }
 }

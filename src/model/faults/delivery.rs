@@ -16,7 +16,7 @@ use crate::replica::protocol::MessageKind;
 
 /// Whether this build ignores faults on live nodes: messages, clocks, pauses and disks in memory. Benchmarks use such a
 /// build to measure what the checks for faults cost.
-pub const UNBREAKABLE: bool = cfg!(feature = "unbreakable");
+pub(crate) const UNBREAKABLE: bool = cfg!(feature = "unbreakable");
 
 /// What happens to one message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,7 +36,7 @@ pub enum Delivery {
 
 impl Delivery {
     /// The delivery without any fault.
-    pub const IMMEDIATE: Delivery = Delivery::Deliver {
+    pub(crate) const IMMEDIATE: Delivery = Delivery::Deliver {
         delay: Duration::ZERO,
         duplicate_after: None,
     };
@@ -106,7 +106,7 @@ impl MessageClass {
 
 /// The properties of a message that faults depend on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct MessageMeta {
+pub(crate) struct MessageMeta {
     pub traffic: MessageClass,
     pub bytes: usize,
     /// When the message is sent.
@@ -192,7 +192,13 @@ impl<N: PartialEq + Clone> DeliveryRules<N> {
     /// Returns how long a message waits until it and the messages before it have passed the links with limited
     /// bandwidth. Called once for each message, when it is sent; the sender waits that long before it sends the next
     /// one.
-    pub fn bandwidth_delay(&self, from: &N, to: &N, topic: Topic, meta: MessageMeta) -> Duration {
+    pub(crate) fn bandwidth_delay(
+        &self,
+        from: &N,
+        to: &N,
+        topic: Topic,
+        meta: MessageMeta,
+    ) -> Duration {
         let limited = self.rules.iter().filter(|rule| rule.has_bandwidth_limit());
         limited
             .filter(|rule| rule.applies_to(from, to, topic))
@@ -256,7 +262,7 @@ impl<N: PartialEq + Clone> DeliveryRules<N> {
         self.rules.iter().any(|rule| rule.is_on(from, to))
     }
 
-    pub fn has_bandwidth_limit(&self, from: &N, to: &N) -> bool {
+    pub(crate) fn has_bandwidth_limit(&self, from: &N, to: &N) -> bool {
         let mut rules = self.rules.iter();
         rules.any(|rule| rule.has_bandwidth_limit() && rule.is_on(from, to))
     }
@@ -277,7 +283,7 @@ impl<N: PartialEq + Clone> DeliveryRules<N> {
     }
 
     /// Injects a fault whose random stream starts with `seed`.
-    pub fn inject_seeded(
+    pub(crate) fn inject_seeded(
         &mut self,
         number: u32,
         seed: u64,
@@ -304,7 +310,7 @@ impl<N: PartialEq + Clone> DeliveryRules<N> {
     }
 
     /// Exempts one link from the fault `number`. Returns whether the fault affected it.
-    pub fn exempt_link(&mut self, number: u32, from: &N, to: &N) -> bool {
+    pub(crate) fn exempt_link(&mut self, number: u32, from: &N, to: &N) -> bool {
         let affects = |rule: &Rule<N>| rule.number == number && rule.is_on(from, to);
         let rules = std::mem::take(&mut self.rules);
         let before = rules.len();
@@ -326,7 +332,7 @@ impl<N: PartialEq + Clone> DeliveryRules<N> {
     }
 
     /// Whether all messages from `from` to `to` are lost.
-    pub fn is_cut(&self, from: &N, to: &N) -> bool {
+    pub(crate) fn is_cut(&self, from: &N, to: &N) -> bool {
         let cuts = |rule: &Rule<N>| rule.is_on(from, to) && rule.cuts();
         self.rules.iter().any(cuts)
     }

@@ -260,14 +260,14 @@ fn join_bridge_half(links: &mut BTreeSet<Link>, node: &NodeId, all: &[NodeId]) {
 }
 
 /// Returns the nodes at the ends of `links`, in order.
-pub fn endpoints(links: &[Link]) -> Vec<NodeId> {
+pub(crate) fn endpoints(links: &[Link]) -> Vec<NodeId> {
     let ends = links.iter().flat_map(|link| [&link.from, &link.to]);
     let ends: BTreeSet<NodeId> = ends.cloned().collect();
     ends.into_iter().collect()
 }
 
 /// Lists the links of `blocks`, each once, without links from a node to itself.
-pub fn list_links(blocks: &[BlockedLinks<NodeId>]) -> BTreeSet<Link> {
+pub(crate) fn list_links(blocks: &[BlockedLinks<NodeId>]) -> BTreeSet<Link> {
     let mut links = BTreeSet::new();
     for (from, to) in blocks {
         for from in from {
@@ -356,15 +356,15 @@ impl Fault {
     }
 
     /// Returns the ids of the target nodes of a resolved fault; none if it affects links between nodes.
-    pub fn node_ids(&self) -> Vec<NodeId> {
+    pub(crate) fn node_ids(&self) -> Vec<NodeId> {
         self.nodes().map(ids).unwrap_or_default()
     }
 
-    pub fn nodes_mut(&mut self) -> Option<&mut Vec<Target>> {
+    pub(crate) fn nodes_mut(&mut self) -> Option<&mut Vec<Target>> {
         nodes_of!(self)
     }
 
-    pub fn targets_mut(&mut self) -> Vec<&mut Target> {
+    pub(crate) fn targets_mut(&mut self) -> Vec<&mut Target> {
         match self {
             Fault::Links { from, to, .. } => from.iter_mut().chain(to).collect(),
             Fault::Partition { groups, .. } => groups.iter_mut().flatten().collect(),
@@ -376,7 +376,7 @@ impl Fault {
     }
 
     /// Returns each node of a resolved fault, with the fault for this node only.
-    pub fn split_by_node(mut self) -> Vec<(NodeId, Fault)> {
+    pub(crate) fn split_by_node(mut self) -> Vec<(NodeId, Fault)> {
         let nodes = self.nodes_mut().map(std::mem::take).unwrap_or_default();
         let alone = |node: NodeId| {
             let mut fault = self.clone();
@@ -445,12 +445,12 @@ impl Fault {
     }
 
     /// Whether the fault affects links between nodes, and not single nodes or their links to clients.
-    pub fn affects_links(&self) -> bool {
+    pub(crate) fn affects_links(&self) -> bool {
         self.nodes().is_none() || matches!(self, Fault::Isolate { .. })
     }
 
     /// Whether the fault also affects nodes that join later. A link fault does if an end of its links is `all`.
-    pub fn applies_to_new_nodes(&self) -> bool {
+    pub(crate) fn applies_to_new_nodes(&self) -> bool {
         match self {
             Fault::Links { .. } => self.has_open_end(),
             Fault::Partition { .. }
@@ -463,7 +463,7 @@ impl Fault {
     }
 
     /// Names every node of the cluster `all` in a group, and removes nodes that no longer exist.
-    pub fn with_all_groups(&self, all: &[NodeId]) -> Fault {
+    pub(crate) fn with_all_groups(&self, all: &[NodeId]) -> Fault {
         match self {
             Fault::Partition { groups, one_way } => Fault::Partition {
                 groups: all_groups(groups, all),
@@ -532,7 +532,7 @@ impl Fault {
 
     /// Updates the affected `links` after the nodes changed from `before` to `now`. New nodes are affected as the shape
     /// of the fault says, links of removed nodes disappear, and exempted links stay exempt.
-    pub fn links_after_change(
+    pub(crate) fn links_after_change(
         &self,
         links: &[Link],
         before: &[NodeId],

@@ -9,7 +9,7 @@ use crate::model::faults::{
 };
 
 /// Returns the first part of a fault's name, such as `cut` in `cut-1`.
-pub fn name_prefix(fault: &Fault) -> &'static str {
+pub(crate) fn name_prefix(fault: &Fault) -> &'static str {
     match fault {
         Fault::Links { fault, .. } => link_name_prefix(fault),
         Fault::Partition { .. } | Fault::Split { .. } => "partition",
@@ -48,7 +48,7 @@ fn link_name_prefix(fault: &LinkFault) -> &'static str {
 pub(crate) const MAX_BANDWIDTH: u64 = 1 << 40;
 
 /// Describes the effect of a fault whose targets are resolved. `total` is the number of nodes in the cluster.
-pub fn describe(fault: &Fault, total: usize) -> String {
+pub(crate) fn describe(fault: &Fault, total: usize) -> String {
     description::describe(Lang::En, fault, total)
 }
 
@@ -61,7 +61,7 @@ fn spares_heartbeats(only: &[MessageSelector]) -> bool {
 }
 
 /// Describes the usual effect of this kind of fault. It ignores modes, roles and timers, so a cluster does not print it.
-pub fn expected_effect(fault: &Fault) -> &'static str {
+pub(crate) fn expected_effect(fault: &Fault) -> &'static str {
     match fault {
         Fault::Links { only, .. } if is_only(only, MessageClass::Votes) => {
             "nothing while there is a leader; without one, elections take longer or fail"
@@ -252,7 +252,7 @@ pub(crate) fn expected_engine_effect(
 }
 
 /// Returns the command that heals the fault; empty if it cannot be healed.
-pub fn heal_command(cluster: Option<&str>, fault: &Fault, name: &str) -> String {
+pub(crate) fn heal_command(cluster: Option<&str>, fault: &Fault, name: &str) -> String {
     let command = match fault {
         Fault::Kill { nodes, .. } | Fault::CorruptTail { nodes } => {
             CommandLine::new("revive").operands(nodes)
@@ -270,7 +270,7 @@ pub fn heal_command(cluster: Option<&str>, fault: &Fault, name: &str) -> String 
 }
 
 /// Parses a bandwidth such as `64KiB/s` into bytes per second. An error says how to write one.
-pub fn parse_bandwidth(text: &str) -> Result<u64, String> {
+pub(crate) fn parse_bandwidth(text: &str) -> Result<u64, String> {
     let size = text.strip_suffix("/s").unwrap_or(text).trim();
     let units = [
         ("GiB", 1 << 30),

@@ -8,7 +8,10 @@ pub(super) mod millis {
 
     const ONE_DAY_MS: f64 = 86_400_000.0;
 
-    pub fn serialize<S: Serializer>(time: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<S: Serializer>(
+        time: &Duration,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
         let micros = time.as_micros() as u64;
         match micros % 1000 {
             0 => serializer.serialize_u64(micros / 1000),
@@ -16,7 +19,9 @@ pub(super) mod millis {
         }
     }
 
-    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Duration, D::Error> {
         let millis = f64::deserialize(deserializer)?;
         match (0.0..=ONE_DAY_MS).contains(&millis) {
             true => Ok(Duration::from_micros((millis * 1000.0).round() as u64)),
@@ -34,7 +39,7 @@ pub(super) mod optional_millis {
 
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-    pub fn serialize<S: Serializer>(
+    pub(crate) fn serialize<S: Serializer>(
         time: &Option<Duration>,
         serializer: S,
     ) -> Result<S::Ok, S::Error> {
@@ -42,7 +47,7 @@ pub(super) mod optional_millis {
         millis.serialize(serializer)
     }
 
-    pub fn deserialize<'de, D: Deserializer<'de>>(
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
         deserializer: D,
     ) -> Result<Option<Duration>, D::Error> {
         let millis = Option::<NonZeroU32>::deserialize(deserializer)?;
@@ -56,14 +61,19 @@ pub(super) mod percent {
 
     use crate::model::faults::Permille;
 
-    pub fn serialize<S: Serializer>(chance: &Permille, serializer: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<S: Serializer>(
+        chance: &Permille,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
         match chance % 10 {
             0 => serializer.serialize_u16(chance / 10),
             _ => serializer.serialize_f64(f64::from(*chance) / 10.0),
         }
     }
 
-    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Permille, D::Error> {
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Permille, D::Error> {
         let percent = f64::deserialize(deserializer)?;
         match (0.0..=100.0).contains(&percent) {
             true => Ok((percent * 10.0).round() as Permille),

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::model::faults::json;
 
 /// A probability in thousandths.
-pub type Permille = u16;
+pub(crate) type Permille = u16;
 
 /// What a fault does to messages. Fields without an effect are left out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -4,25 +4,28 @@
 //! Live clusters (`hosts::cluster::faults`) and the simulator (`sim::nemesis`) turn faults of links into [`DeliveryRules`],
 //! which decide what happens to each message.
 
-pub mod clock;
+pub(crate) mod clock;
 mod delivery;
 pub(crate) mod description;
 mod fault;
-pub mod fault_text;
+pub(crate) mod fault_text;
 mod json;
 mod link_fault;
 mod message_name;
-pub mod partitions;
+pub(crate) mod partitions;
 pub(crate) mod prediction;
 pub(crate) mod selector;
-pub mod target;
+pub(crate) mod target;
 
 pub use delivery::Topic;
-pub use delivery::{Delivery, DeliveryRules, DiskDamage, MessageClass, MessageMeta, UNBREAKABLE};
-pub use fault::{Direction, Fault, Link, endpoints, list_links};
+pub use delivery::{Delivery, DeliveryRules, DiskDamage, MessageClass};
+pub(crate) use delivery::{MessageMeta, UNBREAKABLE};
+pub use fault::{Direction, Fault};
+pub(crate) use fault::{Link, endpoints, list_links};
 pub(crate) use link_fault::Cargo;
-pub use link_fault::{Hold, LinkFault, Permille};
+pub use link_fault::LinkFault;
+pub(crate) use link_fault::{Hold, Permille};
 pub(crate) use message_name::MessageName;
-pub use selector::MessageSelector;
+pub(crate) use selector::MessageSelector;
 
 pub(crate) use fault::{of_links, of_nodes};

@@ -1,10 +1,10 @@
 //! Which links a partition blocks, for each shape of partition.
 
 /// No message from a node of the first list reaches a node of the second.
-pub type BlockedLinks<N> = (Vec<N>, Vec<N>);
+pub(crate) type BlockedLinks<N> = (Vec<N>, Vec<N>);
 
 /// Separates the groups from each other. With `one_way`, only messages from a group to later groups are lost.
-pub fn partition_groups<N: Clone>(groups: &[Vec<N>], one_way: bool) -> Vec<BlockedLinks<N>> {
+pub(crate) fn partition_groups<N: Clone>(groups: &[Vec<N>], one_way: bool) -> Vec<BlockedLinks<N>> {
     let mut blocks = Vec::new();
     for (position, group) in groups.iter().enumerate() {
         let later: Vec<N> = groups[position + 1..].concat();
@@ -19,7 +19,10 @@ pub fn partition_groups<N: Clone>(groups: &[Vec<N>], one_way: bool) -> Vec<Block
 }
 
 /// Separates two halves that both hear `bridge`, and that `bridge` hears.
-pub fn partition_with_bridge<N: Clone + PartialEq>(all: &[N], bridge: &N) -> Vec<BlockedLinks<N>> {
+pub(crate) fn partition_with_bridge<N: Clone + PartialEq>(
+    all: &[N],
+    bridge: &N,
+) -> Vec<BlockedLinks<N>> {
     let others: Vec<N> = all.iter().filter(|n| *n != bridge).cloned().collect();
     let (one, other) = others.split_at(others.len() / 2);
     partition_groups(&[one.to_vec(), other.to_vec()], false)
@@ -27,7 +30,7 @@ pub fn partition_with_bridge<N: Clone + PartialEq>(all: &[N], bridge: &N) -> Vec
 
 /// Arranges the nodes in a ring where each hears only its nearest neighbours, as many as form a majority with it.
 /// Returns `None` if those would be all nodes, as with fewer than four.
-pub fn ring<N: Clone>(all: &[N]) -> Option<Vec<BlockedLinks<N>>> {
+pub(crate) fn ring<N: Clone>(all: &[N]) -> Option<Vec<BlockedLinks<N>>> {
     let n = all.len();
     let majority = n / 2 + 1;
     let reach = (majority - 1).div_ceil(2);

@@ -31,7 +31,7 @@ pub enum Target {
 }
 
 impl Target {
-    pub const ROLES: [Target; 6] = [
+    pub(crate) const ROLES: [Target; 6] = [
         Target::Leader,
         Target::Follower,
         Target::Random,
@@ -66,7 +66,7 @@ impl Target {
     }
 
     /// Whether the target selects several nodes.
-    pub fn is_group(&self) -> bool {
+    pub(crate) fn is_group(&self) -> bool {
         matches!(self, Target::Minority | Target::Majority | Target::All)
     }
 
@@ -119,7 +119,7 @@ pub(crate) fn unlike_roles(name: &str) -> String {
 }
 
 /// Parses a list such as `node-1,leader`.
-pub fn parse_targets(text: &str) -> Result<Vec<Target>, InvalidNodeId> {
+pub(crate) fn parse_targets(text: &str) -> Result<Vec<Target>, InvalidNodeId> {
     let names = text.split(',').map(str::trim);
     names
         .filter(|name| !name.is_empty())
@@ -128,13 +128,13 @@ pub fn parse_targets(text: &str) -> Result<Vec<Target>, InvalidNodeId> {
 }
 
 /// Returns the names with `separator` between them.
-pub fn join(targets: &[Target], separator: &str) -> String {
+pub(crate) fn join(targets: &[Target], separator: &str) -> String {
     let names: Vec<&str> = targets.iter().map(Target::as_str).collect();
     names.join(separator)
 }
 
 /// Returns these nodes as targets.
-pub fn targets(nodes: &[NodeId]) -> Vec<Target> {
+pub(crate) fn targets(nodes: &[NodeId]) -> Vec<Target> {
     nodes.iter().cloned().map(Target::Node).collect()
 }
 
@@ -167,7 +167,7 @@ fn invalid(why: &str) -> TargetError {
 
 /// Resolves the targets of one request. A node that was chosen once is not chosen again for a random role.
 #[derive(Debug, Clone)]
-pub struct Resolver {
+pub(crate) struct Resolver {
     all: Vec<NodeId>,
     /// The services of a Compose project that are no nodes. Only their names select them.
     beside: Vec<NodeId>,
@@ -183,7 +183,7 @@ pub struct Resolver {
 
 impl Resolver {
     /// Both lists are in the order of the ids.
-    pub fn new(
+    pub(crate) fn new(
         all: Vec<NodeId>,
         running: Vec<NodeId>,
         leader: Option<NodeId>,
@@ -205,7 +205,7 @@ impl Resolver {
     }
 
     /// Resolves a target that selects one node.
-    pub fn node(mut self, target: &Target) -> Result<NodeId, TargetError> {
+    pub(crate) fn node(mut self, target: &Target) -> Result<NodeId, TargetError> {
         match <[NodeId; 1]>::try_from(self.resolve(target)?) {
             Ok([node]) => Ok(node),
             Err(_) => Err(TargetError::NoMatch(format!(
@@ -215,7 +215,7 @@ impl Resolver {
     }
 
     /// Resolves `targets`. Returns each node once, in order.
-    pub fn nodes(&mut self, targets: &[Target]) -> Result<Vec<NodeId>, TargetError> {
+    pub(crate) fn nodes(&mut self, targets: &[Target]) -> Result<Vec<NodeId>, TargetError> {
         self.choose_fixed(targets)?;
         let mut nodes = Vec::new();
         for target in targets {
@@ -227,7 +227,10 @@ impl Resolver {
     }
 
     /// Returns the fault with node names in place of roles, and the nodes of each role.
-    pub fn fault(mut self, mut fault: Fault) -> Result<(Fault, Vec<ResolvedRole>), TargetError> {
+    pub(crate) fn fault(
+        mut self,
+        mut fault: Fault,
+    ) -> Result<(Fault, Vec<ResolvedRole>), TargetError> {
         match &mut fault {
             Fault::Links { from, to, .. } => {
                 self.choose_fixed(to)?;

@@ -14,11 +14,11 @@ use crate::model::wire::store::Promise;
 
 /// The process that reads at the leader after all faults. Those that read at single nodes have higher numbers, clients
 /// have lower ones.
-pub const FINAL_READER: usize = 1_000_000;
+pub(crate) const FINAL_READER: usize = 1_000_000;
 
 /// What a history must satisfy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Requirement {
+pub(crate) enum Requirement {
     /// Only that every value that was read was written.
     Nothing,
     /// Writes and the strongest reads are linearizable.
@@ -30,7 +30,7 @@ pub enum Requirement {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum HistoryVerdict {
+pub(crate) enum HistoryVerdict {
     Kept,
     Broken(HistoryViolation),
     /// The budget was too small, or the history does not contain enough.
@@ -39,7 +39,7 @@ pub enum HistoryVerdict {
 
 /// A requirement that a history does not satisfy.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HistoryViolation {
+pub(crate) struct HistoryViolation {
     pub invariant: &'static str,
     /// How it is violated.
     pub what: String,
@@ -69,7 +69,7 @@ impl Mode {
 
 impl Expect {
     /// Returns what the clients of a cluster in `mode` must have seen.
-    pub fn requirement(self, mode: Mode) -> Requirement {
+    pub(crate) fn requirement(self, mode: Mode) -> Requirement {
         self.requirement_under(&mode.promise(false))
     }
 
@@ -88,7 +88,7 @@ impl Expect {
     }
 
     /// Whether an acknowledged write may be missing at the end if its loss was reported.
-    pub fn may_lose(self, mode: Mode, has_lost_disks: bool) -> bool {
+    pub(crate) fn may_lose(self, mode: Mode, has_lost_disks: bool) -> bool {
         self.may_lose_under(&mode.promise(has_lost_disks))
     }
 
@@ -99,7 +99,7 @@ impl Expect {
 
 /// Checks what clients saw. `strongest` contains writes and the strongest reads, `history` all operations. `until`
 /// limits the checks that do not count steps.
-pub fn check_history(
+pub(crate) fn check_history(
     requirement: Requirement,
     strongest: &History,
     history: &History,

@@ -1,7 +1,7 @@
 //! Plans. A plan fixes everything that happens to a cluster, and when. Simulating a plan twice gives the same trace.
 
 pub(crate) mod client;
-pub mod history_check;
+pub(crate) mod history_check;
 mod old_steps;
 pub(crate) mod tested_reads;
 
@@ -22,7 +22,7 @@ pub(crate) const MAX_NODES: usize = 12;
 pub(crate) const PROCESS_STEP: usize = 1000;
 
 /// A time or a duration, in microseconds.
-pub type Micros = u64;
+pub(crate) type Micros = u64;
 
 /// A node: index 0 is `node-1`.
 pub type NodeIndex = u8;
@@ -32,12 +32,12 @@ pub fn node_id(index: NodeIndex) -> NodeId {
 }
 
 /// Returns the index of a node in virtual time.
-pub fn node_index(node: &NodeId) -> Option<NodeIndex> {
+pub(crate) fn node_index(node: &NodeId) -> Option<NodeIndex> {
     NodeIndex::try_from(node.number()?.checked_sub(1)?).ok()
 }
 
 /// Returns the indexes of resolved targets.
-pub fn node_indexes(targets: &[Target]) -> Vec<NodeIndex> {
+pub(crate) fn node_indexes(targets: &[Target]) -> Vec<NodeIndex> {
     let nodes = targets.iter().filter_map(Target::node);
     nodes.filter_map(node_index).collect()
 }
@@ -312,7 +312,7 @@ pub enum ReadConsistency {
 
 impl ReadConsistency {
     /// Whether the mode offers no stronger read.
-    pub fn is_strongest(self, is_linearizable: bool) -> bool {
+    pub(crate) fn is_strongest(self, is_linearizable: bool) -> bool {
         match self {
             ReadConsistency::Linearizable(_) => true,
             ReadConsistency::Leader => !is_linearizable,
@@ -379,7 +379,7 @@ impl FaultKind {
 }
 
 /// How much of a kind of fault a run has, in 1,000: 0 none, 1,000 as much as possible.
-pub type Intensity = Permille;
+pub(crate) type Intensity = Permille;
 
 /// What a run must satisfy, besides the invariants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum, Serialize, Deserialize)]
@@ -411,18 +411,18 @@ type Request = (AdminOperation, Option<Target>);
 
 /// Collects the steps of a plan in any order.
 #[derive(Debug, Default)]
-pub struct Schedule {
+pub(crate) struct Schedule {
     steps: Vec<TimedStep>,
     faults: u32,
 }
 
 impl Schedule {
-    pub fn at(&mut self, at: Micros, step: PlanStep) {
+    pub(crate) fn at(&mut self, at: Micros, step: PlanStep) {
         self.steps.push(TimedStep { at, step });
     }
 
     /// `seed` decides which node a role selects.
-    pub fn operate(&mut self, at: Micros, (operation, target): Request, seed: u64) {
+    pub(crate) fn operate(&mut self, at: Micros, (operation, target): Request, seed: u64) {
         let step = PlanStep::Operate {
             operation,
             target,
@@ -432,7 +432,7 @@ impl Schedule {
     }
 
     /// Injects a fault for a while. Faults are numbered from 1. `seed` decides which nodes roles select.
-    pub fn inject(&mut self, fault: Fault, seed: u64, from: Micros, until: Micros) {
+    pub(crate) fn inject(&mut self, fault: Fault, seed: u64, from: Micros, until: Micros) {
         self.faults += 1;
         let number = self.faults;
         let step = PlanStep::Fault {
@@ -445,7 +445,7 @@ impl Schedule {
     }
 
     /// Returns all steps and `more`, sorted by time. Steps at the same time keep the order in which they were added.
-    pub fn in_order(mut self, more: Vec<TimedStep>) -> Vec<TimedStep> {
+    pub(crate) fn in_order(mut self, more: Vec<TimedStep>) -> Vec<TimedStep> {
         self.steps.extend(more);
         self.steps.sort_by_key(|step| step.at);
         self.steps
@@ -476,7 +476,7 @@ type Validation = Result<(), String>;
 
 impl Plan {
     /// Names the mode with the rules that it lacks.
-    pub fn describe_mode(&self) -> String {
+    pub(crate) fn describe_mode(&self) -> String {
         self.raft_options.missing_rules.describe_mode(self.mode)
     }
 
@@ -491,7 +491,7 @@ impl Plan {
     }
 
     /// Returns an error if the plan cannot be run: it names something that does not exist, or a value is out of range.
-    pub fn validate(&self) -> Result<(), String> {
+    pub(crate) fn validate(&self) -> Result<(), String> {
         let missing = self.raft_options.missing_rules;
         if !missing.is_empty() && !self.mode.is_linearizable() {
             return Err(format!("{} cannot run without {missing}", self.mode));

@@ -45,7 +45,7 @@ impl Recorder {
         }
     }
 
-    pub fn add_writes(&self, node: &NodeId, counts: WriteCounts) {
+    pub(crate) fn add_writes(&self, node: &NodeId, counts: WriteCounts) {
         self.0.recording.lock().add_writes(self.now(), node, counts);
     }
 
@@ -87,13 +87,13 @@ impl Recorder {
 
 impl Recording {
     /// Adds a message of a simulated run, which is read only at its end.
-    pub fn add_message(&mut self, message: RecordedMessage) {
+    pub(crate) fn add_message(&mut self, message: RecordedMessage) {
         let at = self.tape.last();
         self.messages
             .add(at, vec![AnyMessage::BuiltIn(message)], self.limit / 4);
     }
 
-    pub fn add_writes(&mut self, at: Time, node: &NodeId, counts: WriteCounts) {
+    pub(crate) fn add_writes(&mut self, at: Time, node: &NodeId, counts: WriteCounts) {
         self.add_record(at, &NewContent::Writes { node, counts });
     }
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 use crate::base::sync::Mutex;
 
 /// The interval between two collections of what waits in the inboxes.
-pub const COLLECTION_INTERVAL: Duration = Duration::from_millis(100);
+pub(crate) const COLLECTION_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The most items that wait in an inbox. With [`COLLECTION_INTERVAL`], this limits how many are recorded in a second.
 const MAX_WAITING: usize = 500;

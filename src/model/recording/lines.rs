@@ -26,7 +26,7 @@ pub(super) const FORMAT: u32 = 1;
 /// The first line of a recording.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Header {
+pub(crate) struct Header {
     pub format: u32,
     pub cluster: ClusterInfo,
     /// The time 0 of the recording, in milliseconds since 1970. 0: the time is virtual.

@@ -13,7 +13,7 @@ use crate::replica::protocol::Message;
 
 impl Recorder {
     /// Takes a message that a node sends now, unless there are too many. `is_lost`: it will not arrive.
-    pub fn begin_message(
+    pub(crate) fn begin_message(
         &self,
         from: &NodeId,
         to: &NodeId,
@@ -38,7 +38,7 @@ impl Recorder {
 
 /// A message that was sent and will be recorded once it is known what became of it.
 #[derive(Debug, Clone)]
-pub struct MessageInFlight {
+pub(crate) struct MessageInFlight {
     recorder: Recorder,
     sent: Arc<SentMessage>,
     is_copy: bool,
@@ -48,7 +48,7 @@ pub struct MessageInFlight {
 
 impl MessageInFlight {
     /// Returns a duplicate that the network makes.
-    pub fn duplicate(&self) -> MessageInFlight {
+    pub(crate) fn duplicate(&self) -> MessageInFlight {
         MessageInFlight {
             recorder: self.recorder.clone(),
             sent: Arc::new(self.sent.duplicate()),
@@ -89,11 +89,6 @@ impl MessageInFlight {
     /// Records what became of the message at its arrival, or now.
     pub(crate) fn finish(&self, status: DeliveryStatus) {
         self.hand_over(self.arrive().time(), status);
-    }
-
-    /// Records what became of the message, and when it arrived or would have.
-    pub fn end(&self, arrives: Instant, status: DeliveryStatus) {
-        self.hand_over(self.recorder.time(arrives), status);
     }
 
     fn hand_over(&self, arrives: Time, status: DeliveryStatus) {

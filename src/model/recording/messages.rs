@@ -71,7 +71,7 @@ impl Item for AnyMessage {
 
 /// A message between nodes, with the beginning of its entries. Times are those of the recording.
 #[derive(Debug)]
-pub struct SentMessage {
+pub(crate) struct SentMessage {
     pub(super) from: NodeId,
     pub(super) to: NodeId,
     pub(super) message: Message,
@@ -91,7 +91,7 @@ pub struct SentMessage {
 
 /// What became of a message, or of a duplicate of it.
 #[derive(Debug)]
-pub struct RecordedMessage {
+pub(crate) struct RecordedMessage {
     pub sent: Arc<SentMessage>,
     pub is_copy: bool,
     /// When the message arrived, or would have.
@@ -100,7 +100,7 @@ pub struct RecordedMessage {
 }
 
 impl SentMessage {
-    pub fn new([from, to]: [&NodeId; 2], message: &Message, sent: Time) -> SentMessage {
+    pub(crate) fn new([from, to]: [&NodeId; 2], message: &Message, sent: Time) -> SentMessage {
         let (body, omitted) = match &message.body {
             Body::Append {
                 prev,

@@ -93,34 +93,35 @@ use crate::base::types::{NodeId, Time};
 use crate::model::wire::time::TimeState;
 use crate::replica::kv::Store;
 
-pub use cluster_view::{ClusterView, NodeEntry};
+pub(crate) use cluster_view::{ClusterView, NodeEntry};
 pub(crate) use events::TimedEvent;
 pub(crate) use french::French;
-pub use inbox::COLLECTION_INTERVAL;
-pub use lines::Header;
-pub use message_in_flight::MessageInFlight;
-pub use messages::{RecordedMessage, SentMessage};
-pub use node_recorder::NodeRecorder;
+pub(crate) use inbox::COLLECTION_INTERVAL;
+pub(crate) use lines::Header;
+pub(crate) use message_in_flight::MessageInFlight;
+pub(crate) use messages::{RecordedMessage, SentMessage};
+pub(crate) use node_recorder::NodeRecorder;
+pub(crate) use node_view::LogTail;
 pub(crate) use node_view::shorten;
-pub use node_view::{EntryView, LogTail, NodeView, Operation};
+pub use node_view::{EntryView, NodeView, Operation};
 pub(crate) use open_operations::OpenOperation;
 pub(crate) use operations::{ClientWrite, PortReport};
 pub(crate) use probed_view::ProbedView;
-pub use reader::{Content, Record, State, ViewChanges};
-pub use records::Records;
+pub use reader::{Content, Record, State};
+pub(crate) use records::Records;
 pub(crate) use responses::{LateResponse, ResponseInFlight};
 pub(crate) use run::CallKind;
-pub use run::{
-    FaultView, MarkView, MessageView, OperationView, RunRecord, SentenceView, Topic, VerdictView,
-    append,
+pub(crate) use run::Topic;
+pub(crate) use run::{
+    FaultView, MarkView, MessageView, OperationView, RunRecord, SentenceView, VerdictView, append,
 };
 pub(crate) use safety::{RecordedViolation, missing_rules_warning};
 pub(crate) use site_messages::{Passage, SiteFlight};
 pub(crate) use step_lines::{MessageLine, StepLine};
 pub(crate) use timestamps::Timestamp;
-pub use views::NodeSample;
+pub(crate) use views::NodeSample;
 pub(crate) use waiting::{Cutoff, WaitingMessage};
-pub use writes::{WriteCounters, WriteCounts};
+pub(crate) use writes::{WriteCounters, WriteCounts};
 
 use inbox::Inbox;
 use layer::Layer;

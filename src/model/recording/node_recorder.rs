@@ -19,7 +19,7 @@ const FEW_ENTRIES: u64 = 8;
 
 /// Records the views of one node. A view is recorded at once if the node's role, term or leader changes,
 /// a vote arrives, it truncates its log or it has facts, and otherwise at most once in an interval.
-pub struct NodeRecorder {
+pub(crate) struct NodeRecorder {
     recorder: Recorder,
     writes: Arc<WriteCounters>,
     /// The facts for the next view.
@@ -65,7 +65,7 @@ impl Landmarks {
 
 impl NodeRecorder {
     /// Returns a recorder for a node that starts now. It also records `writes`, which the node's port counts.
-    pub fn new(recorder: Recorder, writes: Arc<WriteCounters>) -> NodeRecorder {
+    pub(crate) fn new(recorder: Recorder, writes: Arc<WriteCounters>) -> NodeRecorder {
         NodeRecorder {
             recorder,
             writes,
@@ -83,7 +83,7 @@ impl NodeRecorder {
 
     /// Says that the node has taken the steps of a batch, which is not on its disk yet. `deadline` is when its timeout
     /// ends.
-    pub fn end_batch(&mut self, deadline: Option<Instant>) {
+    pub(crate) fn end_batch(&mut self, deadline: Option<Instant>) {
         self.is_saving = true;
         self.deadline = deadline.map(|deadline| self.recorder.time(deadline));
     }
@@ -113,7 +113,7 @@ impl NodeRecorder {
     }
 
     /// Returns when [`observe`](NodeRecorder::observe) must be called again even if the node does nothing.
-    pub fn due(&self) -> Option<Time> {
+    pub(crate) fn due(&self) -> Option<Time> {
         self.is_behind.then_some(self.next)
     }
 
@@ -127,7 +127,7 @@ impl NodeRecorder {
     }
 
     /// Records the view of `node` if that is due. `now` is the time on the node's clock.
-    pub fn observe(&mut self, node: &Node, now: Time) {
+    pub(crate) fn observe(&mut self, node: &Node, now: Time) {
         self.is_saving = false;
 
         let has_passed_landmark = self.update_landmarks(node);

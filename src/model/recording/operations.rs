@@ -22,7 +22,7 @@ use crate::model::wire::outcome::Outcome;
 
 /// An operation of a client, as the port of a node saw it. Times are those of the recording.
 #[derive(Debug)]
-pub struct PortOperation {
+pub(super) struct PortOperation {
     pub(super) node: NodeId,
     /// GET, HEAD, PUT or DELETE.
     method: Method,

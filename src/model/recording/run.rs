@@ -223,7 +223,7 @@ pub struct FaultView {
 }
 
 /// Adds records about the whole run to the text of a recording.
-pub fn append(recording: &mut String, records: &[RunRecord]) {
+pub(crate) fn append(recording: &mut String, records: &[RunRecord]) {
     let mut lines = Vec::new();
     for record in records {
         serde_json::to_writer(&mut lines, record).expect("records are always JSON");

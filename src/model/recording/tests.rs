@@ -249,7 +249,7 @@ fn record_traffic(recorder: &Recorder, message: &Message) {
 
     let [from, to] = [NodeId::nth(1), NodeId::nth(2)];
     if let Some(sent) = recorder.begin_message(&from, &to, message, true) {
-        sent.end(Instant::now(), DeliveryStatus::Dropped);
+        sent.finish(DeliveryStatus::Dropped);
     }
 
     let (key, headers) = (Key::new(&"</script>".repeat(100)), HeaderMap::new());

@@ -68,7 +68,7 @@ impl Recorder {
         }
     }
 
-    pub fn set_cluster(&self, cluster: ClusterView) {
+    pub(crate) fn set_cluster(&self, cluster: ClusterView) {
         self.0.recording.lock().set_cluster(self.now(), cluster);
     }
 }
@@ -162,7 +162,7 @@ impl Recording {
         }
     }
 
-    pub fn set_cluster(&mut self, at: Time, cluster: ClusterView) {
+    pub(crate) fn set_cluster(&mut self, at: Time, cluster: ClusterView) {
         if self.cluster == cluster {
             return;
         }

@@ -10,7 +10,7 @@ use crate::model::wire::outcome::Outcome;
 
 /// The answers since the last [`take`](WriteCounters::take). Atomic, so that requests wait for no lock.
 #[derive(Debug, Default)]
-pub struct WriteCounters {
+pub(crate) struct WriteCounters {
     acknowledged: AtomicU64,
     refused: AtomicU64,
     unknown: AtomicU64,
@@ -30,7 +30,7 @@ pub struct WriteCounts {
 }
 
 impl WriteCounters {
-    pub fn add(&self, answer: StatusCode, time: Duration) {
+    pub(crate) fn add(&self, answer: StatusCode, time: Duration) {
         let counter = match Outcome::of_status(answer) {
             Outcome::Done => &self.acknowledged,
             Outcome::NotDone => &self.refused,
@@ -42,7 +42,7 @@ impl WriteCounters {
     }
 
     /// Returns the counts, and starts again from 0. Returns `None` if there was no write.
-    pub fn take(&self) -> Option<WriteCounts> {
+    pub(crate) fn take(&self) -> Option<WriteCounts> {
         let take = |counter: &AtomicU64| counter.swap(0, Ordering::Relaxed);
         let counts = WriteCounts {
             acknowledged: take(&self.acknowledged),

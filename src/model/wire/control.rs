@@ -17,10 +17,10 @@ use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::time::TimeState;
 use crate::model::wire::violation::SafetyViolation;
 
-pub const STATUS_VERSION: u32 = 1;
+pub(crate) const STATUS_VERSION: u32 = 1;
 
 /// The response header with this program's version.
-pub const VERSION_HEADER: &str = "x-cluster-version";
+pub(crate) const VERSION_HEADER: &str = "x-cluster-version";
 
 /// `GET /api/info`: the fixed properties of the cluster, and its present nodes. The server answers without asking a
 /// node.
@@ -227,7 +227,7 @@ impl ClusterStatus {
     }
 
     /// Whether the node is missing from the list of members.
-    pub fn is_non_member(&self, row: &NodeRow) -> bool {
+    pub(crate) fn is_non_member(&self, row: &NodeRow) -> bool {
         let members = self.member_list();
         members.is_some_and(|members| members.iter().all(|member| member.id != row.id))
     }
@@ -304,7 +304,7 @@ impl NodeRow {
     }
 
     /// Whether the node reports a failed disk.
-    pub fn has_failed_disk(&self) -> bool {
+    pub(crate) fn has_failed_disk(&self) -> bool {
         self.detail().is_some_and(|detail| detail.disk.is_some())
     }
 }
@@ -381,7 +381,7 @@ pub struct EventRecord {
 }
 
 /// Returns the query of `POST /api/nodes/{id}/kill` that damages the disk in this way; empty for no damage.
-pub fn damage_query(damage: DiskDamage) -> &'static str {
+pub(crate) fn damage_query(damage: DiskDamage) -> &'static str {
     match damage {
         DiskDamage::None => "",
         DiskDamage::LoseUnsynced => "disk=lose-unsynced",
@@ -393,7 +393,7 @@ pub fn damage_query(damage: DiskDamage) -> &'static str {
 /// The answer to `POST /api/nodes/{id}/kill`, `/revive`, `/pause` and `/resume`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct NodeChanged {
+pub(crate) struct NodeChanged {
     /// The name of the node, even if the request gave a role.
     pub node: NodeId,
     /// False if the node was already in that state.
@@ -417,7 +417,7 @@ pub(crate) struct Tip {
 /// The answer to `POST /api/members/{id}/remove`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct NodeRemoved {
+pub(crate) struct NodeRemoved {
     /// The name of the removed node.
     pub node: NodeId,
 }
@@ -425,7 +425,7 @@ pub struct NodeRemoved {
 /// The answer to `POST /api/transfer`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct LeadershipTransferred {
+pub(crate) struct LeadershipTransferred {
     /// The new leader.
     pub leader: NodeId,
 }
@@ -433,7 +433,7 @@ pub struct LeadershipTransferred {
 /// The answer to `POST /api/tickets`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct Ticket {
+pub(crate) struct Ticket {
     /// The live page exchanges it for the token, once and within two minutes.
     pub ticket: String,
 }
@@ -441,7 +441,7 @@ pub struct Ticket {
 /// The answer to `POST /api/session`, whose body is a ticket.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct Session {
+pub(crate) struct Session {
     /// The token of the cluster, for the header `Authorization: Bearer TOKEN`.
     pub token: String,
 }

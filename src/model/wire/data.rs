@@ -10,7 +10,7 @@ use crate::base::value::{Key, Value};
 
 /// Marks requests of tools that only observe the cluster. Faults between clients and nodes do not affect them.
 /// The log, the recording and a saved script omit their reads, except linearizable ones, which send messages.
-pub const OBSERVER_HEADER: &str = "x-cluster-observer";
+pub(crate) const OBSERVER_HEADER: &str = "x-cluster-observer";
 
 /// While the time is stopped, a node answers a write or a waiting read with this header at once, with 202. A step
 /// reports the result.
@@ -35,10 +35,10 @@ pub(crate) fn is_load_key(key: &Key) -> bool {
 }
 
 /// On the answer to a DELETE: the log entry that removed the key. A PUT has it in its `ETag`.
-pub const ENTRY_HEADER: &str = "x-cluster-entry";
+pub(crate) const ENTRY_HEADER: &str = "x-cluster-entry";
 
 /// How many members a node lists in its status at most, to keep the answer small.
-pub const MAX_LISTED_MEMBERS: usize = 100;
+pub(crate) const MAX_LISTED_MEMBERS: usize = 100;
 
 /// `GET /status`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -21,7 +21,7 @@ pub(crate) const NO_PATHS: &str = "a path selects messages only between nodes of
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
-pub struct FaultRequest {
+pub(crate) struct FaultRequest {
     #[serde(flatten)]
     pub fault: Fault,
     /// The server heals the fault after this many milliseconds, from 1 to one day. Without it, the fault stays.
@@ -37,7 +37,7 @@ pub struct FaultRequest {
 
 impl FaultRequest {
     /// Parses JSON that a person wrote. An unknown field is an error, so that a typing error does not go unnoticed.
-    pub fn parse(json: &[u8]) -> Result<FaultRequest, serde_json::Error> {
+    pub(crate) fn parse(json: &[u8]) -> Result<FaultRequest, serde_json::Error> {
         let request: Map<String, Value> = serde_json::from_slice(json)?;
 
         let kind = request.get("kind").and_then(Value::as_str);
@@ -54,7 +54,7 @@ impl FaultRequest {
         serde_json::from_value(request.into())
     }
 
-    pub fn new(fault: Fault, by: &str) -> FaultRequest {
+    pub(crate) fn new(fault: Fault, by: &str) -> FaultRequest {
         FaultRequest {
             fault,
             for_ms: None,
@@ -64,7 +64,7 @@ impl FaultRequest {
     }
 
     /// Heals the fault after `time`, if there is one.
-    pub fn with_duration(self, time: Option<Duration>) -> FaultRequest {
+    pub(crate) fn with_duration(self, time: Option<Duration>) -> FaultRequest {
         let for_ms = time.map(|time| (time.as_millis() as u64).max(1));
         FaultRequest { for_ms, ..self }
     }
@@ -157,7 +157,7 @@ impl ActiveFault {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
-pub struct InjectedFaults {
+pub(crate) struct InjectedFaults {
     /// The faults that the request has injected.
     pub set: Vec<ActiveFault>,
 }
@@ -166,7 +166,7 @@ pub struct InjectedFaults {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
-pub struct FaultList {
+pub(crate) struct FaultList {
     /// The active faults, from the oldest to the newest.
     pub faults: Vec<ActiveFault>,
 }
@@ -200,7 +200,7 @@ pub(crate) struct HoldList {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct HealRequest {
+pub(crate) struct HealRequest {
     /// Heals the faults with these names, such as `cut-1`.
 
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -217,7 +217,7 @@ pub struct HealRequest {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
-pub struct Healed {
+pub(crate) struct Healed {
     /// The healed faults, as they were before.
     #[serde(rename = "undone")]
     pub healed: Vec<ActiveFault>,

@@ -74,7 +74,7 @@ impl MessageCounts {
     }
 }
 
-pub fn is_heartbeat(kind: MessageKind) -> bool {
+pub(crate) fn is_heartbeat(kind: MessageKind) -> bool {
     matches!(
         kind,
         MessageKind::Heartbeat
@@ -114,7 +114,7 @@ pub enum DeliveryStatus {
 }
 
 /// Returns one or two words for a message, or `None` if it is not worth a label.
-pub fn label(message: &Message) -> Option<String> {
+pub(crate) fn label(message: &Message) -> Option<String> {
     let label = match &message.body {
         Body::Append { entries, .. } if !entries.is_empty() => {
             let labelled = entries.iter().take(MAX_LABELLED_ENTRIES);
@@ -138,7 +138,7 @@ pub fn label(message: &Message) -> Option<String> {
     Some(cut(&label, MAX_LABEL))
 }
 
-pub fn entry_label(entry: &Entry) -> String {
+pub(crate) fn entry_label(entry: &Entry) -> String {
     match &entry.command {
         Command::Put { key, value, .. } => format!("{}={}", key.as_str(), value.as_str()),
         Command::Delete { key, .. } => format!("−{}", key.as_str()),
@@ -147,12 +147,12 @@ pub fn entry_label(entry: &Entry) -> String {
     }
 }
 
-pub fn describe_message(message: &Message) -> String {
+pub(crate) fn describe_message(message: &Message) -> String {
     describe(message, 0, "committed")
 }
 
 /// Describes a message from which this many entries, items or keys were left out.
-pub fn describe_excerpt(message: &Message, omitted: usize) -> String {
+pub(crate) fn describe_excerpt(message: &Message, omitted: usize) -> String {
     // For a student, "committed" means final. A message does not tell whether its mode promises that.
     describe(message, omitted, "commit index")
 }

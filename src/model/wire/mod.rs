@@ -1,21 +1,21 @@
 //! JSON that servers and clients share: the data API of a node (as the course chapter defines it), the control API of a
 //! cluster, and the messages between nodes.
 
-pub mod control;
-pub mod data;
+pub(crate) mod control;
+pub(crate) mod data;
 pub(crate) mod dump;
 pub(crate) mod effect;
 pub(crate) mod entries;
-pub mod faults;
-pub mod key;
+pub(crate) mod faults;
+pub(crate) mod key;
 pub(crate) mod load;
 pub(crate) mod log;
-pub mod lost;
-pub mod messages;
+pub(crate) mod lost;
+pub(crate) mod messages;
 pub(crate) mod omission;
 pub(crate) mod outcome;
 pub(crate) mod pace;
-pub mod peer;
+pub(crate) mod peer;
 pub(crate) mod programs;
 pub(crate) mod replay;
 pub(crate) mod roles;
@@ -23,8 +23,8 @@ pub(crate) mod selection;
 pub(crate) mod services;
 pub(crate) mod siblings;
 pub(crate) mod store;
-pub mod subject;
-pub mod time;
+pub(crate) mod subject;
+pub(crate) mod time;
 pub(crate) mod triggers;
 pub(crate) mod violation;
 pub(crate) mod visible;

@@ -18,10 +18,10 @@ use crate::replica::protocol::message::{AppendOutcome, SnapshotChunk};
 use crate::replica::protocol::{Body, Entry, Header, Message, MessageKind};
 
 /// The version of the messages. Nodes with different versions reject each other's messages.
-pub const PROTOCOL: u32 = 4;
+pub(crate) const PROTOCOL: u32 = 4;
 
 /// The largest accepted message body, in bytes.
-pub const MAX_BODY: usize = 64 << 20;
+pub(crate) const MAX_BODY: usize = 64 << 20;
 
 pub fn route(kind: MessageKind) -> &'static str {
     match kind {

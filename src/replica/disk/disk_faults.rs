@@ -21,7 +21,7 @@ const INPUT_OUTPUT: i32 = 5;
 
 /// The active faults of one disk. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct DiskFaults(Arc<Switches>);
+pub(crate) struct DiskFaults(Arc<Switches>);
 
 #[derive(Debug, Default)]
 struct Switches {
@@ -39,31 +39,31 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 impl DiskFaults {
     /// Delays every sync by this time.
-    pub fn set_sync_delay(&self, delay: Duration) {
+    pub(crate) fn set_sync_delay(&self, delay: Duration) {
         let micros = delay.as_micros().min(u64::MAX.into()) as u64;
         self.0.sync_delay_micros.store(micros, Ordering::Relaxed);
     }
 
-    pub fn sync_delay(&self) -> Duration {
+    pub(crate) fn sync_delay(&self) -> Duration {
         Duration::from_micros(self.0.sync_delay_micros.load(Ordering::Relaxed))
     }
 
-    pub fn set_full(&self, is_full: bool) {
+    pub(crate) fn set_full(&self, is_full: bool) {
         self.0.is_full.store(is_full, Ordering::Relaxed);
     }
 
     /// Sets whether the next sync fails. The fault ends with that sync.
-    pub fn set_failing(&self, fails: bool) {
+    pub(crate) fn set_failing(&self, fails: bool) {
         self.0.next_sync_fails.store(fails, Ordering::Relaxed);
     }
 
-    pub fn is_failing(&self) -> bool {
+    pub(crate) fn is_failing(&self) -> bool {
         self.0.next_sync_fails.load(Ordering::Relaxed)
     }
 
     /// Ends delays early while at least one caller asks for it, for example to kill a node whose disk is slow. A caller
     /// that passes `true` must later pass `false`.
-    pub fn skip_sync_delay(&self, skip: bool) {
+    pub(crate) fn skip_sync_delay(&self, skip: bool) {
         match skip {
             true => self.0.skip_delay.fetch_add(1, Ordering::Relaxed),
             false => self.0.skip_delay.fetch_sub(1, Ordering::Relaxed),
@@ -118,13 +118,13 @@ impl DiskFaults {
 const NAME: &str = "the disk in memory";
 
 #[derive(Debug)]
-pub struct FaultyDisk {
+pub(crate) struct FaultyDisk {
     disk: MemoryDisk,
     faults: DiskFaults,
 }
 
 impl FaultyDisk {
-    pub fn new(disk: MemoryDisk, faults: DiskFaults) -> FaultyDisk {
+    pub(crate) fn new(disk: MemoryDisk, faults: DiskFaults) -> FaultyDisk {
         FaultyDisk { disk, faults }
     }
 }

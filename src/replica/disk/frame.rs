@@ -18,7 +18,7 @@ pub const HEAD: usize = 12;
 
 /// The longest content, in bytes: the limit of the length field. Reading never allocates more than the file has,
 /// because the header's checksum detects a damaged length.
-pub const LONGEST: usize = u32::MAX as usize;
+pub(crate) const LONGEST: usize = u32::MAX as usize;
 
 /// Returns a frame with `content`, which may have at most [`LONGEST`] bytes.
 pub fn frame(content: &[u8]) -> Vec<u8> {

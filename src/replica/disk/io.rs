@@ -40,7 +40,7 @@ impl Io {
         }
     }
 
-    pub fn with_faults(faults: DiskFaults) -> Io {
+    pub(crate) fn with_faults(faults: DiskFaults) -> Io {
         Io {
             faults,
             ..Io::default()
@@ -53,7 +53,7 @@ impl Io {
     }
 
     /// Returns how many syncs have completed.
-    pub fn syncs(&self) -> u64 {
+    pub(crate) fn syncs(&self) -> u64 {
         self.syncs.load(Ordering::Relaxed)
     }
 
@@ -68,7 +68,7 @@ impl Io {
     }
 
     /// Creates `path` and its missing parents. Returns once a power failure cannot remove them.
-    pub fn create_directory(&self, path: &Path) -> Result<(), DiskError> {
+    pub(crate) fn create_directory(&self, path: &Path) -> Result<(), DiskError> {
         let is_missing = |path: &&Path| !path.as_os_str().is_empty() && !path.exists();
         let missing: Vec<&Path> = path.ancestors().take_while(is_missing).collect();
         let made = self
@@ -92,7 +92,7 @@ impl Io {
     }
 
     /// Opens a file for writing at its end.
-    pub fn append_to(&self, path: &Path) -> Result<File, DiskError> {
+    pub(crate) fn append_to(&self, path: &Path) -> Result<File, DiskError> {
         let open = |()| OpenOptions::new().append(true).open(path);
         self.count_operation()
             .and_then(open)
@@ -100,7 +100,7 @@ impl Io {
     }
 
     /// Opens a file for writing at its start, without truncating it.
-    pub fn open_or_create(&self, path: &Path) -> Result<File, DiskError> {
+    pub(crate) fn open_or_create(&self, path: &Path) -> Result<File, DiskError> {
         let open = |()| {
             let mut options = OpenOptions::new();
             options.write(true).create(true).truncate(false).open(path)
@@ -111,7 +111,12 @@ impl Io {
     }
 
     /// Writes `bytes` at the start of the file.
-    pub fn overwrite(&self, file: &mut File, path: &Path, bytes: &[u8]) -> Result<(), DiskError> {
+    pub(crate) fn overwrite(
+        &self,
+        file: &mut File,
+        path: &Path,
+        bytes: &[u8],
+    ) -> Result<(), DiskError> {
         file.rewind().map_err(failed("write", path))?;
         self.write(file, path, bytes)
     }
@@ -135,7 +140,7 @@ impl Io {
     }
 
     /// Returns once the directory's entries are on the device.
-    pub fn sync_directory(&self, directory: &Path) -> Result<(), DiskError> {
+    pub(crate) fn sync_directory(&self, directory: &Path) -> Result<(), DiskError> {
         let sync = |()| File::open(directory)?.sync_all();
         let synced = self.count_operation().and_then(sync);
         synced.map_err(failed("sync the directory", directory))
@@ -148,7 +153,7 @@ impl Io {
     }
 
     /// Whether `path` still leads to `file`. A user may have deleted or moved it.
-    pub fn is_in_place(&self, file: &File, path: &Path) -> bool {
+    pub(crate) fn is_in_place(&self, file: &File, path: &Path) -> bool {
         let identity = |metadata: fs::Metadata| (metadata.dev(), metadata.ino());
         match (file.metadata(), fs::metadata(path)) {
             (Ok(file), Ok(found)) => identity(file) == identity(found),
@@ -179,7 +184,7 @@ impl Io {
 }
 
 /// Returns a function that adds the operation and the path to an error.
-pub fn failed(what: &'static str, path: &Path) -> impl FnOnce(Error) -> DiskError + use<> {
+pub(crate) fn failed(what: &'static str, path: &Path) -> impl FnOnce(Error) -> DiskError + use<> {
     let path = path.to_owned();
     move |source| DiskError::Io { what, path, source }
 }

@@ -115,7 +115,7 @@ impl MemoryDisk {
     }
 
     /// Returns the commit index that survives [`lose_unsynced`](Disk::lose_unsynced).
-    pub fn durable_commit(&self) -> Index {
+    pub(crate) fn durable_commit(&self) -> Index {
         self.durable_commit
     }
 

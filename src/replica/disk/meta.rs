@@ -181,7 +181,7 @@ pub struct NodeList {
     pub mode: Option<String>,
 }
 
-pub fn write_node_list(directory: &Path, node_list: &NodeList) -> Result<(), DiskError> {
+pub(crate) fn write_node_list(directory: &Path, node_list: &NodeList) -> Result<(), DiskError> {
     let io = Io::default();
     io.create_directory(directory)?;
     write_atomically(&io, directory, "nodes", &sealed(node_list))
@@ -206,12 +206,15 @@ fn read_node_list(directory: &Path) -> Result<Option<NodeList>, DiskError> {
 }
 
 /// Stores which writes a cluster has acknowledged, when it stops.
-pub fn write_acknowledged(directory: &Path, state: &impl Serialize) -> Result<(), DiskError> {
+pub(crate) fn write_acknowledged(
+    directory: &Path,
+    state: &impl Serialize,
+) -> Result<(), DiskError> {
     write_atomically(&Io::default(), directory, "acknowledged", &sealed(state))
 }
 
 /// Returns what [`write_acknowledged`] stored. An unreadable file is no error: a crash leaves none either.
-pub fn read_acknowledged<T: DeserializeOwned>(directory: &Path) -> Option<T> {
+pub(crate) fn read_acknowledged<T: DeserializeOwned>(directory: &Path) -> Option<T> {
     // Without its list of nodes, the directory starts a new cluster.
     read_node_list(directory).ok()??;
     let text = fs::read(directory.join("acknowledged.json")).ok()?;
@@ -220,7 +223,7 @@ pub fn read_acknowledged<T: DeserializeOwned>(directory: &Path) -> Option<T> {
 }
 
 /// Removes what [`write_acknowledged`] stored, because it is out of date once the nodes run.
-pub fn remove_acknowledged(directory: &Path) -> Result<(), DiskError> {
+pub(crate) fn remove_acknowledged(directory: &Path) -> Result<(), DiskError> {
     Io::default().remove(&directory.join("acknowledged.json"))
 }
 
@@ -323,7 +326,7 @@ fn has_log(directory: &Path) -> bool {
 }
 
 /// Renames the disk of a removed node, so that it is not a member at the next start. `when` makes the new name unique.
-pub fn set_aside(directory: &Path, id: &NodeId, when: &str) -> std::io::Result<()> {
+pub(crate) fn set_aside(directory: &Path, id: &NodeId, when: &str) -> std::io::Result<()> {
     fs::rename(
         directory.join(id.as_str()),
         directory.join(format!("{id}{REMOVED}{when}")),

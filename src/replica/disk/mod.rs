@@ -12,15 +12,15 @@
 //! its errors name the damaged file and position, and the lookups that a database adds are not needed, because the
 //! store is in memory.
 
-pub mod codec;
-pub mod disk_faults;
-pub mod files;
-pub mod frame;
-pub mod io;
-pub mod memory;
-pub mod meta;
+pub(crate) mod codec;
+pub(crate) mod disk_faults;
+pub(crate) mod files;
+pub(crate) mod frame;
+pub(crate) mod io;
+pub(crate) mod memory;
+pub(crate) mod meta;
 mod packed_entries;
-pub mod snapshot;
+pub(crate) mod snapshot;
 
 use std::borrow::Cow;
 use std::fmt;

@@ -86,7 +86,7 @@ pub fn write_to<E>(
     write(&buffer)
 }
 
-pub fn read(path: &Path) -> Result<Snapshot, DiskError> {
+pub(crate) fn read(path: &Path) -> Result<Snapshot, DiskError> {
     read_from(Frames::open(path, ALL)?)
 }
 

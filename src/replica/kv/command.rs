@@ -10,7 +10,7 @@ use crate::base::types::{EntryId, Members};
 use crate::base::value::{Key, Value};
 
 /// The longest idempotency key, in bytes.
-pub const MAX_IDEMPOTENCY_KEY: usize = 128;
+pub(crate) const MAX_IDEMPOTENCY_KEY: usize = 128;
 
 /// What a log entry does when it is applied.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,8 +5,8 @@
 //! copy only the branches that they change. Overwritten keys therefore need more memory, because readers and snapshots
 //! keep their own versions.
 
-pub mod command;
-pub mod dedup;
+pub(crate) mod command;
+pub(crate) mod dedup;
 mod order;
 
 use std::sync::Arc;
@@ -16,9 +16,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::types::{EntryId, Limits};
 use crate::base::value::{Key, Value};
-pub use command::{
-    Applied, Command, Condition, IdempotencyKey, MAX_IDEMPOTENCY_KEY, Outcome, Preconditions,
-};
+pub(crate) use command::{Applied, MAX_IDEMPOTENCY_KEY};
+pub use command::{Command, Condition, IdempotencyKey, Outcome, Preconditions};
 pub use dedup::DedupEntry;
 use dedup::DedupTable;
 use order::KeyOrder;
@@ -54,7 +53,7 @@ impl Default for Store {
 
 impl Store {
     /// Returns an empty store that remembers at most `max` writes with an idempotency key.
-    pub fn with_idempotency_keys(max: usize) -> Store {
+    pub(crate) fn with_idempotency_keys(max: usize) -> Store {
         Store {
             slots: OrdMap::default(),
             order: KeyOrder::default(),
@@ -66,7 +65,7 @@ impl Store {
     }
 
     /// Changes how many writes with an idempotency key the store remembers. Applied at the next such write.
-    pub fn limit_idempotency_keys(&mut self, max: usize) {
+    pub(crate) fn limit_idempotency_keys(&mut self, max: usize) {
         self.idempotency_keys = max;
     }
 
@@ -227,7 +226,7 @@ impl Store {
     }
 
     /// Returns a copy of the keys and values for readers. O(1).
-    pub fn read_view(&self) -> ReadView {
+    pub(crate) fn read_view(&self) -> ReadView {
         ReadView(self.slots.clone())
     }
 
@@ -302,7 +301,7 @@ impl Store {
     }
 
     /// Returns how many writes with an idempotency key are remembered.
-    pub fn sessions(&self) -> usize {
+    pub(crate) fn sessions(&self) -> usize {
         self.sessions.len()
     }
 
@@ -336,14 +335,9 @@ impl PartialEq for Store {
 /// While a view exists, the store copies the parts of this map that it changes. A clone of the whole store would make
 /// it copy more maps, which readers do not need.
 #[derive(Debug, Clone, Default)]
-pub struct ReadView(OrdMap<Key, VersionedValue>);
+pub(crate) struct ReadView(OrdMap<Key, VersionedValue>);
 
 impl ReadView {
-    pub fn get(&self, key: &str) -> Option<&VersionedValue> {
-        self.0.get(key)
-    }
-
-    /// Like [`get`](ReadView::get), but faster: keys compare by their prefix.
     pub(crate) fn find(&self, key: &Key) -> Option<&VersionedValue> {
         self.0.get(key)
     }
@@ -557,7 +551,7 @@ mod tests {
             store.read_view()
         };
         let (before, after) = (put(1, "a"), put(2, "b"));
-        let value = |view: &ReadView| view.get("k").map(|slot| slot.value.clone());
+        let value = |view: &ReadView| view.find(&Key::new("k")).map(|slot| slot.value.clone());
         assert_eq!(value(&before), Some(Value::string("a")));
         assert_eq!(value(&after), Some(Value::string("b")));
     }

@@ -64,7 +64,7 @@ impl Node {
 
     /// Returns the cluster of the sender if it is not the cluster of this node.
     #[inline]
-    pub fn foreign_cluster(&self, message: &Message) -> Option<ClusterId> {
+    pub(crate) fn foreign_cluster(&self, message: &Message) -> Option<ClusterId> {
         let theirs = message.header.cluster?;
         let own = self.cluster?;
         (theirs != own).then_some(theirs)

@@ -124,7 +124,7 @@ impl Log {
 
     /// Returns the approximate size of the kept entries after `index` in bytes.
     #[inline]
-    pub fn bytes_after(&self, index: Index) -> usize {
+    pub(crate) fn bytes_after(&self, index: Index) -> usize {
         let kept = index.saturating_sub(self.compacted_index()) as usize;
         let end = self.end_of(self.ends.len());
         (end - self.end_of(kept.min(self.ends.len()))) as usize
@@ -174,7 +174,7 @@ impl Log {
     }
 
     /// Returns the index of the last kept entry that names members, or 0.
-    pub fn members_at(&self) -> Index {
+    pub(crate) fn members_at(&self) -> Index {
         self.members.last().map_or(0, |(at, _)| *at)
     }
 
@@ -317,7 +317,7 @@ impl LeaderEpoch {
 
 /// Returns whether `history` is valid for a log that ends at `last`. Histories from the network or a disk must pass
 /// this check.
-pub fn is_history_of(history: &[LeaderEpoch], last: Option<&EntryId>) -> bool {
+pub(crate) fn is_history_of(history: &[LeaderEpoch], last: Option<&EntryId>) -> bool {
     let ascending = history.windows(2).all(|pair| pair[0].first < pair[1].first);
     let sound = history.iter().all(|epoch| epoch.id(epoch.first).is_valid());
     let ends = match (history.last(), last) {
@@ -330,7 +330,7 @@ pub fn is_history_of(history: &[LeaderEpoch], last: Option<&EntryId>) -> bool {
 }
 
 /// Adds the epoch that starts with `id`. Drops the oldest one if there are too many.
-pub fn extend_history(history: &mut Arc<Vec<LeaderEpoch>>, id: &EntryId) {
+pub(crate) fn extend_history(history: &mut Arc<Vec<LeaderEpoch>>, id: &EntryId) {
     let epochs = Arc::make_mut(history);
     if epochs.len() == MAX_EPOCHS {
         epochs.remove(0);
@@ -340,7 +340,7 @@ pub fn extend_history(history: &mut Arc<Vec<LeaderEpoch>>, id: &EntryId) {
 
 /// Returns the identity of the entry at `index`, in a log that ends at `last` and has this history.
 #[inline]
-pub fn id_in(history: &[LeaderEpoch], last: Index, index: Index) -> Option<EntryId> {
+pub(crate) fn id_in(history: &[LeaderEpoch], last: Index, index: Index) -> Option<EntryId> {
     if index == 0 || index > last {
         return None;
     }
@@ -349,7 +349,7 @@ pub fn id_in(history: &[LeaderEpoch], last: Index, index: Index) -> Option<Entry
 
 /// Returns whether a log that ends at `last` and has this history contains the entry `id`.
 #[inline]
-pub fn is_in(history: &[LeaderEpoch], last: Index, id: &EntryId) -> bool {
+pub(crate) fn is_in(history: &[LeaderEpoch], last: Index, id: &EntryId) -> bool {
     let is_of = |epoch: &LeaderEpoch| {
         (epoch.term, &epoch.leader, epoch.incarnation) == (id.term, &id.leader, id.incarnation)
     };
@@ -367,7 +367,7 @@ fn epoch_at(history: &[LeaderEpoch], index: Index) -> Option<&LeaderEpoch> {
 }
 
 /// Returns the history of the entries up to `index`.
-pub fn history_upto(history: &Arc<Vec<LeaderEpoch>>, index: Index) -> Arc<Vec<LeaderEpoch>> {
+pub(crate) fn history_upto(history: &Arc<Vec<LeaderEpoch>>, index: Index) -> Arc<Vec<LeaderEpoch>> {
     let kept = history.partition_point(|epoch| epoch.first <= index);
     if kept == history.len() {
         return history.clone();
@@ -376,7 +376,7 @@ pub fn history_upto(history: &Arc<Vec<LeaderEpoch>>, index: Index) -> Arc<Vec<Le
 }
 
 /// Returns the last entry that two logs share, or 0. All entries after it differ.
-pub fn last_common_index(
+pub(crate) fn last_common_index(
     mine: &[LeaderEpoch],
     my_last: Index,
     theirs: &[LeaderEpoch],
@@ -410,7 +410,7 @@ fn epoch_ends(history: &[LeaderEpoch], last: Index) -> impl Iterator<Item = Inde
 
 /// Returns the last entry of the epoch of `id` in a log with this history, or `None` if the log lacks `id`. Entries
 /// before the oldest known epoch count as present.
-pub fn held_upto(history: &[LeaderEpoch], last: Index, id: &EntryId) -> Option<Index> {
+pub(crate) fn held_upto(history: &[LeaderEpoch], last: Index, id: &EntryId) -> Option<Index> {
     let oldest = history.first()?;
     if id.index < oldest.first {
         return Some(oldest.first - 1);
@@ -424,7 +424,7 @@ pub fn held_upto(history: &[LeaderEpoch], last: Index, id: &EntryId) -> Option<I
 }
 
 /// Returns the entries from `first` to `last`, as one range for each epoch.
-pub fn ranges(history: &[LeaderEpoch], first: Index, last: Index) -> Vec<EntryRange> {
+pub(crate) fn ranges(history: &[LeaderEpoch], first: Index, last: Index) -> Vec<EntryRange> {
     let epochs = history.iter().zip(epoch_ends(history, last));
     let range = |(epoch, end): (&LeaderEpoch, Index)| EntryRange {
         term: epoch.term,

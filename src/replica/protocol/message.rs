@@ -199,7 +199,7 @@ pub enum Data {
 }
 
 impl Data {
-    pub fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         *self == Data::Complete
     }
 

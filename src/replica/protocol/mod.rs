@@ -71,11 +71,11 @@
 //! Such a cluster can lose committed entries. It repairs its logs as `bully` does: see `has_complete_leaders` in
 //! `node.rs`. Without a no-op, changes of members and recoveries cannot wait for the first commit of a term.
 
-pub mod api;
-pub mod durable_state;
-pub mod log;
-pub mod message;
-pub mod status;
+pub(crate) mod api;
+pub(crate) mod durable_state;
+pub(crate) mod log;
+pub(crate) mod message;
+pub(crate) mod status;
 
 mod identity;
 mod membership;
@@ -97,9 +97,10 @@ pub(crate) mod timers;
 pub(crate) mod writes;
 
 pub use api::{Input, MemberChange, Output, Rejection, Reply, RequestId, WriteOp};
-pub use durable_state::{DurableState, HardState, KnownCluster, Snapshot, WalOp};
+pub(crate) use durable_state::KnownCluster;
+pub use durable_state::{DurableState, HardState, Snapshot, WalOp};
 pub use log::{Entry, LeaderEpoch};
 pub use message::{Body, Header, Message, MessageKind};
 pub use node::Node;
 pub(crate) use rejoin::find_lost_writes;
-pub use status::{FollowerStatus, Status};
+pub(crate) use status::Status;

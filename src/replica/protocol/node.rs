@@ -206,7 +206,7 @@ impl Node {
 
     /// Does the same as [`Node::step`], but appends to an existing `output`, which saves allocations.
     #[inline]
-    pub fn step_into(&mut self, now: Time, input: Input, output: &mut Output) {
+    pub(crate) fn step_into(&mut self, now: Time, input: Input, output: &mut Output) {
         mem::swap(&mut self.out, output);
         self.handle(now, input);
         mem::swap(&mut self.out, output);

@@ -340,7 +340,7 @@ impl Node {
 /// These are the writes after the last common entry. Writes that are still in the log are all listed, even if a later
 /// one replaced them. Of compacted writes, only the last one of each key is known. A compacted delete is missed if the
 /// other history has written its key again.
-pub fn find_lost_writes(
+pub(crate) fn find_lost_writes(
     log: &Log,
     (store, applied): (&Store, Index),
     (snapshot, theirs): (&Snapshot, Option<&LogHistory>),

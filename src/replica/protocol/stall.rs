@@ -289,7 +289,7 @@ impl Node {
 
     /// Returns the last entry that `candidate` must have to get this node's vote in `term`. That is the last entry of
     /// the log. But a leader that hands over to `candidate` gives up the entries that it wrote and did not commit.
-    pub fn last_entry_that_binds(&self, candidate: &NodeId, term: Term) -> Option<EntryId> {
+    pub(crate) fn last_entry_that_binds(&self, candidate: &NodeId, term: Term) -> Option<EntryId> {
         match &self.state {
             RoleState::Leader(leader)
                 if leader.stall.successors.last() == Some(candidate) && term == self.term + 1 =>

@@ -162,7 +162,7 @@ impl Node {
     }
 
     /// Returns when the follower becomes a candidate. `None`: it is no follower.
-    pub fn election_deadline(&self) -> Option<Time> {
+    pub(crate) fn election_deadline(&self) -> Option<Time> {
         match self.state {
             RoleState::Follower { deadline, .. } => Some(deadline),
             RoleState::NotStarted | RoleState::Candidate(_) | RoleState::Leader(_) => None,
@@ -197,7 +197,7 @@ impl Node {
 
     /// `lowest-id`: returns the nodes that this candidate has asked whether they are alive, and that have not
     /// responded.
-    pub fn unanswered_pings(&self) -> impl ExactSizeIterator<Item = &NodeId> {
+    pub(crate) fn unanswered_pings(&self) -> impl ExactSizeIterator<Item = &NodeId> {
         const NONE: &BTreeSet<NodeId> = &BTreeSet::new();
         match &self.state {
             RoleState::Candidate(CandidateState::Poll(poll)) => poll.unanswered.iter(),
@@ -221,13 +221,17 @@ impl Node {
     }
 
     /// Returns the identity of the last applied entry.
-    pub fn applied_id(&self) -> Option<EntryId> {
+    pub(crate) fn applied_id(&self) -> Option<EntryId> {
         self.log.id_at(self.applied)
     }
 
     /// Returns the entries applied since the store was at `index` in `epoch`. Returns `None` if they are compacted or
     /// a snapshot has replaced the store since. The caller must then read the whole store.
-    pub fn applied_since(&self, epoch: u64, index: Index) -> Option<impl Iterator<Item = &Entry>> {
+    pub(crate) fn applied_since(
+        &self,
+        epoch: u64,
+        index: Index,
+    ) -> Option<impl Iterator<Item = &Entry>> {
         let is_same_store = epoch == self.store_epoch && index <= self.applied;
         let is_compacted = index < self.log.compacted_index();
         if !is_same_store || is_compacted {

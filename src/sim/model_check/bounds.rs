@@ -4,12 +4,12 @@ use crate::base::types::{Election, Mode, RaftOptions};
 use crate::sim::model_check::Invariant;
 
 /// The most timeouts, crashes or writes that a search can allow. A state counts each kind in five bits.
-pub const MOST: u32 = 31;
+pub(crate) const MOST: u32 = 31;
 
 /// The bits of one count in [`BudgetUsed`].
 const COUNT_BITS: u32 = 5;
 
-pub const MOST_NODES: usize = 5;
+pub(crate) const MOST_NODES: usize = 5;
 
 /// The bounds of a search. Within them, every step is tried at any moment, in any order and at any node.
 #[derive(Debug, Clone)]

@@ -26,7 +26,7 @@ pub struct PathStep {
 }
 
 #[derive(Debug)]
-pub enum PathEvent {
+pub(crate) enum PathEvent {
     /// Of a follower or a candidate.
     Timeout(NodeId),
     Heartbeat(NodeId),
@@ -47,7 +47,7 @@ pub enum PathEvent {
 }
 
 #[derive(Debug)]
-pub struct PathMessage {
+pub(crate) struct PathMessage {
     pub(crate) from: NodeId,
     pub(crate) to: NodeId,
     pub(crate) message: Message,

@@ -110,9 +110,9 @@ mod visited;
 
 use std::ops::ControlFlow;
 
-pub use bounds::{Bounds, InjectedBug, MOST, MOST_NODES};
-pub use counterexample::{PathEvent, PathMessage, PathStep};
-pub use vacuity::EmptyInvariant;
+pub use bounds::{Bounds, InjectedBug};
+pub(crate) use counterexample::{PathEvent, PathMessage, PathStep};
+pub(crate) use vacuity::EmptyInvariant;
 
 use crate::base::types::Term;
 pub use crate::model::safety::Invariant;

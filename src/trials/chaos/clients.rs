@@ -34,7 +34,7 @@ use crate::trials::harness::recorded_run::{RecordedAction, RecordedOperation};
 use crate::trials::harness::recorder::SharedRecorder;
 
 /// Time after which a client stops retrying an operation. A slow engine gets longer.
-pub const OPERATION_TIMEOUT: Duration = Duration::from_secs(3);
+pub(crate) const OPERATION_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -43,7 +43,7 @@ const AVOID_TIME: Duration = Duration::from_secs(1);
 
 /// A client whose write has an unknown outcome continues as a new process, whose number is this
 /// much higher.
-pub const PROCESS_STRIDE: usize = PROCESS_STEP;
+pub(crate) const PROCESS_STRIDE: usize = PROCESS_STEP;
 
 /// What all clients of a run share.
 pub(super) struct Workload {

@@ -30,7 +30,7 @@ use crate::trials::harness::recorder::SharedRecorder;
 use crate::trials::harness::settle::{FinalReader, record_final_state};
 
 /// Receives one line for each thing that happens to the cluster.
-pub type LogFn = Arc<dyn Fn(&str) + Send + Sync>;
+pub(crate) type LogFn = Arc<dyn Fn(&str) + Send + Sync>;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -39,7 +39,7 @@ const MAX_RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 const CONCURRENT_DELETES: usize = 8;
 
 /// A plan and the cluster to play it on.
-pub struct LiveRun {
+pub(crate) struct LiveRun {
     pub plan: Arc<Plan>,
     pub control: ControlClient,
     /// Prefix of this run's keys, which keeps them apart from other keys in the same cluster.

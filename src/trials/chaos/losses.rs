@@ -16,7 +16,7 @@ use crate::trials::chaos::final_log::{self, LoggedWrite};
 use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Losses {
+pub(crate) struct Losses {
     /// Indexes of the lost writes in the recorded operations.
     pub lost: Vec<usize>,
     /// The lost writes that no node reported as lost.
@@ -25,7 +25,7 @@ pub struct Losses {
 
 impl Losses {
     /// Returns the number of lost writes in words, or `None` if none is lost.
-    pub fn counted(&self) -> Option<String> {
+    pub(crate) fn counted(&self) -> Option<String> {
         match self.lost.len() {
             0 => None,
             1 => Some("1 acknowledged write is lost".to_owned()),
@@ -36,7 +36,7 @@ impl Losses {
     /// Returns the headline of a run that lost writes although it kept its promise, or `None` if no
     /// write is lost. `promise` names what allows the losses, and `option` is the command-line
     /// option that makes them a failure.
-    pub fn headline(&self, promise: &str, option: &str) -> Option<String> {
+    pub(crate) fn headline(&self, promise: &str, option: &str) -> Option<String> {
         let (writes, them) = match self.lost.len() {
             0 => return None,
             1 => ("1 acknowledged write is LOST".to_owned(), "it"),
@@ -49,7 +49,7 @@ impl Losses {
 }
 
 /// Finds the lost writes of the built-in store.
-pub fn find_losses(run: &RecordedRun) -> Losses {
+pub(crate) fn find_losses(run: &RecordedRun) -> Losses {
     let last_entry = run.final_state.last_entry.as_ref();
     let reports = entry_reports(run);
 

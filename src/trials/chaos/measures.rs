@@ -23,7 +23,7 @@ const OUTAGE_FACTOR: u64 = 12;
 const CAUSE_SLACK: Micros = 100_000;
 
 #[derive(Debug, Clone, Default)]
-pub struct Measures {
+pub(crate) struct Measures {
     /// Operations of the schedule that were invoked.
     pub operations: usize,
     /// Operations that were due but never invoked, because their client was busy.
@@ -46,7 +46,7 @@ pub struct Measures {
 
 /// Operations that were due while no fault was active. A healthy cluster answers them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-pub struct OutsideFaults {
+pub(crate) struct OutsideFaults {
     pub due: usize,
     pub answered: usize,
     /// Operations that were not invoked because their client was busy.
@@ -57,7 +57,7 @@ pub struct OutsideFaults {
 /// A period without an acknowledged write, while a client waited for one.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Outage {
+pub(crate) struct Outage {
     /// Start, in milliseconds since the start of the run.
     pub from_ms: f64,
     pub lasted_ms: f64,
@@ -68,7 +68,7 @@ pub struct Outage {
 /// Time from when an operation was due to its response.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Latency {
+pub(crate) struct Latency {
     pub answers: usize,
     /// Median, in milliseconds.
     pub p50_ms: f64,
@@ -78,14 +78,14 @@ pub struct Latency {
 
 impl Measures {
     /// Returns the total length of all outages, in milliseconds.
-    pub fn unavailable_ms(&self) -> f64 {
+    pub(crate) fn unavailable_ms(&self) -> f64 {
         // `sum` would give -0.0 without outages.
         let lasted = self.outages.iter().map(|outage| outage.lasted_ms);
         lasted.fold(0.0, |all, lasted| all + lasted)
     }
 }
 
-pub fn measure(run: &RecordedRun) -> Measures {
+pub(crate) fn measure(run: &RecordedRun) -> Measures {
     let count = |is_counted: fn(&RecordedOperation) -> bool| {
         run.scheduled()
             .filter(|operation| is_counted(operation))
@@ -260,7 +260,7 @@ fn latency(mut latencies: Vec<Micros>) -> Latency {
 }
 
 /// Returns a percentile of sorted values by the nearest-rank method.
-pub fn percentile<T: Copy>(sorted: &[T], percent: usize) -> Option<T> {
+pub(crate) fn percentile<T: Copy>(sorted: &[T], percent: usize) -> Option<T> {
     let rank = (sorted.len() * percent).div_ceil(100);
     sorted.get(rank.saturating_sub(1)).copied()
 }

@@ -18,7 +18,11 @@ enum Change<'a> {
 
 /// Removes nodes that the run added, or adds nodes for those that it removed, and reports the
 /// members. Removed names are not reused, so the names may have changed.
-pub async fn restore(control: &ControlClient, run: &RecordedRun, log: &(dyn Fn(&str) + Sync)) {
+pub(crate) async fn restore(
+    control: &ControlClient,
+    run: &RecordedRun,
+    log: &(dyn Fn(&str) + Sync),
+) {
     if !may_have_changed_members(run) {
         return;
     }

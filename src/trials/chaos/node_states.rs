@@ -15,14 +15,14 @@ use crate::trials::harness::recorded_run::{RecordedAction, RecordedFault, Record
 
 /// A period during which a node was in one state.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct StateSpan {
+pub(crate) struct StateSpan {
     pub from: Micros,
     pub until: Micros,
     pub state: ObservedState,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ObservedState {
+pub(crate) enum ObservedState {
     /// The term is missing if no event reported it.
     Leading(Option<u64>),
     Dead,
@@ -32,14 +32,14 @@ pub enum ObservedState {
 }
 
 /// Returns all nodes of a run, including added ones.
-pub fn all_nodes(run: &RecordedRun) -> Vec<NodeId> {
+pub(crate) fn all_nodes(run: &RecordedRun) -> Vec<NodeId> {
     let reported = run.events.iter().filter_map(|event| event.node.clone());
     let all: BTreeSet<NodeId> = run.nodes.iter().cloned().chain(reported).collect();
     all.into_iter().collect()
 }
 
 /// Returns the states of `node` until `end`.
-pub fn spans(run: &RecordedRun, node: &NodeId, end: Micros) -> Vec<StateSpan> {
+pub(crate) fn spans(run: &RecordedRun, node: &NodeId, end: Micros) -> Vec<StateSpan> {
     let mut spans = spans_from_events(run, node, end);
 
     for fault in effective_faults(run) {

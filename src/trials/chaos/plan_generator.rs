@@ -21,7 +21,7 @@ const NO_QUICK_RESTART: &str =
     "this run has no time to restart a node at once after a kill; to try that, give a longer --for";
 
 #[derive(Debug, Clone, PartialEq)]
-pub struct ChaosOptions {
+pub(crate) struct ChaosOptions {
     pub nodes: usize,
     pub mode: Mode,
     pub safeguards: RaftOptions,

@@ -19,25 +19,7 @@ use crate::trials::harness::recorded_run::{
 use crate::trials::harness::recorder::OperationRecorder;
 use crate::trials::record::{BrokenPromise, Evidence, Finding};
 
-#[derive(Debug)]
-pub struct SimulatedRun {
-    pub run: RecordedRun,
-    pub violation: Option<Violation>,
-    /// Whether the checker ran out of time.
-    pub is_undecided: bool,
-}
-
 /// Plays `plan` in virtual time.
-pub fn play(plan: &Arc<Plan>) -> SimulatedRun {
-    let (run, outcome) = record(plan);
-    SimulatedRun {
-        run,
-        is_undecided: outcome.stats.undecided > 0,
-        violation: outcome.violation,
-    }
-}
-
-/// Does the same as [`play`], and returns the whole result of the simulator.
 pub(super) fn record(plan: &Arc<Plan>) -> (RecordedRun, RunResult) {
     let recorder = Arc::new(Mutex::new(SimulatedRecorder::new(plan)));
     let sink = recorder.clone();

@@ -38,25 +38,11 @@ use crate::trials::harness::node_clock::NodeClock;
 use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::record::{Cause, Claim, Entry, Finding, Record, Role};
 
-pub use crate::trials::record::{BrokenPromise, Verdict};
+pub(crate) use crate::trials::record::BrokenPromise;
+pub(crate) use crate::trials::record::Verdict;
 
 /// Time for the checker. Explaining a violation may take as long again.
-pub const JUDGING_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Judges a run on the built-in store. A run without a violation counts as unknown if it is too
-/// uneventful to prove anything.
-pub fn judge(plan: &Plan, run: &RecordedRun, losses: &Losses, measures: &Measures) -> Verdict {
-    let record = Judge::new(plan, &StoreUnderTest::BuiltIn).assess_chaos(run, losses, measures);
-    record.verdict()
-}
-
-/// Judges a run on the built-in store that needs no fault and no load. It must only have tested a promise that its
-/// plan names.
-pub fn judge_observations(plan: &Plan, run: &RecordedRun, losses: &Losses) -> Verdict {
-    Judge::new(plan, &StoreUnderTest::BuiltIn)
-        .assess(run, losses)
-        .verdict()
-}
+pub(crate) const JUDGING_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Judges runs on any store.
 #[derive(Clone, Copy)]
@@ -376,6 +362,11 @@ pub(super) mod tests {
         plan_generator::generate(&options, 1, Default::default())
     }
 
+    fn verdict(run: &RecordedRun) -> Verdict {
+        let record = Judge::new(&plan(), &StoreUnderTest::BuiltIn).assess(run, &find_losses(run));
+        record.verdict()
+    }
+
     #[test]
     fn value_of_another_client_makes_the_verdict_unknown() {
         let read = RecordedOperation {
@@ -390,7 +381,7 @@ pub(super) mod tests {
             is_shared: true,
             ..RecordedRun::default()
         };
-        let verdict = |run: &RecordedRun| judge_observations(&plan(), run, &find_losses(run));
+
         let Verdict::Unknown(why) = verdict(&run) else {
             panic!("it is unknown");
         };
@@ -405,7 +396,6 @@ pub(super) mod tests {
 
     #[test]
     fn unobserved_end_is_unknown_and_cluster_that_does_not_settle_is_broken() {
-        let verdict = |run: &RecordedRun| judge_observations(&plan(), run, &find_losses(run));
         let mut run = RecordedRun {
             nodes: vec![NodeId::nth(1)],
             ..RecordedRun::default()

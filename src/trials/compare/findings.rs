@@ -8,7 +8,7 @@ use crate::trials::chaos::measures::percentile;
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Findings {
+pub(crate) struct Findings {
     /// Such as `raft + quorum`.
     pub pair: String,
     pub nodes: usize,
@@ -28,7 +28,7 @@ pub struct Findings {
 }
 
 impl Findings {
-    pub fn of(mode: Mode, nodes: usize) -> Findings {
+    pub(crate) fn of(mode: Mode, nodes: usize) -> Findings {
         Findings {
             pair: mode.to_string(),
             nodes,
@@ -46,7 +46,7 @@ impl Findings {
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Speed {
+pub(crate) struct Speed {
     /// Responses per second of all clients together. Missing in virtual time.
     pub per_second: Option<f64>,
     /// The sorted response times, in microseconds.
@@ -69,7 +69,7 @@ impl Speed {
 /// Times without an acknowledged write after a leader died.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Failover {
+pub(crate) struct Failover {
     pub took_ms: Vec<f64>,
     /// How often no write was acknowledged until the dead leader was revived.
     pub never: usize,
@@ -92,7 +92,7 @@ impl Failover {
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct FailoverLosses {
+pub(crate) struct FailoverLosses {
     pub deaths: usize,
     pub acknowledged: usize,
     /// Counted after all nodes were revived and the cluster settled.
@@ -101,7 +101,7 @@ pub struct FailoverLosses {
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Staleness {
+pub(crate) struct Staleness {
     /// Local reads from followers.
     pub reads: usize,
     pub stale: usize,
@@ -113,7 +113,7 @@ pub struct Staleness {
 /// Operations that were tried, and how many of them succeeded.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Availability {
+pub(crate) struct Availability {
     pub writes_tried: usize,
     pub writes: usize,
     /// Reads with the strongest consistency of the pair.
@@ -126,7 +126,7 @@ pub struct Availability {
 /// Results of simulated runs with partitions.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Partitions {
+pub(crate) struct Partitions {
     pub seeds: usize,
     /// Runs that lost an acknowledged write.
     pub lost: usize,

@@ -12,7 +12,7 @@ use crate::model::plan::Micros;
 use crate::model::wire::data::Consistency;
 use crate::trials::compare::findings::Speed;
 
-pub const CLIENTS: usize = 16;
+pub(crate) const CLIENTS: usize = 16;
 
 const KEYS_PER_CLIENT: usize = 50;
 

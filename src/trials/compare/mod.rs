@@ -12,11 +12,11 @@
 //!   within one run.
 //! - A pair that lost nothing here may still lose writes in another run.
 
-pub mod findings;
-pub mod load;
-pub mod partitions;
+pub(crate) mod findings;
+pub(crate) mod load;
+pub(crate) mod partitions;
 pub(crate) mod sites;
-pub mod trial;
+pub(crate) mod trial;
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -34,18 +34,18 @@ use crate::trials::harness::simulated::SimulatedDriver;
 use crate::trials::scenario::{self, Setup};
 
 /// Delay of replication before a leader is killed and while followers are read.
-pub const REPLICATION_DELAY: Duration = Duration::from_millis(100);
+pub(crate) const REPLICATION_DELAY: Duration = Duration::from_millis(100);
 
 /// Number of times that the leader of a live cluster is killed.
-pub const DEATHS: usize = 3;
+pub(crate) const DEATHS: usize = 3;
 
 /// Minimum and maximum delay of a message in virtual time, in microseconds.
-pub const LINK_DELAY_RANGE: (u64, u64) = (5_000, 10_000);
+pub(crate) const LINK_DELAY_RANGE: (u64, u64) = (5_000, 10_000);
 
 /// Short, because many writes of a trial are never acknowledged.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 
-pub fn setup(mode: Mode, nodes: usize) -> Setup {
+pub(crate) fn setup(mode: Mode, nodes: usize) -> Setup {
     let heartbeat = Config::default_heartbeat(nodes);
     Setup {
         nodes,
@@ -58,7 +58,7 @@ pub fn setup(mode: Mode, nodes: usize) -> Setup {
 }
 
 /// Measures a cluster that serves only this run. Each load lasts for `time`.
-pub async fn live(
+pub(crate) async fn live(
     control: ControlClient,
     setup: &Setup,
     time: Duration,
@@ -77,7 +77,7 @@ pub async fn live(
 }
 
 /// Measures a cluster in virtual time, once for each seed. Returns `None` if it was stopped.
-pub fn simulated(
+pub(crate) fn simulated(
     setup: &Setup,
     seeds: Range<u64>,
     stop: &AtomicBool,

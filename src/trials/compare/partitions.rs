@@ -11,14 +11,14 @@ use crate::sim::{Options, generate_plan, run};
 use crate::trials::compare::findings::Partitions;
 
 /// Length of each run, in virtual time.
-pub const TIME: Micros = 20_000_000;
+pub(crate) const TIME: Micros = 20_000_000;
 
 /// Operations per second of virtual time.
-pub const RATE: u64 = 20;
+pub(crate) const RATE: u64 = 20;
 
 /// Plays the first `seeds` seeds whose plan has a partition, on all cores. Returns `None` if it was
 /// stopped.
-pub fn play(mode: Mode, nodes: usize, seeds: u64, stop: &AtomicBool) -> Option<Partitions> {
+pub(crate) fn play(mode: Mode, nodes: usize, seeds: u64, stop: &AtomicBool) -> Option<Partitions> {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let has_partition = |seed: &u64| {
         let plan = generate_plan(&options(mode, nodes, Expect::Promised), *seed);

@@ -20,10 +20,10 @@ const POLL_INTERVAL: Micros = 5_000;
 
 /// A write that is not acknowledged within this time after a leader's death counts as never
 /// acknowledged.
-pub const FAILOVER_TIMEOUT: Micros = 2_000_000;
+pub(crate) const FAILOVER_TIMEOUT: Micros = 2_000_000;
 
 /// Number of writes before the leader is killed.
-pub const WRITES: usize = 5;
+pub(crate) const WRITES: usize = 5;
 
 /// Number of reads right after a write.
 const READS: usize = 8;

@@ -29,7 +29,7 @@ use crate::trials::harness::observer::{ClusterObserver, describe_error};
 use crate::trials::harness::recorded_run::TimedEvent;
 
 #[derive(Debug, thiserror::Error)]
-pub enum LiveError {
+pub(crate) enum LiveError {
     /// The control server did not respond, or sent an unexpected response.
     #[error("the cluster's control server does not answer")]
     Control(ControlError),

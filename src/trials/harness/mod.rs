@@ -18,7 +18,7 @@ pub(crate) mod live;
 pub(crate) mod node_clock;
 pub(crate) mod node_log;
 pub(crate) mod observer;
-pub mod recorded_run;
+pub(crate) mod recorded_run;
 pub(crate) mod recorder;
 pub(crate) mod settle;
 pub(crate) mod simulated;

@@ -147,11 +147,11 @@ impl RecordedOperation {
     }
 
     /// Returns whether the outcome is known. A failed precondition is an answer, too.
-    pub fn is_answered(&self) -> bool {
+    pub(crate) fn is_answered(&self) -> bool {
         !self.is_rejected && self.end != Completion::Unknown
     }
 
-    pub fn is_acknowledged(&self) -> bool {
+    pub(crate) fn is_acknowledged(&self) -> bool {
         self.is_write() && matches!(self.end, Completion::Ok(_)) && !self.is_rejected
     }
 
@@ -183,7 +183,7 @@ impl RecordedOperation {
     }
 
     /// Returns whether the operation is a write with an unknown outcome.
-    pub fn is_ambiguous(&self) -> bool {
+    pub(crate) fn is_ambiguous(&self) -> bool {
         self.is_write() && self.end == Completion::Unknown
     }
 
@@ -270,7 +270,7 @@ impl RecordedRun {
     }
 
     /// Returns a key and the value that a client read there although no operation of this run can have written it.
-    pub fn foreign_value(&self) -> Option<(&str, &str)> {
+    pub(crate) fn foreign_value(&self) -> Option<(&str, &str)> {
         let written = self.operations.iter().filter_map(|operation| {
             let (Call::Write(value) | Call::Cas(_, value)) = &operation.call else {
                 return None;
@@ -290,14 +290,14 @@ impl RecordedRun {
     }
 
     /// Returns the operations without the final reads.
-    pub fn scheduled(&self) -> impl Iterator<Item = &RecordedOperation> {
+    pub(crate) fn scheduled(&self) -> impl Iterator<Item = &RecordedOperation> {
         self.operations
             .iter()
             .filter(|operation| !operation.is_final)
     }
 
     /// Returns the history in the format of `cluster check`.
-    pub fn to_json_lines(&self) -> String {
+    pub(crate) fn to_json_lines(&self) -> String {
         let mut events: Vec<(usize, String)> = Vec::new();
         for operation in &self.operations {
             let (f, value) = function_and_value(operation);

@@ -37,7 +37,7 @@ pub(crate) struct Evidence {
 }
 
 #[derive(Debug, Clone)]
-pub struct BrokenPromise {
+pub(crate) struct BrokenPromise {
     pub invariant: String,
     pub description: String,
     /// The operations that show the violation, by the number of their invocation in the history.
@@ -47,7 +47,7 @@ pub struct BrokenPromise {
 }
 
 impl BrokenPromise {
-    pub fn new(invariant: &str, description: String) -> BrokenPromise {
+    pub(crate) fn new(invariant: &str, description: String) -> BrokenPromise {
         BrokenPromise {
             invariant: invariant.to_owned(),
             description,

@@ -25,10 +25,10 @@ mod views;
 use crate::base::rules::MissingRules;
 
 pub(crate) use claim::Claim;
-pub use finding::BrokenPromise;
+pub(crate) use finding::BrokenPromise;
 pub(crate) use finding::{Cause, Evidence, Finding, NO_LOSS};
 pub(crate) use views::Gap;
-pub use views::Verdict;
+pub(crate) use views::Verdict;
 
 const NOTHING_CHECKED: &str = "the run has checked nothing";
 const IN_DOUBT: &str = "the violation that was seen is in doubt";

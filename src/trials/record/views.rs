@@ -16,7 +16,7 @@ use crate::trials::record::{BrokenPromise, Claim, Conclusion, Entry, Finding, Re
 const MAX_LISTED_LINES: usize = 5;
 
 #[derive(Debug, Clone)]
-pub enum Verdict {
+pub(crate) enum Verdict {
     Kept,
     Broken(BrokenPromise),
     /// The run does not show whether the promise was kept. The text says why.

@@ -48,11 +48,11 @@ pub(crate) use file::ExpectedVerdict;
 pub use file::Scenario;
 pub(crate) use format::Condition;
 pub(crate) use narration::Narration;
-pub use parse_error::ParseError;
-pub use played::{PlayedScenario, StepFailure, StepReport};
+pub(crate) use parse_error::ParseError;
+pub(crate) use played::{PlayedScenario, StepFailure, StepReport};
 pub(crate) use player::operations::Reply;
 pub(crate) use player::stepper::{PlayedStep, Stepper};
-pub use setup::Setup;
+pub(crate) use setup::Setup;
 pub(crate) use step::Step;
 
 use futures_util::FutureExt;
@@ -71,7 +71,7 @@ const SIMULATED_LATENCY: Micros = 200;
 const SIMULATED_JITTER: Micros = 300;
 
 /// Receives one line for each thing that happens.
-pub type LogFn<'a> = &'a dyn Fn(&str);
+pub(crate) type LogFn<'a> = &'a dyn Fn(&str);
 
 /// Connects to a cluster that was started with this `setup`.
 pub(crate) async fn connect(control: ControlClient, setup: &Setup) -> Result<LiveDriver, String> {
@@ -138,7 +138,7 @@ fn simulation_of(scenario: &Scenario, seed: u64) -> Arc<Plan> {
 
 /// Returns a plan without steps that describes the scenario's cluster, for the simulator and the
 /// verdict.
-pub fn plan(scenario: &Scenario, seed: u64) -> Arc<Plan> {
+pub(crate) fn plan(scenario: &Scenario, seed: u64) -> Arc<Plan> {
     Arc::new(plan_of(&scenario.setup, scenario.promise, seed))
 }
 

@@ -5,7 +5,7 @@ use crate::base::text;
 
 /// What an exercise says before a step, as paragraphs of Markdown. The reasons of a failure use it too.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Narration {
+pub(crate) struct Narration {
     pub english: String,
     pub french: Option<String>,
 }

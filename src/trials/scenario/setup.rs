@@ -20,7 +20,7 @@ const RESPONSE_MARGIN: Duration = Duration::from_secs(2);
 
 /// The cluster on which a scenario is played.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Setup {
+pub(crate) struct Setup {
     pub nodes: usize,
     pub mode: Mode,
     pub safeguards: RaftOptions,

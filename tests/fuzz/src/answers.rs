@@ -1,19 +1,21 @@
 //! JSON that commands read: state files, responses of servers and nodes, metadata of disks. It may come from anywhere,
 //! so text that is shown to a user must not contain control characters.
 
-use cluster::client::cluster_status;
-use cluster::event::event_text::Lang;
-use cluster::registry::StateFile;
-use cluster::storage::meta::{Meta, NodeList};
-use cluster::views::lines::EventFormatter;
-use cluster::views::table;
-use cluster::wire::control::{
+use cluster::internals::base::event::event_text::Lang;
+use cluster::internals::client::cluster_status;
+use cluster::internals::client::registry::StateFile;
+use cluster::internals::front::views::lines::EventFormatter;
+use cluster::internals::front::views::table;
+use cluster::internals::model::wire::control::{
     ClusterInfo, ClusterInfoBrief, ClusterStatus, ErrorBody, EventRecord, LostTotals, NodeRow,
     NodeState,
 };
-use cluster::wire::data::{FailedResponse, NodeStatus, NotLeaderResponse, ReadResponse};
-use cluster::wire::subject::StoreUnderTest;
-use cluster::wire::time::TimeState;
+use cluster::internals::model::wire::data::{
+    FailedResponse, NodeStatus, NotLeaderResponse, ReadResponse,
+};
+use cluster::internals::model::wire::subject::StoreUnderTest;
+use cluster::internals::model::wire::time::TimeState;
+use cluster::internals::replica::disk::meta::{Meta, NodeList};
 use serde_json::{from_slice, to_vec};
 
 /// The first byte selects the type as which the rest is read.
@@ -112,7 +114,13 @@ fn check_status_table(status: &NodeStatus) {
         storage: None,
     };
     let rows = vec![row(Some(status.clone())), row(Some(other)), row(None)];
-    let status = cluster_status::summarize(info, rows, LostTotals::default(), 0);
+    let status = cluster_status::summarize(
+        info,
+        &StoreUnderTest::BuiltIn,
+        rows,
+        LostTotals::default(),
+        0,
+    );
     assert_eq!((status.up, status.total), (3, 3));
     assert_no_control_characters(&table_of(&status));
 }

@@ -6,16 +6,18 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use cluster::protocol::log::Log;
-use cluster::protocol::{DurableState, HardState, Input, Node, RequestId, Snapshot, WriteOp};
-use cluster::storage::codec::{LogRecord, Writer};
-use cluster::storage::files::FileDisk;
-use cluster::storage::frame::frame;
-use cluster::storage::io::Io;
-use cluster::storage::meta::{FORMAT, Meta, scan_data_directory, sealed};
-use cluster::storage::{Disk, DiskError};
-use cluster::store::Store;
-use cluster::types::{Config, DiskId, EntryId, Mode, NodeId, Time, index_of};
+use cluster::internals::base::types::{Config, DiskId, EntryId, Mode, NodeId, Time, index_of};
+use cluster::internals::replica::disk::codec::{LogRecord, Writer};
+use cluster::internals::replica::disk::files::FileDisk;
+use cluster::internals::replica::disk::frame::frame;
+use cluster::internals::replica::disk::io::Io;
+use cluster::internals::replica::disk::meta::{FORMAT, Meta, scan_data_directory, sealed};
+use cluster::internals::replica::disk::{Disk, DiskError};
+use cluster::internals::replica::kv::Store;
+use cluster::internals::replica::protocol::log::Log;
+use cluster::internals::replica::protocol::{
+    DurableState, HardState, Input, Node, RequestId, Snapshot, WriteOp,
+};
 
 use super::draw::Draw;
 use super::make;

@@ -2,11 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::check::history::{Call, Completion, Operation};
-use cluster::check::{
+use cluster::internals::check::history::{Call, Completion, Operation};
+use cluster::internals::check::{
     History, Property, PropertyVerdict, Verdict, check_property, explain, linearizable,
 };
-use cluster::views::intervals;
+use cluster::internals::front::views::intervals;
 use serde_json::Value as Json;
 
 use super::draw::Draw;

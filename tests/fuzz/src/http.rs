@@ -1,11 +1,13 @@
 //! Parsers of the data API: keys in paths, values in bodies, preconditions in headers.
 
-use cluster::runtime::http::key::{self, InvalidKey};
-use cluster::runtime::http::preconditions::{self, IDEMPOTENCY_KEY, InvalidPreconditions};
-use cluster::store::{Condition, Preconditions};
-use cluster::types::EntryId;
-use cluster::value::{InvalidValue, Key, MAX_KEY, Value};
-use cluster::wire::data::ReadResponse;
+use cluster::internals::base::types::EntryId;
+use cluster::internals::base::value::{InvalidValue, Key, MAX_KEY, Value};
+use cluster::internals::hosts::tasks::http::preconditions::{
+    self, IDEMPOTENCY_KEY, InvalidPreconditions,
+};
+use cluster::internals::model::wire::data::ReadResponse;
+use cluster::internals::model::wire::key::{self, InvalidKey};
+use cluster::internals::replica::kv::{Condition, Preconditions};
 use http::header::{self, HeaderMap, HeaderName, HeaderValue};
 
 pub fn run(data: &[u8]) {

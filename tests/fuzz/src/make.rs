@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use cluster::protocol::{Entry, LeaderEpoch};
-use cluster::store::{
+use cluster::internals::base::types::{EntryId, Incarnation, Index, Members, NodeId};
+use cluster::internals::base::value::{Key, Value};
+use cluster::internals::replica::kv::{
     Command, Condition, DedupEntry, IdempotencyKey, KeyItem, Outcome, Preconditions, SnapshotItem,
 };
-use cluster::types::{EntryId, Incarnation, Index, Members, NodeId};
-use cluster::value::{Key, Value};
+use cluster::internals::replica::protocol::{Entry, LeaderEpoch};
 
 use super::draw::Draw;
 

@@ -4,10 +4,14 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::protocol::message::{AppendOutcome, Data, SnapshotChunk, SnapshotProgress};
-use cluster::protocol::{Body, Entry, Header, LeaderEpoch, Message, MessageKind, Node};
-use cluster::store::SnapshotItem;
-use cluster::types::{EntryId, Index, LeaderTerm, NodeId, Term, Time, index_of};
+use cluster::internals::base::types::{EntryId, Index, LeaderTerm, NodeId, Term, Time, index_of};
+use cluster::internals::replica::kv::SnapshotItem;
+use cluster::internals::replica::protocol::message::{
+    AppendOutcome, Data, SnapshotChunk, SnapshotProgress,
+};
+use cluster::internals::replica::protocol::{
+    Body, Entry, Header, LeaderEpoch, Message, MessageKind, Node,
+};
 
 use super::draw::Draw;
 use super::make::{self, some};

@@ -1,10 +1,12 @@
 //! Requests and responses between nodes: a message that can be decoded is the same after encoding and decoding it
 //! again.
 
-use cluster::protocol::MessageKind;
-use cluster::types::{Election, Mode, NodeId, Replication, TERM_LIMIT};
-use cluster::wire::peer::is_valid;
-use cluster::wire::peer::{Received, decode, decode_response, encode, encode_response, route};
+use cluster::internals::base::types::{Election, Mode, NodeId, Replication, TERM_LIMIT};
+use cluster::internals::model::wire::peer::is_valid;
+use cluster::internals::model::wire::peer::{
+    Received, decode, decode_response, encode, encode_response, route,
+};
+use cluster::internals::replica::protocol::MessageKind;
 
 const ROUTES: [&str; 9] = [
     "/internal/heartbeat",

@@ -3,7 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use cluster::postgres::{Session, Statement};
+use cluster::internals::external::stores::postgres::protocol::session::Session;
+use cluster::internals::external::stores::postgres::protocol::statement::Statement;
 
 const STARTUP: &[u8] = b"\0\0\0\x08\0\x03\0\0";
 

@@ -3,10 +3,10 @@
 use std::io::Cursor;
 use std::path::Path;
 
-use cluster::protocol::HardState;
-use cluster::storage::codec::{LogRecord, Reader, Writer};
-use cluster::storage::frame::{ALL, Frames, HEAD, Next, frame};
-use cluster::store::SnapshotItem;
+use cluster::internals::replica::disk::codec::{LogRecord, Reader, Writer};
+use cluster::internals::replica::disk::frame::{ALL, Frames, HEAD, Next, frame};
+use cluster::internals::replica::kv::SnapshotItem;
+use cluster::internals::replica::protocol::HardState;
 
 use super::draw::Draw;
 use super::make;
@@ -101,7 +101,9 @@ fn check_log_records(bytes: &[u8]) {
     assert_eq!(round_trip(&all), Ok(all));
 }
 
-fn round_trip(all: &[LogRecord]) -> Result<Vec<LogRecord>, cluster::storage::codec::DecodeError> {
+fn round_trip(
+    all: &[LogRecord],
+) -> Result<Vec<LogRecord>, cluster::internals::replica::disk::codec::DecodeError> {
     let mut writer = Writer::default();
     all.iter().for_each(|record| writer.log_record(record));
     let mut reader = Reader::new(&writer.0, None);

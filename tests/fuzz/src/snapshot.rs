@@ -5,12 +5,12 @@ use std::io::Cursor;
 use std::path::Path;
 use std::sync::Arc;
 
-use cluster::protocol::log::Log;
-use cluster::protocol::{Entry, Snapshot};
-use cluster::storage::frame::{ALL, Frames, frame};
-use cluster::storage::snapshot::{read_from, write_to};
-use cluster::store::Store;
-use cluster::types::EntryId;
+use cluster::internals::base::types::EntryId;
+use cluster::internals::replica::disk::frame::{ALL, Frames, frame};
+use cluster::internals::replica::disk::snapshot::{read_from, write_to};
+use cluster::internals::replica::kv::Store;
+use cluster::internals::replica::protocol::log::Log;
+use cluster::internals::replica::protocol::{Entry, Snapshot};
 
 use super::draw::Draw;
 use super::make;

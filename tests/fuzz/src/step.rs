@@ -4,13 +4,17 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use cluster::driver::{self, Host};
-use cluster::event::Event;
-use cluster::protocol::{Input, MemberChange, Message, Node, Reply, RequestId, WriteOp};
-use cluster::storage::memory::MemoryDisk;
-use cluster::types::{Config, DiskId, NodeId, RaftOptions, Role, TERM_LIMIT, Time};
-use cluster::wire::peer::is_valid;
-use cluster::wire::peer::{self, Received};
+use cluster::internals::base::event::Event;
+use cluster::internals::base::types::{
+    Config, DiskId, NodeId, RaftOptions, Role, TERM_LIMIT, Time,
+};
+use cluster::internals::model::wire::peer::is_valid;
+use cluster::internals::model::wire::peer::{self, Received};
+use cluster::internals::replica::disk::memory::MemoryDisk;
+use cluster::internals::replica::driver::{self, Host};
+use cluster::internals::replica::protocol::{
+    Input, MemberChange, Message, Node, Reply, RequestId, WriteOp,
+};
 
 use super::draw::Draw;
 use super::make;
@@ -75,7 +79,9 @@ impl Stage {
         let config = config(draw);
         let mut disk = MemoryDisk::new(DiskId(1));
         if draw.byte() >= 200 {
-            disk.persist(&[cluster::protocol::WalOp::Recovering(true)]);
+            disk.persist(&[cluster::internals::replica::protocol::WalOp::Recovering(
+                true,
+            )]);
         }
         let seed = u64::from(draw.byte());
         Stage {

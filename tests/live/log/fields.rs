@@ -35,7 +35,8 @@ fn await_records(up: &Up, parts: &[Value]) {
     }
 
     for record in &records(up)[1..] {
-        let read = serde_json::from_value::<cluster::recording::Record>(record.clone());
+        let read =
+            serde_json::from_value::<cluster::internals::model::recording::Record>(record.clone());
         read.unwrap_or_else(|error| panic!("{error}: {record}"));
     }
 }

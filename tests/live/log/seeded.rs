@@ -4,8 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cluster::rng::Rng;
-use cluster::types::Mode;
+use cluster::internals::base::rng::Rng;
+use cluster::internals::base::types::Mode;
 
 use super::node_lines;
 use crate::support::{Up, ask};

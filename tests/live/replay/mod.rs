@@ -9,11 +9,13 @@ mod test_cluster;
 
 use std::path::Path;
 
-use cluster::faults::DiskDamage;
-use cluster::host::Caller;
-use cluster::protocol::{DurableState, Input, MessageKind, Node, Output, Reply, WalOp};
-use cluster::runtime::NodeHost;
-use cluster::types::{Election, Mode, Replication};
+use cluster::internals::base::types::{Election, Mode, Replication};
+use cluster::internals::hosts::cluster::NodeHost;
+use cluster::internals::model::faults::DiskDamage;
+use cluster::internals::model::host::Caller;
+use cluster::internals::replica::protocol::{
+    DurableState, Input, MessageKind, Node, Output, Reply, WalOp,
+};
 use recording::{NodeRun, Recorder};
 use tempfile::TempDir;
 use test_cluster::{ELECTION_TIMEOUT, TestCluster};
@@ -303,7 +305,9 @@ fn assert_removal_is_detected(
 ) {
     let mut found = 0;
     for run in runs {
-        let matches_step = |step: &cluster::runtime::StepRecord| matches(&step.input, &step.output);
+        let matches_step = |step: &cluster::internals::hosts::cluster::StepRecord| {
+            matches(&step.input, &step.output)
+        };
         let Some(index) = run.steps.iter().position(matches_step) else {
             continue;
         };

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use cluster::protocol::{Input, Node, Output};
-use cluster::recording::{Content, NodeView, Record, Recording, State};
-use cluster::runtime::{StepObserver, StepRecord};
-use cluster::types::{Index, NodeId, Role, Term};
+use cluster::internals::base::types::{Index, NodeId, Role, Term};
+use cluster::internals::hosts::cluster::{StepObserver, StepRecord};
+use cluster::internals::model::recording::{Content, NodeView, Record, Recording, State};
+use cluster::internals::replica::protocol::{Input, Node, Output};
 use tokio::sync::Notify;
 
 /// The most bytes of a recording. No test reaches it, so all views are kept.
@@ -23,7 +23,7 @@ pub struct NodeRun {
 /// Records the runs of all nodes of a cluster. Clones share the recording.
 #[derive(Clone)]
 pub struct Recorder {
-    pub recording: cluster::recording::Recorder,
+    pub recording: cluster::internals::model::recording::Recorder,
     observed: Arc<Mutex<Observed>>,
     /// Notified after each step of a node.
     stepped: Arc<Notify>,
@@ -44,7 +44,9 @@ struct Observed {
 impl Default for Recorder {
     fn default() -> Recorder {
         Recorder {
-            recording: cluster::recording::Recorder::new(LIMIT, |_| String::new()),
+            recording: cluster::internals::model::recording::Recorder::new(LIMIT, |_| {
+                String::new()
+            }),
             observed: Arc::default(),
             stepped: Arc::default(),
         }

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::net::TcpListener;
 use std::sync::{Arc, RwLock};
 
-use cluster::protocol::DurableState;
-use cluster::runtime::clock::Clock;
-use cluster::runtime::{NodeContext, NodeSetup, RunningNode, node_task};
-use cluster::storage::memory::MemoryDisk;
-use cluster::types::{Config, DiskId, NodeId};
+use cluster::internals::base::types::{Config, DiskId, NodeId};
+use cluster::internals::hosts::cluster::clock::Clock;
+use cluster::internals::hosts::tasks::{NodeContext, NodeSetup, RunningNode, node_task};
+use cluster::internals::replica::disk::memory::MemoryDisk;
+use cluster::internals::replica::protocol::DurableState;
 
 use super::recording::Recorder;
 use super::test_cluster::ELECTION_TIMEOUT;
@@ -46,13 +46,15 @@ async fn replay_of_nodes_that_know_each_other_by_url_is_identical() {
         acknowledged: Arc::default(),
         clock: Clock::start(),
         events: Arc::new(|_, _| {}),
-        pause: cluster::runtime::pause::NodePause::default(),
-        net: cluster::runtime::net::Network::default(),
-        connections: cluster::server::Connections::new(100),
-        access: Arc::new(cluster::runtime::access::AccessControl::new(
-            Default::default(),
-            [127, 0, 0, 1].into(),
-        )),
+        pause: cluster::internals::hosts::tasks::pause::NodePause::default(),
+        net: cluster::internals::hosts::cluster::net::Network::default(),
+        connections: cluster::internals::base::server::Connections::new(100),
+        access: Arc::new(
+            cluster::internals::hosts::cluster::access::AccessControl::new(
+                Default::default(),
+                [127, 0, 0, 1].into(),
+            ),
+        ),
         max_value: 1 << 20,
         log_requests: false,
         observer: Some(recorder.observer()),

@@ -5,14 +5,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use cluster::client::data::{DataClient, WriteOptions, WriteOutcome};
-use cluster::faults::DiskDamage;
-use cluster::host::{Caller, HostError};
-use cluster::rng::Rng;
-use cluster::runtime::{Cluster, ClusterOptions, NodeHost};
-use cluster::types::{Mode, NodeId, Role};
-use cluster::value::{Key, Value};
-use cluster::wire::data::{Consistency, NodeStatus};
+use cluster::internals::base::rng::Rng;
+use cluster::internals::base::types::{Mode, NodeId, Role};
+use cluster::internals::base::value::{Key, Value};
+use cluster::internals::client::data::{DataClient, WriteOptions, WriteOutcome};
+use cluster::internals::hosts::cluster::{ClusterOptions, NodeHost};
+use cluster::internals::hosts::tasks::Cluster;
+use cluster::internals::model::faults::DiskDamage;
+use cluster::internals::model::host::{Caller, HostError};
+use cluster::internals::model::wire::data::{Consistency, NodeStatus};
 use tokio::task::JoinHandle;
 
 use super::recording::Recorder;

@@ -1,6 +1,6 @@
 //! The keys that only live runs play.
 
-use cluster::scenario::Scenario;
+use cluster::internals::trials::scenario::Scenario;
 use serde_json::Value as Json;
 use tempfile::TempDir;
 

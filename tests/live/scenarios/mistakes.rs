@@ -1,7 +1,7 @@
 //! Invalid scenarios are rejected before anything runs, with the line, the key and the expected
 //! value.
 
-use cluster::scenario::Scenario;
+use cluster::internals::trials::scenario::Scenario;
 use predicates::prelude::*;
 use tempfile::TempDir;
 

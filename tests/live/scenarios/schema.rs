@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cluster::scenario::Scenario;
+use cluster::internals::trials::scenario::Scenario;
 use serde_json::Value as Json;
 
 use super::{folder, shipped, text};

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use cluster::rng::Rng;
+use cluster::internals::base::rng::Rng;
 
 use super::{present, saved, seeded, state};
 use crate::support::{Home, Up, cluster_in};

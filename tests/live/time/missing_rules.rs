@@ -1,6 +1,6 @@
 //! `up --without`: each missing rule does its harm, and the cluster recovers from it.
 
-use cluster::rng::Rng;
+use cluster::internals::base::rng::Rng;
 use serde_json::json;
 
 use super::{refusal, seeded};

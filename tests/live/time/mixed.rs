@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 use std::thread;
 
-use cluster::rng::Rng;
+use cluster::internals::base::rng::Rng;
 use serde_json::{Value, json};
 
 use super::messages;

@@ -1,7 +1,7 @@
 //! A reference checker that tries every order. It is too slow for more than a few operations, and too simple to be
 //! wrong.
 
-use cluster::check::history::{Call, Completion, Operation};
+use cluster::internals::check::history::{Call, Completion, Operation};
 
 /// A key's value as JSON text; `null` if the key is absent.
 type Value = String;

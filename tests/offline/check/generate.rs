@@ -1,8 +1,8 @@
 //! Random small histories of a store that sometimes returns wrong results, or whose replicas lag behind.
 
-use cluster::check::History;
-use cluster::check::history::{Call, Completion, JsonText, Operation};
-use cluster::rng::Rng;
+use cluster::internals::base::rng::Rng;
+use cluster::internals::check::History;
+use cluster::internals::check::history::{Call, Completion, JsonText, Operation};
 
 /// Which operations a history contains.
 #[derive(Clone, Copy, Debug)]

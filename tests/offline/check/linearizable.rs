@@ -3,8 +3,10 @@
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
-use cluster::check::{Budget, History, Verdict, explain, linearizable, linearizable_key};
-use cluster::rng::Rng;
+use cluster::internals::base::rng::Rng;
+use cluster::internals::check::{
+    Budget, History, Verdict, explain, linearizable, linearizable_key,
+};
 
 use super::exhaustive::{is_linearizable, is_linearizable_with_unlimited};
 use super::generate::{MODELS, Shape, assert_balanced, cases, history};

@@ -34,7 +34,7 @@ mod sequential;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use cluster::check::History;
+use cluster::internals::check::History;
 
 /// A deadline that only a checker that hangs can miss.
 fn deadline() -> Instant {

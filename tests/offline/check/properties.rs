@@ -1,6 +1,8 @@
 //! Session guarantees, convergence and durability.
 
-use cluster::check::{Property, PropertyVerdict, SequentialVerdict, check_property, sequential};
+use cluster::internals::check::{
+    Property, PropertyVerdict, SequentialVerdict, check_property, sequential,
+};
 
 use super::{deadline, history_of_steps};
 

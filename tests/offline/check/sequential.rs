@@ -2,9 +2,9 @@
 
 use std::collections::HashMap;
 
-use cluster::check::history::{Call, Completion, Operation};
-use cluster::check::{History, SequentialVerdict, explain_sequential, sequential};
-use cluster::rng::Rng;
+use cluster::internals::base::rng::Rng;
+use cluster::internals::check::history::{Call, Completion, Operation};
+use cluster::internals::check::{History, SequentialVerdict, explain_sequential, sequential};
 
 use super::deadline;
 use super::exhaustive::{is_explained_by, is_linearizable, is_sequential_with_unlimited};

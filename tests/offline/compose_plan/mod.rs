@@ -4,9 +4,6 @@
 //! failure prints a shortened sequence for each kind of disagreement.
 
 mod ours;
-#[allow(dead_code, reason = "the commands use more of it")]
-#[path = "../../../src/external/compose/plan.rs"]
-mod plan;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -17,8 +14,8 @@ use crate::docker_model::folder::Folder;
 use crate::docker_model::generate::{sequence, shorten};
 use crate::docker_model::step::{Command, Step, Verb, describe};
 use crate::docker_model::{Name, OUTSIDE_VOLUME, SERVICES};
+use cluster::internals::external::compose::plan::{Action, Plan};
 use ours::Ours;
-use plan::{Action, Plan};
 
 const SEQUENCES: u64 = 10_000;
 const STEPS: usize = 24;

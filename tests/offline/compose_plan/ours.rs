@@ -5,11 +5,13 @@
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use super::plan::{self, Action, Digest, Names, Plan, Records, Refusal};
 use crate::docker_differences::active_services;
 use crate::docker_model::Name;
 use crate::docker_model::folder::{Folder, Mount};
 use crate::docker_model::step::{Command, Flag, Verb};
+use cluster::internals::external::compose::plan::{
+    self, Action, Digest, Names, Plan, Records, Refusal,
+};
 
 #[derive(Default)]
 pub struct Ours {

@@ -4,15 +4,15 @@
 use std::fs;
 use std::path::Path;
 
-use cluster::protocol::{Entry, HardState, LeaderEpoch, Snapshot, WalOp};
-use cluster::storage::codec::{LogRecord, Writer};
-use cluster::storage::files::FileDisk;
-use cluster::storage::frame::frame;
-use cluster::storage::io::Io;
-use cluster::storage::meta::{FORMAT, Meta, sealed};
-use cluster::storage::{Disk, snapshot};
-use cluster::store::{Command, Store};
-use cluster::types::{DiskId, EntryId, NodeId, TERM_LIMIT};
+use cluster::internals::base::types::{DiskId, EntryId, NodeId, TERM_LIMIT};
+use cluster::internals::replica::disk::codec::{LogRecord, Writer};
+use cluster::internals::replica::disk::files::FileDisk;
+use cluster::internals::replica::disk::frame::frame;
+use cluster::internals::replica::disk::io::Io;
+use cluster::internals::replica::disk::meta::{FORMAT, Meta, sealed};
+use cluster::internals::replica::disk::{Disk, snapshot};
+use cluster::internals::replica::kv::{Command, Store};
+use cluster::internals::replica::protocol::{Entry, HardState, LeaderEpoch, Snapshot, WalOp};
 
 use super::{Folder, folder};
 

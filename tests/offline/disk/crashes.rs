@@ -4,16 +4,16 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use cluster::protocol::log::Log;
-use cluster::protocol::{DurableState, Entry, HardState, Snapshot, WalOp};
-use cluster::rng::Rng;
-use cluster::storage::files::FileDisk;
-use cluster::storage::io::Io;
-use cluster::storage::meta::{FORMAT, Meta, sealed};
-use cluster::storage::{Disk, DiskError};
-use cluster::store::{Command, Store};
-use cluster::types::{DiskId, EntryId, Index, NodeId};
-use cluster::value::{Key, Value};
+use cluster::internals::base::rng::Rng;
+use cluster::internals::base::types::{DiskId, EntryId, Index, NodeId};
+use cluster::internals::base::value::{Key, Value};
+use cluster::internals::replica::disk::files::FileDisk;
+use cluster::internals::replica::disk::io::Io;
+use cluster::internals::replica::disk::meta::{FORMAT, Meta, sealed};
+use cluster::internals::replica::disk::{Disk, DiskError};
+use cluster::internals::replica::kv::{Command, Store};
+use cluster::internals::replica::protocol::log::Log;
+use cluster::internals::replica::protocol::{DurableState, Entry, HardState, Snapshot, WalOp};
 
 use super::folder;
 

@@ -5,17 +5,17 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use cluster::protocol::log::Log;
-use cluster::protocol::{Entry, HardState, Snapshot, WalOp};
-use cluster::storage::codec::{LogRecord, Writer};
-use cluster::storage::files::FileDisk;
-use cluster::storage::frame::frame;
-use cluster::storage::io::Io;
-use cluster::storage::meta::{Meta, read_meta};
-use cluster::storage::{Disk, snapshot};
-use cluster::store::{Command, Store};
-use cluster::types::{DiskId, EntryId, Index, NodeId};
-use cluster::value::{Key, Value};
+use cluster::internals::base::types::{DiskId, EntryId, Index, NodeId};
+use cluster::internals::base::value::{Key, Value};
+use cluster::internals::replica::disk::codec::{LogRecord, Writer};
+use cluster::internals::replica::disk::files::FileDisk;
+use cluster::internals::replica::disk::frame::frame;
+use cluster::internals::replica::disk::io::Io;
+use cluster::internals::replica::disk::meta::{Meta, read_meta};
+use cluster::internals::replica::disk::{Disk, snapshot};
+use cluster::internals::replica::kv::{Command, Store};
+use cluster::internals::replica::protocol::log::Log;
+use cluster::internals::replica::protocol::{Entry, HardState, Snapshot, WalOp};
 
 use super::crashes::{DiskContents, contents, meta, open};
 use super::{Folder, folder};

@@ -7,15 +7,15 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, RwLock};
 use std::time::Duration;
 
-use cluster::event::Event;
-use cluster::protocol::{DurableState, WalOp};
-use cluster::runtime::clock::Clock;
-use cluster::runtime::node_task::RunningNode;
-use cluster::runtime::view::ReadView;
-use cluster::runtime::{NodeContext, NodeSetup, node_task};
-use cluster::storage::memory::MemoryDisk;
-use cluster::storage::{Disk, DiskError};
-use cluster::types::{Config, DiskId, Mode, NodeId};
+use cluster::internals::base::event::Event;
+use cluster::internals::base::types::{Config, DiskId, Mode, NodeId};
+use cluster::internals::hosts::cluster::clock::Clock;
+use cluster::internals::hosts::tasks::RunningNode;
+use cluster::internals::hosts::tasks::view::ReadView;
+use cluster::internals::hosts::tasks::{NodeContext, NodeSetup, node_task};
+use cluster::internals::replica::disk::memory::MemoryDisk;
+use cluster::internals::replica::disk::{Disk, DiskError};
+use cluster::internals::replica::protocol::{DurableState, WalOp};
 
 /// A disk whose writes of entries complete when the test allows it.
 #[derive(Debug)]
@@ -90,13 +90,15 @@ async fn complete_disks_in_order(order: [usize; 3]) {
                 let _ = elected.send(node.clone());
             }
         }),
-        pause: cluster::runtime::pause::NodePause::default(),
-        net: cluster::runtime::net::Network::default(),
-        connections: cluster::server::Connections::new(100),
-        access: Arc::new(cluster::runtime::access::AccessControl::new(
-            Default::default(),
-            [127, 0, 0, 1].into(),
-        )),
+        pause: cluster::internals::hosts::tasks::pause::NodePause::default(),
+        net: cluster::internals::hosts::cluster::net::Network::default(),
+        connections: cluster::internals::base::server::Connections::new(100),
+        access: Arc::new(
+            cluster::internals::hosts::cluster::access::AccessControl::new(
+                Default::default(),
+                [127, 0, 0, 1].into(),
+            ),
+        ),
         max_value: 1 << 20,
         log_requests: false,
         observer: None,

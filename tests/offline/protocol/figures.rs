@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
-use cluster::event::Event;
-use cluster::protocol::message::{AppendOutcome, Data};
-use cluster::protocol::{Body, Entry, HardState, Header, Message, WalOp};
-use cluster::store::Command;
-use cluster::types::{Election, EntryId, Index, LeaderTerm, Mode, NodeId, Replication, Term};
-use cluster::value::{Key, Value};
+use cluster::internals::base::event::Event;
+use cluster::internals::base::types::{
+    Election, EntryId, Index, LeaderTerm, Mode, NodeId, Replication, Term,
+};
+use cluster::internals::base::value::{Key, Value};
+use cluster::internals::replica::kv::Command;
+use cluster::internals::replica::protocol::message::{AppendOutcome, Data};
+use cluster::internals::replica::protocol::{Body, Entry, HardState, Header, Message, WalOp};
 
 use super::world::{Envelope, World};
 

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::event::Event;
-use cluster::protocol::{Input, Node, WriteOp};
-use cluster::storage::Disk;
-use cluster::storage::memory::MemoryDisk;
-use cluster::types::{Config, DiskId, Election, Mode, NodeId, Replication};
-use cluster::value::Value;
+use cluster::internals::base::event::Event;
+use cluster::internals::base::types::{Config, DiskId, Election, Mode, NodeId, Replication};
+use cluster::internals::base::value::Value;
+use cluster::internals::replica::disk::Disk;
+use cluster::internals::replica::disk::memory::MemoryDisk;
+use cluster::internals::replica::protocol::{Input, Node, WriteOp};
 
 use super::world::World;
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use cluster::protocol::{Body, Header, Input, Message, Reply, RequestId};
-use cluster::types::{Mode, NodeId};
+use cluster::internals::base::types::{Mode, NodeId};
+use cluster::internals::replica::protocol::{Body, Header, Input, Message, Reply, RequestId};
 
 use super::world::{Envelope, World};
 

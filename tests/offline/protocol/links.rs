@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::event::Event;
-use cluster::protocol::{
+use cluster::internals::base::event::Event;
+use cluster::internals::base::types::{Config, Election, EntryId, Mode, NodeId, Replication, Time};
+use cluster::internals::base::value::{Key, MAX_KEY, Value};
+use cluster::internals::model::wire::peer;
+use cluster::internals::replica::kv::{Condition, IdempotencyKey, Preconditions, SnapshotItem};
+use cluster::internals::replica::protocol::{
     Body, Input, MemberChange, Message, MessageKind, Node, Reply, RequestId, WriteOp,
 };
-use cluster::store::{Condition, IdempotencyKey, Preconditions, SnapshotItem};
-use cluster::types::{Config, Election, EntryId, Mode, NodeId, Replication, Time};
-use cluster::value::{Key, MAX_KEY, Value};
-use cluster::wire::peer;
 
 use super::world::{Envelope, World};
 

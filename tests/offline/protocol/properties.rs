@@ -5,11 +5,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cluster::event::Event;
-use cluster::protocol::log::Log;
-use cluster::protocol::{Reply, WriteOp};
-use cluster::types::{EntryId, NodeId, Role};
-use cluster::value::{Key, Value};
+use cluster::internals::base::event::Event;
+use cluster::internals::base::types::{EntryId, NodeId, Role};
+use cluster::internals::base::value::{Key, Value};
+use cluster::internals::replica::protocol::log::Log;
+use cluster::internals::replica::protocol::{Reply, WriteOp};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::test_runner::{Config as Runs, RngSeed};

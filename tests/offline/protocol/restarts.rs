@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use cluster::protocol::{Body, Input, WriteOp};
-use cluster::types::{Mode, NodeId, Replication};
-use cluster::value::Value;
+use cluster::internals::base::types::{Mode, NodeId, Replication};
+use cluster::internals::base::value::Value;
+use cluster::internals::replica::protocol::{Body, Input, WriteOp};
 
 use super::world::{Envelope, World};
 

@@ -5,13 +5,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cluster::event::Event;
-use cluster::protocol::{Input, MemberChange, Reply, RequestId, WriteOp};
-use cluster::storage::Disk;
-use cluster::types::{
+use cluster::internals::base::event::Event;
+use cluster::internals::base::types::{
     Config, Election, EntryId, Index, Mode, NodeId, RaftOptions, Replication, Role, Term,
 };
-use cluster::value::{Key, Value};
+use cluster::internals::base::value::{Key, Value};
+use cluster::internals::replica::disk::Disk;
+use cluster::internals::replica::protocol::{Input, MemberChange, Reply, RequestId, WriteOp};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::test_runner::{Config as Runs, RngSeed};

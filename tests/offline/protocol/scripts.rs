@@ -30,11 +30,11 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use cluster::faults::{LinkFault, MessageClass};
-use cluster::protocol::{Body, Input, MemberChange, Message, WriteOp};
-use cluster::store::{Condition, IdempotencyKey, Preconditions};
-use cluster::types::{Election, EntryId, LeaderTerm, Mode, NodeId, Replication};
-use cluster::value::{Key, Value};
+use cluster::internals::base::types::{Election, EntryId, LeaderTerm, Mode, NodeId, Replication};
+use cluster::internals::base::value::{Key, Value};
+use cluster::internals::model::faults::{LinkFault, MessageClass};
+use cluster::internals::replica::kv::{Condition, IdempotencyKey, Preconditions};
+use cluster::internals::replica::protocol::{Body, Input, MemberChange, Message, WriteOp};
 
 use super::world::{Envelope, World};
 
@@ -395,7 +395,7 @@ fn statuses(world: &World) -> Vec<String> {
 }
 
 fn stores(world: &World) -> Vec<String> {
-    let line = |(id, node): (&NodeId, &cluster::protocol::Node)| {
+    let line = |(id, node): (&NodeId, &cluster::internals::replica::protocol::Node)| {
         let pairs: Vec<String> = node
             .store()
             .iter()

@@ -4,16 +4,18 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use cluster::driver::{self, Host};
-use cluster::event::Event;
-use cluster::faults::{Delivery, DeliveryRules, MessageClass, Topic};
-use cluster::protocol::{Input, Message, MessageKind, Node, Reply, RequestId, WriteOp};
-use cluster::storage::Disk;
-use cluster::storage::memory::MemoryDisk;
-use cluster::types::{Config, DiskId, NodeId, Time};
-use cluster::value::Key;
+use cluster::internals::base::event::Event;
+use cluster::internals::base::types::{Config, DiskId, NodeId, Time};
+use cluster::internals::base::value::Key;
+use cluster::internals::model::faults::{Delivery, DeliveryRules, MessageClass, Topic};
+use cluster::internals::replica::disk::Disk;
+use cluster::internals::replica::disk::memory::MemoryDisk;
+use cluster::internals::replica::driver::{self, Host};
+use cluster::internals::replica::protocol::{
+    Input, Message, MessageKind, Node, Reply, RequestId, WriteOp,
+};
 
-use cluster::sim::words as trace;
+use cluster::internals::sim::words as trace;
 
 /// A message in flight.
 #[derive(Clone)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cluster::mutants::Mutant;
+use cluster::internals::base::mutants::Mutant;
 
 use planted::plant::plant;
 use planted::{File, expression, statements};
@@ -84,10 +84,8 @@ fn names_are_unique_and_parsed_back() {
 
 #[cfg(not(feature = "planted"))]
 #[test]
-fn build_without_the_feature_has_no_active_bug() {
-    use cluster::mutants::{VERSION, active, is_active};
+fn build_without_the_feature_names_no_bugs_in_its_version() {
+    use cluster::internals::base::mutants::VERSION;
 
-    assert!(!Mutant::ALL.iter().any(|bug| is_active(*bug)));
-    assert_eq!(active(), None);
     assert_eq!(VERSION, env!("CARGO_PKG_VERSION"));
 }

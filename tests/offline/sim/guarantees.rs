@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use cluster::event::Event;
-use cluster::protocol::{Body, WalOp};
-use cluster::sim::plan::Scale;
-use cluster::sim::{
-    Coverage, Expect, Options, Plan, Tally, TraceEvent, TraceEventKind, generate_plan, run,
-    run_seeds,
+use cluster::internals::base::event::Event;
+use cluster::internals::base::types::{Limits, Mode};
+use cluster::internals::model::plan::Scale;
+use cluster::internals::model::plan::{Expect, Plan};
+use cluster::internals::replica::protocol::{Body, WalOp};
+use cluster::internals::sim::{
+    Coverage, Options, Tally, TraceEvent, TraceEventKind, generate_plan, run, run_seeds,
 };
-use cluster::types::{Limits, Mode};
 
 use super::support::options;
 

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use cluster::sim::plan::PlanStep;
-use cluster::sim::{Expect, SHORT, Shrunk, generate_plan, run, shrink};
-use cluster::views::story::{SentenceKind, story, tell};
+use cluster::internals::front::views::story::{SentenceKind, story, tell};
+use cluster::internals::model::plan::Expect;
+use cluster::internals::model::plan::PlanStep;
+use cluster::internals::sim::{SHORT, Shrunk, generate_plan, run, shrink};
 
 use super::support::{mode, options, trace_events};
 

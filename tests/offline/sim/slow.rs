@@ -1,6 +1,6 @@
 //! Elections and reads on slow links and slow disks, in virtual time.
 
-use cluster::scenario::{Scenario, play_simulated};
+use cluster::internals::trials::scenario::{Scenario, play_simulated};
 
 /// Plays `steps` on three nodes with an election timeout of 300 ms, with a few seeds each.
 fn assert_plays(mode: &str, steps: &str) {

@@ -1,7 +1,8 @@
 use std::sync::{Arc, Mutex};
 
-use cluster::sim::{Expect, FaultKind, Options, Plan, TraceEvent, run, trace_lines};
-use cluster::types::{Mode, RaftOptions};
+use cluster::internals::base::types::{Mode, RaftOptions};
+use cluster::internals::model::plan::{Expect, FaultKind, Plan};
+use cluster::internals::sim::{Options, TraceEvent, run, trace_lines};
 
 pub fn mode(name: &str) -> Mode {
     name.parse().expect("a mode, as it is displayed")

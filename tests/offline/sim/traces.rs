@@ -9,8 +9,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use cluster::sim::{Expect, Tally, generate_plan, run_seeds};
-use cluster::types::Mode;
+use cluster::internals::base::types::Mode;
+use cluster::internals::model::plan::Expect;
+use cluster::internals::sim::{Tally, generate_plan, run_seeds};
 
 use super::support::{options, trace_of};
 
@@ -41,7 +42,11 @@ fn traces_match_the_stored_hashes() {
 
 #[test]
 fn run_depends_only_on_its_plan() {
-    let options = options(cluster::types::Mode::RAFT, 5, Expect::Promised);
+    let options = options(
+        cluster::internals::base::types::Mode::RAFT,
+        5,
+        Expect::Promised,
+    );
     let plan = Arc::new(generate_plan(&options, 3));
     assert_eq!(trace_of(&plan), trace_of(&plan));
     let mut other = (*plan).clone();
@@ -56,7 +61,11 @@ fn run_depends_only_on_its_plan() {
 #[test]
 #[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn search_with_two_threads_finds_the_same_as_with_one() {
-    let options = options(cluster::types::Mode::default(), 5, Expect::NoLostAcks);
+    let options = options(
+        cluster::internals::base::types::Mode::default(),
+        5,
+        Expect::NoLostAcks,
+    );
     let tally = |jobs| {
         let mut tally = Tally::from(0);
         let stop = AtomicBool::new(false);

@@ -1,11 +1,12 @@
 //! What the page shows of a simulated run: every sentence, message and operation.
 
-use cluster::protocol::Body;
-use cluster::sim::plan::{Plan, ReadConsistency};
-use cluster::sim::{Expect, TraceEvent, TraceEventKind};
-use cluster::types::Mode;
-use cluster::views::spacetime::{Heading, records};
-use cluster::views::story::tell;
+use cluster::internals::base::types::Mode;
+use cluster::internals::front::views::spacetime::{Heading, records};
+use cluster::internals::front::views::story::tell;
+use cluster::internals::model::plan::Expect;
+use cluster::internals::model::plan::{Plan, ReadConsistency};
+use cluster::internals::replica::protocol::Body;
+use cluster::internals::sim::{TraceEvent, TraceEventKind};
 use serde_json::Value;
 
 use super::plans::{LOWEST_ASYNC, With, generated, quiet, trace};

@@ -2,13 +2,14 @@
 
 use std::sync::{Arc, Mutex};
 
-use cluster::faults::{Delivery, Direction, DiskDamage, Fault};
-use cluster::sim::plan::{
+use cluster::internals::base::types::{Election, Mode, RaftOptions, Replication};
+use cluster::internals::model::faults::{Delivery, Direction, DiskDamage, Fault};
+use cluster::internals::model::plan::{
     AdminOperation, ClientCall, Finale, MessageDelivery, NodeIndex, Plan, PlanStep,
     ReadConsistency, Scale, TimedStep, node_id,
 };
-use cluster::sim::{Expect, FaultKind, Options, TraceEvent, generate_plan, run};
-use cluster::types::{Election, Mode, RaftOptions, Replication};
+use cluster::internals::model::plan::{Expect, FaultKind};
+use cluster::internals::sim::{Options, TraceEvent, generate_plan, run};
 
 pub(crate) const LOWEST_ASYNC: Mode = Mode {
     election: Election::LowestId,

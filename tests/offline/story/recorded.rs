@@ -1,11 +1,11 @@
 //! What the page shows of a live run of another store, which has no log entries and reports few events.
 
-use cluster::check::history::{Call, Completion};
-use cluster::faults::Fault;
-use cluster::harness::recorded_run::{
+use cluster::internals::check::history::{Call, Completion};
+use cluster::internals::front::views::spacetime::run_records;
+use cluster::internals::model::faults::Fault;
+use cluster::internals::trials::harness::recorded_run::{
     RecordedAction, RecordedFault, RecordedOperation, RecordedRun, TimedEvent,
 };
-use cluster::views::spacetime::run_records;
 use serde_json::{Value, from_value, json};
 
 fn operation(invoked: usize, call: Call, end: Completion) -> RecordedOperation {
@@ -30,7 +30,7 @@ fn operation(invoked: usize, call: Call, end: Completion) -> RecordedOperation {
 
 /// A failover loses the first write. One node has a name that its operator chose.
 fn failover() -> RecordedRun {
-    use cluster::event::Event::{Following, Killed, Leader, SteppedDown};
+    use cluster::internals::base::event::Event::{Following, Killed, Leader, SteppedDown};
     let id = |name: &str| from_value(json!(name)).expect("a node id");
     let term = from_value(json!(2)).expect("a term");
     let event = |at, node, event| TimedEvent {

@@ -3,11 +3,12 @@
 
 use std::path::Path;
 
-use cluster::faults::{DiskDamage, Fault};
-use cluster::sim::plan::{Plan, ReadConsistency, node_id};
-use cluster::sim::{Expect, TraceEventKind};
-use cluster::types::Mode;
-use cluster::views::story::{SentenceKind, story, tell};
+use cluster::internals::base::types::Mode;
+use cluster::internals::front::views::story::{SentenceKind, story, tell};
+use cluster::internals::model::faults::{DiskDamage, Fault};
+use cluster::internals::model::plan::Expect;
+use cluster::internals::model::plan::{Plan, ReadConsistency, node_id};
+use cluster::internals::sim::TraceEventKind;
 
 use super::plans::{BULLY_QUORUM, HEALED, LOWEST_ASYNC, With, generated, lost, quiet, trace};
 
@@ -137,7 +138,7 @@ fn split_network_names_both_leaders() {
 fn lost_message_names_its_content() {
     let plan = quiet(Mode::RAFT, 3, 300).put(100, 0, 0);
     let events = trace(&plan);
-    let carries = |event: &cluster::sim::TraceEvent| match &event.what {
+    let carries = |event: &cluster::internals::sim::TraceEvent| match &event.what {
         TraceEventKind::Sent {
             to: 2,
             nth,

@@ -92,7 +92,7 @@ impl Canvas<'_> {
 }
 
 /// Replaces colours by reverse video. Symbols and words say the same as the colours.
-pub fn without_colours(buffer: &mut Buffer) {
+pub(crate) fn without_colours(buffer: &mut Buffer) {
     for cell in &mut buffer.content {
         if cell.bg != Color::Reset {
             cell.modifier |= Modifier::REVERSED;

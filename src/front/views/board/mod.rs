@@ -25,11 +25,11 @@ use crate::model::wire::subject::Subject;
 use crate::model::wire::time::TimePace;
 use crate::model::wire::visible::Visible;
 
-pub use canvas::without_colours;
+pub(crate) use canvas::without_colours;
 
 /// Everything that the board shows.
 #[derive(Debug, Default)]
-pub struct Board {
+pub(crate) struct Board {
     header: Option<Header>,
     store: StoreUnderTest,
     state: State,
@@ -55,7 +55,7 @@ pub struct Board {
 
 impl Board {
     /// Begins or continues a recording. A new run of the cluster has a new one.
-    pub fn connect(&mut self, header: Header) {
+    pub(crate) fn connect(&mut self, header: Header) {
         let started = self.header.as_ref().map(|header| header.started_at);
         if started.is_some_and(|started| started != header.started_at) {
             *self = Board {
@@ -101,13 +101,13 @@ impl Board {
     }
 
     /// Shows why there is no connection. The board keeps the last known state.
-    pub fn disconnect(&mut self, why: String) {
+    pub(crate) fn disconnect(&mut self, why: String) {
         self.disconnected = Some(why);
         self.is_load_running = false;
         self.pace_notice = None;
     }
 
-    pub fn add(&mut self, record: &Record) {
+    pub(crate) fn add(&mut self, record: &Record) {
         self.last = self.last.max(record.t);
         match &record.content {
             Content::View { .. } => self.state.apply(&record.content),
@@ -144,7 +144,7 @@ impl Board {
     }
 
     /// Sets the present time, in microseconds since the start of the recording.
-    pub fn advance(&mut self, now: u64) {
+    pub(crate) fn advance(&mut self, now: u64) {
         self.now = now;
         self.writes.advance(now);
     }
@@ -155,12 +155,12 @@ impl Board {
         selected.unwrap_or(0)
     }
 
-    pub fn selected(&self) -> Option<&NodeEntry> {
+    pub(crate) fn selected(&self) -> Option<&NodeEntry> {
         self.state.cluster.nodes.get(self.selected_index())
     }
 
     /// Selects another node: `step` nodes further down, or up if it is negative.
-    pub fn select(&mut self, step: isize) {
+    pub(crate) fn select(&mut self, step: isize) {
         let last = self.state.cluster.nodes.len().saturating_sub(1);
         let index = self.selected_index().saturating_add_signed(step).min(last);
         let node = self.state.cluster.nodes.get(index);
@@ -168,16 +168,16 @@ impl Board {
     }
 
     /// Shows a text in place of the keys.
-    pub fn set_note(&mut self, note: Option<String>) {
+    pub(crate) fn set_note(&mut self, note: Option<String>) {
         self.note = note.map(|note| clean(&note));
     }
 
     /// Shows or hides the help. Returns whether it was shown before.
-    pub fn show_help(&mut self, shows_help: bool) -> bool {
+    pub(crate) fn show_help(&mut self, shows_help: bool) -> bool {
         std::mem::replace(&mut self.shows_help, shows_help)
     }
 
-    pub fn draw(&self, buffer: &mut Buffer) {
+    pub(crate) fn draw(&self, buffer: &mut Buffer) {
         draw::board(self, buffer);
     }
 

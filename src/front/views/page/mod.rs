@@ -5,7 +5,7 @@ use std::fmt::Write;
 use crate::front::views::lanes::{Lanes, escape};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Tone {
+pub(crate) enum Tone {
     Good,
     Bad,
     /// The checker did not find out in time.
@@ -23,7 +23,7 @@ impl Tone {
 }
 
 #[derive(Debug, Clone)]
-pub struct Page<'a> {
+pub(crate) struct Page<'a> {
     /// The name of the history, such as its file.
     pub name: &'a str,
     /// The verdict in words: `not linearizable`.
@@ -41,7 +41,7 @@ pub struct Page<'a> {
 }
 
 #[derive(Debug, Clone)]
-pub struct Section<'a> {
+pub(crate) struct Section<'a> {
     /// The title, usually the key.
     pub name: String,
     pub tone: Tone,
@@ -53,7 +53,7 @@ pub struct Section<'a> {
 const MAX_DRAWN: usize = 20_000;
 
 impl Page<'_> {
-    pub fn html(&self) -> String {
+    pub(crate) fn html(&self) -> String {
         let drawn = self.drawn_sections();
         let left_out = self.sections.len() - drawn.len();
         let mut sections = String::new();

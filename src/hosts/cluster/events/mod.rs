@@ -429,7 +429,7 @@ impl EventLog {
     }
 
     /// Waits for an event with a number above `seq`.
-    pub async fn wait_after(&self, seq: u64) {
+    pub(crate) async fn wait_after(&self, seq: u64) {
         let known = LogPosition {
             events: seq,
             facts: u64::MAX,
@@ -448,12 +448,12 @@ impl EventLog {
     }
 
     /// Records a fault as a possible cause of lost writes.
-    pub fn record_fault(&self, fault: &ActiveFault) {
+    pub(crate) fn record_fault(&self, fault: &ActiveFault) {
         self.state.lock().lost.causes.record_fault(fault);
     }
 
     /// Returns the lost writes with their causes, of one key if `key` is given.
-    pub fn explain_losses(&self, key: Option<&str>, mode: Mode) -> LostWrites {
+    pub(crate) fn explain_losses(&self, key: Option<&str>, mode: Mode) -> LostWrites {
         let state = self.state.lock();
         let totals = state.lost.totals();
         let mut report = state.lost.causes.report(totals.count, key, mode);
@@ -464,7 +464,7 @@ impl EventLog {
         report
     }
 
-    pub fn lost_writes(&self) -> LostTotals {
+    pub(crate) fn lost_writes(&self) -> LostTotals {
         LostTotals {
             missing: self.acknowledged.missing(),
             gone: self.acknowledged.gone_with_disks(),

@@ -20,10 +20,11 @@ use crate::base::value::{Key, Value};
 use crate::hosts::tasks::http::operation::Operation;
 use crate::hosts::tasks::http::reads::{self, INVALID_CONSISTENCY, Read, consistency};
 use crate::hosts::tasks::http::writes::reject_unless_leader;
-use crate::hosts::tasks::http::{Service, key, response};
+use crate::hosts::tasks::http::{Service, response};
 use crate::hosts::tasks::view::ReadView;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::dump::{CATCH_UP_TIMEOUT, COMPARE_HEADER, EntryPage};
+use crate::model::wire::key;
 use crate::replica::multi_leader::{Backlog, Register, Registers};
 
 const DEFAULT_LIMIT: usize = 1000;

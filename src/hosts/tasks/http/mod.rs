@@ -7,7 +7,7 @@ pub(crate) mod conditions;
 mod internal;
 pub(crate) mod listing;
 mod operation;
-pub mod preconditions;
+pub(crate) mod preconditions;
 pub(crate) mod query;
 mod reads;
 pub(crate) mod response;
@@ -42,14 +42,14 @@ use crate::hosts::tasks::task_input::TaskInput;
 use crate::hosts::tasks::view::SharedView;
 use crate::model::recording::{ResponseInFlight, WriteCounters};
 use crate::model::wire::data::OBSERVER_HEADER;
+use crate::model::wire::key;
 
-pub use crate::model::wire::key;
 pub(crate) use reads::{INVALID_CONSISTENCY, consistency};
 pub(crate) use writes::invalid_key_response;
 
 /// What the request handlers share.
 #[derive(Clone)]
-pub struct Service {
+pub(crate) struct Service {
     id: NodeId,
     mode: Mode,
     context: NodeContext,

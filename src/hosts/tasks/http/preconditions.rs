@@ -17,10 +17,10 @@ use crate::model::wire::siblings::CONTEXT_HEADER;
 use crate::replica::kv::{Condition, IdempotencyKey, MAX_IDEMPOTENCY_KEY, Preconditions};
 
 /// The most versions in a condition. All of them are written to the log with the value.
-pub const MAX_ETAGS: usize = 64;
+pub(crate) const MAX_ETAGS: usize = 64;
 
 /// The longest `If-Match` or `If-None-Match` header, in bytes.
-pub const MAX_ETAG_BYTES: usize = 4096;
+pub(crate) const MAX_ETAG_BYTES: usize = 4096;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InvalidPreconditions {

@@ -16,7 +16,6 @@ use crate::base::sync::Mutex;
 use crate::base::task;
 use crate::base::types::{Members, NodeId, Role, index_of};
 use crate::base::value::{Key, Value};
-use crate::hosts::tasks::http::key::{self, InvalidKey};
 use crate::hosts::tasks::http::listing::{self, Listing};
 use crate::hosts::tasks::http::operation::Operation;
 use crate::hosts::tasks::http::writes::{invalid_key_response, reject_unless_leader};
@@ -26,6 +25,7 @@ use crate::model::wire::data::{
     Consistency, MAX_LISTED_MEMBERS, MemberState, NodeDetail, NodeStatus, OBSERVER_HEADER,
     ReadResponse,
 };
+use crate::model::wire::key::{self, InvalidKey};
 use crate::replica::protocol::{Reply, Status};
 
 pub(crate) const INVALID_CONSISTENCY: &str =

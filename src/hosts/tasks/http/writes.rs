@@ -17,12 +17,12 @@ use crate::base::server::ClientConnection;
 use crate::base::types::{NodeId, Role};
 use crate::base::value::{Key, Value};
 use crate::hosts::cluster::requests::WatchedRequest;
-use crate::hosts::tasks::http::key::{self, InvalidKey};
 use crate::hosts::tasks::http::operation::Operation;
 use crate::hosts::tasks::http::preconditions::preconditions_or_response;
 use crate::hosts::tasks::http::{Service, body, response, stopped_time};
 use crate::hosts::tasks::task_input::{ClientWrite, TaskInput};
 use crate::model::wire::data::{NotLeaderResponse, Redirection, WriteResponse};
+use crate::model::wire::key::{self, InvalidKey};
 use crate::replica::protocol::{Reply, WriteOp};
 
 pub(super) async fn put(

@@ -126,12 +126,12 @@ fn applies_at_once(mode: &str) -> bool {
 
 /// Returns the last entry that was on the disk in `directory`, even if the directory is gone. `None`: there never was a
 /// disk, or that is not known.
-pub fn last_synced_entry(directory: &Path) -> Option<Index> {
+pub(crate) fn last_synced_entry(directory: &Path) -> Option<Index> {
     Mark::new(directory).read().map(|(_, synced)| synced.last)
 }
 
 /// Reads the disk in `directory`, if there is one, and leaves it in the mode that it has.
-pub fn verify(directory: &Path) -> Result<(), DiskError> {
+pub(crate) fn verify(directory: &Path) -> Result<(), DiskError> {
     match read_meta(directory)? {
         Some(meta) => FileDisk::open(directory, meta, Io::default())?
             .recover()

@@ -19,7 +19,7 @@ use crate::replica::protocol::log::{Entry, LeaderEpoch, Log};
 
 /// A hash to which parts of a state are added.
 #[derive(Debug, Clone)]
-pub struct Sketch<'a> {
+pub(crate) struct Sketch<'a> {
     low: u64,
     high: u64,
     /// The new name of `node-k`, at index k − 1.
@@ -28,7 +28,7 @@ pub struct Sketch<'a> {
 
 impl<'a> Sketch<'a> {
     /// Returns an empty hash that calls `node-k` by the name `names[k - 1]`.
-    pub fn new(names: &'a [u8]) -> Sketch<'a> {
+    pub(crate) fn new(names: &'a [u8]) -> Sketch<'a> {
         // Any two different numbers would do. These are the first ones of SHA-512.
         Sketch {
             low: 0x6a09_e667_f3bc_c908,
@@ -37,27 +37,27 @@ impl<'a> Sketch<'a> {
         }
     }
 
-    pub fn finish(&self) -> u128 {
+    pub(crate) fn finish(&self) -> u128 {
         u128::from(mix(self.high)) << 64 | u128::from(self.low)
     }
 
-    pub fn number(&mut self, number: u64) {
+    pub(crate) fn number(&mut self, number: u64) {
         self.low = mix(self.low ^ number);
         self.high = mix(self.high.wrapping_add(number)).wrapping_mul(0xff51_afd7_ed55_8ccd);
     }
 
     /// Adds the result of another sketch.
-    pub fn fingerprint(&mut self, fingerprint: u128) {
+    pub(crate) fn fingerprint(&mut self, fingerprint: u128) {
         self.number(fingerprint as u64);
         self.number((fingerprint >> 64) as u64);
     }
 
-    pub fn flag(&mut self, flag: bool) {
+    pub(crate) fn flag(&mut self, flag: bool) {
         self.number(u64::from(flag));
     }
 
     /// Adds a text and its length.
-    pub fn text(&mut self, text: &str) {
+    pub(crate) fn text(&mut self, text: &str) {
         self.number(text.len() as u64);
         for part in text.as_bytes().chunks(8) {
             let byte = |word: u64, byte: &u8| word << 8 | u64::from(*byte);
@@ -66,19 +66,19 @@ impl<'a> Sketch<'a> {
     }
 
     /// Adds an optional value.
-    pub fn maybe<T>(&mut self, value: Option<T>, add: impl FnOnce(&mut Self, T)) {
+    pub(crate) fn maybe<T>(&mut self, value: Option<T>, add: impl FnOnce(&mut Self, T)) {
         self.flag(value.is_some());
         if let Some(value) = value {
             add(self, value);
         }
     }
 
-    pub fn names(&self) -> &[u8] {
+    pub(crate) fn names(&self) -> &[u8] {
         self.names
     }
 
     /// Returns the new name of `id`.
-    pub fn name(&self, id: &NodeId) -> u64 {
+    pub(crate) fn name(&self, id: &NodeId) -> u64 {
         let at = id.number().and_then(|number| number.checked_sub(1));
         if let Some(name) = at.and_then(|at| self.names.get(at)) {
             return u64::from(*name);
@@ -90,17 +90,17 @@ impl<'a> Sketch<'a> {
         unknown.low | (1 << 63)
     }
 
-    pub fn id(&mut self, id: &NodeId) {
+    pub(crate) fn id(&mut self, id: &NodeId) {
         self.number(self.name(id));
     }
 
     /// Adds `node-k`, where `at` is k − 1.
-    pub fn nth(&mut self, at: usize) {
+    pub(crate) fn nth(&mut self, at: usize) {
         self.number(self.names.get(at).copied().unwrap_or(u8::MAX).into());
     }
 
     /// Adds nodes without an order.
-    pub fn set<'b>(&mut self, ids: impl Iterator<Item = &'b NodeId>) {
+    pub(crate) fn set<'b>(&mut self, ids: impl Iterator<Item = &'b NodeId>) {
         let mut names: Vec<u64> = ids.map(|id| self.name(id)).collect();
         names.sort_unstable();
         self.number(names.len() as u64);
@@ -109,12 +109,12 @@ impl<'a> Sketch<'a> {
         }
     }
 
-    pub fn leader_term(&mut self, leader_term: &LeaderTerm) {
+    pub(crate) fn leader_term(&mut self, leader_term: &LeaderTerm) {
         self.number(leader_term.term);
         self.id(&leader_term.leader);
     }
 
-    pub fn entry_id(&mut self, id: &EntryId) {
+    pub(crate) fn entry_id(&mut self, id: &EntryId) {
         let EntryId {
             index,
             term,
@@ -128,21 +128,21 @@ impl<'a> Sketch<'a> {
     }
 
     /// Adds the position in a log that `id` identifies.
-    pub fn position(&mut self, id: Option<&EntryId>) {
+    pub(crate) fn position(&mut self, id: Option<&EntryId>) {
         self.maybe(id, Sketch::entry_id);
     }
 
-    pub fn entry(&mut self, entry: &Entry) {
+    pub(crate) fn entry(&mut self, entry: &Entry) {
         self.entry_id(&entry.id);
         self.command(&entry.command);
     }
 
-    pub fn entries<'b>(&mut self, entries: impl ExactSizeIterator<Item = &'b Entry>) {
+    pub(crate) fn entries<'b>(&mut self, entries: impl ExactSizeIterator<Item = &'b Entry>) {
         self.number(entries.len() as u64);
         entries.for_each(|entry| self.entry(entry));
     }
 
-    pub fn command(&mut self, command: &Command) {
+    pub(crate) fn command(&mut self, command: &Command) {
         // The first number tells the variants apart.
         let preconditions = match command {
             Command::Put {
@@ -174,13 +174,13 @@ impl<'a> Sketch<'a> {
         self.maybe(conditions, |sketch, conditions| sketch.text(&conditions));
     }
 
-    pub fn members(&mut self, members: &Members) {
+    pub(crate) fn members(&mut self, members: &Members) {
         let Members { voters, learners } = members;
         self.set(voters.iter());
         self.set(learners.iter());
     }
 
-    pub fn history(&mut self, history: &Arc<Vec<LeaderEpoch>>) {
+    pub(crate) fn history(&mut self, history: &Arc<Vec<LeaderEpoch>>) {
         self.number(history.len() as u64);
         for epoch in history.iter() {
             let LeaderEpoch {
@@ -197,7 +197,7 @@ impl<'a> Sketch<'a> {
     }
 
     /// Adds a log, including the history of its compacted part.
-    pub fn log(&mut self, log: &Log) {
+    pub(crate) fn log(&mut self, log: &Log) {
         // The sizes and members follow from the entries.
         let Log {
             history,
@@ -214,14 +214,14 @@ impl<'a> Sketch<'a> {
         self.maybe(members_before.as_ref(), Sketch::members);
     }
 
-    pub fn store(&mut self, store: &Store) {
+    pub(crate) fn store(&mut self, store: &Store) {
         self.number(store.len() as u64);
         for piece in store.snapshot_items_after(None) {
             self.piece(&piece);
         }
     }
 
-    pub fn piece(&mut self, piece: &SnapshotItem) {
+    pub(crate) fn piece(&mut self, piece: &SnapshotItem) {
         self.number(piece.place());
         match piece {
             SnapshotItem::Key(item) => {
@@ -238,7 +238,7 @@ impl<'a> Sketch<'a> {
         }
     }
 
-    pub fn snapshot(&mut self, snapshot: &Snapshot) {
+    pub(crate) fn snapshot(&mut self, snapshot: &Snapshot) {
         let Snapshot {
             last,
             history,
@@ -251,7 +251,7 @@ impl<'a> Sketch<'a> {
         self.store(store);
     }
 
-    pub fn disk(&mut self, found: &DurableState) {
+    pub(crate) fn disk(&mut self, found: &DurableState) {
         let DurableState {
             disk_id,
             hard_state,

@@ -43,11 +43,11 @@ const TAG_CAMPAIGN: u64 = 3;
 const TAG_LEADER: u64 = 4;
 
 /// Returns how many messages up to this sequence number a leader sent to one follower.
-pub type Count<'a> = &'a dyn Fn(&NodeId, u64) -> u64;
+pub(super) type Count<'a> = &'a dyn Fn(&NodeId, u64) -> u64;
 
 impl Node {
     /// Adds all that determines what this node will do from `now` on, except its configuration.
-    pub fn sketch(&self, now: Time, messages_up_to: Count<'_>, sketch: &mut Sketch<'_>) {
+    pub(crate) fn sketch(&self, now: Time, messages_up_to: Count<'_>, sketch: &mut Sketch<'_>) {
         let Node {
             config,
             incarnation,
@@ -129,7 +129,7 @@ impl Node {
 
     /// Returns whether this node is a `raft` candidate that collects votes for its current term. The model checker
     /// derives the node's epoch from this.
-    pub fn collects_votes(&self) -> bool {
+    pub(crate) fn collects_votes(&self) -> bool {
         let RoleState::Candidate(CandidateState::Campaign(campaign)) = &self.state else {
             return false;
         };

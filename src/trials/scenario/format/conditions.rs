@@ -13,7 +13,7 @@ use crate::trials::scenario::log_condition::LogCondition;
 /// A condition on the cluster. All of its entries must hold.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct Condition {
+pub(crate) struct Condition {
     /// There is one leader, and all running nodes follow it.
     pub settled: Option<bool>,
     /// The number of nodes that lead or believe that they do.
@@ -70,7 +70,7 @@ impl FromShorthand for Condition {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ExpectedTerm {
+pub(crate) enum ExpectedTerm {
     Number(u64),
     /// The same as the remembered term.
     Same,

@@ -14,7 +14,7 @@ use crate::trials::scenario::format::values::{
 /// `partition = "node-1,node-2 / node-3"`
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
-pub struct PartitionTable {
+pub(crate) struct PartitionTable {
     /// Groups such as `"node-1,node-2 / node-3"`.
     pub groups: Option<String>,
     /// Messages are lost only from a group to the groups after it.
@@ -47,7 +47,7 @@ impl FromShorthand for PartitionTable {
 /// `isolate = "leader"`
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct IsolateTable {
+pub(crate) struct IsolateTable {
     pub node: NodeNames,
     /// Messages from these nodes are lost.
     #[serde(default)]
@@ -73,7 +73,7 @@ impl FromShorthand for IsolateTable {
 /// `cut = ["node-1", "node-2"]`
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct CutTable {
+pub(crate) struct CutTable {
     pub from: NodeNames,
     pub to: NodeNames,
     /// Only messages from `from` to `to` are lost.
@@ -103,7 +103,7 @@ impl FromShorthand for CutTable {
 /// `link = { from = "leader", delay = "100ms" }`; without ends all links.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
-pub struct LinkTable {
+pub(crate) struct LinkTable {
     /// Default: all nodes.
     pub from: Option<NodeNames>,
     /// Default: all nodes.
@@ -127,7 +127,7 @@ pub struct LinkTable {
 /// `client = { node = "node-1", cut = true }`
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct ClientTable {
+pub(crate) struct ClientTable {
     pub node: NodeNames,
     /// All requests and responses are lost.
     #[serde(default)]
@@ -145,7 +145,7 @@ pub struct ClientTable {
 /// `skew = { node = "leader", rate = 1.2 }`
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct SkewTable {
+pub(crate) struct SkewTable {
     pub node: NodeNames,
     /// Speed of the clock; 1 is normal.
     pub rate: Option<f64>,
@@ -156,7 +156,7 @@ pub struct SkewTable {
 /// `disk = { node = "leader", slow = "50ms" }`
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct DiskTable {
+pub(crate) struct DiskTable {
     pub node: NodeNames,
     /// Additional time for each sync.
     pub slow: Option<Span>,
@@ -172,7 +172,7 @@ pub struct DiskTable {
 /// `heal = true`, `heal = "its name"`
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct HealTable {
+pub(crate) struct HealTable {
     /// Default: all faults.
     pub name: Option<String>,
 }
@@ -193,7 +193,7 @@ impl FromShorthand for HealTable {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum KilledDisk {
+pub(crate) enum KilledDisk {
     #[default]
     Keep,
     /// Loses everything that was not synced.
@@ -204,7 +204,7 @@ pub enum KilledDisk {
 /// `kill = "leader"`
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct KillTable {
+pub(crate) struct KillTable {
     pub node: NodeNames,
     #[serde(default)]
     pub disk: KilledDisk,
@@ -224,7 +224,7 @@ impl FromShorthand for KillTable {
 /// `revive = "node-1"`
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct ReviveTable {
+pub(crate) struct ReviveTable {
     pub node: NodeNames,
     /// The node may vote even if its disk was lost.
     #[serde(default, rename = "bootstrap")]
@@ -246,7 +246,7 @@ impl FromShorthand for ReviveTable {
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 #[serde(expecting = "a table, such as {{ to = \"leader\", messages = \"answers\" }}")]
-pub struct HoldTable {
+pub(crate) struct HoldTable {
     pub from: Option<NodeNames>,
     pub to: Option<NodeNames>,
     pub messages: Hold,
@@ -257,7 +257,7 @@ pub struct HoldTable {
 /// `await = "its name"`
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct AwaitTable {
+pub(crate) struct AwaitTable {
     pub name: String,
     /// The trigger must fire at one of these nodes.
     pub node: Option<NodeNames>,
@@ -277,7 +277,7 @@ impl FromShorthand for AwaitTable {
 /// A [`Trigger`] whose duration is that of its step.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct TriggerTable {
+pub(crate) struct TriggerTable {
     fault: Option<RequestFault>,
     #[serde(default)]
     pub at: Moment,
@@ -293,7 +293,7 @@ pub struct TriggerTable {
 }
 
 impl TriggerTable {
-    pub fn trigger(&self, duration: Option<Micros>) -> Trigger {
+    pub(crate) fn trigger(&self, duration: Option<Micros>) -> Trigger {
         Trigger {
             node: self.node.clone().unwrap_or_default().0,
             from: self.from.clone().unwrap_or_default().0,

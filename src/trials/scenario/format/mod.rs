@@ -20,13 +20,13 @@ use crate::base::types::{Election, Mode, Replication};
 /// An election, a replication, or both: `"raft"`, `"sync"`, `"raft + quorum"`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
-pub struct ModePattern {
+pub(crate) struct ModePattern {
     election: Option<Election>,
     replication: Option<Replication>,
 }
 
 impl ModePattern {
-    pub fn matches(self, mode: Mode) -> bool {
+    pub(crate) fn matches(self, mode: Mode) -> bool {
         self.election
             .is_none_or(|election| election == mode.election)
             && self

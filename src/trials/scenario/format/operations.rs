@@ -14,7 +14,7 @@ use crate::model::wire::data::WantedConsistency;
 /// `put = { key = "name", value = "Alice" }`
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct PutTable {
+pub(crate) struct PutTable {
     pub key: String,
     pub value: Json,
     /// Default: the leader.
@@ -26,7 +26,7 @@ pub struct PutTable {
 /// `get = { key = "name", node = "node-2", expect = { value = "Alice" } }`
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct GetTable {
+pub(crate) struct GetTable {
     pub key: String,
     /// Default: the leader.
     pub node: Option<Target>,
@@ -39,7 +39,7 @@ pub struct GetTable {
 /// `delete = { key = "name" }`
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct DeleteTable {
+pub(crate) struct DeleteTable {
     pub key: String,
     /// Default: the leader.
     pub node: Option<Target>,
@@ -50,7 +50,7 @@ pub struct DeleteTable {
 /// `cas = { key = "name", from = "Alice", value = "Bob" }`
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct CasTable {
+pub(crate) struct CasTable {
     pub key: String,
     /// The expected value. Without it, the key must not exist.
     pub from: Option<Json>,
@@ -81,7 +81,7 @@ impl TryFrom<String> for ReadLevel {
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub enum ExpectedReply {
+pub(crate) enum ExpectedReply {
     Applied,
     NotFound,
     PreconditionFailed,
@@ -96,7 +96,7 @@ pub enum ExpectedReply {
 
 /// The accepted results of an operation.
 #[derive(Debug, Clone, PartialEq)]
-pub struct ExpectedReplies(pub Vec<ExpectedReply>);
+pub(crate) struct ExpectedReplies(pub Vec<ExpectedReply>);
 
 /// `expect = { value = "Alice" }`
 #[derive(Deserialize)]

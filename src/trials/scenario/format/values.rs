@@ -15,7 +15,7 @@ use crate::model::faults::target::{Target, parse_targets};
 
 /// The short form of a table, such as `kill = "leader"` for `kill = { node = "leader" }`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Shorthand {
+pub(crate) enum Shorthand {
     True,
     Number(u64),
     Text(String),
@@ -23,7 +23,7 @@ pub enum Shorthand {
 }
 
 /// A table that also has a short form.
-pub trait FromShorthand: Sized {
+pub(crate) trait FromShorthand: Sized {
     /// What error messages name as the expected value.
     const EXPECTED: &'static str;
 
@@ -81,7 +81,7 @@ impl<'de, T: FromShorthand + Deserialize<'de>> Deserialize<'de> for Either<T> {
 
 /// Names or roles of nodes: `"node-1"`, `"node-1,node-2"`, `["node-1", "leader"]`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct NodeNames(pub Vec<Target>);
+pub(crate) struct NodeNames(pub Vec<Target>);
 
 impl FromShorthand for NodeNames {
     const EXPECTED: &'static str = "a node or role, or a list of them";
@@ -125,10 +125,10 @@ impl<'de> Deserialize<'de> for NodeNames {
 
 /// A duration such as `"2s"` or `"150ms"`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Span(pub Duration);
+pub(crate) struct Span(pub Duration);
 
 impl Span {
-    pub fn micros(self) -> u64 {
+    pub(crate) fn micros(self) -> u64 {
         self.0.as_micros() as u64
     }
 }
@@ -170,7 +170,7 @@ impl<'de> Deserialize<'de> for Span {
 
 /// A probability such as `"10%"`, in tenths of a percent.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Chance(pub u16);
+pub(crate) struct Chance(pub u16);
 
 impl<'de> Deserialize<'de> for Chance {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Chance, D::Error> {
@@ -186,7 +186,7 @@ impl<'de> Deserialize<'de> for Chance {
 
 /// A rate such as `"1MiB/s"`, in bytes per second.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Rate(pub u64);
+pub(crate) struct Rate(pub u64);
 
 impl<'de> Deserialize<'de> for Rate {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Rate, D::Error> {

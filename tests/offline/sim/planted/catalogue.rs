@@ -1,8 +1,10 @@
 //! Activates the deliberate bugs, one after another.
 
-use cluster::mutants::{Mutant, VERSION, activate, active, is_active};
-use cluster::protocol::{Body, DurableState, Header, Input, Message, Node, WalOp};
-use cluster::types::{Config, Members, Mode, NodeId, Time};
+use cluster::internals::base::mutants::{Mutant, VERSION, activate, active, is_active};
+use cluster::internals::base::types::{Config, Members, Mode, NodeId, Time};
+use cluster::internals::replica::protocol::{
+    Body, DurableState, Header, Input, Message, Node, WalOp,
+};
 
 #[test]
 fn one_bug_is_active_at_a_time_and_the_version_says_so() {

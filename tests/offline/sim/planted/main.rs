@@ -6,24 +6,26 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use cluster::event::Event;
-use cluster::mutants::{Mutant, activate};
-use cluster::protocol::log::Log;
-use cluster::protocol::message::AppendOutcome;
-use cluster::protocol::{
+use cluster::internals::base::event::Event;
+use cluster::internals::base::mutants::{Mutant, activate};
+use cluster::internals::base::types::{
+    Config, DiskId, Election, EntryId, Index, Members, Mode, NodeId, Replication, Term, Time,
+};
+use cluster::internals::base::value::{Key, Value};
+use cluster::internals::replica::disk::Disk;
+use cluster::internals::replica::disk::files::FileDisk;
+use cluster::internals::replica::disk::io::Io;
+use cluster::internals::replica::disk::memory::MemoryDisk;
+use cluster::internals::replica::disk::meta::{FORMAT, Meta};
+use cluster::internals::replica::kv::{
+    Command, Condition, IdempotencyKey, Outcome, Preconditions, Store,
+};
+use cluster::internals::replica::protocol::log::Log;
+use cluster::internals::replica::protocol::message::AppendOutcome;
+use cluster::internals::replica::protocol::{
     Body, DurableState, Entry, HardState, Header, Input, MemberChange, Message, MessageKind, Node,
     Output, Rejection, Reply, RequestId, Snapshot, WalOp, WriteOp,
 };
-use cluster::storage::Disk;
-use cluster::storage::files::FileDisk;
-use cluster::storage::io::Io;
-use cluster::storage::memory::MemoryDisk;
-use cluster::storage::meta::{FORMAT, Meta};
-use cluster::store::{Command, Condition, IdempotencyKey, Outcome, Preconditions, Store};
-use cluster::types::{
-    Config, DiskId, Election, EntryId, Index, Members, Mode, NodeId, Replication, Term, Time,
-};
-use cluster::value::{Key, Value};
 
 use world::{Envelope, World};
 
