@@ -41,7 +41,7 @@ pub mod base {
 pub mod check {
     pub use crate::check::{
         Budget, History, Property, PropertyVerdict, SequentialVerdict, Verdict, check_property,
-        explain_sequential, linearizable_key,
+        explain, explain_sequential, linearizable, linearizable_key, sequential,
     };
 
     pub mod history {

@@ -45,11 +45,7 @@ pub struct Stuck {
 /// Explains why a key of `history` is not linearizable. The result contains the history of this key up to the
 /// completion that makes it contradictory. Returns `None` if the key is linearizable, or if the budget is too small to
 /// show that it is not.
-pub(crate) fn explain(
-    history: &History,
-    key: usize,
-    budget: impl Into<Budget>,
-) -> Option<Explanation> {
+pub fn explain(history: &History, key: usize, budget: impl Into<Budget>) -> Option<Explanation> {
     let budget = SplitBudget::new(budget.into());
     let operations = operations_by_key(history).get(key)?.clone();
     let (history, stuck, known_order) = shortest_contradictory(history, &operations, &budget)?;

@@ -46,7 +46,7 @@ pub enum Verdict {
 }
 
 /// Checks all keys of a history. A deadline in `budget` holds for all keys together, a number of steps for each.
-pub(crate) fn linearizable(history: &History, budget: impl Into<Budget>) -> Verdict {
+pub fn linearizable(history: &History, budget: impl Into<Budget>) -> Verdict {
     let budget = budget.into();
     let keys = operations_by_key(history);
     // A budget of steps belongs to the simulator, whose many short histories would only pay for this.

@@ -29,12 +29,13 @@ pub(crate) mod sequential;
 pub(crate) mod session;
 pub(crate) mod short_cases;
 
+pub use explain::explain;
 pub use explain::explain_sequential;
-pub(crate) use explain::{Explanation, Stuck, explain};
+pub(crate) use explain::{Explanation, Stuck};
 pub use history::History;
-pub(crate) use linearizable::linearizable;
+pub use linearizable::linearizable;
 pub use linearizable::{Verdict, linearizable_key};
 pub use search::Budget;
 pub use sequential::SequentialVerdict;
-pub(crate) use sequential::sequential;
+pub use sequential::sequential;
 pub use session::{Property, PropertyVerdict, check_property};

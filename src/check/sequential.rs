@@ -46,7 +46,7 @@ pub enum SequentialVerdict {
     Unknown,
 }
 
-pub(crate) fn sequential(history: &History, budget: impl Into<Budget>) -> SequentialVerdict {
+pub fn sequential(history: &History, budget: impl Into<Budget>) -> SequentialVerdict {
     let budget = budget.into();
     if let Verdict::Holds(orders) = linearizable(history, budget.share(4)) {
         return SequentialVerdict::Holds(merge_linearizations(history, &orders));

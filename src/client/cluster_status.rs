@@ -104,7 +104,6 @@ pub(crate) fn row(node: DesiredState, answer: Result<NodeStatus, RequestError>) 
 }
 
 /// Names a node that runs, or may run, and gives no status.
-
 pub(crate) fn why_unobserved<'a>(
     mut rows: impl Iterator<Item = &'a NodeRow>,
     store: &StoreUnderTest,

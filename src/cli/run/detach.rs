@@ -349,7 +349,7 @@ pub(crate) fn failed_project(why: &str) -> CliError {
 fn has_leader(Started { status, store, .. }: &Started) -> bool {
     // A silent node may still be starting.
     let is_silent = |row: &NodeRow| row.state == NodeState::Silent;
-    is_ready(status, &store) && !status.nodes.iter().any(is_silent)
+    is_ready(status, store) && !status.nodes.iter().any(is_silent)
 }
 
 /// Returns how long to wait for a leader. The wait is short if nodes cannot vote, because they lost their disks or did

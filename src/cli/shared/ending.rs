@@ -3,7 +3,8 @@
 //! [`judge`] first replaces the JUnit file by one with an error, so that no earlier result outlives a run that is killed.
 //! The judge then hands a [`Summary`] to [`Ending::report`], or one for each of its input files. That function masks
 //! the secrets, and prints the text or the JSON. When the judge returns, with or without an error, [`judge`] writes the
-//! JUnit file and gives the exit code. That code follows from the result, and only `sim` was released with other codes.
+//! JUnit file and gives the exit code. That code follows from the result, except in the cases of `sim` that
+//! `manual/verdicts.md` lists.
 
 use std::cell::RefCell;
 use std::ffi::OsString;
@@ -45,8 +46,8 @@ pub(crate) struct JunitArg {
 pub(crate) struct Summary {
     pub(crate) verdict: Verdict,
     pub(crate) is_interrupted: bool,
-    /// Only `sim` sets this, where it was released with a code that does not follow from its result.
-    pub(crate) released_exit: Option<u8>,
+    /// Only `sim` sets this, for a code that does not follow from its result.
+    pub(crate) own_exit: Option<u8>,
     /// Names the only test case of a summary without `cases`.
     pub(crate) name: String,
     /// Begins with the verdict.
@@ -69,7 +70,7 @@ impl Summary {
         Summary {
             verdict,
             is_interrupted,
-            released_exit: None,
+            own_exit: None,
             name: "all points".to_owned(),
             text,
             json: json!(json),
@@ -89,7 +90,7 @@ impl Summary {
     }
 
     fn exit(&self) -> u8 {
-        self.released_exit.unwrap_or(match self.verdict {
+        self.own_exit.unwrap_or(match self.verdict {
             Verdict::Passed => 0,
             Verdict::Failed => BROKEN,
             Verdict::Unknown if self.is_interrupted => INTERRUPTED,
@@ -331,7 +332,7 @@ impl Ending<'_> {
         self.fail_with_own_exit(error.with_exit(exit));
     }
 
-    /// Like [`fail`](Ending::fail), for `sim`, which was released with exit code 1 for its errors.
+    /// Like [`fail`](Ending::fail), for `sim`, whose errors have exit code 1.
     pub(crate) fn fail_with_own_exit(&self, error: CliError) {
         let is_interrupted = error.exit() == INTERRUPTED;
         let error = error.for_target(self.global, &[]).of_judge();

@@ -13,7 +13,6 @@
 //! A new module begins with `// @ts-check`, which gives it strict types and the formatter.
 
 use std::collections::BTreeSet;
-use std::sync::LazyLock;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

@@ -69,7 +69,7 @@ impl Cluster {
     }
 }
 
-/// A log that a kill erases counts as a wiped disk, because the released causes have no other name for it.
+/// A log that a kill erases counts as a wiped disk, with the same effect.
 fn name_forgotten_logs(cause: &Cause, because: &mut String) {
     if let Cause::DiskWiped { nodes } = cause {
         let names: Vec<String> = nodes.iter().map(NodeId::to_string).collect();

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
 
 use crate::base::types::{NodeId, Time};
 use crate::model::recording::messages::AnyMessage;

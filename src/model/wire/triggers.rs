@@ -318,7 +318,6 @@ impl RequestFault {
     ];
 
     /// Returns the fault of `node`, if this is one.
-
     pub(crate) fn on(self, node: &NodeId) -> Option<Fault> {
         let nodes = vec![Target::from(node.clone())];
         Some(match self {

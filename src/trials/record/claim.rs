@@ -124,8 +124,8 @@ impl Claim {
         )
     }
 
-    /// Whether the name is one of the released values of `notChecked` in the JSON, which can gain no other.
-    pub(super) fn is_released(self) -> bool {
+    /// Whether `notChecked` in the JSON lists it. That field is about the promise, and `checks` has all claims.
+    pub(super) fn is_in_not_checked(self) -> bool {
         matches!(
             self,
             Claim::LinearizableReads

@@ -16,7 +16,7 @@
 //!    claim is held.
 //! 3. Otherwise the run passes. Its report names the other claims that are not shown, and what the evidence left out.
 //!
-//! `views` has the other forms of a record: the released [`Verdict`], the lines of a report, and the JSON.
+//! `views` has the other forms of a record: the [`Verdict`], the lines of a report, and the JSON.
 
 mod claim;
 mod finding;

@@ -32,8 +32,8 @@ pub(crate) struct Gap {
 
 impl Gap {
     /// Whether the JSON has it in `notChecked`, and not only in `checks`.
-    pub(crate) fn is_released(&self) -> bool {
-        self.claim.is_released()
+    pub(crate) fn is_in_not_checked(&self) -> bool {
+        self.claim.is_in_not_checked()
     }
 }
 
@@ -100,9 +100,9 @@ impl Record {
     }
 
     /// Returns the field `notChecked` of the JSON.
-    pub(crate) fn released_gaps(&self) -> Json {
-        let released = self.gaps().into_iter().filter(Gap::is_released);
-        released
+    pub(crate) fn not_checked(&self) -> Json {
+        let listed = self.gaps().into_iter().filter(Gap::is_in_not_checked);
+        listed
             .map(|gap| json!({"what": gap.claim.name(), "why": gap.why}))
             .collect()
     }

@@ -166,7 +166,7 @@ impl<'a> HuntReport<'a> {
             "interrupted": self.hunt.stop.is_cancelled(),
             "shapes": search.tallies,
             "shapesLeftOut": self.left_out,
-            "notChecked": record.released_gaps(),
+            "notChecked": record.not_checked(),
             "unknown": null,
             "broken": null,
             "again": self.hunt_command(),

@@ -92,7 +92,7 @@ impl ChaosReport<'_> {
             judging_ms: result.judging.as_millis() as u64,
             broken: self.violation_json(),
             unknown: self.why_unknown(),
-            not_checked: result.record.released_gaps(),
+            not_checked: result.record.not_checked(),
             faults_left_out: planned.left_out.iter().map(left_out_json).collect(),
             losses: self.loss_groups(),
             example: self.example(),

@@ -293,7 +293,7 @@ impl ScenarioReport<'_> {
             .record
             .gaps()
             .into_iter()
-            .filter(Gap::is_released);
+            .filter(Gap::is_in_not_checked);
         why.extend(gaps.map(|gap| clean(&gap.to_string())));
         why.dedup();
 
@@ -310,7 +310,7 @@ impl ScenarioReport<'_> {
             "leaderChanges": measures.leader_changes,
             "mode": self.store.is_built_in().then(|| plan.mode.to_string()),
             "engine": self.store.engine(),
-            "notChecked": self.outcome.record.released_gaps(),
+            "notChecked": self.outcome.record.not_checked(),
             "nodes": plan.nodes,
             "seed": seed,
             "sim": args.sim,

@@ -316,7 +316,7 @@ fn jobs(args: &Sim) -> usize {
 
 /// Unlike the other judges, `sim` exits with the code of an error, whatever its verdict is.
 fn with_error(mut summary: Summary, error: Option<CliError>) -> Summary {
-    summary.released_exit = error.as_ref().map(CliError::exit).or(summary.released_exit);
+    summary.own_exit = error.as_ref().map(CliError::exit).or(summary.own_exit);
     summary.errors.extend(error);
     summary
 }

@@ -92,14 +92,14 @@ pub(super) fn run(args: &Sim, global: &GlobalArgs) -> Result<Summary, CliError> 
     }
 
     let record = report.record();
-    let released_exit = match found.end {
+    let own_exit = match found.end {
         SearchEnd::Exhausted | SearchEnd::Depth => Some(0),
         SearchEnd::Full => Some(BROKEN),
         SearchEnd::Violated | SearchEnd::Stopped => None,
     };
     let summary = Summary {
         name: "exhaustive search".to_owned(),
-        released_exit,
+        own_exit,
         ..Summary::of_record(&record, lines.join("\n"), &report.json())
     };
     Ok(with_error(summary, error))

@@ -60,7 +60,7 @@ impl SearchReport<'_> {
             && let Some(why) = self.why_inconclusive()
         {
             summary.errors.push(self.too_little_error(why));
-            summary.released_exit = Some(BROKEN);
+            summary.own_exit = Some(BROKEN);
         }
         Ok(with_error(summary, file_error))
     }
@@ -82,7 +82,7 @@ impl SearchReport<'_> {
 
         Summary {
             is_interrupted: false,
-            released_exit: Some(if is_broken { BROKEN } else { 0 }),
+            own_exit: Some(if is_broken { BROKEN } else { 0 }),
             cases: vec![case],
             ..Summary::of_record(&record, String::new(), &self.json(None))
         }

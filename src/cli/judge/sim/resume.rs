@@ -22,8 +22,8 @@ use crate::sim::Tally;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// A seed has the same plan in these versions, so this one can continue their searches.
-const EARLIER_VERSIONS: [&str; 4] = ["0.3.0", "0.4.0", "0.5.0", "0.6.0"];
+/// A seed has the same faults and operations in these versions, so this one can continue their stored searches.
+const EARLIER_VERSIONS: [&str; 5] = ["0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"];
 
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -79,7 +79,7 @@ impl<'a> PointSummary<'a> {
             at: point.at,
             fault: point.fault,
             verdict: result.verdict,
-            kind: result.kind().map(released_kind),
+            kind: result.kind().map(json_kind),
             folded: result.kind() == Some(FailureKind::GaveUp),
             what: &result.what,
             duration_ms: result.took.as_millis() as u64,
@@ -87,8 +87,8 @@ impl<'a> PointSummary<'a> {
     }
 }
 
-/// The released JSON has only three kinds. Its field `folded` tells a connection error from the other errors.
-fn released_kind(kind: FailureKind) -> &'static str {
+/// The JSON has only three kinds. Its field `folded` tells a connection error from the other errors.
+fn json_kind(kind: FailureKind) -> &'static str {
     match kind {
         FailureKind::Repeated | FailureKind::MayHaveRepeated => "repeated",
         FailureKind::Hung => "hung",
@@ -161,7 +161,7 @@ impl Report<'_> {
         Failure {
             rank: kind,
             verdict: self.result.verdict_of(group),
-            kind: released_kind(kind),
+            kind: json_kind(kind),
             folded: kind == FailureKind::GaveUp,
             what: first.sentence(),
             error: first.run.error.line.clone(),

@@ -28,7 +28,7 @@ pub(super) const PAGES: &[Source] = pages![
     "Figures": "evidence" "speed";
 ];
 
-/// A link, and the names that open it: those of commands, and the topics of released versions.
+/// A link, and the names that open it: those of commands, and other words for its topic.
 pub(super) const OTHER_NAMES: &[(&str, &str)] = &[
     ("start#dockers-commands", "stop restart unpause ps"),
     ("start#exercises", "exercise exercises"),
