@@ -220,6 +220,7 @@ impl Up {
         // A refusal must come before the data directory changes hands. A stopped cluster starts with any flags it had.
         if !self.of_record {
             self.check_needs()?;
+            self.check_seed()?;
         }
         let mode = self.rules.mode(None);
         let missing_rules = self.missing_rules(mode)?;
@@ -331,6 +332,23 @@ impl Up {
         } else {
             (SocketAddr::new(host, self.control_port), None)
         }
+    }
+
+    /// A cluster on earlier data draws random numbers, so that a new disk cannot get the id of an earlier one.
+    fn check_seed(&self) -> Result<(), CliError> {
+        let Some(directory) = self.seed.and(self.data_dir.as_deref()) else {
+            return Ok(());
+        };
+
+        // The boot reports a directory that cannot be read.
+        let found = ClusterLayout::from_disk(directory).unwrap_or_default();
+        if found.is_some_and(|layout| layout.cluster.is_some()) {
+            return Err(
+                CliError::usage("--seed has no effect on the data of an earlier cluster")
+                    .hint("leave out --seed, or choose an empty --data-dir"),
+            );
+        }
+        Ok(())
     }
 
     /// Returns the seed of a run that is to be repeatable.

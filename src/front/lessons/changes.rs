@@ -170,11 +170,11 @@ impl StudentChanges {
 }
 
 fn changes_nodes_or_links(action: &Action) -> bool {
-    match action {
-        Action::Fault(_) | Action::Heal(_) | Action::Resume(_) => true,
-        Action::Revive(..) | Action::Add | Action::Remove(_) => true,
-        _ => false,
-    }
+    let is_fault = matches!(
+        action,
+        Action::Fault(_) | Action::Heal(_) | Action::Resume(_)
+    );
+    is_fault || matches!(action, Action::Revive(..) | Action::Add | Action::Remove(_))
 }
 
 fn command_of_write(write: &ClientWrite) -> String {
