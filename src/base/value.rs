@@ -30,6 +30,16 @@ pub struct Key {
 }
 
 impl Key {
+    /// Returns why no HTTP client can send `key`. Clients remove `.` and `..` from a path, even if they are encoded.
+    pub(crate) fn check_for_url(key: &str) -> Result<(), String> {
+        if matches!(key, "." | "..") {
+            return Err(format!(
+                "{key:?} cannot be a key: in a URL it means a directory"
+            ));
+        }
+        Ok(())
+    }
+
     pub fn new(text: &str) -> Key {
         let mut prefix = [0; 8];
         for (to, byte) in prefix.iter_mut().zip(text.bytes()) {

@@ -228,10 +228,9 @@ pub(crate) async fn delete(args: &Delete, global: &GlobalArgs) -> Result<(), Cli
     receipt.print(&delete_text(&key), global)
 }
 
-/// Checks that a key can be part of a URL. `.` and `..` cannot: HTTP clients remove them, even if they are encoded.
+/// Checks that a key can be part of a URL.
 pub(crate) fn key(text: &str) -> Result<Key, CliError> {
-    if matches!(text, "." | "..") {
-        let message = format!("{text:?} cannot be a key: in a URL it means a directory");
+    if let Err(message) = Key::check_for_url(text) {
         return Err(CliError::new(ErrorCode::InvalidKey, message).hint("choose another key"));
     }
 

@@ -217,6 +217,21 @@ fn unordered_steps_and_repeated_values_are_rejected() {
 }
 
 #[test]
+fn operations_that_no_node_could_answer_as_written_are_refused() {
+    for (text, cause) in [
+        ("put = { key = '..', value = 1 }", "cannot be a key"),
+        ("after = { key = '.', absent = true }", "cannot be a key"),
+        (
+            "put = { key = 'a', value = 1, expect = { value = 1 } }",
+            "a write returns no value",
+        ),
+    ] {
+        let text = step(text);
+        assert_rejected(&text, text.lines().count(), &[cause]);
+    }
+}
+
+#[test]
 fn missing_file_is_named() {
     let home = TempDir::new().expect("a directory");
     run(&home, &["nowhere.toml"])

@@ -325,7 +325,6 @@ fn simulator_refuses_what_it_would_play_otherwise_than_live_nodes() {
         ("time", "'expire node-2'".to_owned()),
         ("revive", "{ node = 'node-1', bootstrap = true }".to_owned()),
         ("disk", "{ node = 'node-1', full = true }".to_owned()),
-        ("delete", "{ key = '..' }".to_owned()),
         ("get", format!("{{ key = '{long_key}' }}")),
         ("after", format!("{{ key = '{long_key}', absent = true }}")),
         ("put", format!("{{ key = 'k', value = '{large_value}' }}")),

@@ -70,11 +70,6 @@ fn check_condition(condition: &Condition) -> Result<(), String> {
 }
 
 fn check_key(key: &str) -> Result<(), String> {
-    if key == "." || key == ".." {
-        return Err(format!(
-            "a live run loses the key {key} in the path of its request"
-        ));
-    }
     if key.len() > MAX_KEY {
         return Err(format!(
             "only a live node refuses a key of more than {MAX_KEY} bytes"

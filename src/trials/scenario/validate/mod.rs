@@ -17,6 +17,7 @@ use crate::base::types::{Mode, NodeId};
 use crate::base::value::{Key, Value};
 use crate::model::plan::Micros;
 use crate::model::wire::data::Consistency;
+use crate::trials::scenario::format::ExpectedReply;
 use crate::trials::scenario::setup::span;
 use crate::trials::scenario::step::Section;
 use crate::trials::scenario::step::StepKey;
@@ -231,6 +232,12 @@ impl Validator {
 
     fn check_operation(&mut self, operation: &ExpectedOperation) -> Result<(), String> {
         self.nodes.check_one(&operation.node)?;
+        Key::check_for_url(operation.key.as_str())?;
+
+        let is_value = |reply: &ExpectedReply| matches!(reply, ExpectedReply::Value(_));
+        if !operation.call.is_read() && operation.expected().iter().any(is_value) {
+            return Err("a write returns no value: expect it in a get of its own".to_owned());
+        }
 
         let mode = self.mode;
         match &operation.call {

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use crate::base::pasted;
 use crate::base::text::join;
 use crate::base::types::NodeId;
+use crate::base::value::Key;
 use crate::model::faults::Fault;
 use crate::model::faults::target::Target;
 use crate::trials::scenario::format::{Condition, ExpectedTerm};
@@ -167,6 +168,10 @@ impl KnownNodes {
     }
 
     pub(super) fn check_condition(&self, condition: &Condition) -> Result<(), String> {
+        if let Some(key) = &condition.key {
+            Key::check_for_url(key)?;
+        }
+
         if *condition == Condition::default() {
             let why =
                 "the condition is empty: expected leaders, leads, term, up, equal, lost, key …";
