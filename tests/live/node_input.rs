@@ -35,6 +35,7 @@ fn check_input(up: &Up) {
         ("GET /status", "Idempotency-Key: a", "Idempotency-Key"),
         ("PUT /key/k", &unmodified, "If-Unmodified-Since"),
         ("PUT /key/k", "If-None-Match:", "If-None-Match"),
+        ("PUT /key/k", "Content-Range: bytes 0-0/7", "Content-Range"),
         ("PUT /key/k", "If-None-Match: *, \"a\"", "If-None-Match"),
         ("GET /key/k", "X-Cluster-Context: a", "X-Cluster-Context"),
         ("PUT /key/k", &modified, "If-Modified-Since"),

@@ -40,6 +40,12 @@ pub(crate) fn check(
             ),
             "if-modified-since" => ("If-Modified-Since", is_read),
             "if-range" => ("If-Range", is_read),
+            // RFC 9110 §14.5: a server that ignored it would store the part as the whole value.
+            "content-range" if !is_read => {
+                return Err(
+                    "the header Content-Range is not supported; send the whole body".to_owned(),
+                );
+            }
             "if-unmodified-since" => ("If-Unmodified-Since", false),
             "idempotency-key"
                 if is_write_of_key && headers.get_all(name).iter().any(|other| other != value) =>

@@ -98,7 +98,7 @@ fn parse_condition(
         (None, Some(ETags::Any)) => Ok(Some(Condition::Absent)),
         (None, Some(ETags::These(versions))) => Ok(Some(Condition::VersionNotIn(versions))),
         (Some(_), Some(_)) => Err(InvalidPreconditions::Malformed(
-            "If-Match and If-None-Match together",
+            "If-Match and If-None-Match together; send only one",
         )),
     }
 }
