@@ -323,6 +323,10 @@ impl Fault {
             Err("only links between nodes can hold messages: use the kind links, or a delay")
         } else if fault.hold.is_some() && !is_only_hold {
             Err("a hold is a fault of its own: give the other fault in a second command or step")
+        } else if fault.cut && !fault.outage && *fault != LinkFault::CUT {
+            Err(
+                "a cut drops every message, so no delay, loss or other effect can apply: leave out one of them",
+            )
         } else if fault.spares_leader && !self.duplicates() {
             Err("only duplicates can spare the leader: give a share of duplicates, too")
         } else {

@@ -274,3 +274,19 @@ fn waiting_messages_leave_when_limited_bandwidth_is_healed() {
         await_held(&up, n, "k");
     }
 }
+
+#[test]
+fn cut_does_not_swallow_another_effect_in_silence() {
+    let up = Up::stopped(&[]);
+
+    let request = r#"{"kind":"links","from":["node-1"],"to":["node-2"],"cut":true,"delayMs":5}"#;
+    let (status, refusal) = call(&up, "POST", "/api/faults", request, true);
+    assert_eq!(status, 400, "{refusal}");
+    assert!(active_faults(&up).is_empty());
+
+    let link = ["link", "node-1", "node-2", "--cut", "--delay", "5ms"];
+    let output = up.run(&link).output().expect("the binary");
+    let warnings = String::from_utf8_lossy(&output.stderr);
+    assert!(warnings.contains("--cut drops every message"), "{output:?}");
+    assert_eq!(active_faults(&up), ["cut-1"]);
+}

@@ -113,7 +113,7 @@ impl Link {
 
 pub(crate) async fn link(args: &Link, global: &GlobalArgs) -> Result<(), CliError> {
     let (from, to, one_way) = args.endpoints()?;
-    let fault = LinkFault {
+    let mut fault = LinkFault {
         cut: args.cut,
         duplicate: args.duplicate.unwrap_or_default(),
         reorder: args.reorder.unwrap_or_default(),
@@ -126,6 +126,15 @@ pub(crate) async fn link(args: &Link, global: &GlobalArgs) -> Result<(), CliErro
         return Err(CliError::usage("no fault given")
             .hint("use --delay, --jitter, --loss, --duplicate, --reorder, --bandwidth or --hold"));
     }
+
+    // A saved script can have both, and must still run.
+    if fault.cut && fault.hold.is_none() && fault != LinkFault::CUT {
+        out::warn(
+            "warning: --cut drops every message, so the other effects do not apply; leave them out",
+        );
+        fault = LinkFault::CUT;
+    }
+
     let only = selectors_of(&args.only, global);
     let fault = Fault::Links {
         from,
