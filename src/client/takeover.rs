@@ -65,8 +65,7 @@ fn is_harmless(fault: &Fault, is_recovering: bool) -> bool {
 }
 
 fn is_mild(fault: &LinkFault) -> bool {
-    // A hold has none of the other effects.
-    let is_hold = *fault == LinkFault::default();
+    let is_hold = fault.hold.is_some();
     let is_slow = fault.delay + fault.jitter > HARMLESS_DELAY || fault.bandwidth > 0;
     let is_lossy = fault.cut || fault.loss > HARMLESS_LOSS;
     !is_hold && !is_slow && !is_lossy

@@ -40,3 +40,11 @@ fn wait_does_not_need_a_higher_id_that_cannot_win() {
 
     assert_eq!(up.json(&["wait", "leader", "--json"])["leader"], "node-2");
 }
+
+#[test]
+fn wait_does_not_need_a_higher_id_whose_votes_are_held() {
+    let up = Up::start(&["--election", "bully"]);
+    up.play("kill node-3 --wait; link node-3 all --hold --only votes; revive node-3");
+
+    assert_eq!(up.json(&["wait", "leader", "--json"])["leader"], "node-2");
+}
