@@ -152,3 +152,31 @@ fn attach_reads_a_certificate_from_a_descriptor() {
     assert_has(&of_contents, "certificate");
     assert_eq!(error_with("/dev/fd/7"), of_contents);
 }
+
+#[test]
+fn seed_is_refused_for_the_data_of_an_earlier_cluster() {
+    let home = Home::new();
+    let data = home.path().join("data");
+    let data = data.to_str().expect("a path");
+    Up::stopped(&["--nodes=1", "--data-dir", data]).says(&["down"]);
+
+    let again = [
+        "up",
+        "--port=0",
+        "--seed=1",
+        "--data-dir",
+        data,
+        "--",
+        "true",
+    ];
+    let output = cluster_in(home.path())
+        .args(again)
+        .output()
+        .expect("the binary");
+
+    assert_eq!(output.status.code(), Some(2), "{output:?}");
+    assert_has(
+        &String::from_utf8_lossy(&output.stderr),
+        "--seed has no effect",
+    );
+}

@@ -246,7 +246,10 @@ impl Up {
     /// Starts a cluster whose time has never run.
     pub fn seeded(arguments: &[&str], seed: u64) -> Up {
         let seed = format!("--seed={seed}");
-        let arguments = [arguments, &["--time=stopped", &seed]].concat();
+        let mut arguments = [arguments, &["--time=stopped"]].concat();
+        if !names_earlier_data(&arguments) {
+            arguments.push(&seed);
+        }
 
         let up = Up::spawn(Home::new(), &arguments);
         up.await_state();
@@ -725,4 +728,17 @@ pub fn ask_with(
         .and_then(|status| status.parse().ok())
         .unwrap_or(0);
     (status, head.to_ascii_lowercase(), body.to_owned())
+}
+
+/// Whether `--data-dir` has the nodes of an earlier cluster, which take no seed.
+fn names_earlier_data(arguments: &[&str]) -> bool {
+    let words = Vec::from_iter(
+        arguments
+            .iter()
+            .flat_map(|argument| argument.splitn(2, '=')),
+    );
+    let option = words.windows(2).find(|pair| pair[0] == "--data-dir");
+
+    let entries = option.and_then(|pair| std::fs::read_dir(pair[1]).ok());
+    entries.is_some_and(|mut entries| entries.next().is_some())
 }
