@@ -82,8 +82,12 @@ impl SearchConfig {
     pub(super) fn from_args(args: &Sim) -> Result<SearchConfig, CliError> {
         let mode = args.mode.mode(None);
         let raft_options = args.raft_options(mode)?;
-        check_workload(args)?;
-        check_faults(&args.faults.0, mode)?;
+
+        // A stored search goes on only with the flags that it began with.
+        if !args.resume.as_ref().is_some_and(|file| file.exists()) {
+            check_workload(args)?;
+            check_faults(&args.faults.0, mode)?;
+        }
 
         let options = Options {
             nodes: args.nodes.map(usize::from),
