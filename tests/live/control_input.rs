@@ -208,14 +208,9 @@ fn each_route_refuses_the_conditions_that_it_does_not_list() {
     let api = Api::with_gateway();
 
     for route in api.routes() {
-        let mut names = vec![
-            "If-Match",
-            "If-None-Match",
-            "If-Unmodified-Since",
-            "Idempotency-Key",
-        ];
+        let mut names = vec!["If-Match", "If-None-Match", "If-Unmodified-Since"];
         if !route.request.starts_with("GET ") {
-            names.extend(["If-Modified-Since", "If-Range"]);
+            names.extend(["If-Modified-Since", "If-Range", "Idempotency-Key"]);
         }
         names.retain(|name| {
             route

@@ -169,8 +169,7 @@ fn seed_is_refused_for_the_data_of_an_earlier_cluster() {
         "--",
         "true",
     ];
-    let output = cluster_in(home.path())
-        .args(again)
+    let output = cluster_in(home.path(), &again)
         .output()
         .expect("the binary");
 

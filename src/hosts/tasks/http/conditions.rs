@@ -46,13 +46,17 @@ pub(crate) fn check(
                     "the header Content-Range is not supported; send the whole body".to_owned(),
                 );
             }
-            "if-unmodified-since" => ("If-Unmodified-Since", false),
+            // RFC 9110 §13.1.4: `If-Match` takes its place. Alone, it would leave the write unconditional.
+            "if-unmodified-since" => (
+                "If-Unmodified-Since",
+                is_write_of_key && headers.contains_key("if-match"),
+            ),
             "idempotency-key"
                 if is_write_of_key && headers.get_all(name).iter().any(|other| other != value) =>
             {
                 return Err("the header Idempotency-Key has several values; send one".to_owned());
             }
-            "idempotency-key" => ("Idempotency-Key", is_write_of_key),
+            "idempotency-key" => ("Idempotency-Key", is_write_of_key || is_read),
             CONTEXT_HEADER => ("X-Cluster-Context", is_write_of_key),
             _ => continue,
         };
@@ -64,12 +68,14 @@ pub(crate) fn check(
     Ok(())
 }
 
-/// An empty list, or a star in a list, matches no version, and would make the write unconditional.
+/// An empty list, or a star in a list or in quotes, matches no version, and would make the write unconditional.
 fn is_star_or_tags(value: &HeaderValue) -> bool {
     let text = String::from_utf8_lossy(value.as_bytes());
     let tags = Vec::from_iter(split_etags(&text).filter(|tag| !tag.is_empty()));
 
-    text == "*" || !(tags.is_empty() || tags.contains(&"*"))
+    let is_star = |tag: &&str| tag.trim_start_matches("W/").trim_matches('"') == "*";
+
+    text == "*" || !(tags.is_empty() || tags.iter().any(is_star))
 }
 
 fn not_supported(header: &str, honoured: Honoured) -> String {
