@@ -18,10 +18,10 @@
 //! | `query` | reads query strings |
 //! | `glob` | matches names against patterns with `*` |
 //! | `template` | fills in variables |
+//! | `types` | node ids, terms, log positions, modes, configuration |
 //! | `rules` | the rules of Raft that a cluster can run without |
 //! | `text` | escapes text for terminals; formats numbers and lists |
 //! | `wrap` | breaks prose into lines that fit a terminal |
-//! | `types` | node ids, terms, log positions, modes, configuration |
 //! | `value` | keys and values |
 //! | `encoding` | recognizes JSON that is not plain UTF-8 |
 //! | `pasted` | names the odd spaces and quotes of pasted text |
