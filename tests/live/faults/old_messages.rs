@@ -189,3 +189,14 @@ fn impossible_holds_and_triggers_are_refused() {
         refused.stderr(predicates::str::contains(why));
     }
 }
+
+#[test]
+fn node_that_a_trigger_kills_for_a_while_returns() {
+    let up = Up::steady(&[]);
+    up.play("trigger kill --at delivered --from node-1 --node node-3 --only heartbeats --for 10ms --wait");
+
+    await_that("node-3 was killed, and has returned", || {
+        let log = up.play("logs node-3");
+        log.contains("killed") && log.contains("revived")
+    });
+}

@@ -261,7 +261,8 @@ impl ClusterCore {
         };
         let by = format!("{}, at {request}", fired.name);
         let injected = FaultRequest {
-            for_ms,
+            // A kill has no duration. Its node is revived below.
+            for_ms: for_ms.filter(|_| injected.lasts()),
             ..FaultRequest::new(injected, &by)
         };
         let injected = self.inject_faults(&Caller::default(), injected).await?;
