@@ -1,7 +1,7 @@
 //! Each `expect` of the shipped scenarios can fail: with a result that did not occur, the run does not pass.
 
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use toml::de::{DeTable, DeValue};
 
@@ -35,6 +35,13 @@ fn has_sites(text: &str) -> bool {
     let file = DeTable::parse(text).expect("TOML");
     let cluster = file.get_ref().get("cluster");
     cluster.is_some_and(|cluster| cluster.get_ref().get("leaders").is_some())
+}
+
+/// The simulator refuses such a scenario, and a live run takes seconds.
+fn controls_time(file: &Path) -> bool {
+    std::fs::read_to_string(file)
+        .expect("a scenario")
+        .contains("\ntime = ")
 }
 
 fn expectations(text: &str) -> Vec<Expectation> {
@@ -82,16 +89,16 @@ fn other_results(expectation: &Expectation, text: &str) -> Vec<&'static str> {
 }
 
 /// Tries the first `most` other results of each `expect`, and returns how many runs that took.
-fn assert_each_can_fail(most: usize) -> usize {
+fn assert_each_can_fail(files: &[PathBuf], flags: &str, most: usize) -> usize {
     let mut runs = 0;
 
-    for file in files() {
-        let text = std::fs::read_to_string(&file).expect("a scenario");
+    for file in files {
+        let text = std::fs::read_to_string(file).expect("a scenario");
         if has_sites(&text) {
             continue;
         }
 
-        let report = run_file(&text, "--sim --json").json();
+        let report = run_file(&text, &format!("{flags} --json")).json();
         assert_eq!(report["result"], "passed", "{}", file.display());
         let steps = report["steps"].as_array().expect("a list");
 
@@ -108,7 +115,7 @@ fn assert_each_can_fail(most: usize) -> usize {
                     assert_is_skipped(&report, line, &place);
                     break;
                 }
-                assert_ne!(run_file(&changed, "--sim").code, PASSED, "{place}");
+                assert_ne!(run_file(&changed, flags).code, PASSED, "{place}");
                 runs += 1;
             }
         }
@@ -126,13 +133,19 @@ fn assert_is_skipped(report: &serde_json::Value, line: usize, place: &str) {
 #[test]
 #[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn each_expect_fails_with_a_result_that_did_not_occur() {
-    let runs = assert_each_can_fail(1);
+    let simulated = Vec::from_iter(files().into_iter().filter(|file| !controls_time(file)));
+
+    let runs = assert_each_can_fail(&simulated, "--sim", 1);
     assert!(runs >= 50, "{runs}");
 }
 
 #[test]
 #[ignore = "takes long"]
 fn each_expect_fails_with_every_other_result_at_length() {
-    let runs = assert_each_can_fail(usize::MAX);
+    let (live, simulated): (Vec<_>, Vec<_>) =
+        files().into_iter().partition(|file| controls_time(file));
+
+    let runs = assert_each_can_fail(&simulated, "--sim", usize::MAX)
+        + assert_each_can_fail(&live, "--seed 1", 1);
     assert!(runs >= 150, "{runs}");
 }
