@@ -41,7 +41,6 @@ fn option_without_effect_is_refused_with_its_name() {
             &format!("node --port 0 {peers} --peer-ids a,b"),
             "--peer-ids",
         ),
-        (&format!("up {free_ports} --build"), "--build"),
         (&format!("up {free_ports} --html run.html"), "--html"),
         (&format!("up {free_ports} --keep-env A"), "--keep-env"),
         (

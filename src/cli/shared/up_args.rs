@@ -20,6 +20,7 @@ use crate::cli::shared::mode_args::{ProtocolArgs, RuleFlags};
 use crate::cli::shared::site_args::SiteArgs;
 use crate::cli::shared::subject_args::{NEEDS, SubjectArgs, with_needs};
 use crate::cli::shared::{CliError, GlobalArgs, kept_data, out};
+use crate::external::compose;
 use crate::external::launch::{Launch, Nodes};
 use crate::external::processes::EngineSpec;
 use crate::external::servers::{Environment, Servers};
@@ -263,11 +264,6 @@ impl Up {
 
     /// Refuses a flag whose subject is missing. Clap does not, if another flag excludes that subject.
     fn check_needs(&self) -> Result<(), CliError> {
-        if self.subject.store.builds_nothing() {
-            let hint = "to run a Compose project as Docker does, type: cluster compose up --build";
-            return Err(CliError::usage("--build needs --compose").hint(hint));
-        }
-
         let given = self.subject.store.given();
         let is_given = |flag: &str| given.iter().any(|(name, _)| *name == flag);
         for (id, needed) in NEEDS {
@@ -524,6 +520,17 @@ impl Up {
     /// Warns if other machines can reach the nodes or the control server, if clients get few connections, or if
     /// elections may fail.
     pub(crate) fn warn(&self, global: &GlobalArgs) {
+        // The chapter types `up --build`, so the flag is no error here.
+        if self.subject.store.builds_nothing()
+            && let Some(file) = compose::file_in("".as_ref())
+        {
+            let warning = format!(
+                "warning: this does not run the project in {}; for that, type: cluster compose up --build",
+                file.display()
+            );
+            out::note(global, &warning);
+        }
+
         // The usual output has this warning in place of the promise of the mode.
         let omits_promise = global.json || !self.command.is_empty();
         let missing_rules = self

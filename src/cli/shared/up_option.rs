@@ -79,6 +79,10 @@ pub(crate) fn parse(flags: Option<&str>, beside: &SubjectArgs) -> Result<Option<
         return Err(no_effect(name, "in --up"));
     }
 
+    if up.subject.store.builds_nothing() {
+        return Err(no_effect("build", "without --compose"));
+    }
+
     Ok(Some(up.on_free_ports()))
 }
 
