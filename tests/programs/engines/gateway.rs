@@ -11,7 +11,8 @@ fn if_match_takes_a_star_and_a_list() {
         let token = state["token"].as_str().unwrap();
         let write = |method, tags: &str| {
             let headers = format!("Authorization: Bearer {token}\r\nIf-Match: {tags}\r\n");
-            ask_with(url, method, "/api/nodes/node-1/key/k", &headers, b"2").0
+            let body: &[u8] = if method == "PUT" { b"2" } else { b"" };
+            ask_with(url, method, "/api/nodes/node-1/key/k", &headers, body).0
         };
 
         assert_eq!(write("PUT", "*"), 412, "{engine}");
