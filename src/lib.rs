@@ -33,6 +33,10 @@
 
 #![cfg_attr(feature = "simulator-only", allow(unused))]
 #![cfg_attr(not(feature = "simulator-only"), warn(unreachable_pub))]
+#![allow(
+    rustdoc::private_intra_doc_links,
+    reason = "what `internals` exports is read in the source"
+)]
 
 #[cfg(windows)]
 compile_error!(

@@ -247,5 +247,7 @@ fn search_that_ends_early_reports_the_reason() {
 #[test]
 fn search_is_deterministic() {
     let bounds = raft(1, 1, 0);
-    assert_eq!(search(&bounds), search(&bounds));
+    let result = || format!("{:?}", search(&bounds));
+
+    assert_eq!(result(), result());
 }
