@@ -6,12 +6,11 @@
 use serde_json::Value as Json;
 
 use crate::base::shell::CommandLine;
-use crate::base::text::{clean_lines, format_duration, join, name_of};
+use crate::base::text::{clean_lines, format_duration, name_of};
 use crate::base::value::Value;
 use crate::client::registry;
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::faults::target::Target;
-use crate::model::faults::{Direction, DiskDamage, Fault, LinkFault};
 use crate::model::plan::Micros;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::time::TimePace;
@@ -27,7 +26,7 @@ pub(crate) fn action(action: &Action) -> Option<CommandLine> {
         Action::Wait => return None,
         Action::Operation(step) => return operation(step, step.node.as_str()),
         Action::Heal(Some(name)) => CommandLine::new("heal").operand(name),
-        Action::Fault(fault) => return injection(fault),
+        Action::Fault(fault) => return fault.command(None),
         Action::Resume(nodes) => with("resume", nodes),
         Action::Heal(None) => with("heal", &[]),
         Action::Revive(nodes, force_voter) => with("revive", nodes).flag("bootstrap", *force_voter),
@@ -123,80 +122,6 @@ pub(super) fn operation(operation: &ExpectedOperation, node: &str) -> Option<Com
         ),
         _ => command,
     })
-}
-
-fn injection(fault: &Fault) -> Option<CommandLine> {
-    Some(match fault {
-        Fault::Partition { groups, one_way } => {
-            let groups: Vec<String> = groups.iter().map(|group| join(group, ",")).collect();
-            let command = CommandLine::new("partition").args(&groups.join(" / "));
-            command.flag("one-way", *one_way)
-        }
-        Fault::Isolate { nodes, direction } => CommandLine::new("isolate")
-            .operands(nodes)
-            .flag("mute", *direction == Direction::Out)
-            .flag("deaf", *direction == Direction::In),
-        Fault::Kill { nodes, disk } => CommandLine::new("kill")
-            .operands(nodes)
-            .flag("wipe", *disk == DiskDamage::Wipe)
-            .flag("lose-unsynced", *disk == DiskDamage::LoseUnsynced),
-        Fault::ClockJump { nodes, by } => CommandLine::new("skew")
-            .operands(nodes)
-            .option("jump", format_duration(*by)),
-        Fault::Pause { nodes } => CommandLine::new("pause").operands(nodes),
-        Fault::Links {
-            from,
-            to,
-            fault,
-            only,
-            one_way,
-        } => {
-            let command = CommandLine::new("link");
-            let (from, to) = (join(from, ","), join(to, ","));
-            let command = match (from.as_str(), to.as_str()) {
-                ("all", "all") => command.arg("all"),
-                (from, "all") if *one_way => command.arg("from").arg(from),
-                ("all", to) if *one_way => command.arg("to").arg(to),
-                (from, to) => command.arg(from).arg(to).flag("one-way", *one_way),
-            };
-            let only = join(only, ",");
-            let command = command.option_unless_default("only", &*only, "");
-            return with_link_fault(command, fault);
-        }
-        Fault::Split { .. }
-        | Fault::Bridge { .. }
-        | Fault::Ring
-        | Fault::Client { .. }
-        | Fault::ClockSkew { .. }
-        | Fault::SlowDisk { .. }
-        | Fault::FullDisk { .. }
-        | Fault::FailSync { .. }
-        | Fault::CorruptTail { .. } => return None,
-    })
-}
-
-fn with_link_fault(mut command: CommandLine, fault: &LinkFault) -> Option<CommandLine> {
-    let shown = LinkFault {
-        delay: fault.delay,
-        loss: fault.loss,
-        bandwidth: fault.bandwidth,
-        ..LinkFault::default()
-    };
-    if *fault != shown {
-        return None;
-    }
-
-    if !fault.delay.is_zero() {
-        command = command.option("delay", format_duration(fault.delay));
-    }
-    if fault.loss > 0 {
-        // The loss is in tenths of a percent.
-        command = command.option("loss", format!("{}%", f64::from(fault.loss) / 10.0));
-    }
-    if fault.bandwidth > 0 {
-        command = command.option("bandwidth", format!("{}B/s", fault.bandwidth));
-    }
-    Some(command)
 }
 
 /// Returns a value as a user gives it to `put`.

@@ -5,6 +5,7 @@
 //! which decide what happens to each message.
 
 pub(crate) mod clock;
+pub(crate) mod command;
 mod delivery;
 pub(crate) mod description;
 mod fault;

@@ -5,8 +5,8 @@ use std::time::Duration;
 use crate::base::shell::{CommandLine, printf_command};
 use crate::base::text::{format_duration, is_hidden};
 use crate::base::value::{InvalidValue, Key, Value};
-use crate::model::faults::DiskDamage;
-use crate::model::journal::{Call, ClientRequest, Input, faults};
+use crate::model::faults::command::{with_damage, with_duration};
+use crate::model::journal::{Call, ClientRequest, Injection, Input};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::faults::HealRequest;
 use crate::model::wire::selection::MessageChoice;
@@ -27,7 +27,7 @@ impl Input {
             Input::Revive { node, force_voter } => CommandLine::for_script("revive")
                 .operand(node)
                 .flag("bootstrap", *force_voter),
-            Input::Inject(injection) => faults::command(injection),
+            Input::Inject(injection) => inject(injection),
             Input::Heal {
                 resumed: Some(node),
                 ..
@@ -43,9 +43,13 @@ impl Input {
     }
 }
 
-pub(super) fn with_damage(kill: CommandLine, damage: DiskDamage) -> CommandLine {
-    kill.flag("wipe", damage == DiskDamage::Wipe)
-        .flag("lose-unsynced", damage == DiskDamage::LoseUnsynced)
+fn inject(Injection { request, resolved }: &Injection) -> CommandLine {
+    let fault = resolved.with_open_ends_of(&request.fault);
+    let command = fault.command(request.seed);
+    let command = command.expect("faults of clients and disks end the journal");
+
+    let millis = request.for_ms.filter(|_| fault.lasts()).unwrap_or_default();
+    with_duration(command, "for", Duration::from_millis(millis))
 }
 
 fn heal(request: &HealRequest) -> CommandLine {

@@ -14,7 +14,6 @@
 //! `hosts/cluster/journal.rs` collects the entries in a [`timeline`], and `front/control/replay.rs` replays them.
 
 mod commands;
-mod faults;
 #[cfg(test)]
 mod quoting_tests;
 mod request;

@@ -1,7 +1,6 @@
 //! Writes a run as a POSIX shell script of ordinary commands, one on each line.
 
 use crate::base::shell::{CommandLine, NEWLINE, NEWLINE_DEFINITION};
-use crate::model::journal::faults::field_beyond_command;
 use crate::model::journal::{Effect, Entry, Input};
 use crate::model::wire::time::{MAX_STEP, TimeRequest};
 
@@ -107,7 +106,7 @@ fn obstacle_of(entry: &Entry) -> Option<String> {
         return None;
     };
 
-    field_beyond_command(injection).map(str::to_owned)
+    injection.resolved.field_beyond_command().map(str::to_owned)
 }
 
 /// Makes one step of consecutive steps that have durations.
