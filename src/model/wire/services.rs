@@ -139,8 +139,6 @@ pub(crate) struct Replacement {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum ReplacementKind {
-    /// Only a service whose command, variables or settings have changed.
-    IfChanged,
     Always,
     /// Only a service that does not run. Its anonymous volumes go too.
     Remove,

@@ -84,6 +84,8 @@ impl Project {
             return self.boot(reading, &reading.plan, setup).await;
         };
 
+        self.require_records(&reading.state)?;
+
         let cause = self.cause_for_new_process(reading, setup, running);
         if cause.is_none() && self.renew(reading, running).await? {
             let starting = self.start_planned(&reading.plan, setup.waits_for_leader());
@@ -161,6 +163,17 @@ impl Project {
         checked.map_err(|error| CliError::from(error).context(&self.file_name()))
     }
 
+    /// Only a new process writes the first records, and its start would end what the services have in memory.
+    fn require_records(&self, state: &State) -> Result<(), CliError> {
+        if !state.lacks_records {
+            return Ok(());
+        }
+
+        let message = format!("{} runs without records of its containers", self.name());
+        let stop = self.command_line().arg("stop");
+        Err(CliError::new(ErrorCode::Refused, message).hint(format!("stop it first: {stop}")))
+    }
+
     /// The text can follow "because".
     fn cause_for_new_process(
         &self,
@@ -178,14 +191,8 @@ impl Project {
         if reading.ends_copies {
             return Some("their mounts become real");
         }
-        if state.is_of_earlier_version && !only_starts {
-            return Some("an earlier version has started them");
-        }
-        if (state.is_of_earlier_version || !only_starts) && !self.has_started(running) {
+        if !only_starts && !self.has_started(running) {
             return Some("another file has started them");
-        }
-        if state.is_of_earlier_version {
-            return None;
         }
 
         let is_loaded = |name: &String| {
@@ -214,9 +221,7 @@ impl Project {
         running: &RunningProject,
     ) -> Result<bool, CliError> {
         let Reading { state, plan, .. } = reading;
-        if state.is_of_earlier_version {
-            return running.replace_changed(plan).await;
-        }
+        self.require_records(state)?;
 
         let new = plan.services(&[Action::Create, Action::Replace]);
         let restarted = plan.services(&[Action::Restart]);
@@ -323,18 +328,5 @@ impl RunningProject {
             network::reconnect(cluster, &services).await?;
         }
         Ok(true)
-    }
-
-    /// Without records, only the process of the earlier version knows with which settings its services run.
-    async fn replace_changed(&self, plan: &Plan) -> Result<bool, CliError> {
-        let store = self.cluster.store().await?;
-        let has_route = store.only_runs();
-        if !has_route {
-            return Ok(true);
-        }
-
-        let names = Names::from_iter(plan.actions.keys().cloned());
-        let has_all = names.iter().all(|name| self.row(name).is_some());
-        Ok(has_all && self.replace(&names, ReplacementKind::IfChanged).await?)
     }
 }

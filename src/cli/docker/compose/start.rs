@@ -169,10 +169,10 @@ impl Project {
         let state = self.state_of_process(running)?;
         let mut names = Names::from_iter(names.map(|name| running.service_of(name)));
 
-        // Only the cluster knows the roles, and the services of an earlier version.
+        // Only the cluster knows the roles, and the services that have no records.
         let declared = self.located.service_names();
         let is_service = |name: &String| declared.contains(name) || running.row(name).is_some();
-        if state.is_of_earlier_version || !names.iter().all(is_service) {
+        if state.lacks_records || !names.iter().all(is_service) {
             drop(turn);
             return self.change(Change::Start, nodes, running).await;
         }

@@ -118,7 +118,7 @@ pub(crate) struct State {
     pub(crate) records: Records,
     /// What the process of the cluster runs if it starts a service.
     pub(crate) loaded: Records,
-    pub(crate) is_of_earlier_version: bool,
+    pub(crate) lacks_records: bool,
     pub(crate) image_uses: ImageUses,
     pub(super) images: Images,
 }
@@ -185,7 +185,7 @@ impl Volumes {
             file,
             records,
             loaded,
-            is_of_earlier_version: list.records.is_none(),
+            lacks_records: list.records.is_none(),
             image_uses: ImageUses::default(),
             images,
         })
@@ -204,7 +204,7 @@ impl Volumes {
         spec: Option<&EngineSpec>,
     ) -> Result<(), StartError> {
         // Only a new process brings such a project up to date.
-        if state.is_of_earlier_version {
+        if state.lacks_records {
             return Ok(());
         }
 

@@ -11,7 +11,7 @@ use super::{PortHistory, TrackedService};
 use crate::base::task;
 use crate::base::types::NodeId;
 use crate::external::processes::host::{ProcessHost, system};
-use crate::external::programs::{AnonymousVolumes, Placement, Program, ServiceSettings};
+use crate::external::programs::{AnonymousVolumes, Placement, Program};
 use crate::hosts::cluster::StartError;
 use crate::hosts::cluster::process_control::ProcessControl;
 use crate::model::host::{Caller, HostError};
@@ -59,7 +59,7 @@ impl ProcessHost {
             .services
             .iter()
             .map(|id| Ok(self.slot(id)?.position));
-        let mut positions = positions.collect::<Result<Vec<_>, HostError>>()?;
+        let positions = positions.collect::<Result<Vec<_>, HostError>>()?;
 
         let present = self.environment.services.all();
         let wanted = match request.kind {
@@ -67,7 +67,7 @@ impl ProcessHost {
                 .iter()
                 .map(|service| (*service.description).clone())
                 .collect(),
-            ReplacementKind::IfChanged | ReplacementKind::Always | ReplacementKind::Refresh => {
+            ReplacementKind::Always | ReplacementKind::Refresh => {
                 rereader.read(request.variables).await?
             }
         };
@@ -75,9 +75,6 @@ impl ProcessHost {
             return Ok(Replaced::NeedsRestart);
         }
 
-        if request.kind == ReplacementKind::IfChanged {
-            positions.retain(|position| is_outdated(&present[*position], &wanted[*position]));
-        }
         let replacing = positions
             .iter()
             .map(|position| self.replace_one(caller, wanted[*position].clone(), request.kind));
@@ -110,7 +107,7 @@ impl ProcessHost {
 
         let anonymous = match kind {
             ReplacementKind::Remove => AnonymousVolumes::Remove,
-            ReplacementKind::IfChanged | ReplacementKind::Always => AnonymousVolumes::Keep,
+            ReplacementKind::Always => AnonymousVolumes::Keep,
             ReplacementKind::Refresh => {
                 processes.needs_copy = true;
                 let refresh = |service: &mut TrackedService| service.description = Arc::new(wanted);
@@ -172,37 +169,4 @@ fn fits(present: &Program, wanted: &Program) -> bool {
         && has_same_network
         && mounts(present) == mounts(wanted)
         && tmpfs(present) == tmpfs(wanted)
-}
-
-fn is_outdated(present: &TrackedService, wanted: &Program) -> bool {
-    let lifecycle = |service: &Program| ServiceSettings {
-        // This follows the code, which only a build may bring.
-        may_have_status: false,
-        ..service.settings.clone()
-    };
-
-    let description = &present.description;
-    present.state == ServiceState::Removed
-        || !starts_alike(&description.placement, &wanted.placement)
-        || lifecycle(description) != lifecycle(wanted)
-}
-
-/// Whether both have the same command and the same variables.
-fn starts_alike(present: &Placement, wanted: &Placement) -> bool {
-    match (present, wanted) {
-        (Placement::Shared(present), Placement::Shared(wanted)) => {
-            present.command == wanted.command
-                && without_path(&present.env).eq(without_path(&wanted.env))
-        }
-        (Placement::Private(present), Placement::Private(wanted)) => {
-            present.command == wanted.command
-                && without_path(&present.env).eq(without_path(&wanted.env))
-        }
-        _ => false,
-    }
-}
-
-/// Each shell may have another `PATH`, and the services get that. It is no change of the project.
-fn without_path<V>(variables: &BTreeMap<String, V>) -> impl Iterator<Item = (&String, &V)> {
-    variables.iter().filter(|(name, _)| *name != "PATH")
 }
