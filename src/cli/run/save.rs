@@ -88,9 +88,7 @@ pub(crate) async fn run(args: &Save, global: &GlobalArgs) -> Result<(), CliError
     output_file::check_writable(Some(&args.file))?;
     let running = target::find_running(global)?;
     let content = match format {
-        Format::Page | Format::MisnamedPage => {
-            page::saved_in_its_language(&recording(&running).await?)
-        }
+        Format::Page | Format::MisnamedPage => page::saved(&recording(&running).await?),
         Format::Markdown => format!(
             "```mermaid\n{}```\n",
             diagram(args, &running, global).await?

@@ -73,7 +73,7 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     let recording = cluster.recording(up.html.is_some()).await;
     cluster.stop_gently().await;
     let saved = up.html.as_ref().map(|file| match &recording {
-        Some(recording) => output_file::write(file, &page::saved_in_its_language(recording)),
+        Some(recording) => output_file::write(file, &page::saved(recording)),
         None => Err(CliError::new(
             ErrorCode::NoRecording,
             "the cluster has no recording for --html",

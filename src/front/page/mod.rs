@@ -55,20 +55,12 @@ fn outcomes() -> String {
     format!("<meta id=outcomes name=outcomes content='{statuses}'>\n")
 }
 
-/// Returns the page with a recording inside it. It works from disk, and may request nothing.
+/// Returns the page with a recording inside it, in the language of the recorded cluster. It works from disk, and may
+/// request nothing.
 pub(crate) fn saved(recording: &str) -> String {
-    saved_in(Lang::En, recording)
-}
-
-/// The same in the language of the recorded cluster.
-pub(crate) fn saved_in_its_language(recording: &str) -> String {
     let header = Header::of(recording);
     let lang = header.map_or(Lang::En, |header| Lang::named(&header.cluster.lang));
 
-    saved_in(lang, recording)
-}
-
-fn saved_in(lang: Lang, recording: &str) -> String {
     let diagram = Diagram::of(recording, &DiagramOptions::default());
     let mermaid = embedded(
         "mermaid",
