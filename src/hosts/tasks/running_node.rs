@@ -64,12 +64,6 @@ impl RunningNode {
         self.pause_control.begin();
     }
 
-    /// Resumes the node. It receives the messages that waited before its timers expire.
-    pub async fn resume(&self) {
-        self.pause_control.end().await;
-        self.settle().await;
-    }
-
     /// Makes a node vote whose disk was lost. Completes once the node's view shows this, and returns whether its disk
     /// has stored it. `members` are the latest that any node knows.
     pub(crate) fn force_voter(&self, members: Arc<Members>) -> impl Future<Output = bool> + use<> {

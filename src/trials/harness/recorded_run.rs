@@ -186,11 +186,6 @@ impl RecordedOperation {
     pub(crate) fn is_ambiguous(&self) -> bool {
         self.is_write() && self.end == Completion::Unknown
     }
-
-    fn is_weak(&self, is_linearizable: bool) -> bool {
-        let is_weak = |reading: ReadConsistency| !reading.is_strongest(is_linearizable);
-        self.reading.is_some_and(is_weak)
-    }
 }
 
 impl RecordedFault {
@@ -238,12 +233,6 @@ impl RecordedFault {
 }
 
 impl RecordedRun {
-    /// Returns the history for the checkers. With `strongest_only` it omits reads that are weaker
-    /// than the mode allows.
-    pub fn history(&self, is_linearizable: bool, strongest_only: bool) -> History {
-        self.history_of(|operation| !(strongest_only && operation.is_weak(is_linearizable)))
-    }
-
     /// Returns the history of the chosen operations, without the rejected ones.
     pub(crate) fn history_of(&self, is_chosen: impl Fn(&RecordedOperation) -> bool) -> History {
         let to_operation = |operation: &RecordedOperation| history::Operation {
@@ -399,7 +388,7 @@ mod tests {
             ..RecordedRun::default()
         };
         let again = History::from_json_lines(&run.to_json_lines()).expect("a history");
-        let whole = run.history(false, false);
+        let whole = run.history_of(|_| true);
         let shape = |history: &History| {
             let all = history.operations.iter();
             all.map(|o| (o.call.clone(), o.completion.clone(), o.invoked, o.returned))
@@ -443,6 +432,6 @@ mod tests {
         let again = History::from_json_lines(&run.to_json_lines()).expect("a history");
         assert_eq!(again.operations[0].call, Call::Write("2".into()));
         assert_eq!(again.operations[0].completion, Completion::Fail);
-        assert!(run.history(false, false).operations.is_empty());
+        assert!(run.history_of(|_| true).operations.is_empty());
     }
 }
