@@ -36,9 +36,12 @@ fn check_input(up: &Up) {
         ("PUT /key/k", "If-None-Match:", "If-None-Match"),
         ("PUT /key/k", "If-None-Match: \"*\"", "If-None-Match"),
         ("PUT /key/k", "If-None-Match: W/*", "If-None-Match"),
+        ("PUT /key/k", "If-None-Match: garbage", "If-None-Match"),
+        ("PUT /key/k", "If-None-Match: \"a\" \"b\"", "If-None-Match"),
         ("PUT /key/k", "Content-Range: bytes 0-0/7", "Content-Range"),
         ("PUT /key/k", "If-None-Match: *, \"a\"", "If-None-Match"),
         ("GET /key/k", "X-Cluster-Context: a", "X-Cluster-Context"),
+        ("PUT /key/k", "X-Cluster-Context: a", "X-Cluster-Context"),
         ("PUT /key/k", &modified, "If-Modified-Since"),
         (
             "PUT /key/k",
@@ -73,14 +76,7 @@ fn check_input(up: &Up) {
 
 #[test]
 fn node_with_one_leader_refuses_input_without_effect() {
-    let up = Up::steady(&["--nodes", "1"]);
-    check_input(&up);
-
-    let (status, body) = send(&up, "PUT /key/k", "X-Cluster-Context: a");
-    assert!(
-        status == 400 && body.contains("X-Cluster-Context"),
-        "{body}"
-    );
+    check_input(&Up::steady(&["--nodes", "1"]));
 }
 
 #[test]

@@ -40,6 +40,7 @@ use crate::replica::multi_leader::{
 };
 
 const NO_IDEMPOTENCY: &str = "another leader would not know that a write has been applied: Idempotency-Key needs a single leader";
+const NO_CONTEXT: &str = "with last-write-wins only timestamps decide: leave out X-Cluster-Context, or use --conflicts siblings";
 const INVALID_CONTEXT: &str = "this is not an ETag of this key in this cluster: read the key again";
 
 /// The response of a request that ends early.
@@ -436,9 +437,12 @@ impl<'a> Operation<'a> {
             return Err(self.not_offered(NO_IDEMPOTENCY));
         }
         let mut tokens = headers.get_all(CONTEXT_HEADER).iter();
-        let Some(token) = tokens.next().filter(|_| self.keeps_siblings()) else {
+        let Some(token) = tokens.next() else {
             return Ok(Context::default());
         };
+        if !self.keeps_siblings() {
+            return Err(self.failed(StatusCode::BAD_REQUEST, "Invalid context", NO_CONTEXT));
+        }
         if token.len() > MAX_CONTEXT {
             return Err(response::header_too_large("Context too large", MAX_CONTEXT).into());
         }

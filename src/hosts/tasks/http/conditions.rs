@@ -7,6 +7,7 @@
 
 use http::{HeaderMap, HeaderValue, Method};
 
+use crate::base::types::EntryId;
 use crate::hosts::tasks::http::preconditions::split_etags;
 use crate::model::wire::siblings::CONTEXT_HEADER;
 
@@ -32,7 +33,10 @@ pub(crate) fn check(
         let (name, is_accepted) = match name.as_str() {
             "if-match" => ("If-Match", is_write_of_key),
             "if-none-match" if is_write_of_key && !is_star_or_tags(value) => {
-                return Err("the header If-None-Match takes either * or a list of ETags".to_owned());
+                return Err(
+                    "the header If-None-Match takes either * or a list of ETags in quotes"
+                        .to_owned(),
+                );
             }
             "if-none-match" => (
                 "If-None-Match",
@@ -68,14 +72,23 @@ pub(crate) fn check(
     Ok(())
 }
 
-/// An empty list, or a star in a list or in quotes, matches no version, and would make the write unconditional.
+/// An empty list, a star in a list or in quotes, and a mistyped version match nothing. They would make the write
+/// unconditional.
 fn is_star_or_tags(value: &HeaderValue) -> bool {
     let text = String::from_utf8_lossy(value.as_bytes());
     let tags = Vec::from_iter(split_etags(&text).filter(|tag| !tag.is_empty()));
 
-    let is_star = |tag: &&str| tag.trim_start_matches("W/").trim_matches('"') == "*";
+    text == "*" || (!tags.is_empty() && tags.into_iter().all(is_tag))
+}
 
-    text == "*" || !(tags.is_empty() || tags.iter().any(is_star))
+/// A shell often takes the quotes away, so one of our own versions needs none.
+fn is_tag(tag: &str) -> bool {
+    let tag = tag.strip_prefix("W/").unwrap_or(tag);
+
+    match tag.strip_circumfix('"', '"') {
+        Some(opaque) => opaque != "*" && !opaque.contains('"'),
+        None => EntryId::from_etag(tag).is_some(),
+    }
 }
 
 fn not_supported(header: &str, honoured: Honoured) -> String {
