@@ -214,6 +214,14 @@ fn validate(check: &Check, all: &[Check]) -> Result<(), String> {
     if let Some(key) = check.table.missing_original() {
         return Err(format!("[check] has {key}-fr: expected {key}, too"));
     }
+    if let Some(other) = &check.table.instead_of
+        && find(all, other).is_none()
+    {
+        return Err(format!(
+            "instead-of names the unknown check {other:?} (checks: {})",
+            ids(all)
+        ));
+    }
     needs.iter().try_for_each(|need| match find(all, need) {
         None => Err(format!(
             "it needs the unknown check {need:?} (checks: {})",
@@ -275,6 +283,23 @@ mod tests {
         let (skipped, played): (Vec<_>, Vec<_>) =
             checks.into_iter().partition(|it| it.exclusion.is_some());
         (ids(&skipped), ids(&played))
+    }
+
+    #[test]
+    fn substitute_of_an_unknown_check_is_refused() {
+        let files = BUILT_IN.iter().map(|(name, text)| {
+            let text = text.replace("instead-of = \"delete\"", "instead-of = \"erase\"");
+            (name.to_string(), text)
+        });
+
+        let parsed = parse(
+            &Vec::from_iter(files),
+            &EngineSpec::exec("node"),
+            Level::Raft,
+            1,
+        );
+        let error = parsed.err().expect("a refusal");
+        assert!(error.contains("unknown check \"erase\""), "{error}");
     }
 
     #[test]
