@@ -340,6 +340,16 @@ impl Command {
         }
     }
 
+    /// Returns whether the command neither finds nor starts a cluster by its name.
+    fn ignores_cluster_name(&self) -> bool {
+        use Command::*;
+
+        matches!(
+            self,
+            Check(_) | Sim(_) | Init(_) | Manual(_) | Completions(_) | Engines(_) | Ls(_) | Node(_)
+        )
+    }
+
     fn involvement(&self) -> Involvement {
         use Command::*;
 
@@ -451,6 +461,10 @@ fn run(cli: &Cli) -> Result<(), CliError> {
     if !cli.command.peers().is_empty() && global.typed_cluster().is_some() {
         let message = "--peers and --cluster both say which nodes are meant";
         return Err(CliError::usage(message).hint("leave one of the two out"));
+    }
+    if cli.command.ignores_cluster_name() && global.typed_cluster().is_some() {
+        let message = "--cluster has no effect on this command";
+        return Err(CliError::usage(message).hint("leave it out"));
     }
     if let Command::Up(up) = &cli.command {
         up.check_flags_of_command()?;

@@ -143,6 +143,18 @@ fn chaos_without_clients_refuses_their_workload() {
 }
 
 #[test]
+fn chaos_without_faults_refuses_their_targets() {
+    refuses("chaos --sim --faults none FLAG", &["--target leader"]);
+}
+
+#[test]
+fn command_without_a_cluster_refuses_its_name() {
+    for command in ["check run.edn", "sim", "manual", "engines", "ls"] {
+        refuses(&format!("{command} FLAG"), &["--cluster other"]);
+    }
+}
+
+#[test]
 fn crashtest_refuses_the_flags_of_what_it_does_not_try() {
     let line = "crashtest --engine redis --check true --faults crash FLAG -- /bin/sh";
     refuses(line, &["--only a", "--ignore a", "--every-copy"]);

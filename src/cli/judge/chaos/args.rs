@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 
+use crate::base::text::join;
 use crate::cli::judge::sim::search_config;
 use crate::cli::shared::CliError;
 use crate::cli::shared::args::{duration, percent};
@@ -178,6 +179,14 @@ impl Chaos {
         };
         args.check_clients()?;
         Ok(args)
+    }
+
+    pub(super) fn check_targets(&self) -> Result<(), CliError> {
+        if self.faults.0.is_empty() && join(&self.target, ",") != TARGETS {
+            let message = "--target has no effect with --faults none";
+            return Err(CliError::usage(message).hint("leave one of the two out"));
+        }
+        Ok(())
     }
 
     /// A run without clients needs a command, and has no history to judge.

@@ -84,6 +84,7 @@ async fn run_chaos(
     ending: &Ending<'_>,
 ) -> Result<(), CliError> {
     given.check_clients()?;
+    given.check_targets()?;
     let command = ClientCommand::new(&given.command)?;
     output_file::check_writable(given.history.as_ref())?;
     output_file::check_writable(given.html.as_ref())?;
