@@ -10,6 +10,7 @@
 //! Spans count in the time of the cluster. So in a stepped run, a cause does not depend on how fast the user types.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 use std::time::{Duration, SystemTime};
 
 use crate::base::event::{EntryRange, Event, LostWrite};
@@ -69,12 +70,14 @@ impl AcknowledgedWrite {
 #[derive(Debug, Default)]
 pub(super) struct RecentWrites {
     pub(super) time: ClusterTime,
-    by_leader: BTreeMap<(Term, NodeId, Incarnation), BTreeMap<Index, RecentWrite>>,
+    /// In the order of their indexes. Nearly all writes come last, and the first ones go.
+    by_leader: BTreeMap<(Term, NodeId, Incarnation), VecDeque<RecentWrite>>,
     count: usize,
 }
 
 #[derive(Debug)]
 struct RecentWrite {
+    index: Index,
     key: Key,
     value: Option<Box<str>>,
     at: SystemTime,
@@ -88,29 +91,48 @@ impl RecentWrites {
         let AcknowledgedWrite { entry, key, value } = write;
         let leader = (entry.term, entry.leader, entry.incarnation);
         let recent = RecentWrite {
+            index: entry.index,
             key,
             value,
             at,
             cluster_time: self.time.now(),
             discarded: Vec::new(),
         };
+
         let writes = self.by_leader.entry(leader).or_default();
-        self.count += usize::from(writes.insert(entry.index, recent).is_none());
+        let is_last = writes.back().is_none_or(|last| last.index < entry.index);
+        let position = if is_last {
+            Err(writes.len())
+        } else {
+            writes.binary_search_by_key(&entry.index, |write| write.index)
+        };
+
+        match position {
+            Ok(known) => writes[known] = recent,
+            Err(free) => {
+                writes.insert(free, recent);
+                self.count += 1;
+            }
+        }
         if self.count > MAX_ACKNOWLEDGED {
             self.forget_one();
         }
     }
 
     fn forget_one(&mut self) {
-        let longest = self.by_leader.iter().max_by_key(|(_, writes)| writes.len());
-        let Some(leader) = longest.map(|(leader, _)| leader.clone()) else {
+        let all = self.by_leader.values_mut();
+        let Some(longest) = all.max_by_key(|writes| writes.len()) else {
             return;
         };
-        if let Some(writes) = self.by_leader.get_mut(&leader) {
-            self.count -= usize::from(writes.pop_first().is_some());
-            if writes.is_empty() {
-                self.by_leader.remove(&leader);
-            }
+
+        longest.pop_front();
+        self.count -= 1;
+
+        if longest.is_empty() {
+            self.by_leader.retain(|_, writes| !writes.is_empty());
+        } else if longest.len() < longest.capacity() / 4 {
+            // Otherwise each former leader would keep the memory for all writes.
+            longest.shrink_to_fit();
         }
     }
 
@@ -118,11 +140,10 @@ impl RecentWrites {
     pub(super) fn in_range(&self, range: &EntryRange) -> impl Iterator<Item = (EntryId, &Key)> {
         let leader = (range.term, range.leader.clone(), range.incarnation);
         let writes = self.by_leader.get(&leader);
-        let writes = writes.map(|writes| writes.range(range.first..=range.last));
-        writes.into_iter().flatten().map(|(index, write)| {
-            let index = *index;
+        let writes = writes.map(|writes| writes.range(positions_of(range, writes)));
+        writes.into_iter().flatten().map(|write| {
             let entry = EntryId {
-                index,
+                index: write.index,
                 ..range.first_entry()
             };
             (entry, &write.key)
@@ -141,7 +162,7 @@ impl RecentWrites {
             return;
         };
         let now = SystemTime::now();
-        for (_, write) in writes.range_mut(range.first..=range.last) {
+        for write in writes.range_mut(positions_of(range, writes)) {
             let discard = (node.clone(), leader.cloned(), now);
             let known = write.discarded.iter().position(|(known, ..)| known == node);
             match known {
@@ -154,8 +175,18 @@ impl RecentWrites {
 
     fn get(&self, entry: &EntryId) -> Option<&RecentWrite> {
         let leader = (entry.term, entry.leader.clone(), entry.incarnation);
-        self.by_leader.get(&leader)?.get(&entry.index)
+        let writes = self.by_leader.get(&leader)?;
+
+        let position = writes.binary_search_by_key(&entry.index, |write| write.index);
+        writes.get(position.ok()?)
     }
+}
+
+fn positions_of(range: &EntryRange, writes: &VecDeque<RecentWrite>) -> Range<usize> {
+    let start = writes.partition_point(|write| write.index < range.first);
+    let end = writes.partition_point(|write| write.index <= range.last);
+
+    start..end
 }
 
 /// What happened to the nodes and links, and the lost writes that it explains.
@@ -480,7 +511,7 @@ mod tests {
         }
     }
 
-    fn acknowledged(time: &ClusterTime, indexes: std::ops::RangeInclusive<Index>) -> RecentWrites {
+    fn acknowledged(time: &ClusterTime, indexes: impl Iterator<Item = Index>) -> RecentWrites {
         let mut recent = RecentWrites {
             time: time.clone(),
             ..RecentWrites::default()
@@ -491,6 +522,15 @@ mod tests {
             recent.add(AcknowledgedWrite { entry, key, value }, SystemTime::now());
         }
         recent
+    }
+
+    #[test]
+    fn writes_are_found_in_whatever_order_they_were_acknowledged() {
+        let recent = acknowledged(&ClusterTime::default(), [5, 2, 9, 5, 7].into_iter());
+        let is_known = |index: &Index| recent.get(&write(*index).entry.unwrap()).is_some();
+
+        assert_eq!(Vec::from_iter((1..=10).filter(is_known)), [2, 5, 7, 9]);
+        assert_eq!(recent.count, 4);
     }
 
     /// Records that the nodes discard the entry to follow the leaders, and returns why it is lost.
