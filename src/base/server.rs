@@ -21,13 +21,13 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use axum::response::Response;
-use http::Request;
+use http::{HeaderMap, Request};
 use hyper::body::{Body as _, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use socket2::SockRef;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, Sleep, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -187,6 +187,7 @@ impl Connections {
         ClientConnection(Arc::new(Connection {
             stream: Mutex::new(stream),
             activity,
+            has_responded: AtomicBool::new(false),
             number,
             pool: self.clone(),
         }))
@@ -222,6 +223,7 @@ pub struct ClientConnection(Arc<Connection>);
 struct Connection {
     stream: Mutex<TcpStream>,
     activity: Arc<Activity>,
+    has_responded: AtomicBool,
     number: u64,
     pool: Connections,
 }
@@ -251,7 +253,16 @@ impl ClientConnection {
     /// system does not tell these cases apart until data is sent. So this sends a byte of urgent data: a client that
     /// reads never sees it, and a closed connection answers with a reset.
     pub(crate) fn has_left(&self) -> bool {
-        has_left(&self.stream())
+        let stream = self.stream();
+
+        // Tokio reads the first request without waiting for an event, so only the kernel knows what has followed it.
+        if !self.0.has_responded.load(Ordering::Relaxed) {
+            return has_left(&stream);
+        }
+
+        // The event that announces a later request also tells of a close. This saves a system call for each write.
+        let asked = stream.try_io(Interest::READABLE, || Ok(has_left(&stream)));
+        asked.unwrap_or(false)
     }
 
     /// Answers the client's requests with `answer` until the client closes the connection. When `finish` is cancelled,
@@ -347,6 +358,8 @@ impl ClientConnection {
             Poll::Pending => Poll::Pending,
         });
         let response = response.await.ok_or(io::ErrorKind::ConnectionAborted)?;
+        self.0.has_responded.store(true, Ordering::Relaxed);
+
         // A stream of events has no known length and keeps the connection busy.
         if response.body().size_hint().exact().is_some() {
             self.set_busy(false);
@@ -375,6 +388,11 @@ fn has_left(stream: &TcpStream) -> bool {
         Ok(_) => false,
         Err(error) => error.kind() != io::ErrorKind::WouldBlock,
     }
+}
+
+/// A request has few headers, so comparing their names is faster than hashing `name`, which must be in lower case.
+pub(crate) fn has_header(headers: &HeaderMap, name: &str) -> bool {
+    headers.keys().any(|given| given.as_str() == name)
 }
 
 /// Whether `accept` failed because of a single client.
@@ -419,6 +437,13 @@ impl HeadTimer {
         })))
     }
 
+    fn restart(&self, next_check: std::time::Instant) {
+        let mut wait = self.lock();
+        wait.next_check.as_mut().reset(next_check.into());
+        wait.idle_since = Instant::now();
+        wait.first_byte_at = None;
+    }
+
     fn note_bytes(&self) {
         self.lock().first_byte_at.get_or_insert_with(Instant::now);
     }
@@ -434,12 +459,13 @@ impl hyper::rt::Timer for HeadTimer {
     }
 
     fn sleep_until(&self, deadline: std::time::Instant) -> Pin<Box<dyn hyper::rt::Sleep>> {
-        let mut wait = self.lock();
-        wait.next_check.as_mut().reset(deadline.into());
-        wait.idle_since = Instant::now();
-        wait.first_byte_at = None;
-
+        self.restart(deadline);
         Box::pin(self.clone())
+    }
+
+    /// The `Sleep` is a clone of this timer.
+    fn reset(&self, _: &mut Pin<Box<dyn hyper::rt::Sleep>>, deadline: std::time::Instant) {
+        self.restart(deadline);
     }
 
     fn now(&self) -> std::time::Instant {

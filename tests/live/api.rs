@@ -431,8 +431,18 @@ fn request_is_not_executed_if_its_client_has_left() {
     let (url, state) = (up.url(1), up.state());
     let control = state["control"].as_str().expect("a URL");
     let token = state["token"].as_str().expect("a token");
+
+    // The node finds out in another way for a connection that has had responses.
+    let mut used = Connection::with(&url);
+    for _ in 0..3 {
+        used.send(&put("kept", "1"));
+        assert_eq!(used.response(true).0, 200);
+    }
     up.says(&["put", "kept", "1"]);
+
     up.signal("STOP");
+    used.send(&put("late-and-second", "1"));
+    drop(used);
     let host = control.trim_start_matches("http://");
     let kill = format!(
         "POST /api/nodes/node-3/kill HTTP/1.1\r\nHost: {host}\r\nAuthorization: Bearer {token}\r\nContent-Length: 0\r\n\r\n"

@@ -1,5 +1,6 @@
 //! Leader terms and the ids of log entries.
 
+use core::fmt::NumBuffer;
 use std::cmp::Ordering;
 use std::fmt::{self, Write};
 
@@ -80,8 +81,14 @@ impl EntryId {
     /// Returns the `ETag` with `quote` at both ends.
     pub(crate) fn etag_between(&self, quote: &str) -> String {
         let mut tag = String::with_capacity(48);
-        let (index, term, incarnation) = (self.index, self.term, self.incarnation);
-        write!(tag, "{quote}{index}.{term}.{incarnation:x}.").expect("a string takes any text");
+        tag += quote;
+
+        for number in [self.index, self.term] {
+            tag += number.format_into(&mut NumBuffer::new());
+            tag.push('.');
+        }
+        write!(tag, "{:x}.", self.incarnation).expect("a string takes any text");
+
         for byte in self.leader.as_str().bytes() {
             match byte {
                 b'!'..=b'~' if byte != b'"' && byte != b'%' => tag.push(char::from(byte)),

@@ -203,7 +203,7 @@ impl AccessControl {
         };
         let authority = header.to_str().unwrap_or_default();
         let host = host_of(authority).ok_or(Refusal::ForeignHost(None))?;
-        if is_localhost(host) || ip_address(host).is_some() {
+        if ip_address(host).is_some() || is_localhost(host) {
             return Ok(());
         }
 

@@ -27,7 +27,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::base::server::{ClientConnection, WRITE_TIMEOUT};
+use crate::base::server::{ClientConnection, WRITE_TIMEOUT, has_header};
 use crate::base::task;
 use crate::base::types::{Config, Mode, NodeId};
 use crate::base::value::Key;
@@ -213,7 +213,7 @@ fn pass_replay_gate<'a>(
 /// Counts a request that skips the triggers, so that chaos knows whether a command has used the cluster.
 pub(crate) fn note_client(net: &Network, request: &Request) {
     if !request.uri().path().starts_with("/internal/")
-        && !request.headers().contains_key(OBSERVER_HEADER)
+        && !has_header(request.headers(), OBSERVER_HEADER)
     {
         net.requests().note_client();
     }

@@ -7,6 +7,7 @@ use axum::extract::Request;
 use axum::response::Response;
 use http::{Method, StatusCode};
 
+use crate::base::server::has_header;
 use crate::base::value::{Key, Value};
 use crate::hosts::tasks::http::Service;
 use crate::model::recording::{OpenOperation, PortReport, Recorder, ResponseInFlight};
@@ -55,7 +56,7 @@ impl<'a> Operation<'a> {
             level: None,
             is_detached: stands_still && request.headers().contains_key(NO_WAIT_HEADER),
             action_id: stands_still.then(|| action_id(request.headers())).flatten(),
-            is_load: request.headers().contains_key(LOAD_HEADER),
+            is_load: has_header(request.headers(), LOAD_HEADER),
             open: None,
             is_finished: false,
         }
