@@ -123,8 +123,11 @@ fn check_upgrade(network: Network) {
     paths.iter().for_each(|path| project.put("a", path, "x"));
 
     forget_records(&project);
-    assert_has(&project.up(""), "already runs");
-    project.run("down");
+    let refusal = project.exits(1, &format!("compose --network {} up -d", network.name()));
+    assert_has(&refusal, "runs without records");
+
+    let (_, hint) = refusal.rsplit_once(": cluster ").expect("a command");
+    project.run(hint);
     project.up("");
     project.up("--build");
     assert_eq!(found(), ["x"; 5]);

@@ -8,6 +8,7 @@ use tracing::debug;
 use super::boot::{Reading, Setup};
 use super::project::{Project, RunningProject, file_of};
 use crate::base::error_code::ErrorCode;
+use crate::base::shell::CommandLine;
 use crate::base::text::join;
 use crate::cli::docker::{Change, Nodes, network};
 use crate::cli::run::down;
@@ -170,8 +171,10 @@ impl Project {
         }
 
         let message = format!("{} runs without records of its containers", self.name());
-        let stop = self.command_line().arg("stop");
-        Err(CliError::new(ErrorCode::Refused, message).hint(format!("stop it first: {stop}")))
+        let stop = CommandLine::new("stop").in_cluster(Some(self.name()));
+        Err(CliError::new(ErrorCode::Refused, message).hint(format!(
+            "end its process, which keeps the containers, and try again: {stop}"
+        )))
     }
 
     /// The text can follow "because".
