@@ -37,6 +37,8 @@ fn check_input(up: &Up) {
         ("PUT /key/k", "If-None-Match: \"*\"", "If-None-Match"),
         ("PUT /key/k", "If-None-Match: W/*", "If-None-Match"),
         ("PUT /key/k", "If-None-Match: garbage", "If-None-Match"),
+        ("PUT /key/k", "If-None-Match: 1.1.a.n;", "If-None-Match"),
+        ("PUT /key/k", "If-None-Match: \" *\"", "If-None-Match"),
         ("PUT /key/k", "If-None-Match: \"a\" \"b\"", "If-None-Match"),
         ("PUT /key/k", "Content-Range: bytes 0-0/7", "Content-Range"),
         ("PUT /key/k", "If-None-Match: *, \"a\"", "If-None-Match"),

@@ -7,7 +7,6 @@
 
 use http::{HeaderMap, HeaderValue, Method};
 
-use crate::base::types::EntryId;
 use crate::hosts::tasks::http::preconditions::split_etags;
 use crate::model::wire::siblings::CONTEXT_HEADER;
 
@@ -72,7 +71,7 @@ pub(crate) fn check(
     Ok(())
 }
 
-/// An empty list, a star in a list or in quotes, and a mistyped version match nothing. They would make the write
+/// An empty list, a star in a list or in quotes, and a malformed tag match nothing. They would make the write
 /// unconditional.
 fn is_star_or_tags(value: &HeaderValue) -> bool {
     let text = String::from_utf8_lossy(value.as_bytes());
@@ -81,14 +80,14 @@ fn is_star_or_tags(value: &HeaderValue) -> bool {
     text == "*" || (!tags.is_empty() && tags.into_iter().all(is_tag))
 }
 
-/// A shell often takes the quotes away, so one of our own versions needs none.
+/// RFC 9110 §8.8.3.
 fn is_tag(tag: &str) -> bool {
     let tag = tag.strip_prefix("W/").unwrap_or(tag);
+    let Some(opaque) = tag.strip_circumfix('"', '"') else {
+        return false;
+    };
 
-    match tag.strip_circumfix('"', '"') {
-        Some(opaque) => opaque != "*" && !opaque.contains('"'),
-        None => EntryId::from_etag(tag).is_some(),
-    }
+    opaque != "*" && !opaque.contains(['"', ' ', '\t'])
 }
 
 fn not_supported(header: &str, honoured: Honoured) -> String {
