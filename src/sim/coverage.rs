@@ -100,13 +100,13 @@ coverage! {
     Lost "acknowledged or applied writes lost, and reported" Lossy(ANY_OUTAGE);
     Restored "a node recovered from the loss of its disk" With(&[Disk]);
     StaleRead "a stale read" With(ANY_OUTAGE);
-    NotLeader "a request refused by a node that does not lead" Always;
+    NotLeader "a request refused by a node that does not lead" With(ANY_OUTAGE);
     OutcomeUnknown "a write with an unknown outcome" Commits(ANY_OUTAGE);
     Unavailable "a read refused" Raft(ANY_OUTAGE);
     Readable "a linearizable read" Raft(&[]);
     Unmet "a condition that did not hold" Always;
     NoSuchKey "a delete of what was not there" Always;
-    NamedRepeat "a write retried with its idempotency key" With(ANY_OUTAGE);
+    NamedRepeat "a write retried with its idempotency key" With(&[Crash, Pause]);
     ClientTimeout "a client without an answer" With(&[Pause]);
 }
 

@@ -293,6 +293,18 @@ fn run_without_faults_loses_no_write_and_names_what_it_left_out() {
 }
 
 #[test]
+fn search_demands_no_case_that_its_faults_cannot_cause() {
+    for (faults, case) in [("none", "does not lead"), ("drop", "idempotency key")] {
+        let search = sim(&["--seeds", "1", "--for", "1s", "--json", "--faults", faults]);
+        let report: serde_json::Value = serde_json::from_str(&stdout(&search)).expect("JSON");
+
+        let never_met = &report["neverMet"];
+        assert!(never_met.is_array(), "{report}");
+        assert!(!never_met.to_string().contains(case), "{never_met}");
+    }
+}
+
+#[test]
 fn final_reads_of_all_members_wait_for_the_last_write() {
     let line = "--seed 1 --election raft --replication async --nodes 3 --for 5s \
         --faults partition,delay --ops 100 --expect eventual";
