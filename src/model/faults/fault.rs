@@ -22,8 +22,8 @@ use crate::model::faults::{DiskDamage, Hold, LinkFault, MessageSelector, json};
 ///   out in `hosts/tasks/peer_sender.rs`, the simulator in `sim/network.rs`, and the proxy in `external/proxy/link.rs` and
 ///   `external/proxy/http/exchange.rs`;
 /// - **where it is impossible**: [`Fault::check`], and `model/wire/store.rs` for the stores that cannot have it;
-/// - **how users inject it**: `cli/faults/inject/links.rs`, `model/journal/faults.rs` for saved scripts, the tables of
-///   `trials/scenario`, and the manual;
+/// - **how users inject it**: `cli/faults/inject/links.rs`, `model/faults/command.rs` for scripts and lessons, the
+///   tables of `trials/scenario`, and the manual;
 /// - **random faults**, if `sim` and `chaos` should inject it: a `FaultKind` in `model/plan/mod.rs`, which
 ///   `sim/generate.rs` and `trials/chaos/fault_choice.rs` turn into faults.
 ///
