@@ -48,7 +48,11 @@ fn inject(Injection { request, resolved }: &Injection) -> CommandLine {
     let command = fault.command(request.seed);
     let command = command.expect("faults of clients and disks end the journal");
 
-    let millis = request.for_ms.filter(|_| fault.lasts()).unwrap_or_default();
+    if !fault.lasts() {
+        return command;
+    }
+
+    let millis = request.for_ms.unwrap_or_default();
     with_duration(command, "for", Duration::from_millis(millis))
 }
 
