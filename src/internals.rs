@@ -40,8 +40,8 @@ pub mod base {
 
 pub mod check {
     pub use crate::check::{
-        Budget, History, Property, PropertyVerdict, SequentialVerdict, Verdict, check_property,
-        explain, explain_sequential, linearizable, linearizable_key, sequential,
+        Budget, Contradiction, Decision, History, Property, check_property, explain,
+        explain_sequential, linearizable, linearizable_key, sequential,
     };
 
     pub mod history {
@@ -102,6 +102,7 @@ pub mod front {
 
         pub mod spacetime {
             pub use crate::front::views::spacetime::{Heading, records, run_records};
+            pub use crate::trials::record::Verdict;
         }
 
         pub mod story {

@@ -150,8 +150,6 @@ pub(crate) enum ErrorCode {
     TooFewDescriptors,
     /// The data is beyond a limit of the crash test.
     TooLarge,
-    /// The simulation has tried too little for a verdict.
-    TooLittle,
     /// The command sends too many requests for a sweep.
     TooManyRequests,
     /// A newer version has written the data directory.

@@ -93,7 +93,7 @@ pub(crate) fn stuck_at(
 }
 
 /// Explains why `history` is not sequentially consistent. `operations` and `order` come from
-/// [`SequentialVerdict::Violated`](super::SequentialVerdict::Violated).
+/// its [`Contradiction`](super::Contradiction).
 pub fn explain_sequential(
     history: &History,
     operations: &[usize],

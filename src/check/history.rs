@@ -62,6 +62,14 @@ impl Operation {
         self.call != Call::Read && self.completion != Completion::Fail
     }
 
+    /// Whether its result depends on the value of the key.
+    pub(crate) fn observes(&self) -> bool {
+        matches!(
+            (&self.call, &self.completion),
+            (Call::Read | Call::Cas(..), Completion::Ok(_)) | (Call::Cas(..), Completion::Fail)
+        )
+    }
+
     /// Returns the value that a completed read observed.
     pub(super) fn read_value(&self) -> Option<&JsonText> {
         match &self.completion {

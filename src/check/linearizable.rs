@@ -29,24 +29,10 @@ use crate::check::history::{History, Operation};
 use crate::check::model::{ABSENT, Effect, KeyHistory, State, UNOBSERVED};
 use crate::check::pruning::{Remaining, UsefulStates};
 use crate::check::search::{Budget, CandidateOrder, SearchResult, Visited, search};
-use crate::check::short_cases;
-
-/// Whether a history is linearizable. Operations are indices in [`History::operations`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Verdict {
-    /// A linearization of each key.
-    Holds(Vec<Vec<usize>>),
-    Violated {
-        key: usize,
-        /// The longest order found that explains some of the key's operations.
-        order: Vec<usize>,
-    },
-    /// The budget was too small for these keys. All others are linearizable.
-    Unknown { keys: Vec<usize> },
-}
+use crate::check::{Contradiction, Decision, Property, short_cases};
 
 /// Checks all keys of a history. A deadline in `budget` holds for all keys together, a number of steps for each.
-pub fn linearizable(history: &History, budget: impl Into<Budget>) -> Verdict {
+pub fn linearizable(history: &History, budget: impl Into<Budget>) -> Decision {
     let budget = budget.into();
     let keys = operations_by_key(history);
     // A budget of steps belongs to the simulator, whose many short histories would only pay for this.
@@ -56,10 +42,7 @@ pub fn linearizable(history: &History, budget: impl Into<Budget>) -> Verdict {
     if budget.has_deadline()
         && let Some(key) = keys.iter().position(has_short_case)
     {
-        return Verdict::Violated {
-            key,
-            order: Vec::new(),
-        };
+        return violated(history, key, Vec::new());
     }
     let mut orders: Vec<Option<Vec<usize>>> = vec![None; keys.len()];
     // With a deadline, each key gets a second chance after the easy ones have left their time to the hard ones.
@@ -77,7 +60,7 @@ pub fn linearizable(history: &History, budget: impl Into<Budget>) -> Verdict {
             };
             match find_order(history, operations, &[], budget.share_time(parts)).0 {
                 SearchResult::Found(order) => orders[key] = Some(order),
-                SearchResult::Impossible(order) => return Verdict::Violated { key, order },
+                SearchResult::Impossible(order) => return violated(history, key, order),
                 SearchResult::OutOfBudget => {}
             }
             undecided -= 1;
@@ -86,13 +69,13 @@ pub fn linearizable(history: &History, budget: impl Into<Budget>) -> Verdict {
     let unknown = orders.iter().enumerate().filter(|(_, o)| o.is_none());
     let keys: Vec<usize> = unknown.map(|(key, _)| key).collect();
     match keys.is_empty() {
-        true => Verdict::Holds(orders.into_iter().flatten().collect()),
-        false => Verdict::Unknown { keys },
+        true => Decision::Holds(orders.into_iter().flatten().collect()),
+        false => undecided_keys(history, keys),
     }
 }
 
 /// Checks one key of a history.
-pub fn linearizable_key(history: &History, key: usize, budget: impl Into<Budget>) -> Verdict {
+pub fn linearizable_key(history: &History, key: usize, budget: impl Into<Budget>) -> Decision {
     linearizable_among(
         history,
         key,
@@ -107,12 +90,31 @@ pub(crate) fn linearizable_among(
     key: usize,
     operations: &[usize],
     budget: Budget,
-) -> Verdict {
+) -> Decision {
     match find_order(history, operations, &[], budget).0 {
-        SearchResult::Found(order) => Verdict::Holds(vec![order]),
-        SearchResult::Impossible(order) => Verdict::Violated { key, order },
-        SearchResult::OutOfBudget => Verdict::Unknown { keys: vec![key] },
+        SearchResult::Found(order) => Decision::Holds(vec![order]),
+        SearchResult::Impossible(order) => violated(history, key, order),
+        SearchResult::OutOfBudget => undecided_keys(history, vec![key]),
     }
+}
+
+fn violated(history: &History, key: usize, order: Vec<usize>) -> Decision {
+    let name = &history.keys[key];
+
+    Decision::Violated(Contradiction {
+        invariant: Property::Linearizable.invariant(),
+        why: format!("no order explains what clients saw of {name}"),
+        key: Some(key),
+        operations: Vec::new(),
+        order,
+    })
+}
+
+fn undecided_keys(history: &History, keys: Vec<usize>) -> Decision {
+    let names = Vec::from_iter(keys.iter().map(|key| history.keys[*key].as_str()));
+    let why = format!("not decided in time: {}", names.join(", "));
+
+    Decision::Undecided { why, keys }
 }
 
 pub(super) fn operations_by_key(history: &History) -> Vec<Vec<usize>> {

@@ -3,7 +3,8 @@
 //! Clients record what they invoke and which results they get ([`history`]). The checker then decides whether the
 //! history is [`linearizable`](mod@linearizable) or [`sequentially consistent`](mod@sequential), and whether it has one
 //! of the weaker properties in [`session`]. If it violates a property, [`mod@explain`] finds a few operations that
-//! contradict each other. A check that runs out of its [`Budget`] answers "unknown"; it never guesses.
+//! contradict each other, and `witness` puts them into words. A check that runs out of its [`Budget`] is undecided; it
+//! never guesses. `evidence` finds the operations that could have violated a property. The caller gives the verdict.
 //!
 //! The checker has its own model of a store and imports no other folder, so that a bug of the store under test cannot
 //! hide itself.
@@ -15,12 +16,14 @@
 //! these rules. [`sequential`](mod@sequential) adds the ordering constraints from `reads_from` and `precedence`.
 
 mod collections;
+pub(crate) mod evidence;
 pub(crate) mod explain;
 pub(crate) mod history;
 pub(crate) mod initial;
 pub(crate) mod linearizable;
 mod model;
 mod precedence;
+mod property;
 mod pruning;
 pub(crate) mod read;
 mod reads_from;
@@ -28,14 +31,14 @@ mod search;
 pub(crate) mod sequential;
 pub(crate) mod session;
 pub(crate) mod short_cases;
+pub(crate) mod witness;
 
 pub use explain::explain;
 pub use explain::explain_sequential;
 pub(crate) use explain::{Explanation, Stuck};
 pub use history::History;
 pub use linearizable::linearizable;
-pub use linearizable::{Verdict, linearizable_key};
+pub use linearizable::linearizable_key;
+pub use property::{Contradiction, Decision, Property, check_property};
 pub use search::Budget;
-pub use sequential::SequentialVerdict;
 pub use sequential::sequential;
-pub use session::{Property, PropertyVerdict, check_property};

@@ -22,7 +22,7 @@
 //! `tests/offline/check` compares the verdicts with those of an exhaustive search on thousands of small histories.
 
 use crate::check::history::History;
-use crate::check::linearizable::{Verdict, linearizable, operations_by_key};
+use crate::check::linearizable::{linearizable, operations_by_key};
 use crate::check::model::{ABSENT, Effect, State, UNOBSERVED};
 use crate::check::precedence::{
     ClientPrefix, Constraints, DeadlockDetector, OperationId, Prerequisites, SplitHistory,
@@ -30,42 +30,39 @@ use crate::check::precedence::{
 };
 use crate::check::pruning::{Remaining, UsefulStates};
 use crate::check::search::{Budget, CandidateOrder, SearchResult, Visited, search};
+use crate::check::{Contradiction, Decision, Property};
 
-/// Whether a history is sequentially consistent. Operations are indices in [`History::operations`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum SequentialVerdict {
-    /// An order that explains all operations.
-    Holds(Vec<usize>),
-    Violated {
-        /// Operations that no order explains, whatever the others did: those of one key, or all.
-        operations: Vec<usize>,
-        /// The longest order found that explains some of them.
-        order: Vec<usize>,
-    },
-    /// The budget was too small.
-    Unknown,
-}
-
-pub fn sequential(history: &History, budget: impl Into<Budget>) -> SequentialVerdict {
+pub fn sequential(history: &History, budget: impl Into<Budget>) -> Decision {
     let budget = budget.into();
-    if let Verdict::Holds(orders) = linearizable(history, budget.share(4)) {
-        return SequentialVerdict::Holds(merge_linearizations(history, &orders));
+    if let Decision::Holds(orders) = linearizable(history, budget.share(4)) {
+        return Decision::Holds(vec![merge_linearizations(history, &orders)]);
     }
     let keys = operations_by_key(history);
     if keys.len() > 1 {
         for operations in keys {
             let (result, _) = find_order(history, &operations, &[], budget.share(4));
             if let SearchResult::Impossible(order) = result {
-                return SequentialVerdict::Violated { operations, order };
+                return violated(operations, order);
             }
         }
     }
     let operations: Vec<usize> = (0..history.operations.len()).collect();
     match find_order(history, &operations, &[], budget).0 {
-        SearchResult::Found(order) => SequentialVerdict::Holds(order),
-        SearchResult::Impossible(order) => SequentialVerdict::Violated { operations, order },
-        SearchResult::OutOfBudget => SequentialVerdict::Unknown,
+        SearchResult::Found(order) => Decision::Holds(vec![order]),
+        SearchResult::Impossible(order) => violated(operations, order),
+        SearchResult::OutOfBudget => Decision::undecided("not decided in time"),
     }
+}
+
+/// `operations` are those of one key, or all.
+fn violated(operations: Vec<usize>, order: Vec<usize>) -> Decision {
+    Decision::Violated(Contradiction {
+        invariant: Property::Sequential.invariant(),
+        why: "no order that keeps each client's own explains what they saw".to_owned(),
+        key: None,
+        operations,
+        order,
+    })
 }
 
 /// Merges the linearizations of all keys into one order: each operation takes effect as early as the order of its key

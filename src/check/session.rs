@@ -16,65 +16,71 @@ use crate::check::history::{Call, History, JsonText, Operation};
 use crate::check::linearizable::operations_by_key;
 use crate::check::model::{set_elements, unquoted};
 use crate::check::reads_from::AppendedTexts;
+use crate::check::{Decision, Property};
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Property {
-    /// A client that has written a key never reads an older value.
-    ReadYourWrites,
-    /// A client that has read a key never reads an older value.
-    MonotonicReads,
-    /// After the last write, all clients read the same value.
-    Eventual,
-    /// After the last write, each acknowledged write is visible, unless a later write replaced it.
-    NoLostAcks,
+pub(super) fn read_your_writes(history: &History, deadline: Instant) -> Decision {
+    worst(keys(history, deadline).map(|key| key.read_your_writes()))
 }
 
-/// Whether a history has a property.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum PropertyVerdict {
-    Holds,
-    Violated {
-        /// The operations that contradict the property, as indices in [`History::operations`].
-        operations: Vec<usize>,
-        /// The contradiction, as a sentence.
-        why: String,
-    },
-    /// The history does not show it, for this reason.
-    Unknown(String),
+pub(super) fn monotonic_reads(history: &History, deadline: Instant) -> Decision {
+    worst(keys(history, deadline).map(|key| key.monotonic_reads()))
 }
 
-/// Checks a property of each key of `history`.
-pub fn check_property(history: &History, property: Property, deadline: Instant) -> PropertyVerdict {
-    let (mut unknown, mut lost) = (None, Vec::new());
-    for operations in operations_by_key(history) {
-        let key = KeyOperations {
-            writes: writes_by_value(history, &operations),
-            history,
-            operations,
-            deadline,
-        };
-        let verdict = match property {
-            Property::ReadYourWrites => key.read_your_writes(),
-            Property::MonotonicReads => key.monotonic_reads(),
-            Property::Eventual => key.eventual(),
-            Property::NoLostAcks => key.no_lost_acks(),
-        };
-        match verdict {
-            PropertyVerdict::Holds => {}
-            PropertyVerdict::Violated { operations, .. } if property == Property::NoLostAcks => {
-                lost.extend(operations)
-            }
-            PropertyVerdict::Violated { .. } => return verdict,
-            PropertyVerdict::Unknown(_) => unknown = Some(verdict),
+pub(super) fn eventual(history: &History, deadline: Instant) -> Decision {
+    worst(keys(history, deadline).map(|key| key.eventual()))
+}
+
+/// A violation has the lost writes of all keys.
+pub(super) fn no_lost_acks(history: &History, deadline: Instant) -> Decision {
+    let mut lost = Vec::new();
+    let mut others = Vec::new();
+    for key in keys(history, deadline) {
+        match key.no_lost_acks() {
+            Decision::Violated(contradiction) => lost.extend(contradiction.operations),
+            other => others.push(other),
         }
     }
-    losses(history, lost)
-        .or(unknown)
-        .unwrap_or(PropertyVerdict::Holds)
+
+    losses(history, lost).unwrap_or_else(|| worst(others.into_iter()))
 }
 
-/// Returns the verdict about `operations`: lost writes, and the reads that lack them.
-fn losses(history: &History, operations: Vec<usize>) -> Option<PropertyVerdict> {
+/// Returns the final reads of each key that was written, and then read by several clients.
+pub(super) fn compared_final_reads(history: &History) -> Vec<&Operation> {
+    let mut compared = Vec::new();
+    for key in keys(history, Instant::now()) {
+        let reads = key.final_reads();
+        if reads.len() > 1 && key.changes().next().is_some() {
+            compared.extend(reads.iter().map(|read| &history.operations[read.number]));
+        }
+    }
+    compared
+}
+
+fn keys(history: &History, deadline: Instant) -> impl Iterator<Item = KeyOperations<'_>> {
+    let by_key = operations_by_key(history).into_iter();
+    by_key.map(move |operations| KeyOperations {
+        writes: writes_by_value(history, &operations),
+        history,
+        operations,
+        deadline,
+    })
+}
+
+/// Returns the first violation, or else the last key that is undecided.
+fn worst(decisions: impl Iterator<Item = Decision>) -> Decision {
+    let mut worst = Decision::HOLDS;
+    for decision in decisions {
+        match decision {
+            Decision::Holds(_) => {}
+            Decision::Violated(_) => return decision,
+            Decision::Undecided { .. } => worst = decision,
+        }
+    }
+    worst
+}
+
+/// Returns the decision about `operations`: lost writes, and the reads that lack them.
+fn losses(history: &History, operations: Vec<usize>) -> Option<Decision> {
     let writes = operations
         .iter()
         .filter(|n| history.operations[**n].may_change());
@@ -87,7 +93,7 @@ fn losses(history: &History, operations: Vec<usize>) -> Option<PropertyVerdict> 
             "in the end {count} acknowledged writes are gone, and nothing later took their place"
         ),
     };
-    Some(PropertyVerdict::Violated { operations, why })
+    Some(Decision::violated(Property::NoLostAcks, operations, why))
 }
 
 /// The writes of one value, in the order of their invocations.
@@ -185,15 +191,15 @@ impl KeyOperations<'_> {
             .then_some(first)
     }
 
-    fn mixed_updates(&self) -> PropertyVerdict {
-        PropertyVerdict::Unknown(format!(
+    fn mixed_updates(&self) -> Decision {
+        Decision::undecided(format!(
             "key {:?} is both appended to and set, which is not judged",
             self.name()
         ))
     }
 
-    fn ambiguous_texts(&self) -> PropertyVerdict {
-        PropertyVerdict::Unknown(format!(
+    fn ambiguous_texts(&self) -> Decision {
+        Decision::undecided(format!(
             "key {:?} was appended to in texts that fit together \
             in several ways: which of them a read shows is unclear",
             self.name()
@@ -240,12 +246,13 @@ impl KeyOperations<'_> {
     /// Passes each read and each operation that the same client completed before it to `contradiction`.
     fn check_sessions(
         &self,
+        property: Property,
         mut contradiction: impl FnMut(&Operation, &Operation) -> Option<String>,
-    ) -> PropertyVerdict {
+    ) -> Decision {
         let mut sessions: Map<&str, Vec<(usize, &Operation)>> = Map::default();
         for (number, operation) in self.iter() {
             if Instant::now() > self.deadline {
-                return PropertyVerdict::Unknown("the time was not enough".to_owned());
+                return Decision::undecided("not decided in time");
             }
             let session = sessions.entry(&operation.process).or_default();
             if operation.read_value().is_some() {
@@ -254,16 +261,16 @@ impl KeyOperations<'_> {
                         && let Some(why) = contradiction(earlier, operation)
                     {
                         let operations = vec![*earlier_number, number];
-                        return PropertyVerdict::Violated { operations, why };
+                        return Decision::violated(property, operations, why);
                     }
                 }
             }
             session.push((number, operation));
         }
-        PropertyVerdict::Holds
+        Decision::HOLDS
     }
 
-    fn read_your_writes(&self) -> PropertyVerdict {
+    fn read_your_writes(&self) -> Decision {
         if self.only_grows().is_none() {
             return self.mixed_updates();
         }
@@ -271,7 +278,7 @@ impl KeyOperations<'_> {
         // The contents of the latest read, which is compared with all earlier writes of its client.
         let mut latest: Option<(usize, Contents)> = None;
         let mut is_ambiguous = false;
-        let verdict = self.check_sessions(|write, read| {
+        let decision = self.check_sessions(Property::ReadYourWrites, |write, read| {
             let value = read.read_value().filter(|_| write.may_change())?;
             let is_stale = if extends_value(write) {
                 if latest.as_ref().is_none_or(|(at, _)| *at != read.invoked) {
@@ -287,17 +294,17 @@ impl KeyOperations<'_> {
             is_stale
                 .then(|| "the read shows what was there before the client's own write".to_owned())
         });
-        match verdict {
-            PropertyVerdict::Holds if is_ambiguous => self.ambiguous_texts(),
-            verdict => verdict,
+        match decision {
+            Decision::Holds(_) if is_ambiguous => self.ambiguous_texts(),
+            decision => decision,
         }
     }
 
-    fn monotonic_reads(&self) -> PropertyVerdict {
+    fn monotonic_reads(&self) -> Decision {
         let Some(only_grows) = self.only_grows() else {
             return self.mixed_updates();
         };
-        self.check_sessions(|first, second| {
+        self.check_sessions(Property::MonotonicReads, |first, second| {
             let (before, after) = (first.read_value()?, second.read_value()?);
             let is_stale = match only_grows {
                 true => match (set_elements(before), set_elements(after)) {
@@ -341,7 +348,7 @@ impl KeyOperations<'_> {
         reads
     }
 
-    fn eventual(&self) -> PropertyVerdict {
+    fn eventual(&self) -> Decision {
         let reads = self.final_reads();
         let [first, rest @ ..] = &reads[..] else {
             return no_final_reads();
@@ -351,19 +358,19 @@ impl KeyOperations<'_> {
             .find(|read| !self.is_same_value(read.value, first.value));
         let has_unknown_change = self.changes().any(|(_, operation)| operation.is_unknown());
         match different {
-            None => PropertyVerdict::Holds,
-            Some(_) if has_unknown_change => PropertyVerdict::Unknown(
-                "final reads differ, but a write without an answer may have come between"
-                    .to_owned(),
+            None => Decision::HOLDS,
+            Some(_) if has_unknown_change => Decision::undecided(
+                "final reads differ, but a write without an answer may have come between",
             ),
-            Some(read) => PropertyVerdict::Violated {
-                operations: vec![first.number, read.number],
-                why: "after the last write two clients read different values".to_owned(),
-            },
+            Some(read) => Decision::violated(
+                Property::Eventual,
+                vec![first.number, read.number],
+                "after the last write two clients read different values".to_owned(),
+            ),
         }
     }
 
-    fn no_lost_acks(&self) -> PropertyVerdict {
+    fn no_lost_acks(&self) -> Decision {
         let Some(only_grows) = self.only_grows() else {
             return self.mixed_updates();
         };
@@ -392,7 +399,7 @@ impl KeyOperations<'_> {
         }
         losses(self.history, lost.into_iter().collect())
             .or_else(|| is_ambiguous.then(|| self.ambiguous_texts()))
-            .unwrap_or(PropertyVerdict::Holds)
+            .unwrap_or(Decision::HOLDS)
     }
 
     /// Returns what the final reads say about an acknowledged write. A read that shows it outweighs reads that lack it
@@ -432,8 +439,8 @@ impl KeyOperations<'_> {
     }
 }
 
-fn no_final_reads() -> PropertyVerdict {
-    PropertyVerdict::Unknown("no client reads after the last write".to_owned())
+fn no_final_reads() -> Decision {
+    Decision::undecided("a key was not read after its last write; add a final read of each key")
 }
 
 /// The last read of a client, after all changes of the key.

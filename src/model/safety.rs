@@ -87,11 +87,22 @@ impl fmt::Display for Invariant {
 pub(crate) struct BrokenInvariant {
     pub(crate) invariant: Invariant,
     pub(crate) why: String,
+    /// The entries that `why` names, in its order.
+    pub(crate) entries: Vec<EntryKey>,
 }
 
 impl BrokenInvariant {
     pub(crate) fn new(invariant: Invariant, why: String) -> BrokenInvariant {
-        BrokenInvariant { invariant, why }
+        BrokenInvariant {
+            invariant,
+            why,
+            entries: Vec::new(),
+        }
+    }
+
+    fn about(self, entries: &[EntryKey]) -> BrokenInvariant {
+        let entries = entries.to_vec();
+        BrokenInvariant { entries, ..self }
     }
 }
 
@@ -229,10 +240,10 @@ impl SafetyHistory {
 
         let id = key.id();
         let why = format!(
-            "{} leads term {term} without entry {id:?}, which was committed in term {commit_term}",
+            "{} leads term {term} without {id}, which was committed in term {commit_term}",
             node_id(leader)
         );
-        Err(BrokenInvariant::new(Invariant::LeaderCompleteness, why))
+        Err(BrokenInvariant::new(Invariant::LeaderCompleteness, why).about(&[key]))
     }
 
     /// Checks an entry that a node committed in `term`, and adds it if no node has committed its index before. Entries
@@ -256,12 +267,12 @@ impl SafetyHistory {
         };
 
         let why = format!(
-            "{} commits {:?}, and {:?} was committed there",
+            "{} commits {}, and {} was committed there",
             node_id(node),
             key.id(),
             first.id()
         );
-        Err(BrokenInvariant::new(Invariant::StateMachineSafety, why))
+        Err(BrokenInvariant::new(Invariant::StateMachineSafety, why).about(&[key, first]))
     }
 }
 
@@ -298,6 +309,7 @@ pub(crate) fn promised_copies(replication: Replication, voters: usize) -> usize 
 /// Checks how many disks hold an acknowledged write.
 pub(crate) fn check_copies(entry: &EntryId, copies: usize, needed: usize) -> Check {
     check(Invariant::Acknowledgement, copies >= needed, || {
-        format!("{entry:?} is acknowledged and {copies} disks hold it, not {needed}")
+        format!("{entry} is acknowledged and {copies} disks hold it, not {needed}")
     })
+    .map_err(|broken| broken.about(&[EntryKey::of(entry)]))
 }

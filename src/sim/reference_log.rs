@@ -15,6 +15,7 @@ use crate::replica::protocol::log::{Log, is_in};
 use crate::replica::protocol::{Entry, Snapshot};
 use crate::sim::hasher::NumberHasherBuilder;
 use crate::sim::queue::Nanos;
+use crate::sim::words;
 
 type EntryMap<V> = HashMap<EntryKey, V, NumberHasherBuilder>;
 
@@ -81,14 +82,12 @@ impl ReferenceLog {
 
         if known.previous != previous {
             return Err(format!(
-                "{:?} follows {:?} in one log and {:?} in another",
-                entry.id,
-                previous.as_ref().map(EntryKey::id),
-                known.previous.as_ref().map(EntryKey::id)
+                "{} follows different entries in two logs",
+                entry.id
             ));
         }
         if known.command != entry.command {
-            return Err(format!("{:?} has different content in two logs", entry.id));
+            return Err(format!("{} has different content in two logs", entry.id));
         }
         Ok(())
     }
@@ -108,6 +107,11 @@ impl ReferenceLog {
     /// Returns when the entry had reached all disks.
     pub(super) fn complete_at(&self, key: &EntryKey) -> Option<Nanos> {
         self.entries.get(key)?.complete_at
+    }
+
+    pub(super) fn describe_effect(&self, key: &EntryKey) -> Option<String> {
+        let entry = self.entries.get(key)?;
+        Some(words::effect(&entry.id, &entry.command))
     }
 
     pub(super) fn was_held_by(&self, key: &EntryKey, node_index: NodeIndex) -> bool {

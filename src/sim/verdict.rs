@@ -10,11 +10,14 @@
 use std::time::{Duration, Instant};
 
 use crate::base::types::{EntryId, Index};
-use crate::check::Budget;
+use crate::check::evidence::evidence;
 use crate::check::history::{Call, History, Operation};
-use crate::model::plan::Expect;
-use crate::model::plan::history_check::{HistoryVerdict, Requirement, check_history};
-use crate::model::plan::tested_reads::tested_reads;
+use crate::check::short_cases::short_case;
+use crate::check::{
+    Budget, Contradiction, Decision, Property, explain, explain_sequential, witness,
+};
+use crate::model::plan::history_check::check_history;
+use crate::model::plan::{Expect, ReadConsistency, node_id};
 use crate::replica::protocol::Node;
 use crate::sim::clients::ClientOperation;
 use crate::sim::exemptions::Exemption;
@@ -23,6 +26,9 @@ use crate::sim::world::World;
 
 /// The limit of the history checker. It counts steps, since the verdict must not depend on the speed of the machine.
 pub(super) const STEPS: u64 = 1_000_000;
+
+/// Small, because shrinking repeats a failing run many times.
+const STEPS_TO_EXPLAIN: u64 = 100_000;
 
 /// The checker also needs a deadline. The limit on steps ends its search long before.
 const UNREACHED_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
@@ -36,23 +42,24 @@ enum Loss {
 impl World {
     /// Checks the whole `history` of the run in at most `steps` steps, and then looks for lost writes.
     pub(super) fn judge(&mut self, history: &History, steps: u64) {
-        let requirement = self.plan.expect.requirement(self.plan.mode);
-        let strongest_only = true;
-        let strongest = self.history(strongest_only);
+        let property = self.plan.expect.property(&self.plan.mode.promise(false));
+        let strongest_only = property.is_some_and(Property::needs_order);
+        let strongest = strongest_only.then(|| self.history(strongest_only));
+        let checked = strongest.as_ref().unwrap_or(history);
+
         let budget = Budget::steps(steps);
         let deadline = Instant::now() + UNREACHED_TIMEOUT;
-
-        match check_history(requirement, &strongest, history, budget, deadline) {
-            HistoryVerdict::Kept => {}
-            HistoryVerdict::Broken(violation) => self.fail(violation.invariant, violation.what),
-            HistoryVerdict::Undecided(_) => self.stats.undecided += 1,
+        match check_history(property, checked, history, budget, deadline) {
+            Decision::Holds(_) => {}
+            Decision::Violated(contradiction) => {
+                let what = self.describe_contradiction(checked, &contradiction);
+                self.fail(contradiction.invariant, what);
+            }
+            Decision::Undecided { .. } => self.stats.undecided += 1,
         }
 
-        let checked = match requirement {
-            Requirement::Linearizable | Requirement::Sequential => &strongest,
-            Requirement::Nothing | Requirement::Has(_) => history,
-        };
-        if self.names_promise_of_reads() && tested_reads(requirement, checked).is_empty() {
+        let is_named = self.plan.expect != Expect::Promised;
+        if is_named && property.is_some_and(|property| evidence(property, checked).is_empty()) {
             self.stats.exemptions.note(Exemption::UntestedPromise);
         }
 
@@ -62,11 +69,39 @@ impl World {
         }
     }
 
-    fn names_promise_of_reads(&self) -> bool {
-        !matches!(
-            self.plan.expect,
-            Expect::Promised | Expect::NoLostAcks | Expect::OneLeader | Expect::Available
-        )
+    fn describe_contradiction(&self, history: &History, found: &Contradiction) -> String {
+        let node_of = |operation: &Operation| {
+            let mut all = self.clients.operations.iter();
+            let own = all.find(|own| own.invoked == operation.invoked)?;
+            let node = match (&own.entry, own.node, own.reading) {
+                (Some(entry), ..) => entry.leader.clone(),
+                (None, Some(node), _) | (None, None, Some(ReadConsistency::Local(node))) => {
+                    node_id(node)
+                }
+                _ => return None,
+            };
+            Some(node.to_string())
+        };
+
+        let Contradiction {
+            operations, order, ..
+        } = found;
+        let budget = Budget::steps(STEPS_TO_EXPLAIN);
+        let explanation = match found.key {
+            Some(key) => short_case(history, key)
+                .map(|case| case.explanation(history))
+                .or_else(|| explain(history, key, budget)),
+            None if found.invariant == Property::Sequential.invariant() => {
+                Some(explain_sequential(history, operations, order, budget))
+            }
+            None => None,
+        };
+
+        match explanation {
+            Some(explanation) => explanation.witness(&node_of),
+            None if operations.is_empty() => found.why.clone(),
+            None => witness::describe(history, operations, &node_of),
+        }
     }
 
     /// Returns the operations that may have had an effect or returned a value. `strongest_only`: without reads that
@@ -102,7 +137,7 @@ impl World {
             match loss {
                 Loss::Allowed(exemption) => self.stats.exemptions.note(exemption),
                 Loss::Forbidden(what) => {
-                    return self.fail("no acknowledged write may be lost", what);
+                    return self.fail(Property::NoLostAcks.invariant(), what);
                 }
             }
         }
@@ -136,7 +171,12 @@ impl World {
         }
 
         let key = self.clients.key(write.key).as_str();
-        let mut what = format!("{entry:?} of {key} was acknowledged and is gone");
+        let change = match &write.call {
+            Call::Write(value) | Call::Cas(_, value) => format!("{key} = {value}"),
+            _ => format!("a delete of {key}"),
+        };
+
+        let mut what = format!("{change} was acknowledged by {} and is gone", entry.leader);
         if was_only_on_lost_disk {
             what.push_str(", with the only disk that had it");
         } else if !is_reported && !may_be_deleted {

@@ -2,14 +2,28 @@
 
 use crate::base::event::Event;
 use crate::base::event::event_text::{Lang, lost_keys_of};
-use crate::base::text::{format_count, join};
-use crate::base::types::NodeId;
+use crate::base::text::{format_count, join, join_names};
+use crate::base::types::{EntryId, NodeId};
 use crate::model::plan::Plan;
 use crate::model::wire::messages::{describe_entry, describe_message, describe_position};
+use crate::replica::kv::Command;
 use crate::replica::protocol::{HardState, Message, MessageKind, Reply, WalOp};
 
 /// Begins a refusal. A trace keeps replies only in words, and a story looks for this one.
 pub(crate) const NOT_LEADER: &str = "not the leader";
+
+/// Describes the effect of a log entry.
+pub(crate) fn effect(id: &EntryId, command: &Command) -> String {
+    match command {
+        Command::Put { key, value, .. } => format!("{}={}", key.as_str(), value.as_str()),
+        Command::Delete { key, .. } => format!("the delete of {}", key.as_str()),
+        Command::Noop => format!("the entry that begins term {}", id.term),
+        Command::Members(members) => {
+            let voters: Vec<String> = members.voters.iter().map(NodeId::to_string).collect();
+            format!("the members {}", join_names(&voters))
+        }
+    }
+}
 
 /// Describes a message, as an indented line.
 pub fn sent(from: &NodeId, to: &NodeId, message: &Message, lost: bool) -> String {

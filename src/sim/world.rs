@@ -14,7 +14,7 @@ use crate::base::types::{Config, NodeId, Time};
 use crate::model::faults::{Delivery, DeliveryRules};
 use crate::model::plan::{MAX_NODES, MessageDelivery, Micros, NodeIndex, Plan};
 use crate::model::recording::NodeView;
-use crate::model::safety::{BrokenInvariant, Check};
+use crate::model::safety::{Check, EntryKey};
 use crate::replica::protocol::{Message, MessageKind, Output, Reply};
 use crate::sim::clients::{ClientResponse, Clients, Request, Requester};
 use crate::sim::disk::SimDisk;
@@ -336,9 +336,27 @@ impl World {
 
     /// Ends the run if an invariant is violated.
     pub(super) fn require(&mut self, check: Check) {
-        if let Err(BrokenInvariant { invariant, why }) = check {
-            self.fail(invariant.name(), why);
+        if let Err(broken) = check {
+            self.fail_about(broken.invariant.name(), broken.why, &broken.entries);
         }
+    }
+
+    /// Like [`World::fail`], and says what the `entries` do that `what` names.
+    pub(super) fn fail_about(
+        &mut self,
+        invariant: &'static str,
+        what: String,
+        entries: &[EntryKey],
+    ) {
+        let log = &self.checker.reference_log;
+        let effects = Vec::from_iter(entries.iter().filter_map(|key| log.describe_effect(key)));
+
+        let what = match &effects[..] {
+            [only] if entries.len() == 1 => format!("{what}; it is {only}"),
+            [first, second] => format!("{what}; they are {first} and {second}"),
+            _ => what,
+        };
+        self.fail(invariant, what);
     }
 
     /// Ends the run with a violation. Only the first one is kept.

@@ -4,13 +4,13 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `hunt` | plays short schedules until one breaks the promise, and writes it as a scenario |
+//! | `hunt` | plays short schedules until one violates the promise, and writes it as a scenario |
 //! | `compare` | measures all modes side by side |
 //! | `scenario` | plays faults and expectations from a file |
 //! | `chaos` | injects random faults under load, and judges the history |
 //! | `load` | sends steady traffic and counts its answers, without a verdict |
 //! | `harness` | runs a cluster through one interface, live or simulated, and records what happens |
-//! | `record` | holds what a run has shown of each promise and each expectation, and decides its result |
+//! | `record` | holds what a run of any checker has shown, and decides its verdict |
 
 pub(crate) mod chaos;
 pub(crate) mod compare;

@@ -124,6 +124,13 @@ fn await_writes(up: &Up, count: u64) {
     }
 }
 
+#[track_caller]
+fn assert_held(report: &serde_json::Value, what: &str) {
+    let mut checks = report["checks"].as_array().expect("a list").iter();
+    let check = checks.find(|check| check["what"] == what);
+    assert_eq!(check.expect("an entry")["result"], "held", "{report:#}");
+}
+
 #[test]
 fn raft_keeps_its_promise_while_leaders_are_killed() {
     let up = Up::steady(&["--raft"]);
@@ -136,7 +143,7 @@ fn raft_keeps_its_promise_while_leaders_are_killed() {
     await_writes(&up, 30);
     let report = run.interrupt();
 
-    assert_eq!(report["verdict"], "kept", "{report:#}");
+    assert_held(&report, "linearizable reads");
     assert_eq!(report["lost"], 0, "{report:#}");
     assert!(report["acknowledged"].as_u64() > Some(20), "{report:#}");
     assert!(report["leaderChanges"].as_u64() >= Some(1), "{report:#}");
@@ -150,7 +157,9 @@ fn raft_keeps_its_promise_while_leaders_are_killed() {
     up.run(&["check", history])
         .assert()
         .success()
-        .stdout(predicate::str::contains(": linearizable ("));
+        .stdout(predicate::str::contains(
+            "PASSED: the history is linearizable",
+        ));
 }
 
 #[test]
@@ -175,8 +184,8 @@ fn leader_killed_before_replicating_loses_acknowledged_writes() {
     chaos(&home, &flags)
         .assert()
         .code(1)
-        .stdout(predicate::str::contains("BROKEN: no-lost-acks"))
-        .stdout(predicate::str::contains("was acknowledged and is gone"));
+        .stdout(predicate::str::contains("FAILED: lost write: "))
+        .stdout(predicate::str::contains("was acknowledged by node-"));
 }
 
 #[test]
@@ -312,9 +321,7 @@ fn running_cluster_is_healthy_after_chaos() {
     up.run(&[&flags[..], &GENTLE].concat())
         .assert()
         .success()
-        .stdout(predicate::str::contains(
-            "KEPT: what raft + quorum promises",
-        ));
+        .stdout(predicate::str::contains("PASSED: "));
     await_three_nodes(&up);
     assert_eq!(up.says(&["keys"]), "mine");
 }
@@ -343,7 +350,8 @@ fn interrupted_run_heals_the_cluster_and_is_judged() {
     let report = run.interrupt();
 
     assert_eq!(report["interrupted"], true);
-    assert_eq!(report["verdict"], "kept", "{report:#}");
+    assert_eq!(report["verdict"], "unknown", "{report:#}");
+    assert_held(&report, "convergence");
     await_three_nodes(&up);
 }
 
@@ -404,7 +412,7 @@ fn kept_counts_its_faults_and_none_aims_at_a_peer_of_a_single_node() {
     let faults = report["faults"].as_array().expect("faults");
     let count = faults.iter().filter(|it| it["tookEffect"] == true).count();
     assert!(count > 0, "{report}");
-    let headline = format!("KEPT: what raft + quorum promises; {count} faults took effect");
+    let headline = format!("  {count} faults took effect");
     chaos(&home, &flags)
         .assert()
         .success()
@@ -424,20 +432,14 @@ fn temporary_cluster_leaves_no_files() {
 }
 
 #[test]
-fn allowed_losses_are_in_the_headline_with_the_flag_that_makes_them_fail() {
+fn allowed_losses_are_in_the_last_line_with_the_flag_that_makes_them_fail() {
     let home = TempDir::new().expect("a directory");
     let flags = "--sim --up '--nodes 3' --for 5s --rate 50 --seed 1 --faults partition";
     let kept = chaos(&home, &words(flags)).assert().code(0);
     let stdout = String::from_utf8_lossy(&kept.get_output().stdout).into_owned();
-    let (headline, _) = stdout.split_once('\n').expect("lines");
-    let parts = [
-        " LOST, and lowest-id + async never promised",
-        "--expect no-lost-acks",
-    ];
-    for part in parts {
-        assert!(headline.contains(part), "{stdout}");
-    }
-    assert!(!stdout.contains("KEPT"), "{stdout}");
+    assert!(stdout.ends_with(" lost, which async allows\n"), "{stdout}");
+    assert!(stdout.contains("--expect no-lost-acks"), "{stdout}");
+
     let flags = format!("{flags} --expect no-lost-acks");
     chaos(&home, &words(&flags)).assert().code(1);
 }
@@ -530,7 +532,10 @@ fn page_of_a_run_has_its_views_operations_and_verdict() {
     let verdict = of_kind(&records, "verdict")[0];
     assert_eq!(verdict["tone"], "bad");
     let text = verdict["text"].as_str().expect("a text");
-    assert!(text.starts_with("broken: linearizable; "), "{text}");
+    assert!(
+        text.starts_with("FAILED: not linearizable: node-"),
+        "{text}"
+    );
     assert!(verdict["why"].to_string().contains("fit into no order"));
     assert!(!verdict["faults"].as_array().expect("faults").is_empty());
     let leads = |view: &&&serde_json::Value| view["changes"]["role"] == "leader";
@@ -666,7 +671,7 @@ fn unwritable_file_is_rejected_at_the_start_or_reported_after_the_verdict() {
         chaos(&home, &[&flags[..], &[flag, socket]].concat())
             .assert()
             .code(4)
-            .stdout(predicate::str::contains("KEPT"))
+            .stdout(predicate::str::contains("UNKNOWN: cannot write"))
             .stderr(predicate::str::contains(format!("cannot write {socket}")));
     }
     let kept = home.path().join("kept");
@@ -685,7 +690,8 @@ fn cluster_that_does_not_answer_gives_an_unknown_verdict() {
     up.signal("STOP");
     let run = up.run(&["chaos", "-q", "--for", "1s"]).assert();
     up.signal("CONT");
-    run.code(4).stdout("");
+    run.code(4)
+        .stdout(predicate::str::starts_with("UNKNOWN: cluster default"));
 }
 
 #[test]

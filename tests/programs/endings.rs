@@ -138,9 +138,9 @@ fn check_judges(is_chosen: fn(&str, &str) -> bool) {
 }
 
 #[test]
-fn search_that_ends_early_is_unknown_with_its_released_exit_code() {
+fn search_that_ends_early_is_unknown() {
     let (exit, json, xml) = judge("sim", "--exhaustive --raft --most-states 50");
-    assert_eq!((exit, &json["result"]), (1, &"unknown".into()));
+    assert_eq!((exit, &json["result"]), (4, &"unknown".into()));
     assert!(xml.contains("<error"), "{xml}");
 }
 

@@ -21,3 +21,4 @@ mod schemas;
 mod services;
 mod shells;
 mod students;
+mod verdicts;

@@ -324,7 +324,7 @@ fn sentence(lang: Lang, event: &Event) -> String {
             "was killed: its port refuses connections",
             "a été tué : son port refuse les connexions"
         ),
-        Event::Crashed { why } => {
+        Event::Crashed { why, .. } => {
             let (why, _) = split_crash(why);
             say!(
                 lang,

@@ -189,6 +189,13 @@ pub enum Event {
     Crashed {
         /// The message of the panic.
         why: String,
+        /// A process did not end by itself, but took too long to start.
+        #[serde(
+            default,
+            rename = "timedOut",
+            skip_serializing_if = "std::ops::Not::not"
+        )]
+        timed_out: bool,
     },
     /// The node's disk was wiped on request, or its directory was deleted or moved.
     Wiped,

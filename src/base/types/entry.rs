@@ -128,6 +128,17 @@ impl EntryId {
     }
 }
 
+impl fmt::Display for EntryId {
+    /// `node-1's entry 7 of term 2`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{}'s entry {} of term {}",
+            self.leader, self.index, self.term
+        )
+    }
+}
+
 impl fmt::Debug for EntryId {
     /// `7@2:node-1`: entry 7, written by node-1 in term 2. The incarnation is left out for readability.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -7,6 +7,7 @@ use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;
 use std::path::Path;
 
+use anstyle::AnsiColor;
 use serde::Serialize;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
@@ -97,6 +98,14 @@ pub(crate) fn print_coloured(text: &str) -> Result<(), CliError> {
         Some(width) => print_unwrapped(&for_terminal(&safe(text), width)),
         None => print_unwrapped(text),
     }
+}
+
+/// Prints text like [`print`], in bold and in `colour` if stdout shows colours.
+pub(crate) fn print_in(colour: AnsiColor, text: &str) -> Result<(), CliError> {
+    let style = colour.on_default().bold();
+    let text = width().map_or_else(|| text.to_owned(), |width| wrap(text, width));
+
+    print_unwrapped(&format!("{style}{text}{style:#}"))
 }
 
 /// Prints text that a client wrote, such as a key or a value. A pipe or a file gets the exact bytes. A terminal would

@@ -1,6 +1,5 @@
 //! What the reports of `chaos`, `run`, `check`, `sim` and `compare` have in common.
 
-use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::Path;
 
@@ -10,26 +9,28 @@ use crate::base::text::format_count;
 use crate::base::types::NodeId;
 use crate::check::Explanation;
 use crate::check::history::Operation;
-use crate::cli::shared::command_line::name_of;
 use crate::cli::shared::{CliError, GlobalArgs, out, output_file};
 use crate::front::views::intervals;
-use crate::model::plan::{Expect, Plan};
+use crate::model::plan::Expect;
 use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::subject::Subject;
 use crate::trials::chaos::losses::Losses;
 use crate::trials::chaos::measures::Measures;
-use crate::trials::chaos::verdict::{BrokenPromise, Verdict};
-use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
+use crate::trials::harness::recorded_run::RecordedRun;
+use crate::trials::record::Witness;
 
-/// Exit code: a promise was broken.
-pub(crate) const BROKEN: u8 = 1;
-/// Exit code: it is unknown whether the promise was kept.
+/// Exit code: the verdict is failed.
+pub(crate) const FAILED: u8 = 1;
+/// Exit code: the verdict is unknown.
 pub(crate) const UNKNOWN: u8 = 4;
 /// Exit code: interrupted before there was a verdict.
 pub(crate) const INTERRUPTED: u8 = 130;
 
 /// The text lists so many points of a group, and so many groups. JSON and JUnit have all points.
 pub(crate) const MAX_LISTED: usize = 10;
+
+/// The values of the JSON field `verdict` of a promise.
+pub(crate) const PROMISE_VERDICTS: [&str; 3] = ["kept", "broken", "unknown"];
 
 /// Begins the line with the command that repeats a run.
 pub(crate) const REPEAT: &str = "  again: ";
@@ -84,7 +85,7 @@ pub(crate) fn write_facts(measures: &Measures, losses: &Losses) -> [String; 3] {
     ]
 }
 
-/// Returns the last line of a report.
+/// Returns the line of a report that repeats its run.
 pub(crate) fn repeat_line(command: &str) -> String {
     format!("{REPEAT}{command}")
 }
@@ -115,46 +116,6 @@ pub(crate) fn write_page(file: &Path, html: &str, global: &GlobalArgs) -> Result
     Ok(())
 }
 
-/// Returns a short name of the promise that was checked: the mode, or the value of `--expect`.
-pub(crate) fn promise(plan: &Plan) -> String {
-    match plan.expect {
-        Expect::Promised => plan.mode.to_string(),
-        other => name_of(other),
-    }
-}
-
-pub(crate) fn verdict_name(verdict: &Verdict) -> &'static str {
-    match verdict {
-        Verdict::Kept => "kept",
-        Verdict::Broken(_) => "broken",
-        Verdict::Unknown(_) => "unknown",
-    }
-}
-
-pub(crate) fn verdict_reason(verdict: &Verdict) -> Option<String> {
-    match verdict {
-        Verdict::Kept => None,
-        Verdict::Broken(broken) => Some(format!("{}: {}", broken.invariant, broken.description)),
-        Verdict::Unknown(why) => Some(why.clone()),
-    }
-}
-
-pub(crate) fn broken_promise(verdict: &Verdict) -> Option<&BrokenPromise> {
-    match verdict {
-        Verdict::Broken(broken) => Some(broken),
-        Verdict::Kept | Verdict::Unknown(_) => None,
-    }
-}
-
-/// Returns the operation of `run` that `operation` of its history stands for.
-pub(crate) fn recorded<'a>(
-    run: &'a RecordedRun,
-    operation: &Operation,
-) -> Option<&'a RecordedOperation> {
-    let mut all = run.operations.iter();
-    all.find(|it| it.invoked == operation.invoked)
-}
-
 /// Says where and when an operation ran: `, at node-2, from 1.200 s to 1.204 s`.
 pub(crate) fn place(operation: &Operation, node: Option<&NodeId>) -> String {
     let time = |word, at: Option<u64>| at.map(|at| format!("{word} {:.3} s", at as f64 / 1e9));
@@ -164,21 +125,14 @@ pub(crate) fn place(operation: &Operation, node: Option<&NodeId>) -> String {
     parts.into_iter().flatten().collect()
 }
 
-/// Draws the operations that show a violation, each with its time and the node in `asked` that it went to.
-pub(crate) fn operations(
-    verdict: &Verdict,
-    run: &RecordedRun,
-    asked: &BTreeMap<usize, NodeId>,
-) -> Option<String> {
+/// Draws the operations that show a violation, each with its time and its node.
+pub(crate) fn operations(violation: Option<&Witness>, run: &RecordedRun) -> Option<String> {
     let place = |operation: &Operation| {
-        // The entry of a built-in node names the leader that wrote it, which need not be the node that answered.
-        let entry = recorded(run, operation).and_then(|it| it.entry.as_ref());
-        let answered = entry.filter(|it| it.index == 0).map(|it| &it.leader);
-        let node = asked.get(&operation.invoked).or(answered);
+        let node = run.node_of(operation);
         node.map_or(String::new(), |_| place(operation, node))
     };
     Some(intervals::explanation(
-        broken_promise(verdict)?.explanation.as_ref()?,
+        violation?.explanation.as_ref()?,
         &place,
     ))
 }

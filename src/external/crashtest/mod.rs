@@ -8,8 +8,7 @@
 //!    data.
 //! 4. If the command has failed, or the [`comparison`] sees other data, that is a `suspicion`. The `trial` does further
 //!    runs to rule out other causes than our fault. What remains is a [`finding`].
-//! 5. The [`result`] has the [`outcome`] of each point, the [`limits`] of the test with its `exemptions`, and the
-//!    verdict.
+//! 5. The [`result`] has the [`outcome`] of each point, and the [`limits`] of the test with its `exemptions`.
 
 pub(crate) mod baseline;
 mod boundaries;

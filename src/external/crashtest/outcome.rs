@@ -16,7 +16,7 @@ use super::suspicion::Suspicion;
 use crate::base::shell;
 use crate::base::text::join;
 use crate::external::points::run::indented;
-use crate::external::sweep::result::Verdict;
+use crate::trials::record::Verdict;
 
 /// An unknown point shows so many differences.
 const SHOWN_DIFFERENCES: usize = 3;

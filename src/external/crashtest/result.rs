@@ -1,7 +1,4 @@
-//! Collects the outcomes of a crash test, and gives the verdict.
-//!
-//! One finding fails the test. It passes only if it has points, all of them have passed, and its [`Limits`] have no
-//! doubt. Anything else is unknown.
+//! Collects the outcomes of a crash test, and fills its record.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +11,7 @@ use super::point::Point;
 use super::trace::Trace;
 use crate::base::text::format_count;
 use crate::external::sweep::limits::Limits;
-use crate::external::sweep::result::Verdict;
+use crate::trials::record::{self, Case, Record, Role, Verdict};
 
 pub(crate) struct CrashtestResult {
     pub(crate) limits: Limits,
@@ -47,16 +44,20 @@ impl CrashtestResult {
         }
     }
 
-    pub(crate) fn verdict(&self) -> Verdict {
-        let have_all_passed = self.planned > 0 && self.count(Verdict::Passed) == self.planned;
-
-        if self.count(Verdict::Failed) > 0 {
-            Verdict::Failed
-        } else if have_all_passed && self.limits.doubts.is_empty() {
-            Verdict::Passed
-        } else {
-            Verdict::Unknown
+    /// `describe` returns a point as a case for JUnit, and what has happened at it.
+    pub(crate) fn record(&self, describe: impl Fn(Point, &Tried) -> (Case, String)) -> Record {
+        let mut record = self.limits.record();
+        if self.is_interrupted && self.count_untried() > 0 {
+            record.interrupt("the crash test was interrupted");
         }
+
+        for (point, tried) in &self.points {
+            let (case, what) = describe(*point, tried);
+            let what = format!("at {point}, {}", what.lines().next().unwrap_or_default());
+            let finding = record::Finding::of_part(tried.outcome.verdict(), what);
+            record.add_case(case, Role::Required, finding);
+        }
+        record
     }
 
     pub(super) fn outcomes(&self) -> impl Iterator<Item = &Outcome> {

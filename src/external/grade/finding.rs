@@ -141,6 +141,7 @@ impl Finding {
             },
             seen: Some(seen),
             hint: match concern {
+                Concern::Crash(_) if failure.mismatch.is_timeout => None,
                 Concern::Crash(_) => Some(say!(
                     lang,
                     "Correct the error in the last lines. A request to a peer can fail at any time, and must not end the program.",
@@ -191,7 +192,7 @@ fn adapt(text: &str, has_routes: bool, status: Option<&str>) -> String {
 /// Returns the crash that `concern` names, or else the first. Its text ends with the last lines of the program.
 fn crash<'a>(run: &'a RecordedRun, concern: &Concern) -> Option<(&'a NodeId, &'a str)> {
     let crashes = run.events.iter().filter_map(|timed| match &timed.event {
-        Event::Crashed { why } => Some((timed.node.as_ref()?, why.as_str())),
+        Event::Crashed { why, .. } => Some((timed.node.as_ref()?, why.as_str())),
         _ => None,
     });
     crashes.min_by_key(|(node, _)| *concern != Concern::Crash((*node).clone()))

@@ -17,7 +17,7 @@ use crate::external::grade::finding::Finding;
 use crate::external::grade::overload::{self, Overload, measure_stalls};
 use crate::external::grade::retry::{self, Choice, Next};
 use crate::external::grade::suite::under_contract;
-use crate::external::grade::{Check, Graded, Verdict};
+use crate::external::grade::{Check, Graded, Replay};
 use crate::external::processes::{EngineSpec, NodeFailure};
 use crate::hosts::cluster::StartError;
 use crate::hosts::cluster::warnings::Warning;
@@ -26,8 +26,9 @@ use crate::model::wire::subject::StoreUnderTest;
 use crate::trials::chaos::openings::describe_doubt;
 use crate::trials::chaos::reach::describe_openings_in_cuts;
 use crate::trials::harness::temporary_cluster::{Booting, TemporaryCluster};
+use crate::trials::record::{self, Cause, Verdict};
 use crate::trials::scenario::Setup;
-use crate::trials::scenario::check::{CheckVerdict, Level, PlayedCheck, play_check};
+use crate::trials::scenario::check::{Level, PlayedCheck, play_check};
 use crate::trials::scenario::failure::Failure;
 use crate::trials::scenario::played::describe_missed;
 
@@ -45,8 +46,6 @@ pub(crate) struct GradeSetup<'a> {
     pub(crate) start: &'a dyn Fn(&Setup, EngineSpec, Recorder) -> Booting<'a>,
     /// Gets the steps of the checks as they happen.
     pub(crate) log: &'a (dyn Fn(&str) + Sync),
-    /// Makes the page of a run from its recording.
-    pub(crate) draw: &'a dyn Fn(&Graded, &PlayedCheck, String) -> String,
 }
 
 pub(crate) struct Grader<'a> {
@@ -111,7 +110,7 @@ impl<'a> Grader<'a> {
     pub(crate) async fn grade(&self, check: &'a Check, stop: &CancellationToken) -> Graded<'a> {
         if let Some(exclusion) = &check.exclusion {
             let finding = Finding::of_cause(exclusion.describe(self.setup.lang));
-            return Graded::new(check, Verdict::Skipped, finding);
+            return Graded::skipped(check, finding);
         }
 
         let shared = self.machine.read().await;
@@ -151,7 +150,7 @@ impl<'a> Grader<'a> {
     async fn grade_once(&self, check: &'a Check, stop: &CancellationToken) -> Graded<'a> {
         let began = Instant::now();
         let graded = match self.grade_on(check, &self.setup.program, stop).await {
-            Err(error) => self.not_booted(check, error),
+            Err(error) => self.not_booted(check, error).await,
             Ok(graded) if graded.is_doubted => self.repeat_in_private(graded, stop).await,
             Ok(graded) => graded,
         };
@@ -226,7 +225,7 @@ impl<'a> Grader<'a> {
         Ok(cluster)
     }
 
-    fn not_booted(&self, check: &'a Check, error: StartError) -> Graded<'a> {
+    async fn not_booted(&self, check: &'a Check, error: StartError) -> Graded<'a> {
         let cause = match NodeFailure::of(&error) {
             Some(failure) if failure.blames_program() => failure,
             _ => return Graded::unknown(check, error.to_string()),
@@ -235,6 +234,12 @@ impl<'a> Grader<'a> {
         if self.setup.program.has_routes() {
             // These parts describe the chapter's contract.
             (finding.done, finding.expected, finding.hint) = Default::default();
+        }
+        if cause.is_timeout() && overload::is_heavy(0.0).await {
+            return Graded {
+                overload: Overload::Likely,
+                ..Graded::new(check, Verdict::Failed, finding)
+            };
         }
         if self.setup.jobs == 1 || !self.booted.borrow().contains(&check.scenario.setup.nodes) {
             return Graded::new(check, Verdict::Failed, finding);
@@ -268,19 +273,21 @@ impl<'a> Grader<'a> {
             Err(why) => return Graded::unknown(check, why),
         };
 
-        let mut graded = match &played.verdict {
-            CheckVerdict::Passed => passed(check, &played, stalled, lang).await,
-            CheckVerdict::Failed(failure) => {
+        let mut graded = match &played.finding {
+            record::Finding::Held(_) => passed(check, &played, stalled, lang).await,
+            record::Finding::Violated(failure) => {
                 failed(check, failure, &played, control, stalled, lang).await
             }
-            CheckVerdict::Missed(_) if played.lacks_candidates => {
-                return without_candidates(check, lang);
-            }
-            CheckVerdict::Missed(why) => Graded {
-                is_missed: true,
-                ..Graded::unknown(check, describe_missed(why, lang))
+            record::Finding::NotChecked { cause, why } => match cause {
+                Cause::Untested if played.lacks_candidates => {
+                    return without_candidates(check, lang);
+                }
+                Cause::Untested => Graded {
+                    is_missed: true,
+                    ..Graded::unknown(check, describe_missed(why, lang))
+                },
+                Cause::Unobserved | Cause::Unsupported => Graded::unknown(check, why.clone()),
             },
-            CheckVerdict::Unknown(why) => Graded::unknown(check, why.clone()),
         };
         graded.finding.adapt_to(&self.setup.program);
         self.collect_warnings(cluster, &mut graded);
@@ -289,13 +296,13 @@ impl<'a> Grader<'a> {
             let openings = describe_openings_in_cuts(&store, lang);
             graded.finding.notes.extend(openings);
 
-            if graded.verdict == Verdict::Failed && played.is_doubted {
+            if graded.verdict == Some(Verdict::Failed) && played.is_doubted {
                 graded = doubted(graded, &describe_doubt(&store, lang), lang);
             }
         }
 
-        let recording = cluster.recording(graded.verdict != Verdict::Passed).await;
-        graded.page = recording.map(|recording| (self.setup.draw)(&graded, &played, recording));
+        let recording = cluster.recording(!graded.has_passed()).await;
+        graded.replay = recording.map(|recording| Replay { played, recording });
         graded
     }
 }
@@ -346,7 +353,7 @@ fn without_candidates(check: &Check, lang: Lang) -> Graded<'_> {
 
     Graded {
         is_missed: true,
-        ..Graded::new(check, Verdict::Skipped, Finding::of_cause(why))
+        ..Graded::skipped(check, Finding::of_cause(why))
     }
 }
 
@@ -365,13 +372,13 @@ fn waived(run: Graded<'_>, lang: Lang) -> Graded<'_> {
 
     Graded {
         is_missed: true,
-        ..Graded::new(run.check, Verdict::Skipped, finding)
+        ..Graded::skipped(run.check, finding)
     }
 }
 
 /// Takes back a failure that a second run did not repeat.
 fn unconfirmed(mut first: Graded<'_>, lang: Lang) -> Graded<'_> {
-    first.verdict = Verdict::Unknown;
+    first.verdict = Some(Verdict::Unknown);
     first.is_missed = true;
     first.finding.hint = Some(say!(
         lang,
@@ -382,7 +389,7 @@ fn unconfirmed(mut first: Graded<'_>, lang: Lang) -> Graded<'_> {
 }
 
 fn overloaded(mut run: Graded<'_>, lang: Lang) -> Graded<'_> {
-    if run.verdict == Verdict::Passed {
+    if run.has_passed() {
         run.finding = Finding::of_cause(say!(
             lang,
             "no mistake showed, but late messages can hide one",
@@ -392,7 +399,7 @@ fn overloaded(mut run: Graded<'_>, lang: Lang) -> Graded<'_> {
         run.is_missed = true;
     }
 
-    run.verdict = Verdict::Unknown;
+    run.verdict = Some(Verdict::Unknown);
     run.finding.hint = Some(say!(
         lang,
         "This run shows nothing, because the machine was too busy. Close other programs, and grade again.",
@@ -417,18 +424,18 @@ fn describe_outcome(run: &Graded, lang: Lang) -> String {
     let seen = seen.lines().next().unwrap_or_default();
 
     match (run.verdict, &run.finding.expected) {
-        (Verdict::Passed, _) => say!(
+        (Some(Verdict::Passed), _) => say!(
             lang,
             "passed, but on a machine that was too busy.",
             "a réussi, mais sur une machine trop chargée."
         ),
-        (Verdict::Failed, Some(expected)) => say!(
+        (Some(Verdict::Failed), Some(expected)) => say!(
             lang,
             "failed. Expected: {expected}. Seen: {seen}",
             "a échoué. Attendu : {expected}. Observé : {seen}"
         ),
-        (Verdict::Failed, None) => say!(lang, "failed: {seen}", "a échoué : {seen}"),
-        (Verdict::Unknown | Verdict::Skipped, _) => say!(
+        (Some(Verdict::Failed), None) => say!(lang, "failed: {seen}", "a échoué : {seen}"),
+        (Some(Verdict::Unknown) | None, _) => say!(
             lang,
             "had no verdict: {seen}",
             "n'a pas eu de verdict : {seen}"
@@ -455,12 +462,13 @@ fn doubted<'a>(failed: Graded<'a>, doubt: &str, lang: Lang) -> Graded<'a> {
 }
 
 pub(crate) fn interrupted(check: &Check, lang: Lang) -> Graded<'_> {
-    Graded::unknown(
-        check,
-        say!(
-            lang,
-            "the grading was interrupted",
-            "l'évaluation a été interrompue"
-        ),
+    Graded::unknown(check, describe_interruption(lang))
+}
+
+pub(crate) fn describe_interruption(lang: Lang) -> String {
+    say!(
+        lang,
+        "the grading was interrupted",
+        "l'évaluation a été interrompue"
     )
 }

@@ -11,14 +11,13 @@ mod traffic;
 
 use std::time::Duration;
 
-use serde::Serialize;
-
 use crate::base::event::event_text::{Lang, say};
 use crate::external::grade::finding::Finding;
 use crate::external::grade::overload::Overload;
 use crate::model::wire::data::Consistency;
+use crate::trials::record::Verdict;
 use crate::trials::scenario::Scenario;
-use crate::trials::scenario::check::{CheckTable, Limit};
+use crate::trials::scenario::check::{CheckTable, Limit, PlayedCheck};
 use crate::trials::scenario::engine::Lack;
 
 pub(crate) struct Check {
@@ -105,40 +104,19 @@ impl Check {
     }
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Verdict {
-    Passed,
-    Failed,
-    Skipped,
-    /// The run shows nothing about the program.
-    Unknown,
-}
-
-impl Verdict {
-    /// Returns the verdict of a whole grading, in which `count` counts the checks with each verdict.
-    pub(crate) fn overall(count: impl Fn(Verdict) -> usize) -> Verdict {
-        let decisive = [Verdict::Failed, Verdict::Unknown, Verdict::Passed];
-        // The routes may allow no check at all.
-        decisive
-            .into_iter()
-            .find(|it| count(*it) > 0)
-            .unwrap_or(Verdict::Unknown)
-    }
-}
-
 /// The result of a check.
 pub(crate) struct Graded<'a> {
     pub(crate) check: &'a Check,
-    pub(crate) verdict: Verdict,
+    /// `None` if the check is skipped.
+    pub(crate) verdict: Option<Verdict>,
     pub(crate) took: Duration,
     pub(crate) finding: Finding,
     /// What a pass has not seen.
     pub(crate) limits: Vec<Limit>,
     /// The id of the check whose result skips this one.
     pub(crate) blocked_by: Option<&'a str>,
-    /// The HTML of a run that did not pass.
-    pub(crate) page: Option<String>,
+    /// Only a run that did not pass has one.
+    pub(crate) replay: Option<Replay>,
     pub(crate) overload: Overload,
     /// It failed because of a crash or a wrong history.
     pub(crate) is_final: bool,
@@ -149,16 +127,29 @@ pub(crate) struct Graded<'a> {
     is_doubted: bool,
 }
 
+/// What the page of a check shows.
+pub(crate) struct Replay {
+    pub(crate) played: PlayedCheck,
+    pub(crate) recording: String,
+}
+
 impl<'a> Graded<'a> {
     pub(crate) fn new(check: &'a Check, verdict: Verdict, finding: Finding) -> Graded<'a> {
         Graded {
+            verdict: Some(verdict),
+            ..Graded::skipped(check, finding)
+        }
+    }
+
+    fn skipped(check: &'a Check, finding: Finding) -> Graded<'a> {
+        Graded {
             check,
-            verdict,
+            verdict: None,
             took: Duration::ZERO,
             finding,
             limits: Vec::new(),
             blocked_by: None,
-            page: None,
+            replay: None,
             overload: Overload::None,
             is_final: false,
             is_missed: false,
@@ -179,6 +170,10 @@ impl<'a> Graded<'a> {
         }
     }
 
+    fn has_passed(&self) -> bool {
+        self.verdict == Some(Verdict::Passed)
+    }
+
     fn as_run(&self) -> retry::Run {
         retry::Run {
             verdict: self.verdict,
@@ -187,10 +182,10 @@ impl<'a> Graded<'a> {
         }
     }
 
-    fn skipped(check: &'a Check, need: &'a Check) -> Graded<'a> {
+    fn blocked(check: &'a Check, need: &'a Check) -> Graded<'a> {
         Graded {
             blocked_by: Some(&need.table.id),
-            ..Graded::new(check, Verdict::Skipped, Finding::default())
+            ..Graded::skipped(check, Finding::default())
         }
     }
 }

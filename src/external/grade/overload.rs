@@ -60,8 +60,13 @@ pub(crate) async fn measure_stalls<T>(work: impl Future<Output = T>) -> (T, f64)
 
 /// Returns whether the machine is heavily loaded now, or was during a run with this share of stalls.
 pub(crate) async fn is_heavy(stalled: f64) -> bool {
-    let load = task::run_blocking(|| 1.0 / share_of_core()).await;
-    load.is_ok_and(|load| load > max_load()) || (stalled >= HEAVY_STALLS && !accepts_stalls())
+    let is_busy = task::run_blocking(is_busy_now).await;
+    is_busy.unwrap_or(false) || (stalled >= HEAVY_STALLS && !accepts_stalls())
+}
+
+/// Computes for a moment, to find out whether the machine is heavily loaded.
+pub(crate) fn is_busy_now() -> bool {
+    1.0 / share_of_core() > max_load()
 }
 
 /// Returns whether the user wants verdicts despite heavy stalls.

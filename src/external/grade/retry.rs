@@ -2,13 +2,13 @@
 //!
 //! A second run never silently replaces the first: each [`Choice`] either shows the first run or names it.
 
-use crate::external::grade::Verdict;
 use crate::external::grade::overload::Overload;
+use crate::trials::record::Verdict;
 
 /// What the policy knows of one run.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Run {
-    pub(super) verdict: Verdict,
+    pub(super) verdict: Option<Verdict>,
     pub(super) overload: Overload,
     /// It failed because of a crash or a wrong history.
     pub(super) is_final: bool,
@@ -50,7 +50,7 @@ pub(super) fn after_second(first: Run, second: Run, is_demanded: bool) -> Choice
         Choice::WaivedSecond
     } else if second.overload == Overload::Likely {
         Choice::OverloadedSecond
-    } else if first.verdict == Verdict::Failed && second.verdict == Verdict::Passed {
+    } else if first.verdict == Some(Verdict::Failed) && second.verdict == Some(Verdict::Passed) {
         Choice::UnconfirmedFirst
     } else {
         Choice::Second
@@ -58,7 +58,7 @@ pub(super) fn after_second(first: Run, second: Run, is_demanded: bool) -> Choice
 }
 
 fn is_waived(run: Run, is_demanded: bool) -> bool {
-    !is_demanded && run.verdict != Verdict::Passed && !run.is_final
+    !is_demanded && run.verdict != Some(Verdict::Passed) && !run.is_final
 }
 
 #[cfg(test)]
@@ -69,7 +69,7 @@ mod tests {
 
     const fn run(verdict: Verdict, overload: Overload) -> Run {
         Run {
-            verdict,
+            verdict: Some(verdict),
             overload,
             is_final: false,
         }
@@ -81,7 +81,10 @@ mod tests {
     const TIMEOUT: Run = run(Verdict::Failed, Overload::Possible);
     const BUSY_TIMEOUT: Run = run(Verdict::Failed, Overload::Likely);
     const UNKNOWN: Run = run(Verdict::Unknown, Overload::None);
-    const SKIP: Run = run(Verdict::Skipped, Overload::None);
+    const SKIP: Run = Run {
+        verdict: None,
+        ..UNKNOWN
+    };
     const CRASH: Run = Run {
         is_final: true,
         ..FAILURE

@@ -4,7 +4,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use tokio_util::sync::CancellationToken;
 
-use crate::external::grade::{Check, Graded, Verdict};
+use crate::external::grade::{Check, Graded};
 
 /// Plays at most `jobs` checks at a time, and passes each result to `report`. `play` must return soon after its token
 /// is cancelled. After `stop`, the remaining checks get no result.
@@ -35,13 +35,10 @@ pub(crate) async fn play_all<'a>(
         if tokens[index].is_cancelled() {
             continue;
         }
-        if graded.verdict != Verdict::Passed
-            && !graded.is_missed
-            && graded.check.exclusion.is_none()
-        {
+        if !graded.has_passed() && !graded.is_missed && graded.check.exclusion.is_none() {
             for dependent in dependents(checks, index) {
                 tokens[dependent].cancel();
-                results[dependent] = Some(Graded::skipped(&checks[dependent], graded.check));
+                results[dependent] = Some(Graded::blocked(&checks[dependent], graded.check));
             }
         }
         results[index] = Some(graded);

@@ -97,7 +97,7 @@ pub(super) fn next_matching(request: &ClientRequest, misses: &[Miss]) -> Option<
 
 impl Runner<'_> {
     /// Returns the run that reached `point`, or else the last miss, if possible one in which the command failed.
-    /// Returns `None` after an interruption, or if the budget ends between two attempts.
+    /// Returns `None` after an interruption, or if the budget ends after attempts without a failure.
     pub(crate) async fn try_point(
         &self,
         point: Point,
@@ -108,7 +108,7 @@ impl Runner<'_> {
 
         while let Some(matching) = next_matching(request, &misses) {
             if !misses.is_empty() && self.setup.budget.is_spent() {
-                return None;
+                return misses.into_iter().rfind(Miss::is_failure).map(Err);
             }
 
             // After a miss on a busy machine, no other point runs beside this one.

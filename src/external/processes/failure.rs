@@ -97,6 +97,16 @@ impl NodeFailure {
         }
     }
 
+    /// Whether the program still ran, and might have become a node with more time.
+    pub(crate) fn is_timeout(&self) -> bool {
+        match &*self.cause {
+            Cause::NotListening(..) | Cause::OnlyFurtherPort { .. } => true,
+            Cause::Unreachable { listeners, .. } => listeners.is_empty(),
+            Cause::NoStatus(failure) => matches!(failure, ProbeFailure::Silent(_)),
+            _ => false,
+        }
+    }
+
     /// Whether the program is at fault, and not the lack of a port, a directory or a process.
     pub(crate) fn blames_program(&self) -> bool {
         // Under Docker, the program would have had these files.

@@ -85,7 +85,9 @@ impl Slot {
             Event::Killed => self.note("killed"),
             Event::Revived => self.note("revived"),
             Event::Wiped => self.note("its files are wiped"),
-            Event::Crashed { why } => self.note(why.split([';', '\n']).next().unwrap_or_default()),
+            Event::Crashed { why, .. } => {
+                self.note(why.split([';', '\n']).next().unwrap_or_default())
+            }
             _ => {}
         }
     }
@@ -108,13 +110,20 @@ impl Slot {
         processes: &mut NodeProcesses,
         why: &NodeFailure,
     ) -> String {
+        let timed_out = why.is_timeout();
         let why = why.without_node(processes.environment.spec.lang);
         self.set_desired(true, Some(why.clone()));
         core.end_pause_of_killed(&self.id);
         processes.kill().await;
 
         processes.note_stop();
-        self.report(core, Event::Crashed { why: why.clone() });
+        self.report(
+            core,
+            Event::Crashed {
+                why: why.clone(),
+                timed_out,
+            },
+        );
         why
     }
 }

@@ -16,6 +16,7 @@ use crate::external::sweep::untried::{UntriedWrites, writes_of};
 use crate::hosts::cluster::requests::{LoggedRequest, Unwatched};
 use crate::model::wire::triggers::{ClientRequest, Moment};
 use crate::trials::chaos::reach::describe_bypasses;
+use crate::trials::record::{Claim, Finding, Record};
 
 #[derive(Default, Serialize)]
 pub(crate) struct Limits {
@@ -44,6 +45,15 @@ impl Limits {
         limits.check_moments(moments, &baseline.run.requests);
         limits.check_drops(selection, baseline);
         limits
+    }
+
+    /// Returns a record that its doubts keep from passing.
+    pub(crate) fn record(&self) -> Record {
+        let mut record = Record::default();
+        for doubt in &self.doubts {
+            record.require(Claim::Coverage, Finding::unobserved(doubt));
+        }
+        record
     }
 
     pub(super) fn add_doubt(&mut self, doubt: String) {

@@ -30,9 +30,10 @@ use crate::external::points::schedule::{Progress, Schedule};
 use crate::external::points::selection::{Need, Selection};
 use crate::external::sweep::faulted::{FailureKind, FaultedRun};
 use crate::external::sweep::limits::Limits;
-use crate::external::sweep::result::{SweepResult, Verdict};
+use crate::external::sweep::result::SweepResult;
 use crate::external::sweep::shared::{SharedRuns, fails_twice};
 use crate::model::wire::triggers::Moment;
+use crate::trials::record::Verdict;
 
 /// The progress shows so much of the error of a new failure.
 const ERROR_CHARACTERS: usize = 200;
@@ -175,7 +176,7 @@ impl Sweep<'_> {
                        or of the requests of its set-up, again in later runs";
             result.leave_out(point, why.to_owned());
         } else {
-            result.add_unreached(point, miss.describe(self.runner.data()));
+            result.add_miss(point, miss.describe(self.runner.data()));
         }
     }
 

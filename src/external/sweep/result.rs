@@ -1,4 +1,4 @@
-//! Collects the outcomes of a sweep, groups equal failures, and gives the verdict.
+//! Collects the outcomes of a sweep, groups equal failures, and fills the record.
 //!
 //! Each point begins as *pending*. It then gets a result, or is *left out* of the plan. A sweep passes only if the
 //! command passed each point of the plan, and no doubt remains. To leave out a required point is such a doubt.
@@ -7,8 +7,6 @@
 
 use std::collections::BTreeMap;
 use std::time::Duration;
-
-use serde::Serialize;
 
 use crate::base::text::{format_count, join};
 use crate::external::points::attempt::Miss;
@@ -19,6 +17,7 @@ use crate::external::points::selection::{Need, Selection};
 use crate::external::sweep::exemptions::Exemptions;
 use crate::external::sweep::faulted::{DoubledWrite, FailureKind, FaultedRun, Signature};
 use crate::external::sweep::limits::Limits;
+use crate::trials::record::{Case, Finding, Record, Role, Verdict};
 
 const WENT_ON: &str = "the command went on after a connection error, got further responses, and then failed, \
     so that error may hide a failed check; let the test retry, or end at its first error, \
@@ -67,25 +66,6 @@ impl Group {
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Verdict {
-    Passed,
-    Failed,
-    Unknown,
-}
-
-impl Verdict {
-    /// Takes whether a claim holds, or `None` if that is not decided.
-    pub(crate) fn of(holds: Option<bool>) -> Verdict {
-        match holds {
-            Some(true) => Verdict::Passed,
-            Some(false) => Verdict::Failed,
-            None => Verdict::Unknown,
-        }
-    }
-}
-
 pub(crate) struct PointResult {
     pub(crate) verdict: Verdict,
     /// How the command has failed, also if that is allowed.
@@ -120,7 +100,8 @@ impl SweepResult {
         }
     }
 
-    pub(super) fn add_unreached(&mut self, point: Point, what: String) {
+    /// Takes a point at which no attempt has shown anything.
+    pub(super) fn add_miss(&mut self, point: Point, what: String) {
         self.pending.remove(&point);
         let entry = PointResult {
             verdict: Verdict::Unknown,
@@ -366,18 +347,25 @@ impl SweepResult {
         !self.pending.is_empty()
     }
 
-    pub(crate) fn verdict(&self) -> Verdict {
-        if self.count(Verdict::Failed) > 0 {
-            return Verdict::Failed;
+    /// `case` describes a point for JUnit.
+    pub(crate) fn record(&self, case: impl Fn(Point, &PointResult) -> Case) -> Record {
+        let mut record = self.limits.record();
+        if self.is_interrupted() {
+            record.interrupt("the sweep was interrupted");
         }
 
-        // A command that only ever gives up has never run its own checks after a fault.
-        let has_passed_all = self.count(Verdict::Passed) == self.planned();
-        if has_passed_all && self.succeeded() > 0 && self.limits.doubts.is_empty() {
-            Verdict::Passed
-        } else {
-            Verdict::Unknown
+        for (point, result) in &self.points {
+            let case = case(*point, result);
+            let what = format!("at {point}, {}", result.what);
+
+            // A command that gives up has not run its own checks after the fault.
+            if result.verdict == Verdict::Passed && result.failure.is_some() {
+                record.add_case(case, Role::Optional, Finding::untested(what));
+            } else {
+                record.add_case(case, Role::Required, Finding::of_part(result.verdict, what));
+            }
         }
+        record
     }
 }
 
@@ -433,7 +421,7 @@ mod tests {
             .extend(has_succeeded.then_some((point(1), success)));
         result.stop("the time ran out".to_owned());
         assert_eq!(result.left_out, untried.len());
-        result.verdict()
+        result.record(|_, _| Case::default()).verdict()
     }
 
     #[test]

@@ -5,18 +5,17 @@ use std::collections::BTreeSet;
 use crate::check::Explanation;
 use crate::front::page;
 use crate::front::views::intervals;
-use crate::front::views::page::Tone;
+use crate::front::views::page::class;
 use crate::front::views::spacetime::run_records;
 use crate::model::recording::{FaultView, Header, RunRecord, VerdictView, append};
-use crate::trials::chaos::verdict::BrokenPromise;
 use crate::trials::harness::recorded_run::RecordedRun;
+use crate::trials::record::{Verdict, Witness};
 
 pub(crate) struct RunPage<'a> {
     /// What the run tested: `raft + quorum, 5 nodes, seed 7`.
     pub name: &'a str,
-    pub verdict: &'a str,
-    /// The colour of the verdict.
-    pub tone: Tone,
+    pub verdict: Verdict,
+    pub reason: &'a str,
     /// Short facts about the run: `12 operations`.
     pub facts: Vec<String>,
     /// Paragraphs that explain the verdict.
@@ -24,7 +23,7 @@ pub(crate) struct RunPage<'a> {
     /// The few operations that contradict each other.
     pub explanation: Option<&'a Explanation>,
     /// What the run violated. Its operations are highlighted.
-    pub broken: Option<&'a BrokenPromise>,
+    pub broken: Option<&'a Witness>,
     /// The lost writes, as indexes into the operations.
     pub lost: &'a [usize],
     pub run: &'a RecordedRun,
@@ -73,8 +72,8 @@ impl RunPage<'_> {
         });
         let verdict = RunRecord::Verdict(VerdictView {
             title: self.name.to_owned(),
-            tone: self.tone.class(),
-            text: self.verdict.to_owned(),
+            tone: class(self.verdict),
+            text: self.verdict.line(self.reason),
             at: in_question
                 .map(|one| one.returned_at)
                 .min()

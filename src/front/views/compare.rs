@@ -8,7 +8,7 @@ use comfy_table::CellAlignment;
 use crate::base::text::{format_number, join};
 use crate::base::wrap::{fill, split};
 use crate::front::views::lanes::escape;
-use crate::front::views::page::{Tone, html_header, html_start, paragraphs};
+use crate::front::views::page::{html_header, html_start, paragraphs};
 use crate::front::views::table::{fitted, plain_table};
 use crate::trials::compare::findings::{Findings, Speed};
 use crate::trials::compare::load::CLIENTS;
@@ -476,7 +476,7 @@ pub(crate) fn page(comparison: &Comparison, sites: &[SiteFindings]) -> String {
     format!(
         "{start}{header}<main>\n{body}<section class=note>\n<h2>How</h2>\n{method}<p>Again: <code>{again}</code></p></section>\n</main>\n</html>\n",
         start = html_start(title, PAGE_STYLE, false),
-        header = html_header(Tone::Good, &name, title, &[]),
+        header = html_header("good", &name, title, &[]),
         method = paragraphs(&method(comparison, sites)),
         again = escape(&comparison.repeat_command),
     )

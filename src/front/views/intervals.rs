@@ -2,13 +2,10 @@
 
 use crate::base::text::{clean, join};
 use crate::check::history::{Call, Completion, Operation};
-use crate::check::{Explanation, History};
+use crate::check::{Explanation, History, witness};
 
 /// The width of an event, in characters.
 const EVENT_WIDTH: usize = 3;
-
-/// The length at which a value is cut, in characters.
-const MAX_VALUE_LENGTH: usize = 40;
 
 /// A larger explanation is listed instead of drawn.
 pub(crate) const MAX_OPERATIONS: usize = 40;
@@ -213,14 +210,7 @@ pub(crate) fn describe_call(call: &Call) -> String {
 }
 
 fn shorten(value: &str) -> String {
-    let value = clean(value);
-    match value.chars().count() > MAX_VALUE_LENGTH {
-        true => {
-            let tail: String = value.chars().rev().take(MAX_VALUE_LENGTH - 1).collect();
-            format!("…{}", tail.chars().rev().collect::<String>())
-        }
-        false => value,
-    }
+    witness::shorten(&clean(value))
 }
 
 #[cfg(test)]

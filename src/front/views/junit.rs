@@ -1,5 +1,6 @@
 //! Writes test results as JUnit XML, which CI services read.
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use crate::base::text::join;
@@ -23,19 +24,6 @@ pub(crate) enum Outcome {
     Skipped,
 }
 
-impl TestCase {
-    /// Returns a case for an error or a doubt that belongs to no single point.
-    pub(crate) fn error(name: &str, message: String) -> TestCase {
-        TestCase {
-            name: name.to_owned(),
-            took: Duration::ZERO,
-            outcome: Outcome::Error,
-            message: message.lines().next().unwrap_or_default().to_owned(),
-            details: message,
-        }
-    }
-}
-
 /// Returns a document with one suite. It is well-formed whatever the texts contain.
 pub(crate) fn document(suite: &str, cases: &[TestCase], report: &str, warnings: &str) -> String {
     let count = |outcome| cases.iter().filter(|case| case.outcome == outcome).count();
@@ -52,7 +40,8 @@ pub(crate) fn document(suite: &str, cases: &[TestCase], report: &str, warnings: 
             .as_secs_f64(),
     );
     let skipped = count(Outcome::Skipped);
-    let cases: String = cases.iter().map(|case| element(&suite, case)).collect();
+    let named = cases.iter().zip(unique_names(cases));
+    let cases = String::from_iter(named.map(|(case, name)| element(&suite, &name, case)));
     let (out, err) = (output("system-out", report), output("system-err", warnings));
     format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {totals}>\n  \
@@ -60,8 +49,25 @@ pub(crate) fn document(suite: &str, cases: &[TestCase], report: &str, warnings: 
     )
 }
 
-fn element(suite: &str, case: &TestCase) -> String {
-    let (name, time) = (escape(&case.name), case.took.as_secs_f64());
+/// Of several cases with one name, GitLab keeps only the first. So the later ones get a number.
+fn unique_names(cases: &[TestCase]) -> Vec<String> {
+    let mut taken = HashSet::new();
+    let mut names = Vec::new();
+
+    for case in cases {
+        let mut name = case.name.clone();
+        let mut number = 1;
+        while !taken.insert(name.clone()) {
+            number += 1;
+            name = format!("{} ({number})", case.name);
+        }
+        names.push(name);
+    }
+    names
+}
+
+fn element(suite: &str, name: &str, case: &TestCase) -> String {
+    let (name, time) = (escape(name), case.took.as_secs_f64());
     let start = format!(r#"    <testcase classname="{suite}" name="{name}" time="{time:.3}""#);
     let tag = match case.outcome {
         Outcome::Passed if case.details.is_empty() => return format!("{start}/>\n"),

@@ -212,7 +212,9 @@ impl Cluster {
         let reserved = ReservedPort::for_dead_node(slot.address)
             .await
             .unwrap_or_default();
-        self.core.report(Some(id.clone()), Event::Crashed { why });
+        let timed_out = false;
+        self.core
+            .report(Some(id.clone()), Event::Crashed { why, timed_out });
         // If the disk panicked, data in memory is lost with it.
         match disk.map_or_else(|| self.new_disk(id, true), Ok) {
             Ok(mut disk) => {
@@ -707,7 +709,7 @@ mod tests {
         let address = cluster.slot(&id).expect("its slot").address;
         let before = cluster.core.events.last();
         should_panic.store(true, Ordering::SeqCst);
-        let crashed = |record: &EventRecord| matches!(&record.event, Event::Crashed { why } if why == "a bug");
+        let crashed = |record: &EventRecord| matches!(&record.event, Event::Crashed { why, .. } if why == "a bug");
         let mut seen = before;
         while !cluster.core.events.after(before, 1000).iter().any(crashed) {
             cluster.core.events.wait_after(seen).await;

@@ -6,8 +6,7 @@ use std::time::Instant;
 use crate::base::types::{Mode, Replication};
 use crate::check::history::{Call, Completion, History};
 use crate::check::{
-    Budget, Property, PropertyVerdict, SequentialVerdict, Verdict, check_property, linearizable,
-    sequential,
+    Budget, Contradiction, Decision, Property, check_property, linearizable, sequential,
 };
 use crate::model::plan::Expect;
 use crate::model::wire::store::Promise;
@@ -15,41 +14,6 @@ use crate::model::wire::store::Promise;
 /// The process that reads at the leader after all faults. Those that read at single nodes have higher numbers, clients
 /// have lower ones.
 pub(crate) const FINAL_READER: usize = 1_000_000;
-
-/// What a history must satisfy.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Requirement {
-    /// Only that every value that was read was written.
-    Nothing,
-    /// Writes and the strongest reads are linearizable.
-    Linearizable,
-    /// Writes and the strongest reads are sequentially consistent.
-    Sequential,
-    /// All reads have this property.
-    Has(Property),
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum HistoryVerdict {
-    Kept,
-    Broken(HistoryViolation),
-    /// The budget was too small, or the history does not contain enough.
-    Undecided(String),
-}
-
-/// A requirement that a history does not satisfy.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct HistoryViolation {
-    pub invariant: &'static str,
-    /// How it is violated.
-    pub what: String,
-    /// The key whose operations show it, if there is one.
-    pub key: Option<usize>,
-    /// The operations that show it, if they are known.
-    pub operations: Vec<usize>,
-    /// The longest order that was found for some of these operations, if there is one.
-    pub order: Vec<usize>,
-}
 
 impl Mode {
     /// Returns what the mode promises. Sync keeps acknowledged writes only while no disk is lost: after that, the next
@@ -68,22 +32,16 @@ impl Mode {
 }
 
 impl Expect {
-    /// Returns what the clients of a cluster in `mode` must have seen.
-    pub(crate) fn requirement(self, mode: Mode) -> Requirement {
-        self.requirement_under(&mode.promise(false))
-    }
-
-    pub(crate) fn requirement_under(self, promise: &Promise) -> Requirement {
+    /// Returns what the clients of a store with this promise must have seen. `None`: only values that were written.
+    pub(crate) fn property(self, promise: &Promise) -> Option<Property> {
         match self {
-            Expect::Promised if promise.linearizable => Requirement::Linearizable,
-            Expect::Linearizable => Requirement::Linearizable,
-            Expect::Sequential => Requirement::Sequential,
-            Expect::ReadYourWrites => Requirement::Has(Property::ReadYourWrites),
-            Expect::MonotonicReads => Requirement::Has(Property::MonotonicReads),
-            Expect::Eventual => Requirement::Has(Property::Eventual),
-            Expect::Promised | Expect::Available | Expect::OneLeader | Expect::NoLostAcks => {
-                Requirement::Nothing
-            }
+            Expect::Promised => promise.linearizable.then_some(Property::Linearizable),
+            Expect::Linearizable => Some(Property::Linearizable),
+            Expect::Sequential => Some(Property::Sequential),
+            Expect::ReadYourWrites => Some(Property::ReadYourWrites),
+            Expect::MonotonicReads => Some(Property::MonotonicReads),
+            Expect::Eventual => Some(Property::Eventual),
+            Expect::Available | Expect::OneLeader | Expect::NoLostAcks => None,
         }
     }
 
@@ -97,50 +55,34 @@ impl Expect {
     }
 }
 
-/// Checks what clients saw. `strongest` contains writes and the strongest reads, `history` all operations. `until`
-/// limits the checks that do not count steps.
+/// Checks what clients saw. `history` has the operations that `property` is about, and `whole` has all. `until` limits
+/// the checks that do not count steps.
 pub(crate) fn check_history(
-    requirement: Requirement,
-    strongest: &History,
+    property: Option<Property>,
     history: &History,
+    whole: &History,
     budget: Budget,
     until: Instant,
-) -> HistoryVerdict {
-    if let Some(what) = read_of_nothing(history) {
-        return broken("reads must return written values", what, None, Vec::new());
+) -> Decision {
+    if let Some(why) = read_of_nothing(whole) {
+        return Decision::Violated(Contradiction {
+            invariant: "reads must return written values",
+            why,
+            ..Contradiction::default()
+        });
     }
-    match requirement {
-        Requirement::Nothing => HistoryVerdict::Kept,
-        Requirement::Linearizable => is_linearizable(strongest, budget),
-        Requirement::Sequential => is_sequential(strongest, budget),
-        Requirement::Has(Property::Eventual) => is_equal_in_the_end(history, until),
-        Requirement::Has(property) => match check_property(history, property, until) {
-            PropertyVerdict::Holds => HistoryVerdict::Kept,
-            PropertyVerdict::Violated { why, operations } => {
-                broken(name(property), why, None, operations)
-            }
-            PropertyVerdict::Unknown(why) => HistoryVerdict::Undecided(why),
-        },
-    }
-}
 
-fn broken(
-    invariant: &'static str,
-    what: String,
-    key: Option<usize>,
-    operations: Vec<usize>,
-) -> HistoryVerdict {
-    HistoryVerdict::Broken(HistoryViolation {
-        invariant,
-        what,
-        key,
-        operations,
-        order: Vec::new(),
-    })
+    match property {
+        None => Decision::Holds(Vec::new()),
+        Some(Property::Linearizable) => linearizable(history, budget),
+        Some(Property::Sequential) => sequential(history, budget),
+        Some(Property::Eventual) => is_equal_in_the_end(history, until),
+        Some(property) => check_property(history, property, until),
+    }
 }
 
 /// Compares only the reads after all faults. Earlier ones prove nothing about the end, even after the last write.
-fn is_equal_in_the_end(history: &History, until: Instant) -> HistoryVerdict {
+fn is_equal_in_the_end(history: &History, until: Instant) -> Decision {
     let is_final = |process: &str| {
         process
             .parse()
@@ -152,46 +94,14 @@ fn is_equal_in_the_end(history: &History, until: Instant) -> HistoryVerdict {
         .map(|(number, operation)| (number, operation.clone()))
         .unzip();
     let (numbers, keys): (Vec<usize>, _) = (numbers, history.keys.clone());
-    match check_property(&History { keys, operations }, Property::Eventual, until) {
-        PropertyVerdict::Holds => HistoryVerdict::Kept,
-        PropertyVerdict::Violated { why, operations } => {
-            let operations = operations.iter().map(|at| numbers[*at]).collect();
-            broken(name(Property::Eventual), why, None, operations)
-        }
-        PropertyVerdict::Unknown(why) => HistoryVerdict::Undecided(why),
-    }
-}
 
-fn is_linearizable(history: &History, budget: Budget) -> HistoryVerdict {
-    match linearizable(history, budget) {
-        Verdict::Holds(_) => HistoryVerdict::Kept,
-        Verdict::Violated { key, .. } => {
-            let name = &history.keys[key];
-            let what = format!("no order explains what clients saw of {name}");
-            broken("linearizability", what, Some(key), Vec::new())
-        }
-        Verdict::Unknown { keys } => {
-            let names: Vec<&str> = keys.iter().map(|k| history.keys[*k].as_str()).collect();
-            HistoryVerdict::Undecided(format!("not decided in time: {}", names.join(", ")))
+    let mut decision = check_property(&History { keys, operations }, Property::Eventual, until);
+    if let Decision::Violated(contradiction) = &mut decision {
+        for operation in &mut contradiction.operations {
+            *operation = numbers[*operation];
         }
     }
-}
-
-fn is_sequential(history: &History, budget: Budget) -> HistoryVerdict {
-    match sequential(history, budget) {
-        SequentialVerdict::Holds(_) => HistoryVerdict::Kept,
-        SequentialVerdict::Violated { operations, order } => {
-            let what = "no order that keeps each client's own explains what they saw";
-            HistoryVerdict::Broken(HistoryViolation {
-                invariant: "sequential consistency",
-                what: what.to_owned(),
-                key: None,
-                operations,
-                order,
-            })
-        }
-        SequentialVerdict::Unknown => HistoryVerdict::Undecided("not decided in time".to_owned()),
-    }
+    decision
 }
 
 /// Finds a read of a value that was never written, or whose write was refused. Of a repeated write, the first
@@ -222,15 +132,6 @@ fn read_of_nothing(history: &History) -> Option<String> {
     })
 }
 
-fn name(property: Property) -> &'static str {
-    match property {
-        Property::ReadYourWrites => "read your writes",
-        Property::MonotonicReads => "monotonic reads",
-        Property::Eventual => "eventual consistency",
-        Property::NoLostAcks => "no acknowledged write may be lost",
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -252,7 +153,7 @@ mod tests {
         });
     }
 
-    fn judged(reads: &[(usize, &str)]) -> HistoryVerdict {
+    fn judged(reads: &[(usize, &str)]) -> Decision {
         let mut operations = Vec::new();
         read(&mut operations, 1, "null");
         (operations[0].call, operations[0].completion) =
@@ -263,26 +164,20 @@ mod tests {
         let keys = vec!["k".to_owned()];
         let history = History { keys, operations };
         let soon = Instant::now() + Duration::from_secs(60);
-        let requirement = Requirement::Has(Property::Eventual);
-        check_history(
-            requirement,
-            &History::default(),
-            &history,
-            Budget::steps(1000),
-            soon,
-        )
+        let property = Some(Property::Eventual);
+        check_history(property, &history, &history, Budget::steps(1000), soon)
     }
 
     #[test]
     fn eventual_consistency_depends_only_on_the_final_reads() {
         let early = (2, "null");
-        assert!(matches!(judged(&[early]), HistoryVerdict::Undecided(_)));
+        assert!(matches!(judged(&[early]), Decision::Undecided { .. }));
         assert_eq!(
             judged(&[early, (FINAL_READER, "1"), (FINAL_READER + 2, "1")]),
-            HistoryVerdict::Kept
+            Decision::Holds(Vec::new())
         );
         let differs = judged(&[early, (FINAL_READER, "1"), (FINAL_READER + 2, "null")]);
-        let HistoryVerdict::Broken(violation) = differs else {
+        let Decision::Violated(violation) = differs else {
             panic!("{differs:?}");
         };
         assert_eq!(

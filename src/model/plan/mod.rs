@@ -3,7 +3,6 @@
 pub(crate) mod client;
 pub(crate) mod history_check;
 mod old_steps;
-pub(crate) mod tested_reads;
 
 use std::time::Duration;
 

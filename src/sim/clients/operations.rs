@@ -27,6 +27,8 @@ pub(in crate::sim) struct ClientOperation {
     pub(in crate::sim) returned_at: Nanos,
     /// The entry that performed it, if it was acknowledged.
     pub(in crate::sim) entry: Option<EntryId>,
+    /// The node whose store a read has seen.
+    pub(in crate::sim) node: Option<NodeIndex>,
     /// The highest index of an acknowledged write to its key, when it was invoked. A read of a lower one is stale.
     pub(super) fresh_index: Index,
 }
@@ -140,6 +142,7 @@ impl Clients {
             invoked_at: now,
             returned_at: 0,
             entry: None,
+            node: None,
             fresh_index: self.acknowledged_index[usize::from(key)],
         });
         self.operations.len() - 1

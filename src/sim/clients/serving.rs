@@ -106,6 +106,11 @@ impl World {
             Requester::Operator { .. } => return,
         };
 
+        let read = &mut self.clients.operations[operation];
+        if read.returned.is_none() {
+            read.node = Some(node_index);
+        }
+
         let key = self.clients.key(self.clients.operations[operation].key);
         let stored = self.replica(node_index).find(key);
         let found = stored.map(|stored| (stored.value.clone(), stored.version.as_ref().clone()));

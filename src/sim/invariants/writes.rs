@@ -90,7 +90,7 @@ impl World {
         let node = self.running_node(node_index);
         if node.is_some_and(|node| compacted.index > node.applied_index()) {
             let id = node_id(node_index);
-            let what = format!("{id} compacts {compacted:?} before it applies it");
+            let what = format!("{id} compacts {compacted} before it applies it");
             self.fail("compaction must keep what is not applied", what);
         }
     }
@@ -107,7 +107,7 @@ impl World {
 
     /// Like [`World::require`], for a check whose message does not name the node.
     fn require_of(&mut self, node_index: NodeIndex, check: Check) {
-        if let Err(BrokenInvariant { invariant, why }) = check {
+        if let Err(BrokenInvariant { invariant, why, .. }) = check {
             self.fail(invariant.name(), format!("{}: {why}", node_id(node_index)));
         }
     }

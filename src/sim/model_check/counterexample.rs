@@ -246,7 +246,7 @@ fn event_with_consequences(
 fn consequences(result: &StepResult) -> Vec<String> {
     let mut effects: Vec<String> = result.events.iter().filter_map(describe_event).collect();
     for id in &result.done {
-        effects.push(format!("acknowledges the write {id:?}"));
+        effects.push(format!("acknowledges {id}"));
     }
 
     // The same message to several nodes is named once.

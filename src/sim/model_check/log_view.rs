@@ -64,8 +64,8 @@ impl LogView {
         };
 
         let mut why = format!(
-            "two logs have entry {:?} in common, \
-             and yet at index {} one holds {:?} and the other {:?}",
+            "two logs have {} in common, \
+             and yet at index {} one holds {} and the other {}",
             self.ids[common],
             at + 1,
             self.ids[at],

@@ -125,15 +125,15 @@ impl World {
         let id = &leader.config().id;
         if self.checker.is_linearizable && entry.term != leader.term() {
             let term = leader.term();
-            let what = format!("{id} leads term {term} and commits {entry:?} by counting");
-            return self.fail(COMMIT_RESTRICTION, what);
+            let what = format!("{id} leads term {term} and commits {entry} by counting");
+            return self.fail_about(COMMIT_RESTRICTION, what, &[EntryKey::of(&entry)]);
         }
 
         let has_majority = configurations_since(leader, entry.index)
             .any(|members| self.majority_holds(members, leader_index, &entry));
         if !has_majority {
-            let what = format!("{id} commits {entry:?}, which no majority holds");
-            self.fail(MAJORITY_HOLDS_COMMITTED, what);
+            let what = format!("{id} commits {entry}, which no majority holds");
+            self.fail_about(MAJORITY_HOLDS_COMMITTED, what, &[EntryKey::of(&entry)]);
         }
     }
 

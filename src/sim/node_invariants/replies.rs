@@ -163,7 +163,7 @@ impl World {
             .find(|&node| !self.has_acknowledged(leader, node, complete_at));
         if let Some(follower) = silent {
             let what = format!(
-                "{entry:?} is acknowledged, and {} has not acknowledged {} as leader since all \
+                "{entry} is acknowledged, and {} has not acknowledged {} as leader since all \
                 hold it",
                 node_id(follower),
                 node_id(leader)

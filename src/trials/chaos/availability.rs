@@ -4,10 +4,12 @@
 //! |---|---|
 //! | violated | clients waited for longer than any election takes, although the majority was healthy |
 //! | violated | with `sync`: a write was blocked while a minority was away for longer than a failover |
-//! | not shown | a long outage, in which the faults leave the majority unclear, or clients tried too few writes |
-//! | not shown | with `sync`: any other write got no acknowledgement beside a majority |
-//! | not shown | a minority was away, and no write was sent and acknowledged in that time |
+//! | not checked | a long outage, in which the faults leave the majority unclear, or clients tried too few writes |
+//! | not checked | with `sync`: any other write got no acknowledgement beside a majority |
+//! | not checked | a minority was away, and the majority acknowledged no write in that time |
 //! | held | such writes, or any acknowledged ones if no minority was ever away |
+//!
+//! A write that a node outside the connected majority acknowledges, such as an isolated leader, shows nothing.
 //!
 //! In another mode, a short outage may be an election, or clients that wait for a deposed leader. `sync` waits for the
 //! missing node itself, so there the outage lasts as long as the fault does.
@@ -16,14 +18,13 @@ use std::ops::Range;
 
 use crate::base::types::Replication;
 use crate::model::plan::{Expect, Micros};
-use crate::trials::chaos::ending::NO_WRITE;
 use crate::trials::chaos::majority::{self, Majority, Period, times_where};
 use crate::trials::chaos::measures::periods_without_writes;
 use crate::trials::chaos::node_states::{self, ObservedState};
 use crate::trials::chaos::run_facts::{seconds, unless_disturbed_by_others};
 use crate::trials::chaos::verdict::Judge;
 use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
-use crate::trials::record::{BrokenPromise, Claim, Evidence, Finding, Record};
+use crate::trials::record::{Claim, Evidence, Finding, Record, Witness};
 
 /// An outage may last for one write timeout and so many election timeouts.
 const ALLOWED_ELECTIONS: u64 = 10;
@@ -31,8 +32,8 @@ const ALLOWED_ELECTIONS: u64 = 10;
 const NONE_AWAY: &str = "no minority of the nodes was ever down or cut off";
 const NONE_SEEN_AWAY: &str =
     "the faults do not show that a minority of the nodes was ever down or cut off";
-const NO_WRITE_WHILE_AWAY: &str =
-    "no write was sent and acknowledged while a minority of the nodes was down or cut off";
+const NO_WRITE_OF_MAJORITY: &str = "no write was acknowledged by a connected majority";
+const NO_WRITE_WHILE_AWAY: &str = "the connected majority acknowledged no write while a minority of the nodes was down or cut off";
 
 /// A run in the time of its nodes.
 struct TimedRun<'a> {
@@ -90,7 +91,7 @@ impl Judge<'_> {
             .long_outage(&timed)
             .or_else(|| self.blocked_by_minority(&timed));
         if let Some(description) = violation {
-            let witness = BrokenPromise::new("availability", description);
+            let witness = Witness::new("availability", description);
             return unless_disturbed_by_others(run, witness);
         }
         let unclear = self.why_outage_is_unclear(&timed);
@@ -108,14 +109,13 @@ impl Judge<'_> {
         if !write.is_write() || write.is_refused_swap() {
             return false;
         }
-        if write.is_acknowledged() || !write.asked_one_node {
+        if write.is_acknowledged() {
+            return is_of_majority(write, run, periods);
+        }
+        if !write.asked_one_node {
             return true;
         }
-
-        let asked = self
-            .scenario
-            .and_then(|facts| facts.asked.get(&write.invoked));
-        let Some(node) = asked else {
+        let Some(node) = &write.asked else {
             return false;
         };
 
@@ -251,7 +251,8 @@ impl Judge<'_> {
 
     /// Returns the finding on a run without a long outage.
     fn weigh_writes(&self, run: &RecordedRun, periods: &[Period]) -> Finding {
-        let writes = Vec::from_iter(run.scheduled());
+        let scheduled = run.scheduled();
+        let writes = Vec::from_iter(scheduled.filter(|write| is_of_majority(write, run, periods)));
         let away = times_where(periods, |period| period.has_minority_away);
 
         if away.is_empty() {
@@ -262,7 +263,8 @@ impl Judge<'_> {
                 .iter()
                 .all(|period| period.majority == Majority::Healthy);
             let limit = if is_clear { NONE_AWAY } else { NONE_SEEN_AWAY };
-            return Finding::held_if(evidence, NO_WRITE).leaving_out([limit.to_owned()]);
+            return Finding::held_if(evidence, NO_WRITE_OF_MAJORITY)
+                .leaving_out([limit.to_owned()]);
         }
 
         let count: usize = away
@@ -308,6 +310,23 @@ impl TimedRun<'_> {
         };
         parts.iter().map(overlap).max().unwrap_or(0)
     }
+}
+
+/// Whether the node that answered `write` belonged to a connected majority at some time while it ran.
+fn is_of_majority(write: &RecordedOperation, run: &RecordedRun, periods: &[Period]) -> bool {
+    let Some(node) = write.answered_by().or(write.asked.as_ref()) else {
+        return false;
+    };
+    // The periods know only the nodes at the start.
+    let has_joined = !run.nodes.contains(node);
+
+    let first = periods.partition_point(|period| period.time.start <= write.invoked_at);
+    let later = periods[first.saturating_sub(1)..].iter();
+    later
+        .take_while(|period| period.time.start <= write.returned_at)
+        .any(|period| {
+            period.connected.contains(node) || (has_joined && !period.connected.is_empty())
+        })
 }
 
 /// Whether an operation was invoked and completed during `time`, or at one of its ends.
@@ -357,7 +376,7 @@ mod tests {
     use crate::base::event::Event;
     use crate::base::types::NodeId;
     use crate::check::history::{Call, Completion};
-    use crate::model::faults::{DiskDamage, Fault};
+    use crate::model::faults::{Direction, DiskDamage, Fault};
     use crate::model::plan::AdminOperation;
     use crate::model::wire::subject::StoreUnderTest;
     use crate::trials::chaos::verdict::tests::plan;
@@ -389,6 +408,7 @@ mod tests {
         RecordedOperation {
             end,
             returned: Some(0),
+            asked: Some(NodeId::nth(3)),
             returned_at: at + SECOND / 10,
             ..RecordedOperation::new(0, 0, Call::Write("1".into()), None, at)
         }
@@ -417,6 +437,24 @@ mod tests {
             let finding = judged(replication, &run(kill(&[1, 2]), 8, writes));
             assert!(finding.is_held(), "{finding:?}");
         }
+    }
+
+    #[test]
+    fn write_of_an_isolated_node_shows_no_availability() {
+        let finding_at = |node| {
+            let isolation = Fault::Isolate {
+                nodes: vec![NodeId::nth(1).into()],
+                direction: Direction::Both,
+            };
+            let acknowledged = RecordedOperation {
+                asked: Some(NodeId::nth(node)),
+                ..write(2 * SECOND, Completion::Ok(None))
+            };
+            judged(Replication::Async, &run(isolation, 5, vec![acknowledged]))
+        };
+
+        assert!(finding_at(1).cause().is_some());
+        assert!(finding_at(2).is_held());
     }
 
     #[test]

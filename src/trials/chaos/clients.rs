@@ -393,11 +393,15 @@ impl Client {
         let mut recorder = self.workload.recorder.lock();
         recorder.complete_with(number, result, now);
 
+        let Some(node) = self.driver.observer.node(self.asked) else {
+            return;
+        };
+        let operation = &mut recorder.run.operations[number];
+        operation.asked = Some(node.id.clone());
+
         // Only the responses of the built-in store name a node themselves.
-        if !self.driver.subject().shows_logs()
-            && let Some(node) = self.driver.observer.node(self.asked)
-        {
-            recorder.run.operations[number].set_answered_by(node.id);
+        if !self.driver.subject().shows_logs() {
+            operation.set_answered_by(node.id);
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::trials::chaos::run_facts::{describe_write, has_lost_disks};
 use crate::trials::chaos::verdict::Judge;
 use crate::trials::chaos::{explanation, siblings};
 use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
-use crate::trials::record::{BrokenPromise, Claim, Evidence, Finding, NO_LOSS, Record, Role};
+use crate::trials::record::{Claim, Evidence, Finding, NO_LOSS, Record, Role, Witness};
 
 pub(super) const NO_WRITE: &str = "no write was acknowledged";
 pub(super) const UNSETTLED: &str = "the cluster was not seen to settle";
@@ -84,22 +84,22 @@ impl Judge<'_> {
     }
 
     /// Returns `None` if the nodes agree, or may differ because of faults that are still active.
-    fn divergence(&self, run: &RecordedRun) -> Option<BrokenPromise> {
+    fn divergence(&self, run: &RecordedRun) -> Option<Witness> {
         if run.final_state.not_observed.is_some() || self.subject().has_operator() {
             return None;
         }
 
         let why = run.final_state.not_converged.as_ref()?;
         let description = format!("after all faults were healed: {why}");
-        Some(BrokenPromise::new("convergence", description))
+        Some(Witness::new("convergence", description))
     }
 
     fn convergence(&self, run: &RecordedRun) -> Finding {
         if let Some(witness) = self.divergence(run) {
             return Finding::Violated(witness);
         }
-        if let Some(not_shown) = self.why_not_compared(run) {
-            return not_shown;
+        if let Some(not_checked) = self.why_not_compared(run) {
+            return not_checked;
         }
         if self.plan.expect != Expect::Eventual {
             return agreeing_nodes(run);
@@ -218,7 +218,7 @@ impl Judge<'_> {
         (!self.has_final_reads(run)).then(|| UNSETTLED.to_owned())
     }
 
-    fn explain_losses(&self, run: &RecordedRun, lost: &[usize]) -> Option<BrokenPromise> {
+    fn explain_losses(&self, run: &RecordedRun, lost: &[usize]) -> Option<Witness> {
         let mut writes = Vec::from_iter(lost.iter().map(|index| &run.operations[*index]));
         let mut broken = describe_losses(run, &writes)?;
 
@@ -291,17 +291,21 @@ fn why_overwrites_unchecked(run: &RecordedRun) -> Option<String> {
 }
 
 /// Returns `None` if no write is lost.
-fn describe_losses(run: &RecordedRun, lost: &[&RecordedOperation]) -> Option<BrokenPromise> {
+fn describe_losses(run: &RecordedRun, lost: &[&RecordedOperation]) -> Option<Witness> {
     // The example of the report shows the last lost write, too.
     let last = lost.iter().max_by_key(|write| write.returned)?;
 
-    let mut description = format!("{} was acknowledged and is gone", describe_write(run, last));
+    let node = last.answered_by().or(last.asked.as_ref());
+    let by = node.map(|node| format!(" by {node}")).unwrap_or_default();
+
+    let write = describe_write(run, last);
+    let mut description = format!("{write} was acknowledged{by} and is gone");
     if lost.len() > 1 {
         description += &format!(", and so are {} more", lost.len() - 1);
     }
 
-    Some(BrokenPromise {
+    Some(Witness {
         events: lost.iter().map(|write| write.invoked).collect(),
-        ..BrokenPromise::new(NO_LOSS, description)
+        ..Witness::new(NO_LOSS, description)
     })
 }

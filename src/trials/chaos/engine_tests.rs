@@ -9,12 +9,12 @@ use crate::model::wire::data::Consistency;
 use crate::model::wire::store::{Capabilities, ClientCapabilities, LinkControl, StoreInfo, Timers};
 use crate::trials::chaos::loss_causes::explain_losses;
 use crate::trials::chaos::measures::measure;
+use crate::trials::chaos::verdict::Judge;
 use crate::trials::chaos::verdict::tests::plan;
-use crate::trials::chaos::verdict::{Judge, Verdict};
 use crate::trials::harness::recorded_run::{
     RecordedFault, RecordedOperation, RecordedRun, TimedEvent,
 };
-use crate::trials::record::{Claim, Record};
+use crate::trials::record::{Claim, Conclusion, Record};
 
 fn store() -> StoreInfo {
     let client = ClientCapabilities {
@@ -92,10 +92,10 @@ fn assert_verdict(
         ..Judge::new(&plan, &store)
     };
     let record = judge.assess_chaos(run, &judge.losses(run), &measure(run));
-    let verdict = match record.verdict() {
-        Verdict::Kept => "kept".to_owned(),
-        Verdict::Broken(broken) => format!("broken: {}", broken.invariant),
-        Verdict::Unknown(why) => format!("unknown: {why}"),
+    let verdict = match record.conclusion_of_promise() {
+        Conclusion::Passed => "held".to_owned(),
+        Conclusion::Failed(_, witness) => format!("violated: {}", witness.invariant),
+        Conclusion::Unknown(why) => format!("unknown: {why}"),
     };
     assert!(verdict.starts_with(expected), "{verdict}");
     record.gaps().iter().map(|gap| gap.claim).collect()
@@ -103,13 +103,13 @@ fn assert_verdict(
 
 #[test]
 fn stale_local_read_is_a_violation_only_on_request() {
-    let gaps = assert_verdict(&store(), Expect::Promised, &run("1"), "kept");
+    let gaps = assert_verdict(&store(), Expect::Promised, &run("1"), "held");
     assert_eq!(gaps, [Claim::OneLeader, Claim::LinearizableReads]);
     assert_verdict(
         &store(),
         Expect::Linearizable,
         &run("1"),
-        "broken: linearizability",
+        "violated: linearizability",
     );
 }
 
@@ -118,11 +118,16 @@ fn lost_write_is_a_violation_only_if_promised_or_expected() {
     let mut store = store();
     let run = run("null");
     store.promise.linearizable = false;
-    assert_verdict(&store, Expect::Promised, &run, "broken: no acknowledged");
+    assert_verdict(&store, Expect::Promised, &run, "violated: no acknowledged");
 
     store.promise.no_lost_acks = false;
-    assert_verdict(&store, Expect::Promised, &run, "kept");
-    assert_verdict(&store, Expect::NoLostAcks, &run, "broken: no acknowledged");
+    assert_verdict(&store, Expect::Promised, &run, "held");
+    assert_verdict(
+        &store,
+        Expect::NoLostAcks,
+        &run,
+        "violated: no acknowledged",
+    );
 
     store.promise.converges = false;
     store.promise.one_leader_per_term = false;
@@ -152,12 +157,12 @@ fn bypass_allows_no_verdict() {
 fn leaders_without_terms_prove_nothing() {
     let mut run = run("1");
     run.events = vec![leads(1, 0), leads(2, 1)];
-    assert_verdict(&store(), Expect::Promised, &run, "kept");
+    assert_verdict(&store(), Expect::Promised, &run, "held");
     assert_verdict(
         &store(),
         Expect::OneLeader,
         &run,
-        "unknown: not checked: one leader",
+        "unknown: the store client does not report",
     );
 }
 
@@ -169,27 +174,22 @@ fn second_leader_of_a_term_is_a_violation_unless_a_disk_was_lost() {
     client.leaders = true;
     client.terms = true;
     run.nodes = vec![NodeId::nth(1), NodeId::nth(2)];
-    assert_verdict(
-        &store,
-        Expect::OneLeader,
-        &run,
-        "unknown: not checked: one leader: no probe",
-    );
+    assert_verdict(&store, Expect::OneLeader, &run, "unknown: no probe");
 
     run.events = vec![leads(1, 0)];
-    assert_verdict(&store, Expect::OneLeader, &run, "kept");
-    assert!(!assert_verdict(&store, Expect::Promised, &run, "kept").contains(&Claim::OneLeader));
+    assert_verdict(&store, Expect::OneLeader, &run, "held");
+    assert!(!assert_verdict(&store, Expect::Promised, &run, "held").contains(&Claim::OneLeader));
 
     run.events.push(leads(2, 1));
     for expect in [Expect::Promised, Expect::OneLeader] {
-        assert_verdict(&store, expect, &run, "broken: election safety");
+        assert_verdict(&store, expect, &run, "violated: election safety");
     }
 
     run.events.push(TimedEvent {
         event: Event::Wiped,
         ..leads(2, 2)
     });
-    assert!(assert_verdict(&store, Expect::Promised, &run, "kept").contains(&Claim::OneLeader));
+    assert!(assert_verdict(&store, Expect::Promised, &run, "held").contains(&Claim::OneLeader));
 }
 
 #[test]
@@ -229,7 +229,7 @@ fn store_client_that_never_writes_shows_nothing_about_availability() {
         &store(),
         Expect::Available,
         &run,
-        "unknown: not checked: availability: no write was ever",
+        "unknown: no write was ever",
     );
 }
 
@@ -245,12 +245,7 @@ fn unread_key_or_few_answers_prove_nothing() {
     );
 
     run.operations.pop();
-    assert_verdict(
-        &store(),
-        Expect::NoLostAcks,
-        &run,
-        "unknown: not checked: lost writes",
-    );
+    assert_verdict(&store(), Expect::NoLostAcks, &run, "unknown: 1 of 1 keys");
 }
 
 #[test]
@@ -261,7 +256,7 @@ fn attached_cluster_needs_neither_a_fault_nor_all_members() {
     assert_verdict(&store, Expect::Promised, &run, "unknown: no fault");
 
     run.final_state.not_converged = Some("node-2 differs".to_owned());
-    assert_verdict(&store, Expect::Promised, &run, "broken: convergence");
+    assert_verdict(&store, Expect::Promised, &run, "violated: convergence");
     assert_verdict(
         &store,
         Expect::NoLostAcks,
@@ -270,10 +265,10 @@ fn attached_cluster_needs_neither_a_fault_nor_all_members() {
     );
 
     store.capabilities.attached = true;
-    let gaps = assert_verdict(&store, Expect::Promised, &run, "kept");
+    let gaps = assert_verdict(&store, Expect::Promised, &run, "held");
     assert!(gaps.contains(&Claim::Convergence));
     for expect in [Expect::Eventual, Expect::Available] {
-        assert_verdict(&store, expect, &run, "unknown: not checked");
+        assert_verdict(&store, expect, &run, "unknown: ");
     }
 }
 

@@ -2,10 +2,14 @@
 
 use std::time::Instant;
 
+use crate::check::history::Operation;
 use crate::check::short_cases::short_case;
-use crate::check::{Explanation, History, explain, explain_sequential};
-use crate::model::plan::history_check::HistoryViolation;
-use crate::trials::chaos::verdict::{BrokenPromise, JUDGING_TIMEOUT};
+use crate::check::{
+    Contradiction, Explanation, History, Property, explain, explain_sequential, witness,
+};
+use crate::trials::chaos::verdict::JUDGING_TIMEOUT;
+use crate::trials::harness::recorded_run::RecordedRun;
+use crate::trials::record::Witness;
 
 /// An explanation with more operations is hard to read, so the search continues.
 const MAX_OPERATIONS: usize = 5;
@@ -14,35 +18,43 @@ const MAX_OPERATIONS: usize = 5;
 const MAX_KEYS: usize = 50;
 
 /// Describes a violation of `history`, with an explanation if its operations have no valid order.
-pub(super) fn explain_violation(history: &History, violation: HistoryViolation) -> BrokenPromise {
+pub(super) fn explain_violation(
+    history: &History,
+    contradiction: Contradiction,
+    run: &RecordedRun,
+) -> Witness {
+    let Contradiction {
+        invariant,
+        why,
+        key,
+        operations,
+        order,
+    } = contradiction;
     let deadline = Instant::now() + JUDGING_TIMEOUT;
-    let mut description = violation.what;
-    let mut explanation = None;
 
     // Only a violation of linearizability has a key.
-    if let Some(key) = violation.key {
-        explanation = shortest_explanation(history, key, deadline);
-
-        // Another key than the reported one may have the shorter explanation.
-        if let Some(key) = explanation
-            .as_ref()
-            .and_then(|found| found.history.keys.first())
-        {
-            description = format!("no order explains what clients saw of {key}");
+    let explanation = match key {
+        Some(key) => shortest_explanation(history, key, deadline),
+        None if invariant == Property::Sequential.invariant() => {
+            Some(explain_sequential(history, &operations, &order, deadline))
         }
-    } else if !violation.order.is_empty() || violation.invariant == "sequential consistency" {
-        let found = explain_sequential(history, &violation.operations, &violation.order, deadline);
-        explanation = Some(found);
-    }
-
-    let events = match &explanation {
-        Some(found) => invocations(&found.history, &found.operations),
-        None => invocations(history, &violation.operations),
+        None => None,
     };
-    BrokenPromise {
-        invariant: violation.invariant.to_owned(),
+    let (cited, operations) = match &explanation {
+        Some(found) => (&found.history, &found.operations),
+        None => (history, &operations),
+    };
+
+    let node_of = |operation: &Operation| run.node_of(operation).map(ToString::to_string);
+    let description = if operations.is_empty() {
+        why
+    } else {
+        witness::describe(cited, operations, &node_of)
+    };
+    Witness {
+        invariant: invariant.to_owned(),
         description,
-        events,
+        events: invocations(cited, operations),
         explanation,
     }
 }

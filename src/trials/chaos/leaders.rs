@@ -23,7 +23,7 @@ use crate::trials::chaos::run_facts::{
 };
 use crate::trials::chaos::verdict::Judge;
 use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
-use crate::trials::record::{BrokenPromise, Claim, Evidence, Finding, Record, Role};
+use crate::trials::record::{Claim, Evidence, Finding, Record, Role, Witness};
 
 const ONE_LEADER: &str = "one leader";
 
@@ -38,9 +38,9 @@ impl Judge<'_> {
 
     fn one_leader(&self, run: &RecordedRun) -> Finding {
         if let StoreUnderTest::Other(store) = self.store
-            && let Some(not_shown) = why_terms_prove_nothing(store, run)
+            && let Some(not_checked) = why_terms_prove_nothing(store, run)
         {
-            return not_shown;
+            return not_checked;
         }
         if let Some(witness) = check_terms(run) {
             return Finding::Violated(witness);
@@ -124,7 +124,7 @@ fn count_leaders(run: &RecordedRun) -> usize {
     leaders.len()
 }
 
-fn check_terms(run: &RecordedRun) -> Option<BrokenPromise> {
+fn check_terms(run: &RecordedRun) -> Option<Witness> {
     let mut leaders: BTreeMap<Term, &NodeId> = BTreeMap::new();
 
     for timed in &run.events {
@@ -134,14 +134,14 @@ fn check_terms(run: &RecordedRun) -> Option<BrokenPromise> {
         let first = *leaders.entry(*term).or_insert(node);
         if first != node {
             let description = format!("{first} and {node} both lead term {term}");
-            return Some(BrokenPromise::new("election safety", description));
+            return Some(Witness::new("election safety", description));
         }
     }
     None
 }
 
 /// A replaced leader needs some time to notice, so a short overlap is allowed.
-fn check_overlap(plan: &Plan, run: &RecordedRun) -> Option<BrokenPromise> {
+fn check_overlap(plan: &Plan, run: &RecordedRun) -> Option<Witness> {
     let allowed = 2 * plan.scale.election_timeout;
     let Overlap { first, second, at } = node_states::two_leaders(run, allowed)?;
 
@@ -149,7 +149,7 @@ fn check_overlap(plan: &Plan, run: &RecordedRun) -> Option<BrokenPromise> {
         "{first} and {second} both lead at {:.3} s, each for more than two election timeouts",
         seconds(at)
     );
-    Some(BrokenPromise::new(ONE_LEADER, description))
+    Some(Witness::new(ONE_LEADER, description))
 }
 
 /// Names an overlap that `check_overlap` has allowed.
@@ -185,7 +185,7 @@ impl LeaderWrite<'_> {
 /// node-2, term 2   [── write ──]
 /// node-1, term 1                  [── write ──]
 /// ```
-fn check_acknowledging_leaders(run: &RecordedRun) -> Option<BrokenPromise> {
+fn check_acknowledging_leaders(run: &RecordedRun) -> Option<Witness> {
     let mut by_completion = Vec::from_iter(run.operations.iter().filter_map(LeaderWrite::of));
     by_completion.sort_by_key(|write| write.operation.returned);
     let mut by_invocation = Vec::from_iter(&by_completion);
@@ -211,11 +211,7 @@ fn check_acknowledging_leaders(run: &RecordedRun) -> Option<BrokenPromise> {
     None
 }
 
-fn describe_stale_leader(
-    run: &RecordedRun,
-    stale: &LeaderWrite,
-    newer: &LeaderWrite,
-) -> BrokenPromise {
+fn describe_stale_leader(run: &RecordedRun, stale: &LeaderWrite, newer: &LeaderWrite) -> Witness {
     let description = format!(
         "{} was acknowledged by {}, though {}, a later leader, had acknowledged {} before it was \
         invoked",
@@ -225,9 +221,9 @@ fn describe_stale_leader(
         describe_write(run, newer.operation)
     );
 
-    BrokenPromise {
+    Witness {
         events: vec![newer.operation.invoked, stale.operation.invoked],
-        ..BrokenPromise::new(ONE_LEADER, description)
+        ..Witness::new(ONE_LEADER, description)
     }
 }
 

@@ -10,7 +10,7 @@ use std::time::Instant;
 use crate::base::event::{EntryRange, Event, LostWrite};
 use crate::base::types::EntryId;
 use crate::check::history::Call;
-use crate::check::{History, Property, PropertyVerdict, check_property};
+use crate::check::{Contradiction, Decision, History, Property, check_property};
 use crate::model::plan::Micros;
 use crate::trials::chaos::final_log::{self, LoggedWrite};
 use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
@@ -21,31 +21,6 @@ pub(crate) struct Losses {
     pub lost: Vec<usize>,
     /// The lost writes that no node reported as lost.
     pub unreported: Vec<usize>,
-}
-
-impl Losses {
-    /// Returns the number of lost writes in words, or `None` if none is lost.
-    pub(crate) fn counted(&self) -> Option<String> {
-        match self.lost.len() {
-            0 => None,
-            1 => Some("1 acknowledged write is lost".to_owned()),
-            n => Some(format!("{n} acknowledged writes are lost")),
-        }
-    }
-
-    /// Returns the headline of a run that lost writes although it kept its promise, or `None` if no
-    /// write is lost. `promise` names what allows the losses, and `option` is the command-line
-    /// option that makes them a failure.
-    pub(crate) fn headline(&self, promise: &str, option: &str) -> Option<String> {
-        let (writes, them) = match self.lost.len() {
-            0 => return None,
-            1 => ("1 acknowledged write is LOST".to_owned(), "it"),
-            n => (format!("{n} acknowledged writes are LOST"), "them"),
-        };
-        Some(format!(
-            "{writes}, and {promise} never promised to keep {them}; to make that a failure: {option}"
-        ))
-    }
 }
 
 /// Finds the lost writes of the built-in store.
@@ -193,12 +168,12 @@ pub(super) fn final_history(run: &RecordedRun) -> History {
 pub(super) fn missing_in_final_reads(run: &RecordedRun) -> Vec<usize> {
     let history = final_history(run);
     // This property takes linear time, and has no use for a deadline.
-    let verdict = check_property(&history, Property::NoLostAcks, Instant::now());
-    let PropertyVerdict::Violated { operations, .. } = verdict else {
+    let decision = check_property(&history, Property::NoLostAcks, Instant::now());
+    let Decision::Violated(Contradiction { operations, .. }) = decision else {
         return Vec::new();
     };
 
-    // The verdict cites the lost writes and the reads that lack them. The history has other indexes than the run, but
+    // The contradiction cites the lost writes and the reads that lack them. The history has other indexes than the run, but
     // the same positions of invocations.
     let cited: BTreeSet<usize> = operations
         .iter()

@@ -38,6 +38,8 @@ pub(super) struct Period {
     pub(super) majority: Majority,
     /// The nodes of a healthy majority; otherwise empty.
     pub(super) healthy: Vec<NodeId>,
+    /// The nodes of a majority that may have been connected; otherwise empty.
+    pub(super) connected: Vec<NodeId>,
     /// There was a majority, and another member was dead, paused or cut off from it.
     pub(super) has_minority_away: bool,
 }
@@ -92,9 +94,11 @@ fn period(run: &RecordedRun, time: Range<Micros>) -> Period {
     let is_away = |node: &NodeId| {
         !reachable.contains(&node) && changes.iter().all(|change| !change.nodes.contains(node))
     };
+    let connected = reachable.iter().filter(|_| majority > Majority::Missing);
     Period {
         time,
         majority,
+        connected: connected.map(|node| (*node).clone()).collect(),
         healthy: healthy.into_iter().cloned().collect(),
         has_minority_away: majority > Majority::Missing && run.nodes.iter().any(is_away),
     }

@@ -47,6 +47,7 @@ pub(crate) mod node_states;
 pub(crate) mod openings;
 mod operations;
 pub(crate) mod own_copies;
+mod pass;
 pub(crate) mod plan_generator;
 mod premises;
 pub(crate) mod reach;

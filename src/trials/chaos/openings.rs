@@ -19,7 +19,7 @@ use crate::trials::chaos::reach::affects_links;
 use crate::trials::chaos::run_facts::has_crash;
 use crate::trials::chaos::verdict::Judge;
 use crate::trials::harness::recorded_run::RecordedRun;
-use crate::trials::record::{BrokenPromise, Claim, Record};
+use crate::trials::record::{Claim, Record, Witness};
 
 impl Judge<'_> {
     /// Whether connections of a user's nodes opened during a cut, and may explain a failure of `run`.
@@ -34,7 +34,7 @@ impl Judge<'_> {
         &self,
         run: &RecordedRun,
         record: &Record,
-    ) -> Option<(Claim, BrokenPromise)> {
+    ) -> Option<(Claim, Witness)> {
         let first = first_violation(record)?;
 
         // Other clients of a shared cluster write values of their own.
@@ -49,7 +49,7 @@ impl Judge<'_> {
     }
 }
 
-fn first_violation(record: &Record) -> Option<(Claim, BrokenPromise)> {
+fn first_violation(record: &Record) -> Option<(Claim, Witness)> {
     let entries = record.entries().iter();
     entries
         .filter(|entry| entry.claim.is_guarantee())

@@ -268,7 +268,7 @@ mod tests {
 
     fn inconclusive(run: &RecordedRun) -> Option<String> {
         match workload(Subject::BuiltIn, run, &measure(run)) {
-            Finding::NotShown { why, .. } => Some(why),
+            Finding::NotChecked { why, .. } => Some(why),
             Finding::Held(_) | Finding::Violated(_) => None,
         }
     }

@@ -5,10 +5,10 @@
 
 use std::time::Instant;
 
+use crate::check::evidence::{describe_lack, evidence, has_read_after_delete};
 use crate::check::history::Call;
-use crate::check::{Budget, History, Property};
-use crate::model::plan::history_check::{self, HistoryVerdict, Requirement};
-use crate::model::plan::tested_reads::{has_read_after_delete, tested_reads};
+use crate::check::{Budget, Decision, History, Property};
+use crate::model::plan::history_check;
 use crate::model::plan::{Expect, ReadConsistency};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::Promise;
@@ -19,10 +19,6 @@ use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
 use crate::trials::record::{Claim, Evidence, Finding, Record, Role};
 
 const ONLY_FINAL_READS: &str = "only the final reads followed a write";
-const NO_OWN_READ: &str = "read-your-writes needs a read of a written key: \
-    an acknowledged write, and then an answered read by the same client";
-const NO_SECOND_READ: &str =
-    "monotonic reads need a client that reads a value, and then reads that key again";
 const BLIND_SWAP: &str =
     "an unmet cas shows nothing, because the version of its value was not known";
 const READ_AFTER_DELETE: &str = "a read that found no key may precede the writes or follow \
@@ -33,27 +29,27 @@ const SIBLINGS: &str =
 impl Judge<'_> {
     /// Whether the operations of a run that may still go on violate the promise.
     pub(crate) fn has_violating_reads(&self, run: &RecordedRun) -> bool {
-        let requirement = self.requirement(&self.promise(run));
-        let finding = self.check_history(requirement, &self.with_single_values(run));
+        let property = self.property(&self.promise(run));
+        let finding = self.check_history(property, &self.with_single_values(run));
         finding.is_some_and(|finding| finding.is_violated())
     }
 
     pub(super) fn assess_reads(&self, promise: &Promise, run: &RecordedRun, record: &mut Record) {
-        let requirement = self.requirement(promise);
-        let claim = match requirement {
-            Requirement::Nothing => Claim::WrittenValues,
-            Requirement::Linearizable => Claim::LinearizableReads,
-            Requirement::Has(Property::Eventual) => Claim::FinalReads,
-            Requirement::Sequential | Requirement::Has(_) => Claim::OrderOfReads,
+        let property = self.property(promise);
+        let claim = match property {
+            None => Claim::WrittenValues,
+            Some(Property::Linearizable) => Claim::LinearizableReads,
+            Some(Property::Eventual) => Claim::FinalReads,
+            Some(_) => Claim::OrderOfReads,
         };
 
         let finding = self
-            .check_history(requirement, run)
-            .unwrap_or_else(|| self.weigh_reads(requirement, run));
-        if finding.is_held() && self.has_only_final_reads(requirement, run) {
+            .check_history(property, run)
+            .unwrap_or_else(|| self.weigh_reads(property, run));
+        if finding.is_held() && self.has_only_final_reads(property, run) {
             record.note_untested(Claim::ReadsDuringFaults, ONLY_FINAL_READS);
         }
-        if requirement != Requirement::Nothing {
+        if property.is_some() {
             return self.add_part(promise, claim, finding, record);
         }
 
@@ -66,18 +62,18 @@ impl Judge<'_> {
         }
     }
 
-    /// Returns what the history must satisfy. Even `Nothing` demands that each value that was read was written.
-    fn requirement(&self, promise: &Promise) -> Requirement {
+    /// Returns what the history must satisfy. Even `None` demands that each value that was read was written.
+    fn property(&self, promise: &Promise) -> Option<Property> {
         if promise.siblings {
-            return Requirement::Nothing;
+            return None;
         }
 
         // The nodes of an engine are compared while the cluster settles, not through the history.
         let expect = self.plan.expect;
         if expect == Expect::Eventual && !self.subject().shows_logs() {
-            return Requirement::Nothing;
+            return None;
         }
-        expect.requirement_under(promise)
+        expect.property(promise)
     }
 
     /// Whether the promise applies to an operation. The store's own promise covers only linearizable reads, and a named
@@ -96,68 +92,68 @@ impl Judge<'_> {
     }
 
     /// Returns `None` if the checker finds that the history meets the requirement.
-    fn check_history(&self, requirement: Requirement, run: &RecordedRun) -> Option<Finding> {
-        let covered = run.history_of(|operation| self.covers(operation));
+    fn check_history(&self, property: Option<Property>, run: &RecordedRun) -> Option<Finding> {
+        let is_ordered = property.is_some_and(Property::needs_order);
+        let history = run.history_of(|operation| !is_ordered || self.covers(operation));
         let whole = run.history_of(|_| true);
 
         let deadline = Instant::now() + JUDGING_TIMEOUT;
         let budget = Budget::from(deadline);
-        match history_check::check_history(requirement, &covered, &whole, budget, deadline) {
-            HistoryVerdict::Kept => None,
-            HistoryVerdict::Undecided(why) => {
-                let lacks_final_reads = requirement == Requirement::Has(Property::Eventual)
+        match history_check::check_history(property, &history, &whole, budget, deadline) {
+            Decision::Holds(_) => None,
+            Decision::Undecided { why, .. } => {
+                let lacks_final_reads = property == Some(Property::Eventual)
                     && run.operations.iter().all(|read| !read.is_final);
                 let why = if lacks_final_reads { UNSETTLED } else { &why };
                 Some(Finding::unobserved(why))
             }
-            HistoryVerdict::Broken(violation) => {
-                // The violation cites operations by their indexes in the history that its check has read.
-                let checked = match requirement {
-                    Requirement::Linearizable | Requirement::Sequential => &covered,
-                    Requirement::Nothing | Requirement::Has(_) => &whole,
-                };
-                let witness = explanation::explain_violation(checked, violation);
+            Decision::Violated(contradiction) => {
+                let witness = explanation::explain_violation(&history, contradiction, run);
                 Some(Finding::Violated(witness))
             }
         }
     }
 
     /// Returns the finding on a history that the checker has accepted.
-    fn weigh_reads(&self, requirement: Requirement, run: &RecordedRun) -> Finding {
-        let scheduled = || run.history_of(|operation| !operation.is_final);
+    fn weigh_reads(&self, property: Option<Property>, run: &RecordedRun) -> Finding {
+        match property {
+            Some(property) if property.needs_order() => self.weigh_ordered_reads(property, run),
+            Some(property @ (Property::ReadYourWrites | Property::MonotonicReads)) => {
+                let history = run.history_of(|operation| !operation.is_final);
+                let is_limited =
+                    property == Property::MonotonicReads && has_read_after_delete(&history);
 
-        match requirement {
-            Requirement::Linearizable | Requirement::Sequential => {
-                self.weigh_ordered_reads(requirement, run)
+                let limit = is_limited.then(|| READ_AFTER_DELETE.to_owned());
+                let evidence = count_reads(property, &history);
+                Finding::held_if(evidence, self.describe_lack(property)).leaving_out(limit)
             }
-            Requirement::Has(Property::ReadYourWrites) => {
-                Finding::held_if(count_reads(requirement, &scheduled()), NO_OWN_READ)
-            }
-            Requirement::Has(Property::MonotonicReads) => {
-                let history = scheduled();
-                let limit = has_read_after_delete(&history).then(|| READ_AFTER_DELETE.to_owned());
-
-                let evidence = count_reads(requirement, &history);
-                Finding::held_if(evidence, NO_SECOND_READ).leaving_out(limit)
-            }
-            Requirement::Has(_) | Requirement::Nothing => {
-                let final_reads = run.history_of(|operation| operation.is_final);
-                Finding::held_if(count_reads(requirement, &final_reads), NO_WRITE)
+            _ => {
+                let operations = run.operations.iter();
+                let final_reads = operations.filter(|read| read.is_final && read.is_answered());
+                Finding::held_if(Evidence::of(final_reads.count(), "read", "reads"), NO_WRITE)
             }
         }
     }
 
-    /// `requirement` is linearizability or sequential consistency.
-    fn weigh_ordered_reads(&self, requirement: Requirement, run: &RecordedRun) -> Finding {
+    fn describe_lack(&self, property: Property) -> String {
+        let advice = match (self.scenario, property) {
+            (None, _) => "give a longer --for",
+            (Some(_), Property::MonotonicReads) => "add a put, and two gets of the same client",
+            (Some(_), _) => "add a get after the put",
+        };
+        format!("{}; {advice}", describe_lack(property))
+    }
+
+    fn weigh_ordered_reads(&self, property: Property, run: &RecordedRun) -> Finding {
         let has_write = run.scheduled().any(RecordedOperation::is_acknowledged);
         let uncovered = self.describe_uncovered_reads(run);
 
         let covered = run.history_of(|operation| self.covers(operation));
-        let Some(evidence) = count_reads(requirement, &covered) else {
+        let Some(evidence) = count_reads(property, &covered) else {
             return match uncovered {
                 _ if !has_write => Finding::untested(NO_WRITE),
                 Some(why) => Finding::untested(why),
-                None => Finding::untested("no read that followed a write was answered"),
+                None => Finding::untested(self.describe_lack(property)),
             };
         };
 
@@ -172,17 +168,16 @@ impl Judge<'_> {
     }
 
     /// Returns `false` if the result already names reads that the promise does not cover.
-    fn has_only_final_reads(&self, requirement: Requirement, run: &RecordedRun) -> bool {
-        let uses_final_reads = matches!(
-            requirement,
-            Requirement::Linearizable | Requirement::Sequential
-        );
-        if !uses_final_reads || self.describe_uncovered_reads(run).is_some() {
+    fn has_only_final_reads(&self, property: Option<Property>, run: &RecordedRun) -> bool {
+        let Some(property) = property.filter(|property| property.needs_order()) else {
+            return false;
+        };
+        if self.describe_uncovered_reads(run).is_some() {
             return false;
         }
 
         let scheduled = run.history_of(|operation| !operation.is_final);
-        tested_reads(requirement, &scheduled).is_empty()
+        evidence(property, &scheduled).is_empty()
     }
 
     fn describe_uncovered_reads(&self, run: &RecordedRun) -> Option<String> {
@@ -211,6 +206,6 @@ pub(crate) fn orders_reads(expect: Expect) -> bool {
     )
 }
 
-fn count_reads(requirement: Requirement, history: &History) -> Option<Evidence> {
-    Evidence::of(tested_reads(requirement, history).len(), "read", "reads")
+fn count_reads(property: Property, history: &History) -> Option<Evidence> {
+    Evidence::of(evidence(property, history).len(), "read", "reads")
 }

@@ -6,7 +6,7 @@ use crate::model::plan::Micros;
 use crate::trials::harness::recorded_run::{
     RecordedFault, RecordedOperation, RecordedRun, TimedEvent,
 };
-use crate::trials::record::{BrokenPromise, Finding};
+use crate::trials::record::{Finding, Witness};
 
 /// The name under which the cluster lists the faults of a chaos run.
 pub(super) const ISSUER: &str = "chaos";
@@ -31,7 +31,7 @@ pub(super) fn has_crash(run: &RecordedRun) -> bool {
 
 /// Returns the finding for a violation that rests on the recorded faults. On a running cluster, another client may have
 /// injected further ones.
-pub(super) fn unless_disturbed_by_others(run: &RecordedRun, witness: BrokenPromise) -> Finding {
+pub(super) fn unless_disturbed_by_others(run: &RecordedRun, witness: Witness) -> Finding {
     let foreign = run
         .events
         .iter()
@@ -62,18 +62,12 @@ fn foreign_fault(run: &RecordedRun, timed: &TimedEvent) -> Option<String> {
     }
 }
 
-/// Describes a write, with its log entry if that is known.
 pub(super) fn describe_write(run: &RecordedRun, write: &RecordedOperation) -> String {
     let key = &run.keys[write.key];
-    let text = match &write.call {
-        Call::Write(value) | Call::Cas(_, value) => format!("{key}={value}"),
-        _ => format!("a delete of {key}"),
-    };
 
-    // An entry with the index 0 names only the node that answered.
-    match &write.entry {
-        Some(entry) if entry.index > 0 => format!("{text} ({entry:?})"),
-        _ => text,
+    match &write.call {
+        Call::Write(value) | Call::Cas(_, value) => format!("{key} = {value}"),
+        _ => format!("a delete of {key}"),
     }
 }
 

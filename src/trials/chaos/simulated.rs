@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::base::sync::Mutex;
+use crate::base::types::{EntryId, NodeId};
 use crate::check::History;
 use crate::check::history::{Call, Completion, JsonText};
 use crate::model::faults::fault_text;
@@ -17,7 +18,7 @@ use crate::trials::harness::recorded_run::{
     RecordedFault, RecordedOperation, RecordedRun, TimedEvent,
 };
 use crate::trials::harness::recorder::OperationRecorder;
-use crate::trials::record::{BrokenPromise, Evidence, Finding};
+use crate::trials::record::{Evidence, Finding};
 
 /// Plays `plan` in virtual time.
 pub(super) fn record(plan: &Arc<Plan>) -> (RecordedRun, RunResult) {
@@ -35,7 +36,7 @@ pub(super) fn invariants(outcome: &RunResult) -> Finding {
         invariant, what, ..
     }) = &outcome.violation
     {
-        return Finding::Violated(BrokenPromise::new(invariant, what.clone()));
+        return Finding::violated(invariant, what.clone());
     }
     if outcome.stats.undecided > 0 {
         return Finding::unobserved("not decided in time");
@@ -45,6 +46,16 @@ pub(super) fn invariants(outcome: &RunResult) -> Finding {
     let runs = 1;
     let exemptions = outcome.stats.exemptions.describe(runs);
     Finding::held_if(events, "nothing happened").leaving_out(exemptions)
+}
+
+/// A late reply to an operation that has ended says nothing about the node whose answer the client has taken.
+fn record_reply(operation: &mut RecordedOperation, node: NodeId, entry: Option<EntryId>) {
+    if operation.returned.is_none() {
+        operation.asked = Some(node);
+    }
+    if entry.is_some() && operation.call != Call::Read {
+        operation.entry = entry;
+    }
 }
 
 fn planned_fault(timed: &TimedStep) -> Option<(u32, String)> {
@@ -116,14 +127,10 @@ impl SimulatedRecorder {
                 run.skipped.push(at);
             }
             TraceEventKind::Replied {
-                operation,
-                entry: Some(entry),
-                ..
+                operation, entry, ..
             } => {
-                if let Some(recorded) = run.operations.get_mut(operation)
-                    && recorded.call != Call::Read
-                {
-                    recorded.entry = Some(entry);
+                if let Some(recorded) = run.operations.get_mut(operation) {
+                    record_reply(recorded, node_id(trace_event.node), entry);
                 }
             }
             TraceEventKind::Completed { operation, end, .. } => {
@@ -182,6 +189,7 @@ impl SimulatedRecorder {
         let key = self.key_index(key);
         let number = self.recorder.invoke(RecordedOperation {
             is_final: true,
+            asked: Some(node_id(node)),
             ..RecordedOperation::new(process, key, Call::Read, Some(reading), at)
         });
         self.recorder

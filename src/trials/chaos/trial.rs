@@ -5,7 +5,7 @@
 //!
 //! 1. [`Judge`] records what the run shows of the store's promise.
 //! 2. The exit status of the user's command, `--min-availability` and an interruption add their entries.
-//! 3. `doubt_openings` makes a broken run unknown if connections that opened during a cut may explain the failure.
+//! 3. `doubt_openings` makes a failed run unknown if connections that opened during a cut may explain the failure.
 //! 4. `doubt_duplicates` only adds a hint to the description of a violation.
 //!
 //! [`PlannedRun::simulate`] then adds the checks of the simulator.
@@ -38,7 +38,7 @@ use crate::trials::chaos::store_plan::LeftOut;
 use crate::trials::chaos::verdict::Judge;
 use crate::trials::harness::observer::describe_error;
 use crate::trials::harness::recorded_run::{RecordedAction, RecordedOperation, RecordedRun};
-use crate::trials::record::{BrokenPromise, Claim, Evidence, Finding, Record, Role};
+use crate::trials::record::{Claim, Evidence, Finding, Record, Role, Witness};
 
 pub(crate) struct PlannedRun {
     pub(crate) plan: Arc<Plan>,
@@ -47,7 +47,7 @@ pub(crate) struct PlannedRun {
     /// Whether chaos has clients of its own, whose history can carry a verdict.
     pub(crate) has_clients: bool,
     pub(crate) consistency: Option<Consistency>,
-    /// The run is broken if fewer than this percentage of its operations get an answer.
+    /// The run fails if fewer than this percentage of its operations get an answer.
     pub(crate) min_availability: Option<f64>,
     pub(crate) duplicates: Duplicates,
     /// The run can neither pass nor fail, and the user asked for no file, so chaos does not play it.
@@ -205,12 +205,11 @@ impl PlannedRun {
         let failure = result.record.failure();
         let is_explained = failure.is_some_and(|(_, witness)| witness.explanation.is_some());
 
-        let mut invariants = Record::default();
-        invariants.require(Claim::Invariants, simulated::invariants(&outcome));
+        let invariants = simulated::invariants(&outcome);
         if outcome.violation.is_some() && !is_explained {
-            result.record.prepend(invariants);
+            result.record.require_first(Claim::Invariants, invariants);
         } else {
-            result.record.append(invariants);
+            result.record.require(Claim::Invariants, invariants);
         }
         result
     }
@@ -236,7 +235,7 @@ impl PlannedRun {
         };
         record.append(gaps);
 
-        // A broken promise of the store comes first, because it may be why the command failed.
+        // A violated promise of the store comes first, because it may be why the command failed.
         if let Some(status) = command_status {
             self.assess_command(status, &run, &mut record);
         }
@@ -245,8 +244,7 @@ impl PlannedRun {
             record.require(Claim::MinAvailability, finding);
         }
         if run.final_state.is_interrupted {
-            let finding = Finding::unobserved("the run was interrupted");
-            record.require(Claim::Completion, finding);
+            record.interrupt("the run was interrupted");
         }
 
         let is_doubted = self.doubt_openings(&run, &mut record);
@@ -305,7 +303,7 @@ impl PlannedRun {
         }
     }
 
-    /// Apart from the cases below, a failed command breaks the run, even if the verdict on the store is unknown.
+    /// Apart from the cases below, a failed command fails the run, even if the verdict on the store is unknown.
     fn assess_command(&self, status: ExitStatus, run: &RecordedRun, record: &mut Record) {
         if status.success() {
             let evidence = Evidence::one("exit code");
@@ -323,7 +321,7 @@ impl PlannedRun {
                 first make it pass: cluster up … -- COMMAND";
             record.doubt(Claim::Command, why.to_owned());
         } else {
-            let witness = BrokenPromise::new("the command must succeed", what);
+            let witness = Witness::new("the command must succeed", what);
             record.require(Claim::Command, Finding::Violated(witness));
         }
     }
@@ -344,7 +342,10 @@ impl PlannedRun {
             return Finding::unobserved(why);
         }
 
-        let what = format!("{:.2} % were answered", measures.availability);
-        Finding::Violated(BrokenPromise::new("availability", what))
+        let what = format!(
+            "{:.2} % of the operations were answered; --min-availability requires {least} %",
+            measures.availability
+        );
+        Finding::violated("availability", what)
     }
 }

@@ -14,11 +14,9 @@
 //! converge, and keep a promise of one leader in each term, whatever the user names.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::base::event::event_text::{Lang, say};
-use crate::base::types::NodeId;
 use crate::check::history::Completion;
 use crate::model::plan::{Expect, Plan};
 use crate::model::wire::data::Consistency;
@@ -38,9 +36,6 @@ use crate::trials::harness::node_clock::NodeClock;
 use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::record::{Cause, Claim, Entry, Finding, Record, Role};
 
-pub(crate) use crate::trials::record::BrokenPromise;
-pub(crate) use crate::trials::record::Verdict;
-
 /// Time for the checker. Explaining a violation may take as long again.
 pub(crate) const JUDGING_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -52,16 +47,8 @@ pub(crate) struct Judge<'a> {
     pub(crate) store: &'a StoreUnderTest,
     /// The reads that the user chose. An expectation other than the promise covers them, however weak they are.
     pub(crate) consistency: Option<Consistency>,
-    /// `None` for `chaos`.
-    pub(crate) scenario: Option<ScenarioFacts<'a>>,
-}
-
-/// What the player of a scenario knows beyond the recorded run.
-#[derive(Clone, Copy)]
-pub(crate) struct ScenarioFacts<'a> {
-    /// The node that each operation went to, by the number of its invocation.
-    pub(crate) asked: &'a BTreeMap<usize, NodeId>,
-    pub(crate) clock: &'a NodeClock,
+    /// The clock of a scenario's nodes. `None` for `chaos`.
+    pub(crate) scenario: Option<&'a NodeClock>,
 }
 
 impl<'a> Judge<'a> {
@@ -171,7 +158,7 @@ impl<'a> Judge<'a> {
     /// Returns `run` in the time of its nodes, in which durations count.
     pub(super) fn in_node_time<'r>(&self, run: &'r RecordedRun) -> Cow<'r, RecordedRun> {
         match self.scenario {
-            Some(scenario) => scenario.clock.in_node_time(run),
+            Some(clock) => clock.in_node_time(run),
             None => Cow::Borrowed(run),
         }
     }
@@ -257,7 +244,8 @@ impl<'a> Judge<'a> {
     /// Returns why no run on this store can pass, if that is so.
     pub(crate) fn why_uncheckable(&self) -> Option<String> {
         let unsupported = self.unsupported_claims();
-        unsupported.entries().iter().find_map(Entry::why_unknown)
+        let why = unsupported.entries().iter().find_map(Entry::why_unknown);
+        why.map(str::to_owned)
     }
 
     /// Whether a run that cannot show all that is expected may still find a violation.
@@ -334,7 +322,7 @@ fn with_unknown_refusals(run: &RecordedRun) -> RecordedRun {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::base::types::{Election, Mode, RaftOptions, Replication};
+    use crate::base::types::{Election, Mode, NodeId, RaftOptions, Replication};
     use crate::check::history::{Call, Completion};
     use crate::trials::chaos::plan_generator::{self, ChaosOptions};
     use crate::trials::harness::recorded_run::RecordedOperation;
@@ -362,9 +350,8 @@ pub(super) mod tests {
         plan_generator::generate(&options, 1, Default::default())
     }
 
-    fn verdict(run: &RecordedRun) -> Verdict {
-        let record = Judge::new(&plan(), &StoreUnderTest::BuiltIn).assess(run, &find_losses(run));
-        record.verdict()
+    fn record(run: &RecordedRun) -> Record {
+        Judge::new(&plan(), &StoreUnderTest::BuiltIn).assess(run, &find_losses(run))
     }
 
     #[test]
@@ -382,16 +369,14 @@ pub(super) mod tests {
             ..RecordedRun::default()
         };
 
-        let Verdict::Unknown(why) = verdict(&run) else {
-            panic!("it is unknown");
-        };
+        let why = record(&run).why_unknown().unwrap();
         assert!(
             why.contains("chaos-1-k0") && why.contains("another client"),
             "{why}"
         );
         // No other client knows a cluster that belongs to the run.
         run.is_shared = false;
-        assert!(matches!(verdict(&run), Verdict::Broken(_)));
+        assert!(record(&run).failure().is_some());
     }
 
     #[test]
@@ -400,11 +385,11 @@ pub(super) mod tests {
             nodes: vec![NodeId::nth(1)],
             ..RecordedRun::default()
         };
-        assert!(matches!(verdict(&run), Verdict::Kept));
+        assert!(record(&run).has_passed());
         run.final_state.not_observed = Some("the control server does not answer".to_owned());
-        assert!(matches!(verdict(&run), Verdict::Unknown(_)));
+        assert!(record(&run).why_unknown().is_some());
         run.final_state = Default::default();
         run.final_state.not_converged = Some("no node answered a read of k0".to_owned());
-        assert!(matches!(verdict(&run), Verdict::Broken(_)));
+        assert!(record(&run).failure().is_some());
     }
 }

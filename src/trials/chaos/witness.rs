@@ -10,7 +10,7 @@
 //! It takes the lost write that the violation cites, or else the last of all such writes, which is usually the nearest to
 //! the fault that removed it. No verdict depends on this example.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::base::text::join;
 use crate::base::types::NodeId;
@@ -19,10 +19,11 @@ use crate::model::plan::Micros;
 use crate::model::wire::data::Consistency;
 use crate::trials::chaos::losses::Losses;
 use crate::trials::chaos::run_facts::{describe_write, effective_faults, seconds};
-use crate::trials::chaos::verdict::{Judge, Verdict};
+use crate::trials::chaos::verdict::Judge;
 use crate::trials::harness::final_reads::strongest_read;
 use crate::trials::harness::recorded_run::{RecordedFault, RecordedOperation, RecordedRun};
 use crate::trials::harness::settle::describe_value;
+use crate::trials::record::Witness;
 
 /// The key that the timeline is about.
 struct Example<'a> {
@@ -41,25 +42,23 @@ struct FinalRead<'a> {
 }
 
 impl Judge<'_> {
-    /// Returns no lines for our own nodes, which report the causes of their losses themselves. `asked` has the nodes
-    /// of a scenario's operations.
+    /// Returns no lines for our own nodes, which report the causes of their losses themselves.
     pub(crate) fn witness(
         &self,
         run: &RecordedRun,
         losses: &Losses,
-        verdict: &Verdict,
-        asked: &BTreeMap<usize, NodeId>,
+        violation: Option<&Witness>,
     ) -> Vec<String> {
         if self.subject().is_in_process() {
             return Vec::new();
         }
-        let Some(Example { key, write }) = choose_example(run, losses, verdict) else {
+        let Some(Example { key, write }) = choose_example(run, losses, violation) else {
             return Vec::new();
         };
 
         let mut lines = vec![format!("for example, key {}:", run.keys[key])];
         match write {
-            Some(write) => lines.extend(timeline(run, write, asked.get(&write.invoked))),
+            Some(write) => lines.extend(timeline(run, write)),
             None => lines.push(line("", "no write of it was acknowledged")),
         }
         lines.push(line("at the end", &self.final_values(run, key)));
@@ -89,12 +88,9 @@ impl Judge<'_> {
 fn choose_example<'a>(
     run: &'a RecordedRun,
     losses: &Losses,
-    verdict: &Verdict,
+    violation: Option<&Witness>,
 ) -> Option<Example<'a>> {
-    let cited = match verdict {
-        Verdict::Broken(broken) => broken.events.iter().copied().collect(),
-        Verdict::Kept | Verdict::Unknown(_) => BTreeSet::new(),
-    };
+    let cited = BTreeSet::from_iter(violation.iter().flat_map(|witness| &witness.events));
     let lost = losses.lost.iter().map(|index| &run.operations[*index]);
     let last_lost = lost.max_by_key(|write| (cited.contains(&write.invoked), write.returned));
 
@@ -141,14 +137,14 @@ fn holds(node: Option<&NodeId>, value: &str) -> String {
 }
 
 /// Lists the faults that were active during `write`, the write, and the next fault.
-fn timeline(run: &RecordedRun, write: &RecordedOperation, asked: Option<&NodeId>) -> Vec<String> {
+fn timeline(run: &RecordedRun, write: &RecordedOperation) -> Vec<String> {
     let overlaps_write = |fault: &&RecordedFault| {
         fault.from <= write.returned_at && fault.until.is_none_or(|end| end > write.invoked_at)
     };
     let active = Vec::from_iter(effective_faults(run).filter(overlaps_write));
     let next = effective_faults(run).find(|fault| fault.from > write.returned_at);
 
-    let node = node_name(asked.or(write.answered_by()));
+    let node = node_name(write.asked.as_ref());
     let mut acknowledgement = format!("{node} acknowledged {}", describe_write(run, write));
     // Without the start of the write, it would seem that a killed node has answered.
     if active.iter().any(|fault| fault.from >= write.invoked_at) {

@@ -174,8 +174,11 @@ impl<D: ClusterDriver> Reads<'_, D> {
             match result {
                 OperationResult::Value(_) => {
                     self.recorder.complete_with(number, &result, driver.now());
+
+                    let read = &mut self.recorder.run.operations[number];
+                    read.asked = Some(node.clone());
                     if !driver.subject().shows_logs() {
-                        self.recorder.run.operations[number].set_answered_by(node.clone());
+                        read.set_answered_by(node.clone());
                     }
                 }
                 _ => still_open.push((number, key)),

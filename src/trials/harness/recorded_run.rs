@@ -80,6 +80,8 @@ pub struct RecordedOperation {
     pub is_final: bool,
     /// The client sent the operation to one node only, and did not look for the leader.
     pub asked_one_node: bool,
+    /// The node that the client asked last.
+    pub asked: Option<NodeId>,
 }
 
 #[derive(Debug, Clone)]
@@ -139,6 +141,7 @@ impl RecordedOperation {
             entry: None,
             is_final: false,
             asked_one_node: false,
+            asked: None,
         }
     }
 
@@ -162,6 +165,8 @@ impl RecordedOperation {
 
     /// Records which node of an engine answered, if the outcome is known.
     pub(crate) fn set_answered_by(&mut self, node: NodeId) {
+        self.asked = Some(node.clone());
+
         // The leader of a site names its write in its answer.
         if self
             .entry
@@ -233,6 +238,13 @@ impl RecordedFault {
 }
 
 impl RecordedRun {
+    /// Returns the node that was asked last for an `operation` of this run's history.
+    pub(crate) fn node_of(&self, operation: &history::Operation) -> Option<&NodeId> {
+        let mut all = self.operations.iter();
+        let recorded = all.find(|recorded| recorded.invoked == operation.invoked)?;
+        recorded.asked.as_ref()
+    }
+
     /// Returns the history of the chosen operations, without the rejected ones.
     pub(crate) fn history_of(&self, is_chosen: impl Fn(&RecordedOperation) -> bool) -> History {
         let to_operation = |operation: &RecordedOperation| history::Operation {

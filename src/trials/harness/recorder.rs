@@ -1,10 +1,8 @@
 //! Records the operations and faults of a run, live or simulated.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard};
 
 use crate::base::sync::Mutex;
-use crate::base::types::NodeId;
 use crate::check::history::{Call, Completion};
 use crate::model::plan::Micros;
 use crate::trials::harness::cluster_driver::OperationResult;
@@ -16,8 +14,6 @@ pub(crate) struct OperationRecorder {
     pub(crate) run: RecordedRun,
     /// The number of invocations and completions so far.
     events: usize,
-    /// The node that an operation of a scenario went to, by the number of its invocation.
-    pub(crate) asked: BTreeMap<usize, NodeId>,
 }
 
 /// A recorder for clients and a nemesis that run at the same time.

@@ -224,7 +224,7 @@ impl Hunt<'_> {
         let mut outcome = judge.assess();
         let record = &mut outcome.record;
 
-        let is_broken = matches!(record.verdict(), Verdict::Broken(_));
+        let is_broken = record.violation().is_some();
         let is_kept = !is_broken && why_unobserved(record).is_none();
         if is_kept
             && let StoreUnderTest::Other(store) = &store
@@ -239,9 +239,7 @@ impl Hunt<'_> {
             judge.withdraw_failure(record);
         }
 
-        played.recording = cluster
-            .recording(matches!(record.verdict(), Verdict::Broken(_)))
-            .await;
+        played.recording = cluster.recording(record.violation().is_some()).await;
         Ok(Run {
             is_doubted,
             played,
@@ -253,7 +251,7 @@ impl Hunt<'_> {
 
 impl Run {
     fn is_broken(&self) -> bool {
-        matches!(self.outcome.record.verdict(), Verdict::Broken(_))
+        self.outcome.record.violation().is_some()
     }
 
     fn came_about(&self) -> bool {
@@ -268,9 +266,7 @@ impl Run {
             .find(|it| matches!(it.event, Event::Leader { .. }) && it.node != run.first_leader);
         change.is_some_and(|change| {
             run.scheduled().any(|it| {
-                it.is_acknowledged()
-                    && it.invoked_at > change.at
-                    && self.played.asked.get(&it.invoked) != run.first_leader.as_ref()
+                it.is_acknowledged() && it.invoked_at > change.at && it.asked != run.first_leader
             })
         })
     }
@@ -278,7 +274,7 @@ impl Run {
     fn crash(&self) -> Option<String> {
         let mut events = self.played.run.events.iter();
         events.find_map(|timed| match (&timed.node, &timed.event) {
-            (Some(node), Event::Crashed { why }) => Some(format!("{node} crashed: {why}")),
+            (Some(node), Event::Crashed { why, .. }) => Some(format!("{node} crashed: {why}")),
             _ => None,
         })
     }
@@ -293,15 +289,17 @@ impl Run {
     }
 
     fn summary(&self) -> String {
-        match self.why_unknown() {
-            Some(why) => format!("unknown: {why}"),
-            None if self.is_broken() => "BROKEN".to_owned(),
-            None if matches!(self.outcome.record.verdict(), Verdict::Unknown(_)) => {
-                "no violation, but the promise was not tested".to_owned()
-            }
-            None if self.came_about() => "kept".to_owned(),
-            None => "kept, but the schedule did not happen".to_owned(),
+        if let Some(why) = self.why_unknown() {
+            return format!("not checked: {why}");
         }
+
+        let summary = match self.outcome.record.conclusion_of_promise().verdict() {
+            Verdict::Failed => "violated",
+            Verdict::Unknown => "not checked: nothing tested the promise",
+            Verdict::Passed if self.came_about() => "no violation",
+            Verdict::Passed => "no violation, but the schedule did not happen",
+        };
+        summary.to_owned()
     }
 }
 
@@ -312,6 +310,7 @@ fn why_unobserved(record: &Record) -> Option<String> {
         .filter(|entry| !entry.claim.is_expectation())
         .filter(|entry| entry.finding.cause() != Some(Cause::Untested))
         .find_map(Entry::why_unknown)
+        .map(str::to_owned)
 }
 
 impl Tally {

@@ -50,8 +50,14 @@ pub(crate) enum Claim {
     Step(usize),
     /// The schedule that begins in this line happens.
     Schedule(usize),
-    /// The promise breaks, or writes are lost, as the file says.
+    /// The promise is violated, or writes are lost, as the file says.
     ExpectedVerdict,
+    /// A point of a sweep or a crash test, a check of a grading, or one of several input files.
+    Part,
+    /// The points or checks that a pass needs were tried.
+    Coverage,
+    /// The checker could do its work, and write its files.
+    Execution,
     /// The run was not interrupted. Only an interrupted run has this entry.
     Completion,
 }
@@ -87,6 +93,9 @@ impl Claim {
             Claim::Step(_) => "step",
             Claim::Schedule(_) => "schedule",
             Claim::ExpectedVerdict => "expected verdict",
+            Claim::Part => "part",
+            Claim::Coverage => "coverage",
+            Claim::Execution => "execution",
             Claim::Completion => "completion",
         }
     }
@@ -121,24 +130,6 @@ impl Claim {
         matches!(
             self,
             Claim::Step(_) | Claim::Schedule(_) | Claim::ExpectedVerdict | Claim::Completion
-        )
-    }
-
-    /// Whether `notChecked` in the JSON lists it. That field is about the promise, and `checks` has all claims.
-    pub(super) fn is_in_not_checked(self) -> bool {
-        matches!(
-            self,
-            Claim::LinearizableReads
-                | Claim::LostWrites
-                | Claim::OverwrittenWrites
-                | Claim::OrderOfReads
-                | Claim::OneLeader
-                | Claim::Convergence
-                | Claim::Availability
-                | Claim::Faults
-                | Claim::Failover
-                | Claim::CommandRequests
-                | Claim::Connecting
         )
     }
 }

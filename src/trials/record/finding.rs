@@ -1,21 +1,23 @@
-//! The three results of a check: held with its evidence, violated with its witness, or not shown with its cause.
+//! The three results of a check: held with its evidence, violated with its witness, or not checked with its cause.
 
 use std::fmt;
 use std::num::NonZeroU64;
 
 use crate::base::text::format_count;
-use crate::check::Explanation;
+use crate::check::{Explanation, Property};
+use crate::trials::record::Verdict;
 
-pub(crate) const NO_LOSS: &str = "no acknowledged write may be lost";
+pub(crate) const NO_LOSS: &str = Property::NoLostAcks.invariant();
 
+/// A check of `grade` has a richer witness than `Witness`.
 #[derive(Debug, Clone)]
-pub(crate) enum Finding {
+pub(crate) enum Finding<W = Witness> {
     Held(Evidence),
-    Violated(BrokenPromise),
-    NotShown { cause: Cause, why: String },
+    Violated(W),
+    NotChecked { cause: Cause, why: String },
 }
 
-/// Why a claim is not shown.
+/// Why a claim is not checked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Cause {
     /// Nothing in this run could have violated it.
@@ -36,8 +38,9 @@ pub(crate) struct Evidence {
     left_out: Vec<String>,
 }
 
+/// What shows a violation.
 #[derive(Debug, Clone)]
-pub(crate) struct BrokenPromise {
+pub(crate) struct Witness {
     pub invariant: String,
     pub description: String,
     /// The operations that show the violation, by the number of their invocation in the history.
@@ -46,9 +49,9 @@ pub(crate) struct BrokenPromise {
     pub explanation: Option<Explanation>,
 }
 
-impl BrokenPromise {
-    pub(crate) fn new(invariant: &str, description: String) -> BrokenPromise {
-        BrokenPromise {
+impl Witness {
+    pub(crate) fn new(invariant: &str, description: String) -> Witness {
+        Witness {
             invariant: invariant.to_owned(),
             description,
             events: Vec::new(),
@@ -102,33 +105,48 @@ impl fmt::Display for Evidence {
 }
 
 impl Finding {
+    pub(crate) fn violated(invariant: &str, description: String) -> Finding {
+        Finding::Violated(Witness::new(invariant, description))
+    }
+
+    /// Returns the finding on a part that has its own verdict, for the reason in `why`.
+    pub(crate) fn of_part(verdict: Verdict, why: String) -> Finding {
+        match verdict {
+            Verdict::Passed => Finding::Held(Evidence::one("pass")),
+            Verdict::Failed => Finding::violated("each part passes", why),
+            Verdict::Unknown => Finding::unobserved(why),
+        }
+    }
+}
+
+impl<W: Clone> Finding<W> {
     /// Returns the finding of a check without a violation. `why_untested` is the cause if it has no evidence.
-    pub(crate) fn held_if(evidence: Option<Evidence>, why_untested: impl Into<String>) -> Finding {
+    pub(crate) fn held_if(evidence: Option<Evidence>, why_untested: impl Into<String>) -> Self {
         match evidence {
             Some(evidence) => Finding::Held(evidence),
             None => Finding::untested(why_untested),
         }
     }
 
-    pub(crate) fn untested(why: impl Into<String>) -> Finding {
-        Finding::not_shown(Cause::Untested, why)
+    pub(crate) fn untested(why: impl Into<String>) -> Self {
+        Finding::not_checked(Cause::Untested, why)
     }
 
-    pub(crate) fn unobserved(why: impl Into<String>) -> Finding {
-        Finding::not_shown(Cause::Unobserved, why)
+    pub(crate) fn unobserved(why: impl Into<String>) -> Self {
+        Finding::not_checked(Cause::Unobserved, why)
     }
 
-    pub(crate) fn unsupported(why: impl Into<String>) -> Finding {
-        Finding::not_shown(Cause::Unsupported, why)
+    pub(crate) fn unsupported(why: impl Into<String>) -> Self {
+        Finding::not_checked(Cause::Unsupported, why)
     }
 
-    fn not_shown(cause: Cause, why: impl Into<String>) -> Finding {
+    fn not_checked(cause: Cause, why: impl Into<String>) -> Self {
         let why = why.into();
-        Finding::NotShown { cause, why }
+        Finding::NotChecked { cause, why }
     }
 
     /// Adds limits to the evidence. Any other finding stays as it is.
-    pub(crate) fn leaving_out(mut self, limits: impl IntoIterator<Item = String>) -> Finding {
+    pub(crate) fn leaving_out(mut self, limits: impl IntoIterator<Item = String>) -> Self {
         if let Finding::Held(evidence) = &mut self {
             evidence.left_out.extend(limits);
         }
@@ -142,13 +160,13 @@ impl Finding {
     }
 
     /// Adds the evidence of another run. A limit remains if both runs have it.
-    pub(super) fn merge(&mut self, other: &Finding) {
+    pub(super) fn merge(&mut self, other: &Self) {
         match (&mut *self, other) {
             (Finding::Held(own), Finding::Held(more)) => {
                 own.count = own.count.saturating_add(more.count());
                 own.left_out.retain(|limit| more.left_out.contains(limit));
             }
-            (Finding::NotShown { .. }, Finding::Held(_)) => *self = other.clone(),
+            (Finding::NotChecked { .. }, Finding::Held(_)) => *self = other.clone(),
             _ => {}
         }
     }
@@ -161,17 +179,17 @@ impl Finding {
         self.witness().is_some()
     }
 
-    pub(crate) fn witness(&self) -> Option<&BrokenPromise> {
+    pub(crate) fn witness(&self) -> Option<&W> {
         match self {
             Finding::Violated(witness) => Some(witness),
-            Finding::Held(_) | Finding::NotShown { .. } => None,
+            Finding::Held(_) | Finding::NotChecked { .. } => None,
         }
     }
 
-    /// Returns `None` unless the claim is not shown.
+    /// Returns `None` unless the claim is not checked.
     pub(crate) fn cause(&self) -> Option<Cause> {
         match self {
-            Finding::NotShown { cause, .. } => Some(*cause),
+            Finding::NotChecked { cause, .. } => Some(*cause),
             Finding::Held(_) | Finding::Violated(_) => None,
         }
     }

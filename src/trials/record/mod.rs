@@ -1,34 +1,36 @@
-//! The record of a run: one [`Finding`] for each promise and each expectation.
+//! The record of a run, which all checkers fill: one [`Finding`] for each promise, expectation, point or check.
 //!
 //! | claim | finding | |
 //! |---|---|---|
 //! | lost writes | held | 2 acknowledged writes |
-//! | linearizable reads | violated | no order explains what clients saw of k |
-//! | the step in line 9 | not shown | the run ended earlier |
+//! | linearizable reads | violated | node-3 returned x = 1 after x = 2 was acknowledged |
+//! | the step in line 9 | not checked | the run ended earlier |
 //!
 //! A claim is held only with [`Evidence`], which cannot count zero things. So a check that saw nothing has to say that
-//! its claim is not shown.
+//! its claim is not checked.
 //!
 //! [`Record::conclusion`] is the only place where findings become a result:
 //!
 //! 1. The first violation fails the run.
-//! 2. Otherwise, the first required claim that is not shown makes the result unknown. So does a record in which no
+//! 2. Otherwise, the first required claim that is not checked makes the result unknown. So does a record in which no
 //!    claim is held.
-//! 3. Otherwise the run passes. Its report names the other claims that are not shown, and what the evidence left out.
+//! 3. Otherwise the run passes. Its report names the other claims that are not checked, and what the evidence left out.
 //!
-//! `views` has the other forms of a record: the [`Verdict`], the lines of a report, and the JSON.
+//! `verdict` has the last line of a report, and `views` its other lines and the JSON.
 
 mod claim;
 mod finding;
+mod verdict;
 mod views;
+
+use std::time::Duration;
 
 use crate::base::rules::MissingRules;
 
 pub(crate) use claim::Claim;
-pub(crate) use finding::BrokenPromise;
-pub(crate) use finding::{Cause, Evidence, Finding, NO_LOSS};
-pub(crate) use views::Gap;
-pub(crate) use views::Verdict;
+pub(crate) use finding::{Cause, Evidence, Finding, NO_LOSS, Witness};
+pub use verdict::Verdict;
+pub(crate) use verdict::describe_violation;
 
 const NOTHING_CHECKED: &str = "the run has checked nothing";
 const IN_DOUBT: &str = "the violation that was seen is in doubt";
@@ -37,6 +39,8 @@ const IN_DOUBT: &str = "the violation that was seen is in doubt";
 pub(crate) struct Record {
     /// In the order of precedence.
     entries: Vec<Entry>,
+    /// The checker's own words for some results.
+    reasons: Vec<(Verdict, String)>,
 }
 
 #[derive(Debug, Clone)]
@@ -44,8 +48,17 @@ pub(crate) struct Entry {
     pub(crate) claim: Claim,
     pub(crate) role: Role,
     pub(crate) finding: Finding,
-    /// The file expects the promise to break, so this entry does not decide the result.
+    /// The file expects a violation, so this entry does not decide the result.
     is_waived: bool,
+    pub(crate) case: Option<Case>,
+}
+
+/// A point or a check, which is a test case of its own in JUnit.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Case {
+    pub(crate) name: String,
+    pub(crate) took: Duration,
+    pub(crate) details: String,
 }
 
 /// What a pass needs of a claim. A violation fails the run in each role.
@@ -53,7 +66,7 @@ pub(crate) struct Entry {
 pub(crate) enum Role {
     /// The claim must be held.
     Required,
-    /// A run can pass although the claim is not shown.
+    /// A run can pass although the claim is not checked.
     Optional,
     /// Like `Optional`, for what the built-in store must do whichever promise the user names.
     Invariant,
@@ -62,9 +75,9 @@ pub(crate) enum Role {
 #[derive(Debug)]
 pub(crate) enum Conclusion<'a> {
     Passed,
-    Failed(&'a Entry, &'a BrokenPromise),
+    Failed(&'a Entry, &'a Witness),
     /// The text says why.
-    Unknown(String),
+    Unknown(&'a str),
 }
 
 impl Record {
@@ -74,7 +87,29 @@ impl Record {
             role,
             finding,
             is_waived: false,
+            case: None,
         });
+    }
+
+    pub(crate) fn add_case(&mut self, case: Case, role: Role, finding: Finding) {
+        self.entries.push(Entry {
+            claim: Claim::Part,
+            role,
+            finding,
+            is_waived: false,
+            case: Some(case),
+        });
+    }
+
+    /// Keeps the run from passing. The interruption is then the reason for an unknown result.
+    pub(crate) fn interrupt(&mut self, why: impl Into<String>) {
+        self.require_first(Claim::Completion, Finding::unobserved(why));
+    }
+
+    /// Adds an entry with the highest precedence.
+    pub(crate) fn require_first(&mut self, claim: Claim, finding: Finding) {
+        self.require(claim, finding);
+        self.entries.rotate_right(1);
     }
 
     pub(crate) fn require(&mut self, claim: Claim, finding: Finding) {
@@ -86,17 +121,28 @@ impl Record {
         self.add(claim, Role::Optional, Finding::untested(why));
     }
 
-    /// Says that a kept promise does not make a cluster safe that lacks rules of Raft.
-    pub(crate) fn note_missing_rules(&mut self, missing: MissingRules) {
-        if missing.is_empty() || !matches!(self.verdict(), Verdict::Kept) {
+    /// Raft is known to be unsafe without any of its rules. So its promise is violated or not checked, and never held.
+    pub(crate) fn doubt_without(&mut self, missing: MissingRules) {
+        if missing.is_empty() {
             return;
         }
 
         let why = format!(
-            "Raft is unsafe without {missing}, although no harm showed here; \
+            "Raft is unsafe without {missing}, but this run did not show the harm; \
             for a run that shows it: cluster manual rules"
         );
-        self.note_untested(Claim::MissingRules, why);
+        let is_violated = self.violation().is_some();
+        let unsafe_raft = format!("Raft is unsafe without {missing}");
+
+        for entry in &mut self.entries {
+            if entry.claim.is_guarantee() && entry.finding.is_held() {
+                entry.role = Role::Optional;
+                entry.finding = Finding::untested(&unsafe_raft);
+            }
+        }
+        if !is_violated {
+            self.require(Claim::MissingRules, Finding::untested(why));
+        }
     }
 
     /// Says that this run has replaced one whose failure was in doubt.
@@ -109,11 +155,6 @@ impl Record {
     /// Adds the entries of `later`, with a lower precedence.
     pub(crate) fn append(&mut self, later: Record) {
         self.entries.extend(later.entries);
-    }
-
-    /// Adds the entries of `earlier`, with a higher precedence.
-    pub(crate) fn prepend(&mut self, earlier: Record) {
-        self.entries.splice(..0, earlier.entries);
     }
 
     /// Returns the record without the entries on the course of the run.
@@ -156,8 +197,21 @@ impl Record {
         self.conclude(|entry| !entry.is_waived)
     }
 
+    /// Decides the result for the promise alone, in the part of the run that was played.
+    pub(crate) fn conclusion_of_promise(&self) -> Conclusion<'_> {
+        self.conclude(|entry| !entry.claim.is_expectation())
+    }
+
+    /// Returns the violation of the promise, also if a file expects it.
+    pub(crate) fn violation(&self) -> Option<&Witness> {
+        match self.conclusion_of_promise() {
+            Conclusion::Failed(_, witness) => Some(witness),
+            Conclusion::Passed | Conclusion::Unknown(_) => None,
+        }
+    }
+
     /// Returns the violation that fails the run.
-    pub(crate) fn failure(&self) -> Option<(&Entry, &BrokenPromise)> {
+    pub(crate) fn failure(&self) -> Option<(&Entry, &Witness)> {
         match self.conclusion() {
             Conclusion::Failed(entry, witness) => Some((entry, witness)),
             Conclusion::Passed | Conclusion::Unknown(_) => None,
@@ -167,9 +221,17 @@ impl Record {
     /// Returns why the result is unknown, if it is.
     pub(crate) fn why_unknown(&self) -> Option<String> {
         match self.conclusion() {
-            Conclusion::Unknown(why) => Some(why),
+            Conclusion::Unknown(why) => Some(why.to_owned()),
             Conclusion::Passed | Conclusion::Failed(..) => None,
         }
+    }
+
+    /// Whether the result is unknown for a cause that a busy machine can have.
+    pub(crate) fn may_lack_time(&self) -> bool {
+        let mut deciding = self.entries.iter().filter(|entry| !entry.is_waived);
+        let cause = deciding.find(|entry| entry.why_unknown().is_some());
+
+        self.failure().is_none() && cause.is_some_and(Entry::depends_on_timing)
     }
 
     pub(crate) fn has_passed(&self) -> bool {
@@ -193,7 +255,7 @@ impl Record {
             return Conclusion::Unknown(why);
         }
         if !entries().any(|entry| entry.finding.is_held()) {
-            return Conclusion::Unknown(NOTHING_CHECKED.to_owned());
+            return Conclusion::Unknown(NOTHING_CHECKED);
         }
         Conclusion::Passed
     }
@@ -211,14 +273,11 @@ impl Record {
         self.withdraw_violations(|_| true);
         self.entries
             .retain(|entry| entry.claim != claim || entry.role != Role::Required);
-
-        let mut doubt = Record::default();
-        doubt.require(claim, Finding::unobserved(why));
-        self.prepend(doubt);
+        self.require_first(claim, Finding::unobserved(why));
     }
 
     /// Makes `witness` the only violation of the promise.
-    pub(crate) fn uphold(&mut self, claim: Claim, witness: BrokenPromise) {
+    pub(crate) fn uphold(&mut self, claim: Claim, witness: Witness) {
         self.withdraw_violations(|entry| !entry.claim.is_expectation());
 
         if let Some(entry) = self.entries.iter_mut().find(|entry| entry.claim == claim) {
@@ -247,22 +306,21 @@ impl Record {
 
 impl Entry {
     /// Returns why this entry keeps a run from a pass, unless it is held, violated or not required.
-    pub(crate) fn why_unknown(&self) -> Option<String> {
-        let Finding::NotShown { why, .. } = &self.finding else {
-            return None;
-        };
-        if self.role != Role::Required {
-            return None;
+    pub(crate) fn why_unknown(&self) -> Option<&str> {
+        match &self.finding {
+            Finding::NotChecked { why, .. } if self.role == Role::Required => Some(why),
+            _ => None,
         }
+    }
 
-        if self.claim.is_guarantee() {
-            let gap = Gap {
-                claim: self.claim,
-                why: why.clone(),
-            };
-            return Some(gap.to_string());
+    /// Whether more time on the processor might have let the run check this claim.
+    fn depends_on_timing(&self) -> bool {
+        match (self.claim, self.finding.cause()) {
+            (Claim::Completion | Claim::Execution | Claim::MissingRules | Claim::Reach, _) => false,
+            (_, None | Some(Cause::Unsupported)) => false,
+            (_, Some(Cause::Unobserved)) => true,
+            (claim, Some(Cause::Untested)) => !claim.is_guarantee(),
         }
-        Some(why.clone())
     }
 }
 
@@ -276,7 +334,7 @@ mod tests {
     }
 
     fn violated() -> Finding {
-        Finding::Violated(BrokenPromise::new("a rule", "a witness".to_owned()))
+        Finding::Violated(Witness::new("a rule", "a witness".to_owned()))
     }
 
     fn record(entries: Vec<(Role, Finding)>) -> Record {
@@ -325,17 +383,17 @@ mod tests {
         record.note_first_run();
 
         assert_eq!(result(&record), "passed");
-        assert!(record.gaps()[0].to_string().contains("a second run"));
+        assert!(record.gaps()[0].why.contains("a second run"));
     }
 
     #[test]
-    fn waived_violation_breaks_the_promise_but_not_the_run() {
+    fn waived_violation_does_not_fail_the_run() {
         let mut record = record(vec![(Required, violated())]);
         record.waive(|_| true);
         record.require(Claim::ExpectedVerdict, held());
 
         assert_eq!(result(&record), "passed");
-        assert!(matches!(record.verdict(), Verdict::Broken(_)));
+        assert!(record.violation().is_some());
     }
 
     #[test]

@@ -5,23 +5,13 @@
 //! not checked: lines 12 and 15: skipped by only-in, because the mode is raft + quorum
 //! ```
 
-use std::fmt;
-
 use serde_json::{Value as Json, json};
 
 use crate::base::text::{format_count, join_names};
-use crate::trials::record::{BrokenPromise, Claim, Conclusion, Entry, Finding, Record, Role};
+use crate::trials::record::{Claim, Entry, Finding, Record, Role};
 
 /// A report lists at most so many lines of a file.
 const MAX_LISTED_LINES: usize = 5;
-
-#[derive(Debug, Clone)]
-pub(crate) enum Verdict {
-    Kept,
-    Broken(BrokenPromise),
-    /// The run does not show whether the promise was kept. The text says why.
-    Unknown(String),
-}
 
 /// Something that a run has not checked.
 #[derive(Debug, Clone, PartialEq)]
@@ -30,36 +20,14 @@ pub(crate) struct Gap {
     pub(crate) why: String,
 }
 
-impl Gap {
-    /// Whether the JSON has it in `notChecked`, and not only in `checks`.
-    pub(crate) fn is_in_not_checked(&self) -> bool {
-        self.claim.is_in_not_checked()
-    }
-}
-
-impl fmt::Display for Gap {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&describe_gap(&[self.claim], &self.why))
-    }
-}
-
 impl Record {
-    /// Returns the verdict on the promise, for the part of the run that was played.
-    pub(crate) fn verdict(&self) -> Verdict {
-        match self.conclude(|entry| !entry.claim.is_expectation()) {
-            Conclusion::Passed => Verdict::Kept,
-            Conclusion::Failed(_, witness) => Verdict::Broken(witness.clone()),
-            Conclusion::Unknown(why) => Verdict::Unknown(why),
-        }
-    }
-
-    /// Returns what is not shown, and what the evidence has left out.
+    /// Returns what is not checked, and what the evidence has left out.
     pub(crate) fn gaps(&self) -> Vec<Gap> {
         self.entries.iter().flat_map(Entry::gaps).collect()
     }
 
     /// Returns the line that lists the evidence for the promise, the schedules and the steps.
-    fn describe_evidence(&self) -> Option<String> {
+    pub(super) fn describe_evidence(&self) -> Option<String> {
         let mut parts = Vec::new();
         let mut schedules = 0;
         let mut steps = 0;
@@ -84,26 +52,21 @@ impl Record {
         (!parts.is_empty()).then(|| format!("checked: {}", parts.join(", ")))
     }
 
-    /// Returns the lines of a report on what was checked: the evidence of a pass, and the gaps of any run. A gap that
-    /// is the reason for an unknown result is left out, because the report has stated it.
+    /// Returns the lines of a report on what was checked: the evidence of a pass, and the gaps of any run.
     pub(crate) fn describe_checks(&self) -> Vec<String> {
-        let mut gaps = self.gaps();
-        let mut lines = Vec::new();
-
-        match self.conclusion() {
-            Conclusion::Passed => lines.extend(self.describe_evidence()),
-            Conclusion::Unknown(why) => gaps.retain(|gap| gap.to_string() != why),
-            Conclusion::Failed(..) => {}
-        }
-        lines.extend(describe_gaps(&gaps));
+        let mut lines = Vec::from_iter(self.describe_evidence().filter(|_| self.has_passed()));
+        lines.extend(self.describe_gaps());
         lines
+    }
+
+    pub(crate) fn describe_gaps(&self) -> Vec<String> {
+        describe_gaps(&self.gaps())
     }
 
     /// Returns the field `notChecked` of the JSON.
     pub(crate) fn not_checked(&self) -> Json {
-        let listed = self.gaps().into_iter().filter(Gap::is_in_not_checked);
-        listed
-            .map(|gap| json!({"what": gap.claim.name(), "why": gap.why}))
+        let gaps = self.gaps().into_iter();
+        gaps.map(|gap| json!({"what": gap.claim.name(), "why": gap.why}))
             .collect()
     }
 
@@ -124,8 +87,8 @@ impl Entry {
         let is_listed = self.claim.is_guarantee() || self.role != Role::Required;
         match &self.finding {
             Finding::Held(evidence) => evidence.left_out().iter().map(gap).collect(),
-            Finding::NotShown { why, .. } if is_listed => vec![gap(why)],
-            Finding::NotShown { .. } | Finding::Violated(_) => Vec::new(),
+            Finding::NotChecked { why, .. } if is_listed => vec![gap(why)],
+            Finding::NotChecked { .. } | Finding::Violated(_) => Vec::new(),
         }
     }
 
@@ -141,13 +104,16 @@ impl Entry {
                 "result": "violated",
                 "witness": witness.description,
             }),
-            Finding::NotShown { why, .. } => json!({"result": "not-shown", "cause": why}),
+            Finding::NotChecked { why, .. } => json!({"result": "not-shown", "cause": why}),
         };
 
         object["what"] = json!(self.claim.name());
         object["required"] = json!(self.role == Role::Required && !self.is_waived);
         if let Some(line) = self.claim.line() {
             object["line"] = json!(line);
+        }
+        if let Some(case) = &self.case {
+            object["name"] = json!(case.name);
         }
         object
     }

@@ -355,14 +355,11 @@ pub(super) fn record_invocation(
 
     let mut recorder = recorder.lock();
     let key = recorder.key_index(key.as_str());
-    let number = recorder.invoke(RecordedOperation {
+    recorder.invoke(RecordedOperation {
         asked_one_node: true,
+        asked: Some(node.clone()),
         ..RecordedOperation::new(process, key, call, reading, now)
-    });
-
-    let invoked = recorder.run.operations[number].invoked;
-    recorder.asked.insert(invoked, node.clone());
-    number
+    })
 }
 
 fn reading_at(node: &NodeId, call: &Call) -> Option<ReadConsistency> {

@@ -1,7 +1,7 @@
 //! Records what has become of the expectations of a scenario: its steps, its schedules, and its `verdict`.
 //!
 //! A step is held if it was played and went as written. A step that was left out, or that the run did not reach, is not
-//! shown, and a pass names it.
+//! checked, and a pass names it.
 
 use std::ops::Range;
 
@@ -10,9 +10,7 @@ use crate::base::text::format_count;
 use crate::model::plan::Expect;
 use crate::trials::chaos::losses::Losses;
 use crate::trials::chaos::reads::orders_reads;
-use crate::trials::record::{
-    BrokenPromise, Claim, Entry, Evidence, Finding, Record, Role, Verdict,
-};
+use crate::trials::record::{Claim, Conclusion, Entry, Evidence, Finding, Record, Role};
 use crate::trials::scenario::played::{Attempts, ScheduleOutcome, describe_missed};
 use crate::trials::scenario::state_conditions::ONLY_SOME_LOSSES;
 use crate::trials::scenario::verdict::ScenarioJudge;
@@ -32,8 +30,7 @@ impl ScenarioJudge<'_> {
     pub(super) fn assess_course(&self, promise: &Record) -> Record {
         let mut record = Record::default();
         if self.played.run.final_state.is_interrupted {
-            let finding = Finding::unobserved("it was ended before its time");
-            record.require(Claim::Completion, finding);
+            record.interrupt("the scenario was interrupted");
         }
         if let Some(failed) = &self.played.failed() {
             record.require(Claim::Step(failed.line), self.failed_step(failed));
@@ -59,7 +56,7 @@ impl ScenarioJudge<'_> {
         if failure.is_some_and(|failure| failure.mismatch.is_unobserved) {
             Finding::unobserved(format!("line {line}: {what}"))
         } else {
-            Finding::Violated(BrokenPromise::new("a step goes as written", what.clone()))
+            Finding::violated("a step goes as written", what.clone())
         }
     }
 
@@ -214,14 +211,14 @@ impl ScenarioJudge<'_> {
             return Finding::Held(evidence);
         }
 
-        match promise.verdict() {
-            Verdict::Unknown(why) => Finding::unobserved(why),
-            Verdict::Broken(_) => Finding::untested("the cluster has violated an invariant"),
-            Verdict::Kept if self.scenario.promise == Expect::NoLostAcks => self.without_losses(
-                promise,
-                "expected the promise to be broken, but it was kept",
-            ),
-            Verdict::Kept => unmet_verdict("expected the promise to be broken, but it was kept"),
+        let what = "the file expects a violation of the promise, but the run had none";
+        match promise.conclusion_of_promise() {
+            Conclusion::Unknown(why) => Finding::unobserved(why),
+            Conclusion::Failed(..) => Finding::untested("the cluster has violated an invariant"),
+            Conclusion::Passed if self.scenario.promise == Expect::NoLostAcks => {
+                self.without_losses(promise, what)
+            }
+            Conclusion::Passed => unmet_verdict(what),
         }
     }
 
@@ -278,7 +275,7 @@ impl ScenarioJudge<'_> {
 
 fn unmet_verdict(what: &str) -> Finding {
     let invariant = "the verdict is the one that the file expects";
-    Finding::Violated(BrokenPromise::new(invariant, what.to_owned()))
+    Finding::violated(invariant, what.to_owned())
 }
 
 fn completed_rounds(attempts: &Attempts) -> Finding {

@@ -25,8 +25,6 @@ pub struct PlayedScenario {
     /// One for each schedule that was played, together with those that stand in for it.
     pub(crate) schedules: Vec<PlayedSchedule>,
     pub(super) sections: Vec<SectionStart>,
-    /// The node that each operation went to, by the number of its invocation. Final reads have none.
-    pub(crate) asked: BTreeMap<usize, NodeId>,
     pub(super) clock: NodeClock,
     /// How often the step at each position went as written.
     pub(super) times_played: BTreeMap<usize, usize>,

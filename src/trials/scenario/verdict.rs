@@ -7,6 +7,7 @@
 //! 2. `weigh_openings` asks whether the failure may come from what the proxy does differently than a real network. If
 //!    so, `withdraw_failure` takes it back.
 //! 3. `doubt_duplicates` adds a caveat to the text, and decides nothing.
+//! 4. `doubt_missing_rules` takes back what was held of a Raft that lacks a rule.
 
 use crate::base::event::event_text::Lang;
 use crate::model::faults::Hold;
@@ -17,9 +18,9 @@ use crate::trials::chaos::duplicates;
 use crate::trials::chaos::losses::Losses;
 use crate::trials::chaos::measures::{Measures, measure};
 use crate::trials::chaos::openings::describe_doubt;
-use crate::trials::chaos::verdict::{Judge, ScenarioFacts};
+use crate::trials::chaos::verdict::Judge;
 use crate::trials::harness::recorded_run::RecordedRun;
-use crate::trials::record::{Claim, Record};
+use crate::trials::record::{Claim, Record, describe_violation};
 use crate::trials::scenario::check::Level;
 use crate::trials::scenario::{
     Action, Condition, ExpectedVerdict, PlayedScenario, Scenario, Step, StepFailure,
@@ -40,30 +41,16 @@ impl ScenarioOutcome {
     pub(crate) fn failed(&self) -> Option<StepFailure> {
         describe_failure(&self.record)
     }
-
-    /// Returns `None` if the run cannot be judged.
-    pub(crate) fn is_as_expected(&self) -> Option<bool> {
-        match (self.record.failure(), self.record.why_unknown()) {
-            (Some(_), _) => Some(false),
-            (None, None) => Some(true),
-            (None, Some(_)) => None,
-        }
-    }
 }
 
 fn describe_failure(record: &Record) -> Option<StepFailure> {
     let (entry, witness) = record.failure()?;
-    let description = witness.description.clone();
-
-    let (line, what) = match entry.claim {
-        Claim::Step(line) => (line, description),
-        Claim::ExpectedVerdict | Claim::Convergence => (END_OF_RUN, description),
-        _ => {
-            let invariant = &witness.invariant;
-            let what = format!("expected the promise to be kept, but {invariant}: {description}");
-            (END_OF_RUN, what)
-        }
+    let line = match entry.claim {
+        Claim::Step(line) => line,
+        _ => END_OF_RUN,
     };
+
+    let what = describe_violation(entry.claim, witness);
     Some(StepFailure { line, what })
 }
 
@@ -91,12 +78,8 @@ impl<'a> ScenarioJudge<'a> {
         store: &'a StoreUnderTest,
         played: &'a PlayedScenario,
     ) -> ScenarioJudge<'a> {
-        let facts = ScenarioFacts {
-            asked: &played.asked,
-            clock: &played.clock,
-        };
         let judge = Judge {
-            scenario: Some(facts),
+            scenario: Some(&played.clock),
             ..judge_for(plan, store)
         };
 
@@ -171,6 +154,15 @@ impl<'a> ScenarioJudge<'a> {
         };
         let doubt = describe_doubt(store, Lang::En);
         record.doubt(Claim::Connecting, format!("{seen}; but {doubt}"));
+    }
+
+    /// The promise of a Raft that lacks a rule is never held. A file that demands no promise passes by its steps.
+    pub(crate) fn doubt_missing_rules(&self, record: &mut Record) {
+        record.doubt_without(self.scenario.setup.safeguards.missing_rules);
+
+        if !self.judge.is_named() || self.scenario.verdict != ExpectedVerdict::Kept {
+            record.waive(|entry| entry.claim == Claim::MissingRules);
+        }
     }
 
     /// Adds to a failure that a repeated request may be its cause, if the scenario allows that.

@@ -4,13 +4,10 @@
 //! PUT x = 1 (node-1, 0.210–0.214 s) was acknowledged; GET x (node-2, 1.502–1.503 s) found no key
 //! ```
 
-use std::collections::BTreeMap;
-
 use crate::base::event::event_text::{Lang, say};
-use crate::base::types::NodeId;
 use crate::check::history::{Call, Completion};
-use crate::trials::chaos::verdict::BrokenPromise;
 use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
+use crate::trials::record::Witness;
 use crate::trials::scenario::failure::{Basis, Concern, Mismatch};
 use crate::trials::scenario::narration::Narration;
 
@@ -20,12 +17,8 @@ const MAX_SHOWN: usize = 8;
 const NO_VALUE: &str = "null";
 
 impl Mismatch {
-    /// Lists the operations that show a violation, if there are any. `asked` has the node of each invocation.
-    pub(super) fn history(
-        run: &RecordedRun,
-        broken: &BrokenPromise,
-        asked: &BTreeMap<usize, NodeId>,
-    ) -> Option<Mismatch> {
+    /// Lists the operations that show a violation, if there are any.
+    pub(super) fn history(run: &RecordedRun, broken: &Witness) -> Option<Mismatch> {
         let cited = cited_operations(run, broken)?;
         let example = if broken.is_loss() {
             example_of_loss(run, &cited)?
@@ -33,7 +26,7 @@ impl Mismatch {
             cited.clone()
         };
 
-        let mut seen = list_operations(run, &example, asked);
+        let mut seen = list_operations(run, &example);
         if broken.is_loss() && cited.len() > 1 {
             let lost = cited.len();
             let count = Narration::new(|lang| {
@@ -65,7 +58,7 @@ impl Mismatch {
 /// Returns the operations that the verdict cites, or else a read of a value that no accepted write explains.
 fn cited_operations<'r>(
     run: &'r RecordedRun,
-    broken: &BrokenPromise,
+    broken: &Witness,
 ) -> Option<Vec<&'r RecordedOperation>> {
     let all = || run.operations.iter();
 
@@ -108,15 +101,10 @@ fn shown_operations<'r>(
     shown
 }
 
-fn list_operations(
-    run: &RecordedRun,
-    cited: &[&RecordedOperation],
-    asked: &BTreeMap<usize, NodeId>,
-) -> Narration {
+fn list_operations(run: &RecordedRun, cited: &[&RecordedOperation]) -> Narration {
     let mut parts = Vec::new();
     for operation in shown_operations(run, cited) {
-        let node = asked.get(&operation.invoked);
-        parts.push(Narration::new(|lang| describe(run, operation, node, lang)));
+        parts.push(Narration::new(|lang| describe(run, operation, lang)));
     }
 
     // No read shows the loss of this write, so a sentence must.
@@ -151,13 +139,8 @@ fn is_source(write: &RecordedOperation, read: &RecordedOperation) -> bool {
     }
 }
 
-fn describe(
-    run: &RecordedRun,
-    operation: &RecordedOperation,
-    node: Option<&NodeId>,
-    lang: Lang,
-) -> String {
-    let call = describe_call(run, operation, node);
+fn describe(run: &RecordedRun, operation: &RecordedOperation, lang: Lang) -> String {
+    let call = describe_call(run, operation);
     let text = match &operation.end {
         Completion::Ok(Some(value)) if &**value == NO_VALUE => {
             say!(lang, "{call} found no key", "{call} n'a pas trouvé la clé")
@@ -181,11 +164,7 @@ fn describe(
     }
 }
 
-fn describe_call(
-    run: &RecordedRun,
-    operation: &RecordedOperation,
-    node: Option<&NodeId>,
-) -> String {
+fn describe_call(run: &RecordedRun, operation: &RecordedOperation) -> String {
     let key = &run.keys[operation.key];
     let call = match &operation.call {
         Call::Read => format!("GET {key}"),
@@ -196,7 +175,7 @@ fn describe_call(
     };
 
     let [from, to] = [operation.invoked_at, operation.returned_at].map(|at| at as f64 / 1e6);
-    match node {
+    match &operation.asked {
         Some(node) => format!("{call} ({node}, {from:.3}–{to:.3} s)"),
         None => format!("{call} ({from:.3}–{to:.3} s)"),
     }

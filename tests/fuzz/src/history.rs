@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use cluster::internals::check::history::{Call, Completion, Operation};
 use cluster::internals::check::{
-    History, Property, PropertyVerdict, Verdict, check_property, explain, linearizable,
+    Contradiction, Decision, History, Property, check_property, explain, linearizable,
 };
 use cluster::internals::front::views::intervals;
 use serde_json::Value as Json;
@@ -162,7 +162,7 @@ fn check_history(history: &History) {
         (operations.len() <= MAX_EXHAUSTIVE).then(|| is_linearizable(&operations))
     };
     match &verdict {
-        Verdict::Holds(all) => {
+        Decision::Holds(all) => {
             assert_eq!(all.len(), history.keys.len());
             for (key, order) in all.iter().enumerate() {
                 if !has_arrays {
@@ -175,15 +175,16 @@ fn check_history(history: &History) {
                 );
             }
         }
-        Verdict::Violated { key, .. } => {
+        Decision::Violated(Contradiction { key, .. }) => {
+            let key = key.expect("a violation of linearizability has a key");
             assert_ne!(
-                is_key_linearizable(*key),
+                is_key_linearizable(key),
                 Some(true),
                 "an order explains {history:#?}"
             );
-            check_explanation(history, *key, has_arrays, deadline());
+            check_explanation(history, key, has_arrays, deadline());
         }
-        Verdict::Unknown { keys } => assert!(!keys.is_empty()),
+        Decision::Undecided { keys, .. } => assert!(!keys.is_empty()),
     }
     for property in [
         Property::ReadYourWrites,
@@ -191,10 +192,11 @@ fn check_history(history: &History) {
         Property::Eventual,
         Property::NoLostAcks,
     ] {
-        if let PropertyVerdict::Violated { operations, why } =
-            check_property(history, property, deadline())
+        if let Decision::Violated(Contradiction {
+            operations, why, ..
+        }) = check_property(history, property, deadline())
         {
-            let is_linearizable = matches!(verdict, Verdict::Holds(_));
+            let is_linearizable = matches!(verdict, Decision::Holds(_));
             assert!(!is_linearizable, "{property:?}: {why} {history:#?}");
             assert!(
                 operations
@@ -255,7 +257,10 @@ fn check_explanation(history: &History, key: usize, has_arrays: bool, deadline: 
         operations: kept.iter().map(|at| all[*at].clone()).collect(),
     };
     let verdict = linearizable(&only(needed), deadline);
-    assert!(!matches!(verdict, Verdict::Holds(_)), "{needed:?} {all:#?}");
+    assert!(
+        !matches!(verdict, Decision::Holds(_)),
+        "{needed:?} {all:#?}"
+    );
     // At the deadline, `explain` may return more operations than necessary.
     if has_arrays || all.len() > MAX_EXHAUSTIVE || Instant::now() >= deadline {
         return;

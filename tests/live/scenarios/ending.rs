@@ -61,7 +61,7 @@ fn interrupted_scenario_is_healed_and_judged() {
     assert_eq!(code, Some(130), "{report:#}");
     assert_eq!(report["interrupted"], true, "{report:#}");
     assert_eq!(report["asWritten"], Json::Null, "{report:#}");
-    assert_eq!(report["verdict"], "kept", "{report:#}");
+    assert_eq!(report["verdict"], "unknown", "{report:#}");
     assert_eq!(report["acknowledged"], 1, "{report:#}");
     // Only the write and the isolation were played.
     assert_eq!(report["steps"].as_array().map(Vec::len), Some(2));

@@ -139,7 +139,7 @@ fn missing_violation_is_not_as_written() {
     let (report, is_done) = report(&home, &["--sim", &written(&home, &raft)]);
     assert!(!is_done, "{report:#}");
     assert_eq!(report["asWritten"], false);
-    assert_eq!(report["verdict"], "kept");
+    assert_eq!(report["verdict"], "unknown");
 }
 
 /// Removes an action from all steps of a scenario.
@@ -277,14 +277,17 @@ fn page_of_a_run_is_complete_and_loads_nothing() {
 }
 
 #[test]
-fn allowed_losses_are_in_the_headline_unless_expected() {
+fn allowed_losses_are_in_the_last_line() {
     let home = TempDir::new().expect("a directory");
     let shipped = text("lost-write");
-    for (verdict, headline) in [
-        ("lost", "AS WRITTEN: a lost write: "),
+    for (verdict, reason) in [
+        (
+            "lost",
+            ", and 1 acknowledged write was lost as the file expects",
+        ),
         (
             "kept",
-            ": 1 acknowledged write is LOST, and lowest-id + async never promised to keep it; ",
+            "; 1 acknowledged write was lost, which async allows",
         ),
     ] {
         let file = written(
@@ -293,8 +296,8 @@ fn allowed_losses_are_in_the_headline_unless_expected() {
         );
         let played = run(&home, &["-q", "--sim", &file]).assert().success();
         let stdout = String::from_utf8_lossy(&played.get_output().stdout).into_owned();
-        let first = stdout.lines().next().unwrap_or_default();
-        assert!(first.contains(headline), "{stdout}");
+        let last = stdout.lines().last().unwrap_or_default();
+        assert!(last.contains(reason), "{stdout}");
         assert_eq!(
             stdout.contains("promise = \"no-lost-acks\""),
             verdict == "kept"

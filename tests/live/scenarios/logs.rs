@@ -8,7 +8,7 @@ use super::{run, written};
 const RAFT: &str = "election = 'raft', replication = 'quorum', check-quorum = false";
 /// With these, a stall of five seconds neither starts an election nor fails a write.
 const LONG_TIMEOUTS: &str = "election-timeout = '10s', write-timeout = '6s'";
-const UNDECIDED: i32 = 4;
+const UNKNOWN: i32 = 4;
 const LIVE_AND_SIMULATED: [&[&str]; 2] = [&["--json"], &["--json", "--sim"]];
 
 /// Returns the exit code, and the JSON report, or without `--json` the steps and errors.
@@ -72,7 +72,7 @@ fn log_of_a_dead_node_decides_nothing() {
     for flags in [&[][..], &["--sim"]] {
         let (code, printed) = play(RAFT, steps, flags);
 
-        assert_eq!(code, Some(UNDECIDED), "{printed}");
+        assert_eq!(code, Some(UNKNOWN), "{printed}");
         assert!(
             printed.contains("log of node-1 cannot be read"),
             "{printed}"
@@ -89,7 +89,7 @@ fn write_before_the_recorded_entries_is_not_called_absent() {
 
     let (code, printed) = play(&format!("{RAFT}, {LONG_TIMEOUTS}"), steps, &[]);
 
-    assert_eq!(code, Some(UNDECIDED), "{printed}");
+    assert_eq!(code, Some(UNKNOWN), "{printed}");
     assert!(printed.contains("only the last entries"), "{printed}");
 }
 

@@ -1,5 +1,5 @@
-//! `without` in `[cluster]`, and `chaos` on such a cluster: the promise of Raft still counts, and a pass claims no
-//! safety.
+//! `without` in `[cluster]`, and `chaos` on such a cluster: the promise of Raft is violated or not checked, and
+//! never held.
 
 use assert_cmd::assert::Assert;
 use predicates::str::contains;
@@ -65,8 +65,12 @@ fn unexpected_harm_fails_the_scenario() {
 fn cluster_without_the_no_op_settles_and_is_not_called_safe() {
     play(&restart_without("no-op", ""), &["--sim"])
         .success()
-        .stdout(contains("convergence (3 nodes)"))
-        .stdout(contains("Raft is unsafe without no-op"));
+        .stdout(contains(
+            "went as written; the promise was not checked, because Raft is unsafe without no-op",
+        ));
+
+    let named = format!("promise = 'linearizable'\n{}", restart_without("no-op", ""));
+    play(&named, &["--sim"]).code(4);
 }
 
 #[test]
@@ -90,14 +94,14 @@ fn mistakes_name_the_key_and_what_is_expected() {
 }
 
 #[test]
-fn chaos_that_passes_names_the_missing_rule() {
+fn chaos_that_shows_no_harm_is_unknown() {
     let home = TempDir::new().expect("a directory");
     let up = "--raft --without no-op";
     let flags = ["chaos", "--sim", "--up", up, "--for", "3s", "--seed", "1"];
 
     cluster_in(home.path(), &flags)
         .assert()
-        .success()
+        .code(4)
         .stdout(contains("raft + quorum without no-op, 3 nodes"))
         .stdout(contains("Raft is unsafe without no-op"))
         .stdout(contains("--sim --up '--raft --without no-op'"));

@@ -40,7 +40,7 @@ fn delayed_copy_arrives_only_in_a_step() {
 fn wait_in_stopped_time_ends_and_the_cluster_settles_after_the_failure() {
     let steps = "[{ time = 'stop' }, { eventually = { up = 2 }, within = '1s' }]";
 
-    check(&format!("name = 'x'\nstep = {steps}"), 1, "is kept");
+    check(&format!("name = 'x'\nstep = {steps}"), 1, "not within 1 s");
 }
 
 #[test]

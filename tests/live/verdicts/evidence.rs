@@ -1,4 +1,4 @@
-//! Each promise is unknown without its evidence, and kept with it.
+//! Each promise is unknown without its evidence, and held with it.
 
 use super::{FAILED, PASSED, RAFT, UNKNOWN, run, simulate};
 
@@ -27,19 +27,19 @@ fn named_promise_is_unknown_without_its_evidence() {
         (
             "read-your-writes",
             &[WRITE, READ_OTHER],
-            "needs a read of a written key",
+            "no client read a key that it had written",
             &[WRITE, READ],
         ),
         (
             "read-your-writes",
             &[KILL, WRITE, READ_AT_DEAD],
-            "needs a read of a written key",
+            "no client read a key that it had written",
             &[KILL, WRITE, READ],
         ),
         (
             "monotonic-reads",
             &[WRITE, READ],
-            "reads that key again",
+            "and then read that key again",
             &[WRITE, READ, READ],
         ),
         (
@@ -65,11 +65,9 @@ fn named_promise_is_unknown_without_its_evidence() {
 
     for (promise, without, cause, with) in table {
         let head = format!("promise = '{promise}'");
-        let not_shown = format!("the promise of {promise} is unknown");
-        let kept = format!("the promise of {promise} is kept");
 
-        simulate(&head, without).assert(UNKNOWN, &["UNKNOWN: own", &not_shown, cause]);
-        simulate(&head, with).assert(PASSED, &["AS WRITTEN", &kept, "checked: "]);
+        simulate(&head, without).assert(UNKNOWN, &["\nUNKNOWN: ", cause]);
+        simulate(&head, with).assert(PASSED, &["\nPASSED: ", " went as written; ", "checked: "]);
     }
 }
 
@@ -96,7 +94,8 @@ fn later_delete_does_not_excuse_a_stale_read() {
         "get = { key = 'k', node = 'node-3', expect = 404 }",
         "delete = { key = 'k', node = 'node-1' }",
     ];
-    simulate("promise = 'read-your-writes'", &steps).assert(FAILED, &["is broken"]);
+    simulate("promise = 'read-your-writes'", &steps)
+        .assert(FAILED, &["violation of read your writes"]);
 }
 
 #[test]
@@ -125,7 +124,8 @@ fn unmet_compare_and_set_is_a_read_and_no_outage() {
         "after = { leaders = 2 }, put = { key = 'k', value = 2, node = 'node-2' }",
         "cas = { key = 'k', from = 2, value = 3, node = 'node-1', expect = 'unmet' }",
     ];
-    simulate("promise = 'linearizable'", &stale).assert(FAILED, &["no order explains"]);
+    simulate("promise = 'linearizable'", &stale)
+        .assert(FAILED, &["from 2 to 3 was refused by node-1 after k = 2"]);
 
     let idle = [
         WRITE,
@@ -201,7 +201,7 @@ fn named_promise_covers_local_reads_under_raft() {
     ];
 
     let named = format!("promise = 'linearizable'\n{RAFT}");
-    simulate(&named, &steps).assert(FAILED, &["linearizability: no order explains"]);
+    simulate(&named, &steps).assert(FAILED, &["not linearizable: node-"]);
     simulate(RAFT, &steps).assert(PASSED, &["does not cover local reads"]);
 }
 
@@ -213,7 +213,7 @@ fn expected_violation_fails_no_step_in_the_simulator() {
         "eventually = { leaders = 2 }",
         "always = { leaders = 2 }, for = '2s'",
     ];
-    simulate(head, &steps).assert(PASSED, &["the promise of one-leader is broken"]);
+    simulate(head, &steps).assert(PASSED, &["was violated as the file expects"]);
 
     let head =
         "verdict = 'lost'\ncluster = { nodes = 1, election = 'raft', replication = 'quorum' }";

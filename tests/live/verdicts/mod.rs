@@ -1,4 +1,4 @@
-//! A promise is kept only with evidence, in `run`, `chaos` and `sim`.
+//! A promise is held only with evidence, in `run`, `chaos` and `sim`.
 
 mod evidence;
 mod modes;

@@ -1,6 +1,6 @@
 //! The headlines and figures of `chaos` and `sim` claim only what the run has seen.
 
-use super::{FAILED, PASSED, cluster};
+use super::{FAILED, PASSED, UNKNOWN, cluster};
 use crate::support::{Up, assert_has};
 
 #[test]
@@ -8,7 +8,7 @@ fn headline_names_the_demand_that_has_failed() {
     let outcome = cluster(
         "chaos --sim --up '--raft' --seed 1 --for 3s --rate 50 --faults partition --min-availability 100%",
     );
-    outcome.assert(FAILED, &["BROKEN: --min-availability 100%"]);
+    outcome.assert(FAILED, &["answered; --min-availability requires 100 %\n"]);
 }
 
 #[test]
@@ -26,10 +26,7 @@ fn simulation_takes_the_options_of_the_running_cluster() {
 
     let output = up.run(&Vec::from_iter(flags.split(' '))).output();
     let output = output.expect("the binary");
-    assert_has(
-        &String::from_utf8_lossy(&output.stdout),
-        "BROKEN: one-leader",
-    );
+    assert_has(&String::from_utf8_lossy(&output.stdout), "one leader");
 }
 
 #[test]
@@ -45,8 +42,8 @@ fn write_on_a_lost_disk_is_a_violation_or_a_named_exemption() {
 }
 
 #[test]
-fn proof_names_its_invariants_and_those_that_are_empty() {
-    let headline = "proved within these bounds: leader append-only, log matching, durability\n";
+fn exhaustive_search_names_its_invariants_and_those_that_are_empty() {
+    let headline = "PASSED: held in every state within these bounds: leader append-only, log matching, durability\n";
     let unpromised = "the mode does not promise election safety";
     cluster("sim --exhaustive --depth 4").assert(PASSED, &[headline, unpromised]);
 
@@ -54,5 +51,5 @@ fn proof_names_its_invariants_and_those_that_are_empty() {
     cluster("sim --exhaustive --raft --depth 6 --writes 0").assert(PASSED, &[empty]);
 
     let outcome = cluster("sim --exhaustive --depth 4 --invariant acknowledgement");
-    outcome.assert(PASSED, &["nothing, because each invariant is empty"]);
+    outcome.assert(UNKNOWN, &["UNKNOWN: no invariant was tested"]);
 }

@@ -84,7 +84,7 @@ fn all_of_several_histories_are_checked_and_the_worst_decides_the_exit_code() {
     let output = check(&[&good, "nowhere", &bad]).assert().code(2);
     let text = text_of(&output.get_output().stdout);
     assert!(
-        text.contains("cas.jsonl: linearizable") && text.contains("named-process.edn: not"),
+        text.contains("PASSED: ") && text.contains("FAILED: 1 of 3 files failed"),
         "{text}"
     );
 }
@@ -108,20 +108,24 @@ fn each_weaker_property_is_checked_by_itself() {
         text_of(&output.get_output().stdout)
     };
     check_with("linearizable", &history, 1);
-    for property in [
-        "read-your-writes",
-        "monotonic-reads",
-        "eventual",
-        "no-lost-acks",
-    ] {
-        let text = check_with(property, &history, 0);
-        assert!(text.contains(&format!("{property} holds")), "{text}");
+    let text = check_with("no-lost-acks", &history, 0);
+    assert!(text.contains("PASSED: no-lost-acks held"), "{text}");
+
+    // These need a read of the writer, and a read that follows a value.
+    let further = |process: &str| [history[4], history[5]].map(|read| read.replace(":2,", process));
+    let reads = [further(":1,"), further(":2,")].concat();
+    let longer = Vec::from_iter(history.into_iter().chain(reads.iter().map(String::as_str)));
+    for property in ["read-your-writes", "monotonic-reads", "eventual"] {
+        check_with(property, &history, 4);
+        let text = check_with(property, &longer, 0);
+        assert!(text.contains(&format!("PASSED: {property} held")), "{text}");
     }
+
     // Without the last read, the write is lost. Without any read, the history does not tell.
     let text = check_with("no-lost-acks", &history[..4], 1);
     assert!(text.contains("client 1, key x: write 1"), "{text}");
     let text = check_with("eventual", &history[..2], 4);
-    assert!(text.contains("no client reads"), "{text}");
+    assert!(text.contains("not read after its last write"), "{text}");
 }
 
 #[test]
@@ -166,21 +170,24 @@ fn sequential_consistency_is_checked_for_all_keys_together() {
     let sequential = ["-", "--property", "sequential"];
     let output = check(&sequential).write_stdin(CROSSED.join("\n")).assert();
     let text = text_of(&output.code(1).get_output().stdout);
-    assert!(text.contains("-: not sequentially consistent"), "{text}");
+    assert!(
+        text.contains("FAILED: violation of sequential consistency"),
+        "{text}"
+    );
     assert!(
         text.contains("these 4 operations fit into no order"),
         "{text}"
     );
     let steps = "  client 1    #1  x: write 1  (lines 1, 3)\n              #3  y: read → null  (lines 5, 7)\n";
     assert!(text.contains(steps), "{text}");
-    // Each key alone is sequentially consistent, and so are both once one client reads the other's write.
+    // Each key alone shows no violation, and neither do both once one client reads the other's write.
     for key in ["x", "y"] {
         let of_key = |line: &&&str| line.contains(&format!("\"key\":\"{key}\""));
         let alone: Vec<&str> = CROSSED.iter().filter(of_key).copied().collect();
         check(&sequential)
             .write_stdin(alone.join("\n"))
             .assert()
-            .code(0);
+            .code(4);
     }
     let seen = CROSSED[7].replace("null", "1");
     let consistent = [&CROSSED[..7], &[&seen]].concat();
@@ -220,7 +227,7 @@ fn json_reports_have_the_same_fields_for_every_property() {
     assert!(
         report["why"]
             .as_str()
-            .is_some_and(|why| why.contains("no client reads"))
+            .is_some_and(|why| why.contains("not read after its last write"))
     );
 }
 
@@ -235,7 +242,7 @@ fn exit_code_is_4_if_the_budget_is_too_small() {
     let output = check(&[&large, "--budget", "1ns"]).assert().code(4);
     let text = text_of(&output.get_output().stdout);
     assert!(
-        text.contains("unknown") && text.contains("--budget"),
+        text.contains("UNKNOWN: ") && text.contains("--budget"),
         "{text}"
     );
     check(&[&large, &bad, "--budget", "1ns"]).assert().code(1);
@@ -294,7 +301,7 @@ fn byte_order_marks_windows_line_ends_and_empty_files_are_accepted() {
     assert!(text_of(&output.get_output().stdout).contains("no operation"));
     let unanswered = r#"{"process":1,"type":"invoke","f":"write","key":"x","value":1}"#;
     let output = check(&["-"]).write_stdin(unanswered).assert().code(4);
-    assert!(text_of(&output.get_output().stdout).contains("no operation has an answer"));
+    assert!(text_of(&output.get_output().stdout).contains("no read followed a write"));
     let output = check(&["-"]).write_stdin(&b"\n\xff\n"[..]).assert().code(2);
     assert!(text_of(&output.get_output().stderr).contains("line 2: invalid UTF-8"));
 }

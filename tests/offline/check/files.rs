@@ -44,8 +44,8 @@ fn each_case_gets_its_verdict() {
         );
     }
     says(
-        check(&[&case("all-failed.edn")], "", 0),
-        "no operation succeeded",
+        check(&[&case("all-failed.edn")], "", 4),
+        "no read followed a write",
     );
     says(
         check(&[&case("long-explanation.edn")], "", 1),
@@ -140,9 +140,9 @@ fn failed_cas_observes_only_in_json_lines_and_an_option_changes_that() {
         check(&["-"], events.join("\n"), 1),
         "--failed-cas-observes no",
     );
-    check(&["-", "--failed-cas-observes", "no"], events.join("\n"), 0);
+    check(&["-", "--failed-cas-observes", "no"], events.join("\n"), 4);
     let array = format!("[{}]", events.join(","));
-    check(&["-"], &*array, 0);
+    check(&["-"], &*array, 4);
     check(&["-", "--failed-cas-observes", "yes"], array, 1);
 }
 
@@ -150,9 +150,10 @@ fn failed_cas_observes_only_in_json_lines_and_an_option_changes_that() {
 fn initial_value_comes_before_all_operations() {
     let file = case("initial-zero.edn");
     says(check(&[&file], "", 1), "--initial VALUE");
-    for property in ["linearizable", "sequential"] {
+    // The client that reads the write has done nothing before, so it does not test its own order.
+    for (property, exit) in [("linearizable", 0), ("sequential", 4)] {
         let with = |file| [file, "--initial", "0", "--property", property];
-        says(check(&with(&file), "", 0), "(3 operations, 1 key)");
+        says(check(&with(&file), "", exit), "3 operations, 1 key");
         check(
             &with("-"),
             edn(&[("write", "1", "1"), ("read", "nil", "0")]),
@@ -165,7 +166,7 @@ fn initial_value_comes_before_all_operations() {
 #[test]
 fn absent_key_reads_as_the_empty_text_only_with_get() {
     let (get, put) = (("get", "nil", "\"\""), ("put", "\"a\"", "\"a\""));
-    check(&["-"], edn(&[get, put]), 0);
+    check(&["-"], edn(&[get, put, ("get", "nil", "\"a\"")]), 0);
     check(&["-"], edn(&[put, get]), 1);
     check(&["-"], edn(&[("read", "nil", "\"\"")]), 1);
     check(
@@ -304,7 +305,7 @@ fn columns_lose_no_event_and_no_part_of_a_value() {
         "line 2",
     );
     let failed = "0\t:invoke\t:read\tnil\n0\t:fail\t:read\tnil\tan error\nof two lines\n";
-    check(&["-"], failed, 0);
+    check(&["-"], failed, 4);
     check(
         &["-"],
         format!("{failed}1 :invoke :read nil\n1 ok :read 7"),
@@ -320,7 +321,7 @@ fn columns_lose_no_event_and_no_part_of_a_value() {
 fn initial_set_counts_for_keys_with_and_without_adds() {
     for property in ["linearizable", "no-lost-acks"] {
         let arguments = ["-", "--initial", "#{1 2}", "--property", property];
-        check(&arguments, edn(&[("read", "nil", "#{2 1}")]), 0);
+        check(&arguments, edn(&[("read", "nil", "#{2 1}")]), 4);
         check(
             &arguments,
             edn(&[("add", "3", "3"), ("read", "nil", "#{1 2 3}")]),

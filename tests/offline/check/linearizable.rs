@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use cluster::internals::base::rng::Rng;
 use cluster::internals::check::{
-    Budget, History, Verdict, explain, linearizable, linearizable_key,
+    Budget, Contradiction, Decision, History, explain, linearizable, linearizable_key,
 };
 
 use super::exhaustive::{is_linearizable, is_linearizable_with_unlimited};
@@ -33,14 +33,14 @@ fn published_histories_get_their_known_verdicts() {
     assert!(!histories.is_empty());
     for (name, history, expected) in &histories {
         match linearizable(history, deadline()) {
-            Verdict::Holds(orders) => {
+            Decision::Holds(orders) => {
                 assert!(expected, "{name}");
                 let distinct: HashSet<usize> = orders.iter().flatten().copied().collect();
                 let count: usize = orders.iter().map(Vec::len).sum();
                 assert_eq!(distinct.len(), count, "{name}: each operation once");
             }
-            Verdict::Violated { .. } => assert!(!expected, "{name}"),
-            Verdict::Unknown { keys } => panic!("{name}: unknown for keys {keys:?}"),
+            Decision::Violated(_) => assert!(!expected, "{name}"),
+            Decision::Undecided { keys, .. } => panic!("{name}: unknown for keys {keys:?}"),
         }
     }
 }
@@ -66,7 +66,9 @@ fn published_histories_get_the_smallest_explanations() {
 
 fn check_explanations(histories: Vec<(String, History, bool)>) {
     for (name, history, expected) in histories {
-        let Verdict::Violated { key, .. } = linearizable(&history, deadline()) else {
+        let Decision::Violated(Contradiction { key: Some(key), .. }) =
+            linearizable(&history, deadline())
+        else {
             assert!(expected);
             continue;
         };
@@ -125,17 +127,17 @@ fn on_20000_small_histories_the_verdict_equals_that_of_an_exhaustive_search() {
             let history = history(&mut rng, shape);
             let expected = is_linearizable(&history.operations);
             match linearizable(&history, deadline) {
-                Verdict::Holds(_) => {
+                Decision::Holds(_) => {
                     assert!(expected, "{model:?} {seed}: {history:#?}");
                     holds += 1;
                 }
-                Verdict::Violated { .. } => {
+                Decision::Violated(_) => {
                     assert!(!expected, "{model:?} {seed}: {history:#?}");
                     let explanation = explain(&history, 0, deadline).expect("an explanation");
                     assert!(!explanation.operations.is_empty());
                     violated += 1;
                 }
-                Verdict::Unknown { .. } => panic!("{model:?} {seed}: unknown"),
+                Decision::Undecided { .. } => panic!("{model:?} {seed}: unknown"),
             }
         }
         assert_balanced(holds, violated);
@@ -157,7 +159,10 @@ fn short_cases_convict_only_what_the_search_convicts() {
             has_unique_values: seed % 2 == 0,
         };
         let history = history(&mut Rng::new(seed), shape);
-        let by_search = matches!(linearizable_key(&history, 0, deadline()), Verdict::Holds(_));
+        let by_search = matches!(
+            linearizable_key(&history, 0, deadline()),
+            Decision::Holds(_)
+        );
         assert_eq!(holds(&history), by_search, "{seed}: {history:#?}");
         *(if by_search { &mut valid } else { &mut violated }) += 1;
     }
@@ -165,7 +170,7 @@ fn short_cases_convict_only_what_the_search_convicts() {
 }
 
 fn holds(history: &History) -> bool {
-    matches!(linearizable(history, deadline()), Verdict::Holds(_))
+    matches!(linearizable(history, deadline()), Decision::Holds(_))
 }
 
 /// Checks a history of one key from events like `1 invoke append "a"`, and compares with the exhaustive search.
@@ -262,9 +267,12 @@ fn a_hard_key_leaves_time_for_the_other_keys() {
     let history = hard_and_easy_key();
     let within = |milliseconds| Instant::now() + Duration::from_millis(milliseconds);
     let hard = linearizable_key(&history, 0, within(500));
-    assert_eq!(hard, Verdict::Unknown { keys: vec![0] });
+    assert!(matches!(hard, Decision::Undecided { keys, .. } if keys == [0]));
     let verdict = linearizable(&history, within(2_000));
-    assert!(matches!(verdict, Verdict::Violated { key: 1, .. }));
+    assert!(matches!(
+        verdict,
+        Decision::Violated(Contradiction { key: Some(1), .. })
+    ));
 }
 
 #[test]
@@ -339,7 +347,7 @@ fn the_deadline_holds_with_thousands_of_indeterminate_operations() {
     let history = lines.history();
     let start = Instant::now();
     let verdict = linearizable(&history, start + Duration::from_secs(2));
-    assert!(!matches!(verdict, Verdict::Holds(_)));
+    assert!(!matches!(verdict, Decision::Holds(_)));
     let elapsed = start.elapsed();
     assert!(elapsed < Duration::from_secs(30), "{elapsed:?}");
 }

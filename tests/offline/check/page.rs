@@ -32,7 +32,7 @@ const STALE: &str = r#"{"process":1,"type":"invoke","f":"write","key":"x","value
 #[test]
 fn a_linearizable_history_has_a_bar_for_each_operation_and_a_line_through_their_order() {
     let page = page_of(&rounds(170, 10), &[]);
-    assert!(page.contains("<p class=verdict>linearizable</p>"));
+    assert!(page.contains("<p class=verdict>PASSED: the history is linearizable"));
     // The history has 340 operations on ten keys.
     assert_eq!(count(&page, "<details "), 10);
     assert_eq!(count(&page, " title=\""), 340);
@@ -44,7 +44,7 @@ fn a_linearizable_history_has_a_bar_for_each_operation_and_a_line_through_their_
 #[test]
 fn a_violation_shows_the_longest_order_and_marks_the_contradictory_operations() {
     let page = page_of(STALE, &[]);
-    assert!(page.contains("<p class=verdict>not linearizable</p>"));
+    assert!(page.contains("<p class=verdict>FAILED: not linearizable: "));
     assert!(page.contains("These 3 operations of key x fit into no order."));
     assert_eq!(count(&page, "<span>no order is left</span>"), 1);
     for text in ["write 1", "write 2", "read → 1", "never answered"] {
@@ -100,11 +100,11 @@ fn values_and_names_of_a_history_are_escaped_as_text() {
 #[test]
 fn a_page_can_show_other_properties() {
     let page = page_of(STALE, &["--property", "sequential"]);
-    assert!(page.contains("<p class=verdict>sequentially consistent</p>"));
+    assert!(page.contains("<p class=verdict>UNKNOWN: the history has no violation"));
     // In the order that the checker found, the read comes between the writes.
     assert!(page.contains("<em>2</em><span>read → 1</span>"));
     let page = page_of(STALE, &["--property", "no-lost-acks"]);
-    assert!(page.contains("<p class=verdict>no-lost-acks does not hold</p>"));
+    assert!(page.contains("<p class=verdict>FAILED: lost write: "));
     assert!(page.contains("an acknowledged write is gone"));
     assert_eq!(count(&page, "<polyline "), 0);
 }

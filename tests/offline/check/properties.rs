@@ -1,16 +1,14 @@
 //! Session guarantees, convergence and durability.
 
-use cluster::internals::check::{
-    Property, PropertyVerdict, SequentialVerdict, check_property, sequential,
-};
+use cluster::internals::check::{Decision, Property, check_property, sequential};
 
 use super::{deadline, history_of_steps};
 
 fn verdict(property: Property, steps: &[&str]) -> &'static str {
     match check_property(&history_of_steps(steps), property, deadline()) {
-        PropertyVerdict::Holds => "holds",
-        PropertyVerdict::Violated { .. } => "violated",
-        PropertyVerdict::Unknown(_) => "unknown",
+        Decision::Holds(_) => "holds",
+        Decision::Violated(_) => "violated",
+        Decision::Undecided { .. } => "unknown",
     }
 }
 
@@ -123,7 +121,7 @@ fn session_guarantees_order_writes_by_time_even_if_a_sequential_order_exists() {
     for steps in [&own[..], &again[..]] {
         let verdict = sequential(&history_of_steps(steps), deadline());
         assert!(
-            matches!(verdict, SequentialVerdict::Holds(_)),
+            matches!(verdict, Decision::Holds(_)),
             "{steps:?}: {verdict:?}"
         );
     }

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use cluster::internals::base::rng::Rng;
 use cluster::internals::check::history::{Call, Completion, Operation};
-use cluster::internals::check::{History, SequentialVerdict, explain_sequential, sequential};
+use cluster::internals::check::{Contradiction, Decision, History, explain_sequential, sequential};
 
 use super::deadline;
 use super::exhaustive::{is_explained_by, is_linearizable, is_sequential_with_unlimited};
@@ -95,7 +95,8 @@ fn on_thousands_of_small_histories_the_verdict_equals_that_of_an_exhaustive_sear
             let history = history(&mut rng, shape);
             let expected = is_sequential_with_unlimited(&history.operations, &[]);
             match sequential(&history, deadline()) {
-                SequentialVerdict::Holds(order) => {
+                Decision::Holds(orders) => {
+                    let order = orders.concat();
                     assert!(expected, "{model:?} {seed}: {history:#?}");
                     assert!(
                         is_sequential_order(&history, &order),
@@ -103,14 +104,16 @@ fn on_thousands_of_small_histories_the_verdict_equals_that_of_an_exhaustive_sear
                     );
                     holds += 1;
                 }
-                SequentialVerdict::Violated { operations, order } => {
+                Decision::Violated(Contradiction {
+                    operations, order, ..
+                }) => {
                     assert!(!expected, "{model:?} {seed}: {history:#?}");
                     if seed % 10 == 0 {
                         assert_explained(&history, &operations, &order);
                     }
                     violated += 1;
                 }
-                SequentialVerdict::Unknown => panic!("{model:?} {seed}: unknown"),
+                Decision::Undecided { .. } => panic!("{model:?} {seed}: unknown"),
             }
         }
         assert_balanced(holds, violated);
@@ -171,19 +174,22 @@ fn the_verdict_is_right_where_only_several_keys_together_violate_sequential_cons
         }
         let expected = is_sequential(&history.operations);
         match sequential(&history, deadline()) {
-            SequentialVerdict::Holds(order) => {
+            Decision::Holds(orders) => {
+                let order = orders.concat();
                 assert!(
                     expected && is_sequential_order(&history, &order),
                     "{seed}: {history:#?}"
                 );
                 holds += 1;
             }
-            SequentialVerdict::Violated { operations, order } => {
+            Decision::Violated(Contradiction {
+                operations, order, ..
+            }) => {
                 assert!(!expected, "{seed}: {history:#?}");
                 assert_explained(&history, &operations, &order);
                 violated += 1;
             }
-            SequentialVerdict::Unknown => panic!("{seed}: unknown"),
+            Decision::Undecided { .. } => panic!("{seed}: unknown"),
         }
         if holds + violated == cases(3_000) {
             break;

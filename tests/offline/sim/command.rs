@@ -22,7 +22,8 @@ fn raft_search_reports_every_promise_kept() {
     sim(&["--raft", "--seeds", "8", "--time", "10s"])
         .success()
         .stdout(
-            predicate::str::contains("8 seeds").and(predicate::str::contains("every promise kept")),
+            predicate::str::contains("8 seeds")
+                .and(predicate::str::contains("PASSED: every promise held")),
         );
 }
 
@@ -39,10 +40,7 @@ fn violation_is_reported_with_a_command_that_repeats_it() {
     ]);
     let found = found.code(1);
     let text = stdout(&found);
-    assert!(
-        text.contains("UNSAFE: no acknowledged write may be lost"),
-        "{text}"
-    );
+    assert!(text.contains("FAILED: lost write: "), "{text}");
     let again = text
         .lines()
         .find_map(|line| line.trim().strip_prefix("again: cluster sim "));
@@ -58,7 +56,7 @@ fn violation_is_reported_with_a_command_that_repeats_it() {
     let arguments: Vec<&str> = again.split(' ').collect();
     sim(&arguments)
         .code(1)
-        .stdout(predicate::str::contains("UNSAFE"));
+        .stdout(predicate::str::contains("FAILED: "));
 }
 
 #[test]
@@ -186,8 +184,8 @@ fn search_is_resumed_only_with_the_same_seeds_and_a_consistent_file() {
             .stderr(predicate::str::contains("seeds 3..6"));
     }
     sim(&["--seeds", "1", "--resume", "/nowhere/state.json"])
-        .code(1)
-        .stdout(predicate::str::is_empty())
+        .code(4)
+        .stdout(predicate::str::starts_with("UNKNOWN: cannot write"))
         .stderr(predicate::str::contains("cannot write /nowhere/state.json"));
     change(file, "\"met\":[", "\"met\":[7,");
     with("3..6")
@@ -204,9 +202,8 @@ fn undecided_run_does_not_count_as_kept() {
     sim(&flags).success();
     change(file, "\"undecided\":0", "\"undecided\":2");
     sim(&flags).code(4).stdout(
-        predicate::str::contains("UNDECIDED in 2 runs")
-            .and(predicate::str::contains("2 runs are not decided"))
-            .and(predicate::str::contains("every promise kept").not()),
+        predicate::str::contains("UNKNOWN: 2 runs have too many operations")
+            .and(predicate::str::contains("PASSED: every promise held").not()),
     );
     let found = sim(&[&flags[..], &["--json"]].concat()).code(4);
     let json: serde_json::Value = serde_json::from_str(&stdout(&found)).expect("JSON");
@@ -342,7 +339,7 @@ fn saved_failure_can_be_replayed() {
     sim(&[&flags[..], &["--keep", file]].concat()).code(1);
     sim(&["--replay", file])
         .code(1)
-        .stdout(predicate::str::contains("UNSAFE"));
+        .stdout(predicate::str::contains("FAILED: "));
     sim(&["--replay", "/nowhere"])
         .code(2)
         .stderr(predicate::str::contains("cannot read /nowhere"));
@@ -409,7 +406,7 @@ fn first_of_several_failures_is_explained() {
         "the first of those that fail, shrunk to ",
         " leads term 1.\n",
         " acknowledges it:",
-        " Broken: no acknowledged write may be lost. ",
+        " Violated: no acknowledged write may be lost. ",
         " lowest-id + async does not guarantee",
         "\n  again: cluster sim --seed ",
     ] {
@@ -509,9 +506,11 @@ fn single_run_without_a_violation_is_explained_and_drawn() {
     assert!(
         text.contains("the node that a majority votes for leads") && text.contains(" leads term ")
     );
-    assert!(text.trim_end().ends_with("Nothing is broken."), "{text}");
+    assert!(text.contains("Nothing is violated.\nPASSED: "), "{text}");
     let page = std::fs::read_to_string(file).expect("the page");
-    assert!(page.starts_with("<!doctype html>") && page.contains("Every promise kept."));
+    assert!(
+        page.starts_with("<!doctype html>") && page.contains("PASSED: every promise held in 1 run")
+    );
     assert!(
         page.contains("cluster sim --seed 7 --raft"),
         "how to see it again"
@@ -528,7 +527,7 @@ fn first_failure_is_drawn_and_an_unwritable_page_is_an_error() {
         .stdout(predicate::str::contains("the first of those that fail"))
         .stderr(predicate::str::contains("drawn in "));
     let page = std::fs::read_to_string(file).expect("the page");
-    assert!(page.contains("Broken: no acknowledged write may be lost."));
+    assert!(page.contains("Violated: no acknowledged write may be lost."));
     sim(&[
         &LOSES[..],
         &["--until-found", "--html", "/nowhere/story.html"],

@@ -18,11 +18,10 @@ fn proof_names_what_is_proved_and_its_bounds() {
     let found = exhaustive(&["--raft", "--nodes", "3", "--depth", "6"]).success();
     let text = stdout(&found);
     for part in [
-        "raft + quorum, 3 nodes, exhaustive search: proved within these bounds",
+        "PASSED: held in every state within these bounds: election safety, leader append-only",
         "any losses, 2 timeouts, 1 crash, 1 write",
         "paths of up to 6 steps",
         "the deepest is 6 steps away, and deeper ones were not checked",
-        "no state breaks election safety, leader append-only, log matching",
     ] {
         assert!(text.contains(part), "{part}\n{text}");
     }
@@ -49,7 +48,10 @@ fn violation_is_reported_with_a_shortest_path_and_a_command_that_repeats_it() {
     let flags = ["--crashes", "0", "--writes", "0", "--timeouts", "3"];
     let flags = [&flags[..], &["--invariant", "election-safety"]].concat();
     let text = stdout(&exhaustive(&flags).code(1));
-    assert!(text.contains("UNSAFE: election safety"), "{text}");
+    assert!(
+        text.contains("FAILED: violation of \"election safety\""),
+        "{text}"
+    );
     assert!(text.contains("node-1 and node-2 both led term 1"), "{text}");
     assert!(text.contains("than these 3 steps"), "{text}");
     let again = text
@@ -64,11 +66,10 @@ fn violation_is_reported_with_a_shortest_path_and_a_command_that_repeats_it() {
 #[test]
 fn search_that_gives_up_is_not_called_a_proof() {
     exhaustive(&["--raft", "--most-states", "50"])
-        .code(1)
+        .code(4)
         .stdout(
-            predicate::str::contains("not a proof")
-                .and(predicate::str::contains("no explored state violates"))
-                .and(predicate::str::contains("proved").not()),
+            predicate::str::contains("UNKNOWN: the search ended before")
+                .and(predicate::str::contains("PASSED").not()),
         );
 }
 

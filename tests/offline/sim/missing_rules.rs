@@ -74,7 +74,7 @@ fn run_without_harm_fails_with_the_rule_itself() {
     sim("--raft --without persistent-vote --seed 0 --for 5s --ops 1 --explain")
         .code(1)
         .stdout(contains("raft + quorum without persistent-vote, "))
-        .stdout(contains("UNSAFE: durability"))
+        .stdout(contains("FAILED: violation of \"durability\""))
         .stdout(contains("no harm follows in this run"))
         .stdout(contains(
             "Without persistent-vote, a restarted node has forgotten its vote.",
@@ -119,9 +119,9 @@ fn search_of_all_orders_finds_two_leaders_with_its_defaults() {
 #[test]
 fn search_of_all_orders_without_a_violation_does_not_call_the_rule_needless() {
     sim("--exhaustive --raft --without commit-restriction --depth 6")
-        .success()
+        .code(4)
         .stdout(contains(
-            "no violation within these bounds, which does not make it safe",
+            "UNKNOWN: Raft is unsafe without commit-restriction",
         ))
         .stdout(contains("cluster sim --raft --without commit-restriction"))
         .stdout(contains("cluster manual rules"));

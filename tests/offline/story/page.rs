@@ -1,7 +1,7 @@
 //! What the page shows of a simulated run: every sentence, message and operation.
 
 use cluster::internals::base::types::Mode;
-use cluster::internals::front::views::spacetime::{Heading, records};
+use cluster::internals::front::views::spacetime::{Heading, Verdict, records};
 use cluster::internals::front::views::story::tell;
 use cluster::internals::model::plan::Expect;
 use cluster::internals::model::plan::{Plan, ReadConsistency};
@@ -15,7 +15,8 @@ use super::plans::{LOWEST_ASYNC, With, generated, quiet, trace};
 fn records_of(plan: &Plan, kind: &str) -> Vec<Value> {
     let heading = Heading {
         title: "lowest-id + async, seed 7".to_owned(),
-        verdict: "Broken.".to_owned(),
+        verdict: Verdict::Failed,
+        reason: "a violation".to_owned(),
         note: "as it is".to_owned(),
         command: "cluster sim --seed 7".to_owned(),
     };

@@ -25,6 +25,7 @@ fn operation(invoked: usize, call: Call, end: Completion) -> RecordedOperation {
         entry: None,
         is_final: false,
         asked_one_node: false,
+        asked: None,
     }
 }
 

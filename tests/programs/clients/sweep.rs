@@ -156,10 +156,10 @@ fn sweep_without_evidence_has_no_verdict() {
     assert_has(&sweep("true").1, "sent no request");
     let only_once = r#"test -e seen && exit 1; touch seen; curl -s "${CLUSTER_URLS%%,*}/status""#;
     let text = sweep(only_once).0;
-    assert_has(&text, "UNKNOWN: the command succeeded at 0 of 2 points");
+    assert_has(&text, "tried: the command succeeded at 0 of 2 points");
     assert_has(
         &text,
-        "not reached: 1:before:reset, 1:applied:reset\n  before the fault, the command exited 1",
+        "no verdict at 1:before:reset, 1:applied:reset\n  before the fault, the command exited 1",
     );
 }
 

@@ -177,7 +177,7 @@ fn proxy_finds_a_request_to_a_students_node() {
 fn scenario_arms_a_trigger_and_fails_if_it_never_fires() {
     let home = Home::new();
     for (key, exit, part) in [
-        ("n", 0, "AS WRITTEN"),
+        ("n", 0, "PASSED: "),
         ("other", 1, "no request fired the trigger"),
     ] {
         let steps = format!(

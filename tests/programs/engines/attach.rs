@@ -441,7 +441,7 @@ fn member_that_was_down_takes_part_and_chaos_leaves_no_keys() {
     etcd.says("wait leader");
     etcd.says("transfer db2");
     assert_eq!(etcd.json("status")["leader"], "db2");
-    assert!(etcd.says("chaos --for 2s").contains("KEPT"));
+    assert!(etcd.says("chaos --for 2s").contains("PASSED: "));
     assert_eq!(etcd.ctl("get ! --from-key"), "mine\n1");
 }
 

@@ -71,7 +71,7 @@ fn nats_keeps_its_promise_through_a_python_client() {
         "chaos", "--for", "6s", "--seed", "1", "--rate", "50", "--faults", "crash", "--target",
         "follower",
     ]);
-    assert!(verdict.contains("KEPT"), "{verdict}");
+    assert!(verdict.contains("PASSED: "), "{verdict}");
 }
 
 #[test]

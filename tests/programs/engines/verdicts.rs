@@ -143,7 +143,11 @@ fn command_is_judged_by_what_the_nodes_show_of_its_keys() {
     let replica = format!("redis-cli -u {}", up.url(2));
     for (script, exit, part) in [
         ("true".to_owned(), 4, "never contacted the cluster"),
-        (format!("redis-cli -u {} HSET h a 1", up.url(1)), 0, "KEPT"),
+        (
+            format!("redis-cli -u {} HSET h a 1", up.url(1)),
+            0,
+            "PASSED: ",
+        ),
         (
             format!("{replica} CONFIG SET replica-read-only no; {replica} HSET h a 2"),
             1,

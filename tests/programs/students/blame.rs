@@ -182,7 +182,7 @@ mod private_networks {
     fn wrong_node_fails_in_the_second_run() {
         let text = trusting("never-refuses", "").exits(1, "run cut.toml --compose .");
         assert_has(&text, AGAIN);
-        assert_has(&text, "NOT AS WRITTEN");
+        assert_has(&text, "FAILED: ");
     }
 
     #[test]

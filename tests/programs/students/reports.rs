@@ -57,12 +57,12 @@ fn leader_that_restarts_empty_has_lost_a_write_that_its_followers_still_have() {
     let words = "chaos -q --engine own.toml --for 6s --rate 50 --seed 1 --faults crash --target leader --expect no-lost-acks";
     let text = cluster(words, None, STATUS, "", 1);
     let parts = [
-        "BROKEN",
         "for example, key ",
         " s  node-1 acknowledged ",
         "at the end  node-1 has ",
         ", node-3 has ",
         "latency",
+        "FAILED: lost write: ",
     ];
     assert_tells(&text, &parts);
     // The node may still acknowledge the write after the fault has begun.
@@ -81,9 +81,9 @@ fn run_that_can_neither_pass_nor_fail_ends_before_its_faults() {
     assert_tells(
         &text,
         &[
-            "UNKNOWN",
-            "give --expect",
             "ended before any fault was injected",
+            "UNKNOWN: ",
+            "give --expect",
         ],
     );
 }

@@ -14,19 +14,18 @@ use crate::base::text::{clean, format_count};
 use crate::cli::judge::chaos::Chaos;
 use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
 use crate::cli::shared::ending::Summary;
-use crate::cli::shared::report::{broken_promise, repeat_line, to_sentence, verdict_reason};
+use crate::cli::shared::report::{PROMISE_VERDICTS, repeat_line, to_sentence};
 use crate::cli::shared::subject_args::StoreArgs;
 use crate::cli::shared::{CliError, out, output_file, report};
 use crate::external::launch::{Launch, Nodes};
 use crate::front::views::chaos::RunPage;
 use crate::front::views::intervals;
-use crate::front::views::page::Tone;
 use crate::model::plan::Expect;
 use crate::model::wire::subject::StoreUnderTest;
 use crate::trials::hunt::shapes::SHAPES;
 use crate::trials::hunt::shrink::{ROUNDS, Violation};
 use crate::trials::hunt::{Hunt, Run, Search};
-use crate::trials::record::{Claim, Finding, Record};
+use crate::trials::record::{Record, Verdict};
 
 pub(super) struct HuntReport<'a> {
     pub(super) args: &'a Chaos,
@@ -154,10 +153,9 @@ impl<'a> HuntReport<'a> {
         Some(format!("  version: {}", clean(version)))
     }
 
-    /// Returns the JSON of any result. The caller fills in `unknown` or `broken`.
-    fn json(&self, verdict: &str, search: &Search, record: &Record) -> Json {
+    /// Returns the JSON of any result. The caller fills in `broken`.
+    fn json(&self, search: &Search, record: &Record) -> Json {
         let mut json = json!({
-            "verdict": verdict,
             "expect": name_of(self.args.expect),
             "store": self.store,
             "version": self.version,
@@ -167,7 +165,7 @@ impl<'a> HuntReport<'a> {
             "shapes": search.tallies,
             "shapesLeftOut": self.left_out,
             "notChecked": record.not_checked(),
-            "unknown": null,
+            "unknown": record.why_unknown(),
             "broken": null,
             "again": self.hunt_command(),
         });
@@ -182,54 +180,47 @@ impl<'a> HuntReport<'a> {
         if self.private.get().is_some() {
             record.note_first_run();
         }
-        record.note_missing_rules(self.missing_rules);
-
-        let unknown = record.why_unknown();
-        if self.hunt.stop.is_cancelled() {
-            let finding = Finding::unobserved("the hunt was interrupted");
-            record.require(Claim::Completion, finding);
-        }
+        record.doubt_without(self.missing_rules);
 
         let schedules = |count| format_count(count, "schedule", "schedules");
-        let played = schedules(search.total(|tally| tally.played));
+        if self.hunt.stop.is_cancelled() {
+            let played = schedules(search.total(|tally| tally.played));
+            record.interrupt(format!(
+                "the hunt was interrupted after {played} without a violation"
+            ));
+        }
         let happened = schedules(search.total(|tally| tally.came_about));
-        let headline = match &unknown {
-            _ if record.is_interrupted() => {
-                format!("INTERRUPTED after {played} without a violation")
-            }
-            Some(why) => format!("UNKNOWN: {why}"),
-            None => format!("KEPT in {happened}: {}", self.promise()),
-        };
-        let text = self.text_without_violation(&headline, search, &record);
+        record.explain(
+            Verdict::Passed,
+            format!("{} held in {happened}", self.promise()),
+        );
 
-        let word = if record.has_passed() {
-            "kept"
-        } else {
-            "unknown"
-        };
-        let mut json = self.json(word, search, &record);
-        json["unknown"] = json!(unknown);
+        let text = self.text_without_violation(search, &record);
+        let json = self.json(search, &record);
         Summary {
-            name: self.case_name(),
+            json_verdicts: PROMISE_VERDICTS,
+            is_real_time: true,
             not_tried: report::no_power_failure(&self.hunt.store, self.args.expect),
-            ..Summary::of_record(&record, text, &json)
+            ..Summary::new(self.case_name(), record, text, &json)
         }
     }
 
     fn promise(&self) -> String {
-        match (self.args.expect, self.hunt.store.promise()) {
-            (Expect::Promised, Some(promise)) => promise.text.clone(),
-            (Expect::Promised, None) => format!("what {} promises", self.store),
-            (expect, _) => name_of(expect),
+        match self.args.expect {
+            Expect::Promised => format!("the promise of {}", self.store),
+            expect => format!("the promise {}", name_of(expect)),
         }
     }
 
-    fn text_without_violation(&self, headline: &str, search: &Search, record: &Record) -> String {
-        let mut lines = vec![format!("{}: {headline}", self.name())];
+    fn text_without_violation(&self, search: &Search, record: &Record) -> String {
+        let mut lines = vec![self.name()];
         lines.extend(tally_lines(search));
 
         for LeftOutShape { shape, why } in &self.left_out {
             lines.push(format!("  left out: {shape}: {why}"));
+        }
+        if record.reason().contains('\n') {
+            lines.extend(record.reason().lines().map(|line| format!("  {line}")));
         }
         for line in record.describe_checks() {
             lines.push(format!("  {line}"));
@@ -260,12 +251,12 @@ impl<'a> HuntReport<'a> {
 
         let text = self.violation_text(search, found, file, page.as_deref());
         let record = found.run.outcome.record.of_promise();
-        let mut json = self.json("broken", search, &record);
+        let mut json = self.json(search, &record);
         json["broken"] = self.violation_json(found, file, page.as_deref());
         Summary {
-            name: self.case_name(),
+            json_verdicts: PROMISE_VERDICTS,
             errors,
-            ..Summary::of_record(&record, text, &json)
+            ..Summary::new(self.case_name(), record, text, &json)
         }
     }
 
@@ -277,11 +268,10 @@ impl<'a> HuntReport<'a> {
         page: Option<&str>,
     ) -> String {
         let run = &found.run;
-        let mut lines = vec![format!("{}: BROKEN: {}", self.name(), reason(run))];
+        let mut lines = vec![self.name()];
         lines.extend(report::operations(
-            &run.outcome.record.verdict(),
+            run.outcome.record.violation(),
             &run.played.run,
-            &run.played.asked,
         ));
 
         lines.push(format!(
@@ -304,8 +294,7 @@ impl<'a> HuntReport<'a> {
     }
 
     fn violation_json(&self, found: &Violation, file: &Path, page: Option<&str>) -> Json {
-        let verdict = found.run.outcome.record.verdict();
-        let broken = broken_promise(&verdict);
+        let broken = found.run.outcome.record.violation();
         let invocations = broken.map_or(&[][..], |broken| &broken.events);
 
         json!({
@@ -335,8 +324,8 @@ impl<'a> HuntReport<'a> {
 
     fn page(&self, found: &Violation, scenario: &Path) -> String {
         let run = &found.run;
-        let verdict = run.outcome.record.verdict();
-        let broken = broken_promise(&verdict);
+        let record = run.outcome.record.of_promise();
+        let broken = record.violation();
         let replays = format!(
             "The scenario runs this schedule again; {}",
             describe_replays(found)
@@ -352,10 +341,10 @@ impl<'a> HuntReport<'a> {
 
         let page = RunPage {
             name: &format!("{}: {}", self.name(), found.schedule.shape.name),
-            verdict: "broken",
-            tone: Tone::Bad,
+            verdict: record.verdict(),
+            reason: &record.reason(),
             facts,
-            why: vec![to_sentence(&reason(run)), to_sentence(&replays)],
+            why: vec![to_sentence(&replays)],
             explanation: broken.and_then(|broken| broken.explanation.as_ref()),
             broken,
             lost: &run.outcome.losses.lost,
@@ -387,14 +376,10 @@ fn tally_lines(search: &Search) -> Vec<String> {
     for (shape, tally) in &search.tallies {
         if let Some(why) = tally.unknown.first() {
             let count = tally.unknown.len();
-            lines.push(format!("  no verdict: {count} of {shape}: {why}"));
+            lines.push(format!("  not checked: {count} of {shape}: {why}"));
         }
     }
     lines
-}
-
-fn reason(run: &Run) -> String {
-    clean(&verdict_reason(&run.outcome.record.verdict()).unwrap_or_default())
 }
 
 fn describe_replays(found: &Violation) -> String {
@@ -414,7 +399,7 @@ fn operations_json(run: &Run, invocations: &[usize]) -> Vec<Json> {
     let described = cited.operations.iter().map(|operation| {
         json!({
             "client": operation.process,
-            "node": run.played.asked.get(&operation.invoked),
+            "node": run.played.run.node_of(operation),
             "what": intervals::describe_with_key(&cited, operation),
         })
     });

@@ -1,4 +1,4 @@
-//! `chaos`: injects random faults into a cluster, and checks whether it keeps its promises.
+//! `chaos`: injects random faults into a cluster, and checks its promises.
 //!
 //! 1. This module finds out what is under test: a temporary cluster that `--up` describes, or the running one.
 //! 2. `planning` makes the plan, and `announcement` describes it. An engine tells what it offers only once it runs, so
@@ -11,13 +11,11 @@
 
 mod announcement;
 mod args;
-mod demands;
 mod hunt;
 mod hunt_report;
 mod live;
 mod planning;
 mod report;
-mod report_headline;
 mod report_json;
 mod report_measures;
 mod report_page;
@@ -48,6 +46,7 @@ use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::subject::Subject;
 use crate::sim;
 use crate::trials::chaos::trial::{ChaosResult, PlannedRun};
+use crate::trials::record::Verdict;
 
 /// A run that has its verdict.
 struct JudgedRun {
@@ -146,10 +145,14 @@ async fn run_chaos(
         }
     }
 
-    judged
-        .result
+    let JudgedRun {
+        planned, result, ..
+    } = &mut judged;
+    result
         .record
-        .note_missing_rules(judged.planned.plan.raft_options.missing_rules);
+        .doubt_without(planned.plan.raft_options.missing_rules);
+    let pass = planned.describe_pass(result);
+    result.record.explain(Verdict::Passed, pass);
 
     // The boot may have changed the network.
     ending.name_network(&judged.planned.store, Lang::En);
@@ -158,7 +161,6 @@ async fn run_chaos(
         global,
         planned: &judged.planned,
         result: &judged.result,
-        verdict: judged.result.record.verdict(),
         recorded: judged.recorded,
     };
     ending.report(report.write());

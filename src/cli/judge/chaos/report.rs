@@ -2,14 +2,12 @@
 //!
 //! | part | module |
 //! |---|---|
-//! | the verdict, and the promise that it is about | `report_headline` |
 //! | the reasons, the operations that show a violation, and what was not checked | this one |
 //! | the counts, the outages and the latencies | `report_measures` |
 //! | the command that repeats the run | this one |
 //!
 //! `report_json` and `report_page` present the same parts for `--json` and `--html`.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 
 use crate::base::text::{clean, clean_lines};
@@ -22,7 +20,7 @@ use crate::cli::judge::sim::search_config::format_kinds;
 use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
 use crate::cli::shared::ending::Summary;
 use crate::cli::shared::mode_args::ModeFlags;
-use crate::cli::shared::report::{broken_promise, repeat_line, verdict_reason};
+use crate::cli::shared::report::{PROMISE_VERDICTS, repeat_line};
 use crate::cli::shared::up_args::Up;
 use crate::cli::shared::{CliError, GlobalArgs, out, output_file, report, up_option};
 use crate::front::views::intervals;
@@ -30,7 +28,7 @@ use crate::model::faults::target::Target;
 use crate::model::plan::Expect;
 use crate::trials::chaos::store_plan::default_rate;
 use crate::trials::chaos::trial::{ChaosResult, PlannedRun};
-use crate::trials::record::{BrokenPromise, Claim, Verdict};
+use crate::trials::record::{Claim, Witness};
 
 const NOT_PLAYED: &str =
     "this run could neither pass nor fail, so it ended before any fault was injected";
@@ -43,8 +41,6 @@ pub(super) struct ChaosReport<'a> {
     pub(super) global: &'a GlobalArgs,
     pub(super) planned: &'a PlannedRun,
     pub(super) result: &'a ChaosResult,
-    /// The view of the record for the part of the run that was played.
-    pub(super) verdict: Verdict,
     /// The text of the cluster's recording, if the run is drawn and there is one.
     pub(super) recorded: Option<String>,
 }
@@ -53,7 +49,7 @@ pub(super) struct ChaosReport<'a> {
 pub(super) struct CitedOperation {
     pub(super) operation: Operation,
     pub(super) what: String,
-    /// The node that answered. `None` for the built-in store.
+    /// The node that the client asked last.
     pub(super) node: Option<NodeId>,
 }
 
@@ -73,11 +69,13 @@ impl ChaosReport<'_> {
         } else {
             None
         };
+        let record = self.result.record.clone();
         Summary {
-            name: self.planned.store_name(),
+            json_verdicts: PROMISE_VERDICTS,
+            is_real_time: !self.args.sim,
             not_tried,
             errors,
-            ..Summary::of_record(&self.result.record, self.text(), &self.json())
+            ..Summary::new(self.planned.store_name(), record, self.text(), &self.json())
         }
     }
 
@@ -101,8 +99,8 @@ impl ChaosReport<'_> {
         self.result.record.is_interrupted()
     }
 
-    pub(super) fn violation(&self) -> Option<&BrokenPromise> {
-        broken_promise(&self.verdict)
+    pub(super) fn violation(&self) -> Option<&Witness> {
+        self.result.record.violation()
     }
 
     pub(super) fn name(&self) -> String {
@@ -110,8 +108,7 @@ impl ChaosReport<'_> {
     }
 
     fn text(&self) -> String {
-        let headline = self.headline(&self.verdict_word().to_uppercase());
-        let mut lines = vec![format!("{}: {headline}", self.name())];
+        let mut lines = vec![self.name()];
         lines.extend(self.reasons().iter().map(indent));
 
         if self.planned.is_futile {
@@ -121,16 +118,20 @@ impl ChaosReport<'_> {
 
         // The timeline of a lost write says more than a drawing of its operations.
         let example = self.example();
-        let shows_loss =
-            !example.is_empty() && self.violation().is_some_and(BrokenPromise::is_loss);
+        let shows_loss = !example.is_empty() && self.violation().is_some_and(Witness::is_loss);
         if !shows_loss {
-            let drawing = report::operations(&self.verdict, &self.result.run, &BTreeMap::new());
+            let drawing = report::operations(self.violation(), &self.result.run);
             lines.extend(drawing);
         }
 
         lines.extend(example.iter().map(indent));
         lines.extend(self.checks().iter().map(indent));
         lines.extend(self.measurements().iter().map(indent));
+        if self.has_passed() && !self.result.losses.lost.is_empty() {
+            lines.push(indent(
+                "to make lost writes a failure: --expect no-lost-acks",
+            ));
+        }
         if self.has_passed() && self.can_hunt() {
             lines.push(indent(format!("{TRY_HUNT}: {}", self.hunt_command())));
         }
@@ -163,20 +164,14 @@ impl ChaosReport<'_> {
         hunt.option_with_flags("up", &format!("{mode} --nodes {nodes}"))
     }
 
-    /// Returns the reasons for the verdict, without the drawing of operations.
+    /// Returns what the last line does not say about the verdict, without the drawing of operations.
     pub(super) fn reasons(&self) -> Vec<String> {
-        let mut reasons = Vec::new();
+        let record = &self.result.record;
+        let reason = record.reason();
 
-        match self.result.record.failure() {
-            Some((entry, _)) if entry.claim == Claim::MinAvailability => reasons.push(format!(
-                "{:.2} % of the operations were answered; --min-availability requires {} %",
-                self.result.measures.availability,
-                self.args.min_availability.unwrap_or_default()
-            )),
-            Some(_) => reasons.extend(verdict_reason(&self.verdict)),
-            None => {}
-        }
-        reasons.extend(self.why_unknown());
+        // The last line has no room for the output of a node.
+        let mut reasons = Vec::from_iter(reason.contains('\n').then(|| reason.clone()));
+        reasons.extend(self.why_unknown().filter(|why| *why != reason));
 
         // Only an explanation is drawn. Other operations are listed.
         if let Some(broken) = self.violation()
@@ -188,13 +183,16 @@ impl ChaosReport<'_> {
 
         // An earlier violation must not hide a node that cannot start, or a cluster without a leader.
         if let Some(why) = self.why_unsettled() {
-            let is_quoted = reasons.iter().any(|reason| reason.contains(why));
+            let is_quoted = reasons
+                .iter()
+                .chain([&reason])
+                .any(|text| text.contains(why));
             if !is_quoted && !self.planned.subject().has_operator() {
                 reasons.push(format!("at the end: {why}"));
             }
         }
 
-        if self.is_interrupted() {
+        if self.is_interrupted() && self.violation().is_some() {
             reasons.push("the run was interrupted".to_owned());
         }
 
@@ -218,7 +216,7 @@ impl ChaosReport<'_> {
     }
 
     /// Returns the few operations that show the violation, if it has such operations.
-    pub(super) fn cited_operations(&self, broken: &BrokenPromise) -> Option<Vec<CitedOperation>> {
+    pub(super) fn cited_operations(&self, broken: &Witness) -> Option<Vec<CitedOperation>> {
         if let Some(explanation) = &broken.explanation {
             let history = &explanation.history;
             let cite = |index: &usize| self.cite(history, &history.operations[*index]);
@@ -238,17 +236,10 @@ impl ChaosReport<'_> {
     }
 
     fn cite(&self, history: &History, operation: &Operation) -> CitedOperation {
-        // The response of our own nodes names the leader that wrote the value, which need not be the node that
-        // answered.
-        let node = match report::recorded(&self.result.run, operation) {
-            Some(recorded) if !self.planned.subject().is_in_process() => recorded.answered_by(),
-            _ => None,
-        };
-
         CitedOperation {
             operation: operation.clone(),
             what: intervals::describe_with_key(history, operation),
-            node: node.cloned(),
+            node: self.result.run.node_of(operation).cloned(),
         }
     }
 
@@ -257,7 +248,7 @@ impl ChaosReport<'_> {
         let ChaosResult { run, losses, .. } = self.result;
         let judge = self.planned.judge();
 
-        let lines = judge.witness(run, losses, &self.verdict, &BTreeMap::new());
+        let lines = judge.witness(run, losses, self.violation());
         lines.iter().map(|line| clean(line)).collect()
     }
 

@@ -7,7 +7,6 @@ use crate::base::rules::MissingRules;
 use crate::cli::judge::chaos::report::{ChaosReport, CitedOperation};
 use crate::cli::shared::client_command::exit_code;
 use crate::cli::shared::command_line::name_of;
-use crate::cli::shared::report::verdict_name;
 use crate::model::wire::data::Consistency;
 use crate::trials::chaos::loss_causes::LossGroup;
 use crate::trials::chaos::measures::Measures;
@@ -18,8 +17,6 @@ use crate::trials::record::Claim;
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct ChaosJson<'a> {
-    /// For the part of the run that was played. `result` says whether the run has passed.
-    verdict: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     command_exit_code: Option<u8>,
     expect: String,
@@ -69,7 +66,6 @@ impl ChaosReport<'_> {
         let shows_logs = planned.subject().shows_logs();
 
         ChaosJson {
-            verdict: verdict_name(&self.verdict),
             command_exit_code: result.command_status.map(exit_code),
             expect: name_of(planned.plan.expect),
             mode: store.is_built_in().then(|| planned.store_name()),
@@ -91,7 +87,7 @@ impl ChaosReport<'_> {
             measures: measures_json(&result.measures),
             judging_ms: result.judging.as_millis() as u64,
             broken: self.violation_json(),
-            unknown: self.why_unknown(),
+            unknown: self.why_unknown().or_else(|| result.record.why_unknown()),
             not_checked: result.record.not_checked(),
             faults_left_out: planned.left_out.iter().map(left_out_json).collect(),
             losses: self.loss_groups(),

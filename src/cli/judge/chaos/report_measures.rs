@@ -7,6 +7,7 @@ use crate::cli::judge::chaos::report::ChaosReport;
 use crate::os::process::describe_exit;
 use crate::trials::chaos::loss_causes::{LossGroup, LostWrite, explain_losses};
 use crate::trials::chaos::measures::{Measures, outage_threshold};
+use crate::trials::chaos::run_facts::effective_faults;
 use crate::trials::record::{Cause, Claim, Finding};
 
 pub(super) const LOSSES_NOT_CHECKED: &str = "losses not checked";
@@ -20,6 +21,17 @@ const MAX_LISTED_WRITES: usize = 1000;
 const WRITES_PER_LINE: usize = 8;
 
 impl ChaosReport<'_> {
+    fn fault_count(&self) -> String {
+        let run = &self.result.run;
+        let effective = effective_faults(run).count();
+        let count = format_count(effective, "fault", "faults");
+
+        match run.faults.len() - effective {
+            0 => format!("{count} took effect"),
+            others => format!("{count} took effect, {others} did not"),
+        }
+    }
+
     /// Returns the measurements, one in each line.
     pub(super) fn measurements(&self) -> Vec<String> {
         let mut lines = self.loss_lines();

@@ -7,7 +7,6 @@ use crate::cli::judge::chaos::report_measures::LOSSES_NOT_CHECKED;
 use crate::cli::shared::report::{explanation_text, to_sentence, write_facts};
 use crate::front::views::chaos::RunPage;
 use crate::front::views::intervals::MAX_OPERATIONS;
-use crate::front::views::page::Tone;
 use crate::sim;
 use crate::trials::chaos::run_facts::effective_faults;
 
@@ -17,8 +16,8 @@ impl ChaosReport<'_> {
         let can_draw = |explanation: &&Explanation| explanation.operations.len() <= MAX_OPERATIONS;
         let page = RunPage {
             name: &self.name(),
-            verdict: &self.headline(self.verdict_word()),
-            tone: self.tone(),
+            verdict: self.result.record.verdict(),
+            reason: &self.result.record.reason(),
             facts: self.facts(),
             why: self.paragraphs(),
             explanation: self.explanation().filter(can_draw),
@@ -39,17 +38,6 @@ impl ChaosReport<'_> {
 
     fn explanation(&self) -> Option<&Explanation> {
         self.violation()?.explanation.as_ref()
-    }
-
-    /// Lost writes that the mode allows are no failure, but no success either.
-    fn tone(&self) -> Tone {
-        if self.violation().is_some() {
-            Tone::Bad
-        } else if self.has_passed() && self.result.losses.lost.is_empty() {
-            Tone::Good
-        } else {
-            Tone::Unknown
-        }
     }
 
     fn facts(&self) -> Vec<String> {

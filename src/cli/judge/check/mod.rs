@@ -12,11 +12,12 @@ use clap::builder::BoolishValueParser;
 use clap::{Args, ValueEnum};
 
 use crate::base::text::clean;
-use crate::check::history::{Call, Completion, JsonText};
+use crate::check::Property;
+use crate::check::history::{Call, JsonText};
 use crate::check::initial::set_initial;
 use crate::check::read::{self, HistoryFile, ReadOptions};
 use crate::cli::shared::args::duration;
-use crate::cli::shared::ending::{self, Ending, JunitArg, Summary, Verdict};
+use crate::cli::shared::ending::{self, Ending, JunitArg, Summary};
 use crate::cli::shared::files::{Files, Output};
 use crate::cli::shared::report::write_page;
 use crate::cli::shared::{CliError, GlobalArgs, notices};
@@ -51,7 +52,7 @@ pub(crate) struct Check {
     model: Option<Model>,
     /// Property to check
     #[arg(long, value_enum, value_name = "PROPERTY", default_value_t)]
-    property: PropertyName,
+    property: Property,
     /// Initial value of every key, as JSON or EDN [default: keys are absent]
     #[arg(long, value_name = "VALUE", allow_negative_numbers = true, value_parser = read::typed_value)]
     initial: Option<JsonText>,
@@ -132,10 +133,13 @@ fn check_all(args: &Check, global: &GlobalArgs, ending: &Ending) -> Result<(), C
                 .hint("draw one after the other: cluster check FILE --html OUT"),
         );
     }
+    ending.expect_inputs(args.files.len());
+
     for file in &args.files {
         match input::read(file).and_then(|bytes| judge_in_time(args, global, file, bytes)) {
             Ok(printed) => ending.report(summary(args, global, file, printed)),
             Err(why) => ending.fail(
+                file,
                 CliError::usage(format!("{file}: {why}"))
                     .hint("see what a history looks like: cluster check --help"),
             ),
@@ -174,20 +178,8 @@ fn parse(args: &Check, bytes: Vec<u8>) -> Result<HistoryFile, String> {
     let file = read::decode(&bytes).and_then(|text| read::read(&text, &options));
     let mut file = file.map_err(|error| error.to_string())?;
     check_model(args, &file)?;
-    let operations = &file.history.operations;
-    let has_success = operations
-        .iter()
-        .any(|o| matches!(o.completion, Completion::Ok(_)));
-    if !has_success && operations.iter().any(|o| o.completion == Completion::Fail) {
-        file.warnings
-            .push("no operation succeeded, so the verdict says little about the store".to_owned());
-    }
     if let Some(initial) = &args.initial {
-        set_initial(
-            &mut file,
-            initial,
-            args.property == PropertyName::Sequential,
-        );
+        set_initial(&mut file, initial, args.property == Property::Sequential);
     }
     Ok(file)
 }
@@ -250,27 +242,20 @@ fn summary(args: &Check, global: &GlobalArgs, file: &str, report: Printed) -> Su
         }
         (None, _) => Ok(()),
     };
-    let summary = Summary::new(Verdict::of(report.holds), false, report.text, &report.json);
-    Summary {
-        name: file.to_owned(),
-        errors: Vec::from_iter(drawn.err().map(|error| error.with_exit(ending::USAGE))),
-        ..summary
-    }
-}
 
-#[derive(Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
-enum PropertyName {
-    /// A total order explains all results, and each operation takes effect between its invocation and its completion
-    #[default]
-    Linearizable,
-    /// A total order explains all results and preserves each client's order of operations
-    Sequential,
-    /// Clients never read anything older than their own writes; writes are ordered by time
-    ReadYourWrites,
-    /// Clients never read anything older than what they read before; writes are ordered by time
-    MonotonicReads,
-    /// All clients read the same values after the last write
-    Eventual,
-    /// Every acknowledged write is present at the end, unless it was overwritten
-    NoLostAcks,
+    let json_verdicts = match args.property {
+        Property::Linearizable => ["linearizable", "not linearizable", "unknown"],
+        Property::Sequential => [
+            "sequentially consistent",
+            "not sequentially consistent",
+            "unknown",
+        ],
+        _ => ["holds", "does not hold", "unknown"],
+    };
+    Summary {
+        json_verdicts,
+        json_flag: Some("holds"),
+        errors: Vec::from_iter(drawn.err().map(|error| error.with_exit(ending::USAGE))),
+        ..Summary::new(file.to_owned(), report.record, report.text, &report.json)
+    }
 }

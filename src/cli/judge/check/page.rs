@@ -2,20 +2,22 @@
 
 use std::time::Instant;
 
-use super::PropertyName;
 use super::report::CheckReport;
 use crate::base::text::format_count;
 use crate::check::linearizable::linearizable_among;
-use crate::check::{Explanation, Verdict};
+use crate::check::{Decision, Explanation, Property};
 use crate::cli::shared::report::{explanation_text, to_sentence};
 use crate::front::views::intervals;
 use crate::front::views::lanes::Lanes;
-use crate::front::views::page::{Page, Section, Tone};
+use crate::front::views::page::{Page, Section};
+use crate::trials::record::Verdict;
 
 /// Draws the report as an HTML page. The page shows an order for every key; those that the verdict did not need are
 /// searched until `deadline`.
 pub(super) fn page(report: &CheckReport, deadline: Instant) -> String {
     let (history, file) = (report.history, report.name);
+    let record = report.record();
+    let verdict = record.verdict();
     let mut facts = report.facts();
     let mut clients: Vec<&str> = history
         .operations
@@ -27,55 +29,44 @@ pub(super) fn page(report: &CheckReport, deadline: Instant) -> String {
     facts.push(format_count(clients.len(), "client", "clients"));
     let page = Page {
         name: if file == "-" { "stdin" } else { file },
-        verdict: &report.sentence(),
-        tone: tone(report.holds),
+        record: &record,
         facts,
-        words: explain_verdict(report),
+        words: explain_verdict(report, verdict),
         why: explanation_lanes(report),
         sections: match report.args.property {
-            PropertyName::Sequential => vec![combined_section(report)],
-            _ => sections(report, deadline),
+            Property::Sequential => vec![combined_section(report, verdict)],
+            _ => sections(report, verdict, deadline),
         },
     };
     page.html()
 }
 
-fn tone(holds: Option<bool>) -> Tone {
-    match holds {
-        Some(true) => Tone::Good,
-        Some(false) => Tone::Bad,
-        None => Tone::Unknown,
-    }
-}
-
-fn explain_verdict(report: &CheckReport) -> Vec<String> {
-    let meaning = match (report.args.property, report.holds) {
-        (PropertyName::Linearizable, Some(true)) => {
+fn explain_verdict(report: &CheckReport, verdict: Verdict) -> Vec<String> {
+    let meaning = match (report.args.property, verdict) {
+        (Property::Linearizable, Verdict::Passed) => {
             "One correct store could have given all these results. For each key there is an order in which every \
             operation takes effect at one moment between its start and its end."
         }
-        (PropertyName::Linearizable, Some(false)) => {
+        (Property::Linearizable, Verdict::Failed) => {
             "No correct store could have given all these results: there is no order in which every operation takes effect \
             at one moment between its start and its end."
         }
-        (PropertyName::Sequential, Some(true)) => {
+        (Property::Sequential, Verdict::Passed) => {
             "One correct store could have given all these results: there is an order of all operations that keeps the order \
             of each client. Time does not count. The numbers show this order."
         }
-        (PropertyName::Sequential, Some(false)) => {
+        (Property::Sequential, Verdict::Failed) => {
             "No order of all operations explains these results and keeps the order of each client. Time does not count."
         }
-        (PropertyName::ReadYourWrites, _) => {
-            "Clients never read anything older than their own writes."
-        }
-        (PropertyName::MonotonicReads, _) => {
+        (Property::ReadYourWrites, _) => "Clients never read anything older than their own writes.",
+        (Property::MonotonicReads, _) => {
             "Clients never read anything older than what they read before."
         }
-        (PropertyName::Eventual, _) => "All clients read the same after the last write.",
-        (PropertyName::NoLostAcks, _) => {
+        (Property::Eventual, _) => "All clients read the same after the last write.",
+        (Property::NoLostAcks, _) => {
             "Every acknowledged write is there at the end, unless a later one replaced it."
         }
-        (_, None) => "The history could not be decided.",
+        (_, Verdict::Unknown) => "The history does not show whether the store has the property.",
     };
     let mut words = vec![meaning.to_owned()];
     words.extend(report.why.iter().map(|why| to_sentence(why)));
@@ -171,34 +162,34 @@ fn unordered_lanes<'a>(report: &'a CheckReport, operations: Vec<usize>) -> Lanes
 }
 
 /// Draws all operations in one section, numbered in their order.
-fn combined_section<'a>(report: &'a CheckReport) -> Section<'a> {
+fn combined_section<'a>(report: &'a CheckReport, verdict: Verdict) -> Section<'a> {
     let all = 0..report.history.operations.len();
-    let note = match report.holds {
-        Some(true) => "numbered in the order found",
-        Some(false) => "red: operations that fit into no order",
-        None => "no order was found in time",
+    let note = match verdict {
+        Verdict::Failed => "red: operations that fit into no order",
+        _ if report.order.is_empty() => "no order was found in time",
+        _ => "numbered in the order found",
     };
     let mut lanes = unordered_lanes(report, all.collect());
     lanes.names_keys = report.history.keys.len() > 1;
-    if report.holds == Some(true) {
+    if verdict != Verdict::Failed {
         lanes.order.clone_from(&report.order);
     }
     Section {
         name: "All operations".to_owned(),
-        tone: tone(report.holds),
+        verdict,
         note: format!("{note}{}", keep_nearby(&mut lanes)),
         lanes,
     }
 }
 
 /// Draws a section for each key, first those with marked operations.
-fn sections<'a>(report: &'a CheckReport, deadline: Instant) -> Vec<Section<'a>> {
+fn sections<'a>(report: &'a CheckReport, verdict: Verdict, deadline: Instant) -> Vec<Section<'a>> {
     let mut keys: Vec<Vec<usize>> = vec![Vec::new(); report.history.keys.len()];
     for (number, operation) in report.history.operations.iter().enumerate() {
         keys[operation.key].push(number);
     }
     let keys = keys.into_iter().enumerate();
-    let section = |(key, numbers)| key_section(report, key, numbers, deadline);
+    let section = |(key, numbers)| key_section(report, verdict, key, numbers, deadline);
     let mut sections: Vec<Section> = keys.map(section).collect();
     sections.sort_by_key(|section| section.lanes.marked.is_empty());
     sections
@@ -206,6 +197,7 @@ fn sections<'a>(report: &'a CheckReport, deadline: Instant) -> Vec<Section<'a>> 
 
 fn key_section<'a>(
     report: &'a CheckReport,
+    verdict: Verdict,
     key: usize,
     numbers: Vec<usize>,
     deadline: Instant,
@@ -217,23 +209,30 @@ fn key_section<'a>(
     let count = format_count(numbers.len(), "operation", "operations");
     let mut lanes = unordered_lanes(report, numbers);
     let is_shown = report.key == Some(key);
-    let (tone, note) = match report.args.property {
-        PropertyName::Linearizable if is_shown => draw_stuck_order(report, &mut lanes),
-        PropertyName::Linearizable => draw_order(report, key, &mut lanes, deadline),
-        _ if is_shown => (Tone::Bad, "; red: the operations that violate the property"),
-        _ if report.holds == Some(true) => (Tone::Good, ""),
-        _ => (Tone::Unknown, ""),
+    let (verdict, note) = match report.args.property {
+        Property::Linearizable if is_shown => draw_stuck_order(report, &mut lanes),
+        Property::Linearizable => match draw_order(report, key, &mut lanes, deadline) {
+            // An order alone is no pass.
+            (Verdict::Passed, note) if verdict == Verdict::Unknown => (verdict, note),
+            drawn => drawn,
+        },
+        _ if is_shown => (
+            Verdict::Failed,
+            "; red: the operations that violate the property",
+        ),
+        _ if verdict == Verdict::Passed => (Verdict::Passed, ""),
+        _ => (Verdict::Unknown, ""),
     };
     Section {
         name,
-        tone,
+        verdict,
         note: format!("{count}{note}{}", keep_nearby(&mut lanes)),
         lanes,
     }
 }
 
 /// Draws the longest order that was found for the key with the violation.
-fn draw_stuck_order(report: &CheckReport, lanes: &mut Lanes) -> (Tone, &'static str) {
+fn draw_stuck_order(report: &CheckReport, lanes: &mut Lanes) -> (Verdict, &'static str) {
     if let Some(stuck) = &report.stuck {
         let number = |number: &usize| lanes.operations.get(*number).copied();
         lanes.order = stuck.before.iter().filter_map(number).collect();
@@ -241,7 +240,7 @@ fn draw_stuck_order(report: &CheckReport, lanes: &mut Lanes) -> (Tone, &'static 
         lanes.is_in_time = true;
     }
     (
-        Tone::Bad,
+        Verdict::Failed,
         "; not linearizable: the line shows the order up to the operation that does not fit",
     )
 }
@@ -252,16 +251,16 @@ fn draw_order(
     key: usize,
     lanes: &mut Lanes,
     deadline: Instant,
-) -> (Tone, &'static str) {
+) -> (Verdict, &'static str) {
     match linearizable_among(report.history, key, &lanes.operations, deadline.into()) {
-        Verdict::Holds(orders) => {
+        Decision::Holds(orders) => {
             (lanes.order, lanes.is_in_time) = (orders.concat(), true);
             (
-                Tone::Good,
+                Verdict::Passed,
                 "; linearizable: the line shows an order that explains all results",
             )
         }
-        Verdict::Violated { .. } => (Tone::Bad, "; not linearizable either"),
-        Verdict::Unknown { .. } => (Tone::Unknown, "; not decided in time"),
+        Decision::Violated(_) => (Verdict::Failed, "; not linearizable either"),
+        Decision::Undecided { .. } => (Verdict::Unknown, "; not checked in time"),
     }
 }

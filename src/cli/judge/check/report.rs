@@ -1,26 +1,28 @@
-//! The verdict about one history, as text and as JSON.
+//! Checks one history, fills its record, and describes it as text and as JSON.
 
 use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
-use super::{Check, PropertyName};
+use super::Check;
 use crate::base::text::{clean, format_count};
+use crate::check::evidence::{describe_lack, evidence};
 use crate::check::explain::stuck_at;
 use crate::check::history::{Call, Completion, Operation};
 use crate::check::read::HistoryFile;
 use crate::check::short_cases::short_case;
 use crate::check::{
-    Explanation, History, Property, PropertyVerdict, SequentialVerdict, Stuck, Verdict,
-    check_property, explain, explain_sequential, linearizable, sequential,
+    Contradiction, Decision, Explanation, History, Property, Stuck, check_property, explain,
+    explain_sequential, witness,
 };
 use crate::cli::shared::command_line::name_of;
 use crate::front::views::intervals;
+use crate::trials::record::{Claim, Evidence, Finding, Record, Verdict};
 
 /// All output about one history.
 pub(super) struct Printed {
-    pub(super) holds: Option<bool>,
+    pub(super) record: Record,
     pub(super) text: String,
     pub(super) json: serde_json::Value,
     pub(super) warnings: Vec<String>,
@@ -32,9 +34,9 @@ pub(super) struct CheckReport<'a> {
     pub(super) file: &'a HistoryFile,
     pub(super) name: &'a str,
     pub(super) args: &'a Check,
-    /// `None`: not decided.
-    pub(super) holds: Option<bool>,
-    /// The reason for the verdict.
+    /// A violation gets its witness from `operations`, which shrink later.
+    finding: Finding,
+    /// What a violation means, unless its explanation says so.
     pub(super) why: Option<String>,
     /// The keys that were not decided in time.
     undecided: Vec<usize>,
@@ -54,8 +56,6 @@ pub(super) struct CheckReport<'a> {
 struct CheckSummary<'a> {
     file: &'a str,
     property: String,
-    verdict: &'a str,
-    holds: Option<bool>,
     operations: usize,
     keys: usize,
     milliseconds: u64,
@@ -101,8 +101,8 @@ impl<'a> CheckReport<'a> {
             file,
             name,
             args,
-            holds: None,
-            why: Some(undecided_message(args.budget)),
+            finding: Finding::unobserved(out_of_time(args.budget)),
+            why: None,
             undecided: Vec::new(),
             key: None,
             operations: Vec::new(),
@@ -123,61 +123,125 @@ impl<'a> CheckReport<'a> {
     }
 
     pub(super) fn check(&mut self, deadline: Instant) {
-        let undecided = self.why.take();
-        match self.args.property {
-            _ if self.recorded().is_empty() => {
-                let why = "the history has no operations, so it proves nothing";
-                self.why = Some(why.to_owned());
+        match check_property(self.history, self.args.property, deadline) {
+            Decision::Holds(orders) => {
+                self.order = orders.concat();
+                self.finding = self.weigh_evidence();
             }
-            _ if self.recorded().iter().all(Operation::is_unknown) => {
-                let why = "no operation has an answer, so the history proves nothing";
-                self.why = Some(why.to_owned());
+            Decision::Violated(contradiction) => self.set_violation(contradiction),
+            Decision::Undecided { why, keys } => {
+                self.undecided = keys;
+                if !self.args.property.needs_order() && Instant::now() < deadline {
+                    self.finding = Finding::unobserved(why);
+                }
             }
-            PropertyName::Linearizable => self.check_linearizable(deadline),
-            PropertyName::Sequential => self.check_sequential(deadline),
-            PropertyName::ReadYourWrites => self.check_weaker(Property::ReadYourWrites, deadline),
-            PropertyName::MonotonicReads => self.check_weaker(Property::MonotonicReads, deadline),
-            PropertyName::Eventual => self.check_weaker(Property::Eventual, deadline),
-            PropertyName::NoLostAcks => self.check_weaker(Property::NoLostAcks, deadline),
-        }
-        if self.holds.is_none() && self.why.is_none() {
-            self.why = undecided;
         }
     }
 
-    fn check_linearizable(&mut self, deadline: Instant) {
-        match linearizable(self.history, deadline) {
-            Verdict::Holds(_) => self.holds = Some(true),
-            Verdict::Unknown { keys } => self.undecided = keys,
-            Verdict::Violated { key, order } => {
-                (self.holds, self.key) = (Some(false), Some(key));
-                let all = &self.history.operations;
-                let ordered: HashSet<usize> = order.into_iter().collect();
+    fn weigh_evidence(&self) -> Finding {
+        let property = self.args.property;
+        if self.recorded().is_empty() {
+            return Finding::untested("the history has no operations");
+        }
+
+        // What `--initial` has added shows nothing about the store.
+        let recorded = match self.args.initial {
+            Some(_) => &History {
+                keys: self.history.keys.clone(),
+                operations: self.recorded().to_vec(),
+            },
+            None => self.history,
+        };
+
+        let count = evidence(property, recorded).len();
+        let evidence = match property {
+            Property::NoLostAcks => Evidence::of(count, "write", "writes"),
+            _ => Evidence::of(count, "read", "reads"),
+        };
+        let lack = describe_lack(property);
+        Finding::held_if(
+            evidence,
+            format!("the history has no violation, but does not test the property: {lack}"),
+        )
+    }
+
+    fn set_violation(&mut self, found: Contradiction) {
+        let all = &self.history.operations;
+        self.finding = Finding::violated(found.invariant, found.why.clone());
+
+        match (self.args.property, found.key) {
+            (_, Some(key)) => {
+                let ordered = HashSet::<usize>::from_iter(found.order);
                 let is_left =
-                    |n: &usize| all[*n].key == key && observes(&all[*n]) && !ordered.contains(n);
+                    |n: &usize| all[*n].key == key && all[*n].observes() && !ordered.contains(n);
                 self.operations = (0..all.len()).filter(is_left).take(5).collect();
+                self.key = Some(key);
+
                 let why = "the search could order only some of the operations, and these are the first results that this order does not explain";
                 self.why = Some(format!("{why}; {UNEXPLAINED}"));
             }
+            (Property::Sequential, None) => {
+                self.operations = found.operations;
+                self.order = found.order;
+                self.why = Some(format!("these operations fit into no order; {UNEXPLAINED}"));
+            }
+            (_, None) => {
+                self.key = found.operations.first().map(|first| all[*first].key);
+                self.operations = found.operations;
+                self.why = Some(found.why);
+            }
         }
     }
 
-    fn check_sequential(&mut self, deadline: Instant) {
-        match sequential(self.history, deadline) {
-            SequentialVerdict::Holds(order) => (self.holds, self.order) = (Some(true), order),
-            SequentialVerdict::Unknown => {}
-            SequentialVerdict::Violated { operations, order } => {
-                (self.holds, self.operations, self.order) = (Some(false), operations, order);
-                self.why = Some(format!("these operations fit into no order; {UNEXPLAINED}"));
-            }
+    pub(super) fn record(&self) -> Record {
+        let property = self.args.property;
+        let claim = match property {
+            Property::Linearizable => Claim::LinearizableReads,
+            Property::Eventual => Claim::FinalReads,
+            Property::NoLostAcks => Claim::LostWrites,
+            _ => Claim::OrderOfReads,
+        };
+        let finding = match self.witness() {
+            Some(witness) => Finding::violated(property.invariant(), witness),
+            None => self.finding.clone(),
+        };
+
+        let mut record = Record::default();
+        if let Finding::Held(evidence) = &finding {
+            let held = match property {
+                Property::Linearizable => "the history is linearizable".to_owned(),
+                Property::Sequential => "the history is sequentially consistent".to_owned(),
+                weaker => format!("{} held", name_of(weaker)),
+            };
+            record.explain(Verdict::Passed, format!("{held}; {evidence} tested it"));
         }
+        record.require(claim, finding);
+        record
+    }
+
+    /// Returns `None` without a violation, and while a search has not explained it.
+    fn witness(&self) -> Option<String> {
+        let no_node = &|_: &Operation| None;
+        if let Some(explanation) = &self.explanation {
+            return Some(explanation.witness(no_node));
+        }
+        if self.args.property.needs_order() {
+            return None;
+        }
+
+        // Of many lost writes, the first stands for all.
+        let key = self.key?;
+        let mut shown = self.operations.clone();
+        shown.retain(|number| self.history.operations[*number].key == key);
+        let pair = [*shown.first()?, *shown.last()?];
+        Some(witness::describe(self.history, &pair, no_node))
     }
 
     /// Reduces a violation that a search has found to a few operations.
     pub(super) fn explain(&mut self, deadline: Instant) {
         match (self.args.property, self.key) {
-            (PropertyName::Linearizable, Some(key)) => self.explain_key(key, deadline),
-            (PropertyName::Sequential, _) if self.holds == Some(false) => {
+            (Property::Linearizable, Some(key)) => self.explain_key(key, deadline),
+            (Property::Sequential, _) if self.finding.is_violated() => {
                 self.set_explanation(explain_sequential(
                     self.history,
                     &self.operations,
@@ -217,18 +281,6 @@ impl<'a> CheckReport<'a> {
         self.shown().all(|other| other.key == key).then_some(key)
     }
 
-    fn check_weaker(&mut self, property: Property, deadline: Instant) {
-        match check_property(self.history, property, deadline) {
-            PropertyVerdict::Holds => self.holds = Some(true),
-            PropertyVerdict::Unknown(why) => self.why = Some(why),
-            PropertyVerdict::Violated { operations, why } => {
-                self.holds = Some(false);
-                self.key = operations.first().map(|n| self.history.operations[*n].key);
-                (self.operations, self.why) = (operations, Some(why));
-            }
-        }
-    }
-
     /// The explanation may cover only a part of the history. Events have the same numbers in both.
     fn set_explanation(&mut self, explanation: Explanation) {
         let all = &self.history.operations;
@@ -237,29 +289,6 @@ impl<'a> CheckReport<'a> {
         let number = |event| all.partition_point(|operation| operation.invoked < event);
         self.operations = events.map(number).collect();
         (self.explanation, self.why) = (Some(explanation), None);
-    }
-
-    fn verdict(&self) -> &'static str {
-        match (self.holds, self.args.property) {
-            (Some(true), PropertyName::Linearizable) => "linearizable",
-            (Some(false), PropertyName::Linearizable) => "not linearizable",
-            (Some(true), PropertyName::Sequential) => "sequentially consistent",
-            (Some(false), PropertyName::Sequential) => "not sequentially consistent",
-            (Some(true), _) => "holds",
-            (Some(false), _) => "does not hold",
-            (None, _) => "unknown",
-        }
-    }
-
-    /// Returns the verdict, with the name of the property if it is not clear.
-    pub(super) fn sentence(&self) -> String {
-        match (self.holds, self.args.property) {
-            (Some(_), PropertyName::Linearizable | PropertyName::Sequential) => {
-                self.verdict().to_owned()
-            }
-            (None, PropertyName::Linearizable) => self.verdict().to_owned(),
-            _ => format!("{} {}", name_of(self.args.property), self.verdict()),
-        }
     }
 
     pub(super) fn facts(&self) -> Vec<String> {
@@ -271,7 +300,7 @@ impl<'a> CheckReport<'a> {
 
     pub(super) fn printed(&self) -> Printed {
         Printed {
-            holds: self.holds,
+            record: self.record(),
             text: self.text(),
             json: serde_json::json!(self.summary()),
             warnings: self.file.warnings.clone(),
@@ -280,24 +309,17 @@ impl<'a> CheckReport<'a> {
     }
 
     fn text(&self) -> String {
-        let mut lines = vec![format!(
-            "{}: {} ({})",
-            self.name,
-            self.sentence(),
-            self.facts().join(", ")
-        )];
+        let mut lines = vec![format!("{}: {}", self.name, self.facts().join(", "))];
         match &self.explanation {
             Some(explanation) => {
                 lines.push(intervals::explanation(explanation, &|o| self.place(o)))
             }
             None => lines.extend(self.listed().iter().map(|line| format!("  {line}"))),
         }
-        if let Some(why) = &self.why {
+        lines.extend(self.why.iter().map(|why| format!("  {why}")));
+        if !self.undecided.is_empty() {
             let keys = clean(&self.undecided().join(", "));
-            lines.push(match keys.as_str() {
-                "" => format!("  {why}"),
-                keys => format!("  {why}: keys {keys}"),
-            });
+            lines.push(format!("  not checked in time: keys {keys}"));
         }
         lines.extend(self.assumptions().iter().map(|line| format!("  {line}")));
         lines.join("\n")
@@ -320,7 +342,7 @@ impl<'a> CheckReport<'a> {
         let mut assumptions = Vec::new();
         if self
             .shown()
-            .any(|o| observes(o) && o.completion == Completion::Fail)
+            .any(|o| o.observes() && o.completion == Completion::Fail)
         {
             assumptions.push("the check assumes that a cas failed because the key had another value; if a cas can fail for other reasons, add: --failed-cas-observes no".to_owned());
         }
@@ -350,18 +372,17 @@ impl<'a> CheckReport<'a> {
     }
 
     fn summary(&self) -> CheckSummary<'_> {
-        let counts_losses = self.args.property == PropertyName::NoLostAcks && self.holds.is_some();
+        let counts_losses =
+            self.args.property == Property::NoLostAcks && self.finding.cause().is_none();
         CheckSummary {
             file: self.name,
             lost: counts_losses.then(|| self.shown().filter(|o| o.call != Call::Read).count()),
             warnings: [self.file.warnings.clone(), self.assumptions()].concat(),
             property: name_of(self.args.property),
-            verdict: self.verdict(),
-            holds: self.holds,
             operations: self.recorded().len(),
             keys: self.key_count(),
             milliseconds: self.began.elapsed().as_millis() as u64,
-            why: self.why.clone(),
+            why: self.why.clone().or_else(|| self.record().why_unknown()),
             undecided: self.undecided(),
             explanation: (!self.operations.is_empty()).then(|| self.explanation_json()),
         }
@@ -394,24 +415,16 @@ impl<'a> CheckReport<'a> {
             operations: self.operations.iter().map(operation).collect(),
             order,
             smallest: self.explanation.as_ref().map_or(
-                self.operations.len() == 2 && self.args.property != PropertyName::Linearizable,
+                self.operations.len() == 2 && self.args.property != Property::Linearizable,
                 |e| e.is_smallest,
             ),
         }
     }
 }
 
-fn undecided_message(budget: Duration) -> String {
+fn out_of_time(budget: Duration) -> String {
     let budget = humantime::format_duration(budget);
     format!("not decided within {budget}; to allow more time: --budget 10m")
 }
 
 const UNEXPLAINED: &str = "a short explanation needs more time: --budget 10m";
-
-/// Whether the result of the operation depends on the value of the key.
-fn observes(operation: &Operation) -> bool {
-    matches!(
-        (&operation.call, &operation.completion),
-        (Call::Read | Call::Cas(..), Completion::Ok(_)) | (Call::Cas(..), Completion::Fail)
-    )
-}

@@ -1,7 +1,7 @@
 //! Writes the result of a crash test as JSON and JUnit XML.
 //!
 //! The [`Summary`] is the JSON. `text` makes the form for people from it, so that both say the same. JUnit gets one
-//! test case for each point, and one for each reason why the whole test cannot pass.
+//! test case for each point.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::base::shell;
 use crate::base::text::join;
 use crate::cli::judge::crashtest::Crashtest;
 use crate::cli::judge::crashtest::hints::{CommandKind, hints};
-use crate::cli::shared::ending::{self, outcome_of};
+use crate::cli::shared::ending;
 use crate::cli::shared::report::repeat_line;
 use crate::external::crashtest::Setup;
 use crate::external::crashtest::baseline::Baseline;
@@ -23,9 +23,8 @@ use crate::external::crashtest::outcome::Outcome;
 use crate::external::crashtest::point::{CommandFault, Point, Shard};
 use crate::external::crashtest::result::{CrashtestResult, FoundAt, Tried};
 use crate::external::sweep::limits::Limits;
-use crate::external::sweep::result::Verdict;
-use crate::front::views::junit::TestCase;
 use crate::model::wire::triggers::ClientRequest;
+use crate::trials::record::{Case, Verdict};
 
 pub(super) struct Report<'a> {
     pub(super) args: &'a Crashtest,
@@ -68,7 +67,6 @@ struct PointSummary {
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Summary<'a> {
-    verdict: Verdict,
     interrupted: bool,
     timeout_ms: u64,
     duration_ms: u64,
@@ -92,14 +90,17 @@ pub(super) struct Summary<'a> {
 
 impl Report<'_> {
     pub(super) fn summary(&self) -> ending::Summary {
-        let result = &self.result;
+        let mut record = self.result.record(|point, tried| {
+            (
+                self.case(point, tried),
+                self.describe_outcome(point, &tried.outcome),
+            )
+        });
         let json = self.json();
-        let text = self.text(&json);
+        self.explain(&mut record, &json);
 
-        ending::Summary {
-            cases: self.cases(),
-            ..ending::Summary::new(result.verdict(), result.is_interrupted, text, &json)
-        }
+        let text = self.text(&json, record.verdict());
+        ending::Summary::new("all points".to_owned(), record, text, &json)
     }
 
     fn json(&self) -> Summary<'_> {
@@ -119,7 +120,6 @@ impl Report<'_> {
         }
 
         Summary {
-            verdict: result.verdict(),
             interrupted: result.is_interrupted,
             timeout_ms: self.baseline.limit.as_millis() as u64,
             duration_ms: self.took.as_millis() as u64,
@@ -265,39 +265,23 @@ impl Report<'_> {
         }
     }
 
-    fn cases(&self) -> Vec<TestCase> {
-        let mut cases = Vec::new();
-        for (point, tried) in &self.result.points {
-            cases.push(self.case(*point, tried));
-        }
-
-        // A CI service would otherwise show a crash test that was cut short as a success.
-        if self.result.is_interrupted {
-            let message = "the crash test was interrupted".to_owned();
-            cases.push(TestCase::error("all points", message));
-        }
-        for doubt in &self.result.limits.doubts {
-            cases.push(TestCase::error("all points", doubt.clone()));
-        }
-        cases
-    }
-
-    fn case(&self, point: Point, tried: &Tried) -> TestCase {
+    fn case(&self, point: Point, tried: &Tried) -> Case {
         let verdict = tried.outcome.verdict();
 
         let mut details = match self.result.finding_at(point) {
             Some(found) => self.failure(found, &[point]).evidence(),
             None => Vec::new(),
         };
+        if let Outcome::Unknown(why) = &tried.outcome {
+            details.push(why.clone());
+        }
         if verdict != Verdict::Passed {
             details.push(repeat_line(&self.args.repeat_command(self.setup, point)));
         }
 
-        TestCase {
+        Case {
             name: format!("{point} {}", self.describe_fault(point)),
             took: tried.took,
-            outcome: outcome_of(verdict),
-            message: self.describe_outcome(point, &tried.outcome),
             details: details.join("\n"),
         }
     }

@@ -1,6 +1,6 @@
 //! Writes the result of a crash test for people.
 //!
-//! The text has the verdict, then each group of findings with its evidence, then the unknown points, and last the
+//! The text has each group of findings with its evidence, then the unknown points, and last the
 //! limits: what keeps the test from passing, and what was compared. Long lists are cut, and `--json` has them in full.
 
 use std::collections::BTreeMap;
@@ -12,14 +12,14 @@ use crate::external::crashtest::comparison::Extent;
 use crate::external::crashtest::finding::Finding;
 use crate::external::crashtest::outcome::Outcome;
 use crate::external::crashtest::result::CrashtestResult;
-use crate::external::sweep::result::Verdict;
+use crate::trials::record::{Record, Verdict};
 
 /// The text shows so many differences of a finding, and so many names of what is not compared.
 const SHOWN_DIFFERENCES: usize = 5;
 const SHOWN_NAMES: usize = 60;
 
 impl Report<'_> {
-    pub(super) fn text(&self, summary: &Summary) -> String {
+    pub(super) fn text(&self, summary: &Summary, verdict: Verdict) -> String {
         let mut details = Vec::new();
         for failure in summary.failures.iter().take(MAX_LISTED) {
             details.extend(failure.lines());
@@ -27,23 +27,41 @@ impl Report<'_> {
         details.extend(omitted(summary.failures.len(), MAX_LISTED));
         details.extend(unknown_lines(&self.result));
 
-        let limits = self.limit_lines(summary);
+        let limits = self.limit_lines(summary, verdict);
         if !details.is_empty() && !limits.is_empty() {
             details.push(String::new());
         }
 
-        let lines = [vec![self.headline()], details, limits].concat();
-        join(lines.iter().map(|line| clean(line)), "\n")
+        let lines = [details, limits].concat();
+        let text = join(lines.iter().map(|line| clean(line)), "\n");
+        text.trim_start_matches('\n').to_owned()
     }
 
-    /// Returns a line such as `FAILED: wrong data at 4 of 7 points (7 requests, 1 commit); 2 points not tried`.
-    fn headline(&self) -> String {
+    /// Gives `record` the reasons for a pass and for a failure.
+    pub(super) fn explain(&self, record: &mut Record, summary: &Summary) {
+        record.explain(Verdict::Passed, self.tally(Verdict::Passed));
+
+        if let Some(first) = summary.failures.first() {
+            let mut reason = format!("{}: {}", self.tally(Verdict::Failed), first.what);
+            if let Some(difference) = first.differences.first() {
+                reason += &format!(" ({})", difference.what);
+            }
+            record.explain(Verdict::Failed, reason);
+        }
+    }
+
+    /// Returns a text such as `wrong data at 4 of 7 points (7 requests, 1 commit); 2 points not tried`.
+    fn tally(&self, verdict: Verdict) -> String {
         let result = &self.result;
         let points = |count: usize| format_count(count, "point", "points");
 
-        let verdict = describe_verdict(result);
+        let right = result.count(Verdict::Passed) - result.count_accepted();
+        let count = match verdict {
+            Verdict::Passed | Verdict::Unknown => format!("right data at {right}"),
+            Verdict::Failed => describe_findings(result),
+        };
         let tried = points(result.points.len());
-        let mut line = format!("{verdict} of {tried} ({})", self.size_of_run());
+        let mut line = format!("{count} of {tried} ({})", self.size_of_run());
 
         if result.count_accepted() > 0 {
             line += &format!("; {} accepted", result.count_accepted());
@@ -74,17 +92,21 @@ impl Report<'_> {
         format!("{requests}, {commits}")
     }
 
-    fn limit_lines(&self, summary: &Summary) -> Vec<String> {
+    fn limit_lines(&self, summary: &Summary, verdict: Verdict) -> Vec<String> {
         let limits = &self.result.limits;
 
-        let mut lines = Vec::from_iter(limits.doubts.iter().map(|gap| format!("  gap:   {gap}")));
+        let mut lines = Vec::new();
+        if verdict == Verdict::Unknown {
+            lines.push(format!("  tried: {}", self.tally(verdict)));
+        }
+        lines.extend(limits.doubts.iter().map(|gap| format!("  gap:   {gap}")));
         lines.extend(limits.notes.iter().map(|note| format!("  note:  {note}")));
         lines.extend(summary.compared.as_ref().map(extent_line));
         lines.extend(list("compared roughly", summary.compared_roughly.iter()));
         lines.extend(list("not compared", summary.not_compared.iter()));
 
         // Only a pass could be mistaken for a claim about these.
-        if self.result.verdict() == Verdict::Passed {
+        if verdict == Verdict::Passed {
             for case in &summary.not_covered {
                 lines.push(format!("  not covered: {case}"));
             }
@@ -92,16 +114,6 @@ impl Report<'_> {
 
         lines.extend(summary.hints.iter().map(|hint| format!("  hint:  {hint}")));
         lines
-    }
-}
-
-fn describe_verdict(result: &CrashtestResult) -> String {
-    let right = result.count(Verdict::Passed) - result.count_accepted();
-
-    match result.verdict() {
-        Verdict::Passed => format!("PASSED: right data at {right}"),
-        Verdict::Unknown => format!("UNKNOWN: right data at {right}"),
-        Verdict::Failed => format!("FAILED: {}", describe_findings(result)),
     }
 }
 

@@ -100,6 +100,10 @@ pub(crate) fn run(args: &Run, global: &GlobalArgs) -> Result<(), CliError> {
             );
         }
 
+        if !args.check {
+            ending.expect_inputs(args.files.len());
+        }
+
         // One runtime keeps listening for Ctrl-C between two files.
         serve(Box::pin(async {
             for file in &args.files {
@@ -107,7 +111,7 @@ pub(crate) fn run(args: &Run, global: &GlobalArgs) -> Result<(), CliError> {
                     break;
                 }
                 if let Err(error) = play(args, file, global, ending).await {
-                    ending.fail(error);
+                    ending.fail(&file.display().to_string(), error);
                 }
             }
             Ok(())
@@ -163,6 +167,7 @@ async fn play(
     }
 
     ending.name_network(&report.store, Lang::En);
+    report.explain();
     ending.report(report.write(global));
     Ok(())
 }
@@ -295,7 +300,7 @@ impl Experiment<'_> {
             judge.withdraw_failure(record);
         }
         judge.doubt_duplicates(record);
-        record.note_missing_rules(scenario.setup.safeguards.missing_rules);
+        judge.doubt_missing_rules(record);
 
         ScenarioReport {
             experiment: self,

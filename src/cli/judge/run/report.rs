@@ -3,23 +3,19 @@
 use serde_json::json;
 
 use crate::base::event::event_text::Lang;
-use crate::base::text::clean;
+use crate::base::text::{clean, format_count};
 use crate::check::history::Call;
 use crate::cli::judge::run::Experiment;
 use crate::cli::shared::GlobalArgs;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::ending::Summary;
-use crate::cli::shared::report::{
-    self, broken_promise, promise, repeat_line, to_sentence, verdict_name, verdict_reason,
-    write_facts,
-};
+use crate::cli::shared::report::{self, PROMISE_VERDICTS, repeat_line, to_sentence, write_facts};
 use crate::front::views::chaos::RunPage;
-use crate::front::views::page::Tone;
-use crate::model::plan::Expect;
 use crate::model::wire::subject::StoreUnderTest;
 use crate::sim;
 use crate::trials::chaos::verdict::Judge;
-use crate::trials::record::{Gap, Verdict};
+use crate::trials::record::{Conclusion, Verdict, describe_violation};
+use crate::trials::scenario::played::ScheduleOutcome;
 use crate::trials::scenario::verdict::ScenarioOutcome;
 use crate::trials::scenario::{ExpectedVerdict, PlayedScenario, StepFailure, StepReport};
 
@@ -52,11 +48,30 @@ impl ScenarioReport<'_> {
         } else {
             None
         };
+
+        // Two files may have the same name inside.
+        let name = match args.files.len() {
+            1 => scenario.name.clone(),
+            _ => format!("{} ({})", scenario.name, self.experiment.file.display()),
+        };
         Summary {
-            name: scenario.name.clone(),
+            json_verdicts: self.json_verdicts(),
+            json_flag: Some("asWritten"),
+            is_real_time: !args.sim,
             not_tried,
             errors,
-            ..Summary::of_record(&self.outcome.record, self.text(), &self.json())
+            ..Summary::new(name, self.outcome.record.clone(), self.text(), &self.json())
+        }
+    }
+
+    /// The field `verdict` is about the promise, whose violation a file may expect.
+    fn json_verdicts(&self) -> [&'static str; 3] {
+        let [kept, broken, unknown] = PROMISE_VERDICTS;
+
+        match self.outcome.record.conclusion_of_promise().verdict() {
+            Verdict::Passed => [kept, unknown, unknown],
+            Verdict::Failed => [broken; 3],
+            Verdict::Unknown => [unknown; 3],
         }
     }
 
@@ -64,60 +79,111 @@ impl ScenarioReport<'_> {
         self.outcome.record.is_interrupted()
     }
 
-    fn promise(&self) -> String {
-        let plan = &self.experiment.plan;
-        match &self.store {
-            StoreUnderTest::Other(store) if plan.expect == Expect::Promised => store.engine.clone(),
-            _ => promise(plan),
+    fn judge(&self) -> Judge<'_> {
+        Judge::new(&self.experiment.plan, &self.store)
+    }
+
+    /// Gives the record the reasons for a pass, and for a step that has failed.
+    pub(super) fn explain(&mut self) {
+        let pass = format!("{}{}", self.describe_steps(), self.describe_promise());
+        self.outcome.record.explain(Verdict::Passed, pass);
+
+        if let Some(StepFailure {
+            line: line @ 1..,
+            what,
+        }) = self.outcome.failed()
+        {
+            let file = self.experiment.file.display();
+            let failure = format!("{file}:{line}: {what}");
+            self.outcome.record.explain(Verdict::Failed, failure);
         }
     }
 
-    /// Returns a headline about lost writes if the scenario does not mention them, but went as written. This happens
-    /// with weak modes, which keep their promise although writes are lost.
-    fn unexpected_losses(&self) -> Option<String> {
-        let expects_kept = self.experiment.scenario.verdict == ExpectedVerdict::Kept;
-        if !expects_kept || !self.outcome.record.has_passed() {
-            return None;
-        }
+    fn describe_steps(&self) -> String {
+        let steps = self.experiment.scenario.steps.len();
+        let mut schedules = self.played.schedules.iter();
+        let have_all_run = schedules.all(|schedule| schedule.outcome == ScheduleOutcome::CameAbout);
 
-        self.outcome.losses.headline(
-            &self.promise(),
-            "promise = \"no-lost-acks\"; to expect it: verdict = \"lost\"",
-        )
+        match steps {
+            _ if !have_all_run => "the steps that ran went as written".to_owned(),
+            0 | 1 => format!("{} went as written", format_count(steps, "step", "steps")),
+            _ => format!("all {steps} steps went as written"),
+        }
     }
 
-    /// Returns the reasons for the verdict, and all lost writes.
+    /// Returns the rest of the sentence that `describe_steps` begins.
+    fn describe_promise(&self) -> String {
+        let ScenarioOutcome { record, losses, .. } = &self.outcome;
+        let scenario = &self.experiment.scenario;
+
+        let expected = match (scenario.verdict, record.violation()) {
+            (ExpectedVerdict::Kept, _) | (ExpectedVerdict::Broken, None) => None,
+            (ExpectedVerdict::Broken, Some(witness)) if !witness.is_loss() => {
+                Some(format!("{} was violated", witness.invariant))
+            }
+            (ExpectedVerdict::Broken | ExpectedVerdict::Lost, _) => {
+                let lost = losses.counted();
+                Some(lost.unwrap_or_else(|| "an acknowledged write was lost".to_owned()))
+            }
+        };
+        if let Some(expected) = expected {
+            return format!(", and {expected} as the file expects");
+        }
+
+        let missing = scenario.setup.safeguards.missing_rules;
+        if !missing.is_empty() {
+            return format!(
+                "; the promise was not checked, because Raft is unsafe without {missing}"
+            );
+        }
+
+        let judge = self.judge();
+        let held = judge.describe_held(record);
+        let clauses = held
+            .into_iter()
+            .chain(judge.describe_allowed_losses(losses));
+        clauses.map(|clause| format!("; {clause}")).collect()
+    }
+
+    /// Returns what the run shows of the promise, and all lost writes.
     fn reasons(&self) -> Vec<String> {
-        let verdict = &self.outcome.record.verdict();
-        let losses = &self.outcome.losses;
+        let ScenarioOutcome { record, losses, .. } = &self.outcome;
 
-        let mut reasons = Vec::from_iter(verdict_reason(verdict));
+        let mut reasons = match record.conclusion_of_promise() {
+            Conclusion::Passed => Vec::new(),
+            Conclusion::Failed(entry, witness) => vec![describe_violation(entry.claim, witness)],
+            Conclusion::Unknown(why) => vec![why.to_owned()],
+        };
         reasons.extend(losses.lost.iter().map(|number| self.describe_loss(*number)));
-
-        let judge = Judge::new(&self.experiment.plan, &self.store);
-        reasons.extend(judge.witness(&self.played.run, losses, verdict, &self.played.asked));
+        reasons.extend(
+            self.judge()
+                .witness(&self.played.run, losses, record.violation()),
+        );
 
         // A reason can quote values that clients read, so control characters are escaped.
         reasons.iter().map(|why| clean(why)).collect()
     }
 
-    /// Returns what was checked, and what was not.
-    fn checks(&self) -> Vec<String> {
-        let reason = verdict_reason(&self.outcome.record.verdict());
+    /// Returns the lines below the name of the scenario, without those that the gaps or the last line repeat.
+    fn details(&self) -> Vec<String> {
+        let reason = self.outcome.record.reason();
+        let gaps = self.outcome.record.gaps();
+        let elsewhere = Vec::from_iter(gaps.iter().map(|gap| &gap.why).chain([&reason]));
 
-        let mut lines = self.outcome.record.describe_checks();
-        lines.retain(|line| Some(line) != reason.as_ref());
-        lines.iter().map(|line| clean(line)).collect()
+        let mut lines = self.reasons();
+        lines.retain(|line| elsewhere.iter().all(|said| *line != clean(said)));
+
+        // The last line has no room for the output of a node.
+        if reason.contains('\n') {
+            lines.splice(..0, reason.lines().map(clean));
+        }
+        lines
     }
 
-    /// Returns the verdict on the promise, which a run that ended early has only for its part.
-    fn verdict_words(&self) -> &'static str {
-        let is_cut_short = self.is_interrupted() || self.played.failure.is_some();
-
-        match &self.outcome.record.verdict() {
-            Verdict::Kept if is_cut_short => "kept so far",
-            verdict => verdict_name(verdict),
-        }
+    /// Returns what was checked, and what was not.
+    fn checks(&self) -> Vec<String> {
+        let lines = self.outcome.record.describe_checks();
+        lines.iter().map(|line| clean(line)).collect()
     }
 
     /// Describes the lost write with this number.
@@ -138,35 +204,24 @@ impl ScenarioReport<'_> {
     }
 
     fn text(&self) -> String {
-        let verdict = &self.outcome.record.verdict();
-        let facts = self.facts().join(", ");
+        let ScenarioOutcome { record, losses, .. } = &self.outcome;
+        let scenario = &self.experiment.scenario;
 
-        let mut lines = vec![self.headline()];
-        lines.extend(self.hint());
+        let mut lines = vec![format!("{}: {}", scenario.name, self.facts().join(", "))];
         lines.extend(report::describe_missing_rules(
-            self.experiment.scenario.setup.safeguards.missing_rules,
+            scenario.setup.safeguards.missing_rules,
         ));
-        lines.push(match self.unexpected_losses() {
-            Some(_) => format!("  all steps went as written: {facts}"),
-            None => format!(
-                "  the promise of {} is {}: {facts}",
-                self.promise(),
-                self.verdict_words()
-            ),
-        });
-
-        // The headline has the reason for an unknown result.
-        let mut reasons = self.reasons();
-        let why_unknown = self.outcome.record.why_unknown();
-        reasons.retain(|why| Some(why) != why_unknown.as_ref());
-        lines.extend(reasons.iter().map(|why| format!("  {why}")));
-        lines.extend(report::operations(
-            verdict,
-            &self.played.run,
-            &self.played.asked,
-        ));
-
+        lines.extend(self.details().iter().map(|line| format!("  {line}")));
+        lines.extend(report::operations(record.violation(), &self.played.run));
         lines.extend(self.checks().iter().map(|line| format!("  {line}")));
+
+        let has_unmentioned_losses =
+            scenario.verdict == ExpectedVerdict::Kept && !losses.lost.is_empty();
+        if has_unmentioned_losses && record.has_passed() {
+            let advice = r#"to make lost writes a failure: promise = "no-lost-acks"; to expect them: verdict = "lost""#;
+            lines.push(format!("  {advice}"));
+        }
+        lines.extend(self.hint());
         lines.push(repeat_line(&self.repeat_command()));
         lines.join("\n")
     }
@@ -177,36 +232,6 @@ impl ScenarioReport<'_> {
         let hint = self.experiment.scenario.hint(failed.line)?;
 
         Some(format!("  hint: {}", clean(hint.text(Lang::En))))
-    }
-
-    /// Says whether the run went as written. If not, a second line says why.
-    fn headline(&self) -> String {
-        let name = &self.experiment.scenario.name;
-
-        if let Some(StepFailure { line, what }) = &self.outcome.failed() {
-            let file = self.experiment.file.display();
-            return match line {
-                // The failure belongs to the end of the run.
-                0 => format!("NOT AS WRITTEN: {name}\n  {what}"),
-                _ => format!("NOT AS WRITTEN: {name}\n  {file}:{line}: {what}"),
-            };
-        }
-
-        if let Some(why) = &self.outcome.record.why_unknown() {
-            let head = if self.is_interrupted() {
-                "INTERRUPTED"
-            } else {
-                "UNKNOWN"
-            };
-            return format!(
-                "{head}: {name}\n  it is unknown whether the scenario goes as written: {why}"
-            );
-        }
-
-        match self.unexpected_losses() {
-            Some(lost) => format!("{name}: {lost}"),
-            None => format!("AS WRITTEN: {name}"),
-        }
     }
 
     fn page(&self) -> String {
@@ -220,20 +245,16 @@ impl ScenarioReport<'_> {
         );
         let missing = report::describe_missing_rules(scenario.setup.safeguards.missing_rules);
         why.extend(missing.map(|line| to_sentence(line.trim_start())));
-        why.extend(self.reasons().iter().map(|reason| to_sentence(reason)));
+        why.extend(self.details().iter().map(|line| to_sentence(line)));
         why.extend(self.checks().iter().map(|line| to_sentence(line)));
 
         let steps = Vec::from_iter(self.played.steps.iter().map(describe_step));
-        let verdict = self.outcome.record.verdict();
-        let broken = broken_promise(&verdict);
+        let record = &self.outcome.record;
+        let broken = record.violation();
         let page = RunPage {
             name: &scenario.name,
-            verdict: &self.page_headline(),
-            tone: match self.outcome.is_as_expected() {
-                Some(true) if self.unexpected_losses().is_none() => Tone::Good,
-                Some(true) | None => Tone::Unknown,
-                Some(false) => Tone::Bad,
-            },
+            verdict: record.verdict(),
+            reason: &record.reason(),
             facts: self.facts().into(),
             why,
             explanation: broken.and_then(|broken| broken.explanation.as_ref()),
@@ -249,19 +270,6 @@ impl ScenarioReport<'_> {
             recording.unwrap_or_else(|| sim::recording::without_views(plan)),
             None,
         )
-    }
-
-    fn page_headline(&self) -> String {
-        let promise = self.verdict_words();
-
-        match (&self.outcome.failed(), &self.outcome.record.why_unknown()) {
-            (Some(failed), _) => format!("not as written: {}", failed.what),
-            (None, Some(why)) => format!("{why}; the promise is {promise}"),
-            (None, None) => match self.unexpected_losses() {
-                Some(lost) => lost,
-                None => format!("as written; the promise is {promise}"),
-            },
-        }
     }
 
     fn repeat_command(&self) -> String {
@@ -288,21 +296,18 @@ impl ScenarioReport<'_> {
         let measures = &self.outcome.measures;
 
         let mut why = self.reasons();
-        let gaps = self
-            .outcome
-            .record
-            .gaps()
-            .into_iter()
-            .filter(Gap::is_in_not_checked);
-        why.extend(gaps.map(|gap| clean(&gap.to_string())));
-        why.dedup();
+        why.extend(
+            self.outcome
+                .record
+                .describe_gaps()
+                .iter()
+                .map(|gap| clean(gap)),
+        );
 
         let mut json = json!({
             "scenario": scenario.name,
-            "asWritten": self.outcome.is_as_expected(),
             "interrupted": self.is_interrupted(),
             "failed": self.outcome.failed(),
-            "verdict": verdict_name(&self.outcome.record.verdict()),
             "why": why,
             "acknowledged": measures.acknowledged,
             "lost": self.outcome.losses.lost.len(),

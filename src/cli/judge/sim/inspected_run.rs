@@ -8,11 +8,11 @@ use crate::base::event::event_text::Lang;
 use crate::base::sync::Mutex;
 use crate::cli::shared::{CliError, GlobalArgs, report};
 use crate::front::page;
-use crate::front::views::story::{Sentence, SentenceKind};
 use crate::front::views::{spacetime, story};
 use crate::model::plan::Plan;
 use crate::model::recording::append;
-use crate::sim::{self, SHORT, SeedViolation, THOROUGH, TraceEvent, events_of, trace_lines};
+use crate::sim::{self, SHORT, THOROUGH, TraceEvent, TraceEventKind, events_of, trace_lines};
+use crate::trials::record::{Claim, Record, Witness, describe_violation};
 
 /// A run with all its events.
 pub(super) struct InspectedRun {
@@ -68,23 +68,19 @@ impl InspectedRun {
 
     /// Explains the run in sentences, without times.
     pub(super) fn sentences(&self) -> Vec<String> {
-        let sentences = self.tell().into_iter();
+        let sentences = story::tell(&self.plan, &self.trace).into_iter();
         sentences.map(|sentence| sentence.text).collect()
-    }
-
-    fn tell(&self) -> Vec<Sentence> {
-        story::tell(&self.plan, &self.trace)
     }
 
     /// Writes a page with a drawing of the run. `command` repeats the run before it was shrunk.
     pub(super) fn draw(
         &self,
         file: &Path,
-        violation: Option<&SeedViolation>,
+        record: &Record,
         command: &str,
         global: &GlobalArgs,
     ) -> Result<(), CliError> {
-        let heading = self.heading(violation, command);
+        let heading = self.heading(record, command);
         report::write_page(file, &page::saved(&self.record(&heading)), global)
     }
 
@@ -98,33 +94,29 @@ impl InspectedRun {
         text
     }
 
-    /// Returns the text above the drawing. Its verdict is the sentence about the broken promise.
-    fn heading(&self, violation: Option<&SeedViolation>, command: &str) -> spacetime::Heading {
-        let sentences = self.tell();
-        let broken = sentences
-            .into_iter()
-            .find(|sentence| sentence.tone == SentenceKind::Broken);
+    /// Returns the text above the drawing.
+    fn heading(&self, record: &Record, command: &str) -> spacetime::Heading {
+        // The witness of the record belongs to the run before it was shrunk.
+        let violation = self.trace.iter().find_map(|event| match &event.what {
+            TraceEventKind::Violated { invariant, what } => {
+                Some(Witness::new(invariant, what.clone()))
+            }
+            _ => None,
+        });
 
-        let plan = &self.plan;
-        let name = format!("{}, seed {}", plan.describe_mode(), plan.seed);
-        let title = match violation {
-            Some(violation) if violation.is_liveness_violation() => format!("{name}: stuck"),
-            Some(_) => format!("{name}: unsafe"),
-            None => name,
-        };
-
-        let note = match violation {
-            Some(_) => format!(
-                "shrunk to {} of {} events",
-                self.events(),
-                self.original_events
-            ),
-            None => format!("{} events", self.events()),
+        let events = self.events();
+        let note = match &violation {
+            Some(_) => format!("shrunk to {events} of {} events", self.original_events),
+            None => format!("{events} events"),
         };
 
         spacetime::Heading {
-            title,
-            verdict: broken.map_or("Every promise kept.".to_owned(), |broken| broken.text),
+            title: format!("{}, seed {}", self.plan.describe_mode(), self.plan.seed),
+            verdict: record.verdict(),
+            reason: match &violation {
+                Some(witness) => describe_violation(Claim::Invariants, witness),
+                None => record.reason(),
+            },
             note,
             command: command.to_owned(),
         }

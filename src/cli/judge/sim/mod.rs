@@ -18,7 +18,7 @@ use std::io::Write;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use clap::Args;
@@ -134,10 +134,7 @@ pub(crate) struct Sim {
 
 pub(crate) fn run(args: &Sim, global: &GlobalArgs) -> Result<(), CliError> {
     ending::judge("sim", &args.junit, &files(args), global, |ending| {
-        match simulate(args, global) {
-            Ok(summary) => ending.report(summary),
-            Err(error) => ending.fail_with_own_exit(error),
-        }
+        ending.report(simulate(args, global)?);
         Ok(())
     })
 }
@@ -199,9 +196,7 @@ fn run_one(
     plan: &Arc<Plan>,
     config: Option<&SearchConfig>,
 ) -> Result<Summary, CliError> {
-    let is_closed = Arc::new(AtomicBool::new(false));
-    let sink = args.trace.then(|| trace_printer(is_closed.clone()));
-    let outcome = sim::run(plan, sink);
+    let outcome = sim::run(plan, args.trace.then(trace_printer));
 
     let mut tally = Tally::from(plan.seed);
     tally.add(plan, &outcome);
@@ -215,21 +210,18 @@ fn run_one(
     };
 
     if args.trace {
-        let is_broken = outcome.violation.is_some() && !is_closed.load(Ordering::Relaxed);
-        return Ok(report.after_trace(plan, is_broken));
+        return Ok(report.summary(String::new(), None));
     }
     report.write(Some(plan))
 }
 
-/// Returns a function that prints each event. It sets `is_closed` when the reader closes stdout, which is no failure.
-fn trace_printer(is_closed: Arc<AtomicBool>) -> Box<dyn FnMut(TraceEvent) + Send> {
+/// Returns a function that prints each event, until the reader closes stdout.
+fn trace_printer() -> Box<dyn FnMut(TraceEvent) + Send> {
     let mut stdout = std::io::BufWriter::new(std::io::stdout());
+    let mut is_open = true;
+
     Box::new(move |event| {
-        if !is_closed.load(Ordering::Relaxed)
-            && writeln!(stdout, "{}", trace_lines::line(&event)).is_err()
-        {
-            is_closed.store(true, Ordering::Relaxed);
-        }
+        is_open = is_open && writeln!(stdout, "{}", trace_lines::line(&event)).is_ok();
     })
 }
 
@@ -291,7 +283,9 @@ fn run_many(args: &Sim, global: &GlobalArgs, config: &SearchConfig) -> Result<Su
         tally: &tally,
         is_complete: tally.next >= seeds.end || is_found,
     };
-    Ok(with_error(report.write(None)?, save_error))
+    let mut summary = report.write(None)?;
+    summary.errors.extend(save_error);
+    Ok(summary)
 }
 
 /// The report shows the first failing run in detail. Without a rule, most seeds fail, and a broken safety property
@@ -312,13 +306,6 @@ fn jobs(args: &Sim) -> usize {
         Some(jobs) => usize::from(jobs),
         None => std::thread::available_parallelism().map_or(1, usize::from),
     }
-}
-
-/// Unlike the other judges, `sim` exits with the code of an error, whatever its verdict is.
-fn with_error(mut summary: Summary, error: Option<CliError>) -> Summary {
-    summary.own_exit = error.as_ref().map(CliError::exit).or(summary.own_exit);
-    summary.errors.extend(error);
-    summary
 }
 
 /// What a search had done before it was resumed. That does not count for its speed.

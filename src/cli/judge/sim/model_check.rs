@@ -17,14 +17,13 @@ use crate::base::types::Mode;
 use crate::base::types::RaftOptions;
 use crate::base::wrap;
 use crate::cli::judge::sim::model_check_report::ModelCheckReport;
-use crate::cli::judge::sim::{Sim, live_counterexample, stop_flag, with_error};
+use crate::cli::judge::sim::{Sim, live_counterexample, stop_flag};
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::ending::Summary;
 use crate::cli::shared::mode_args::ModeFlags;
 use crate::cli::shared::progress::ProgressLine;
-use crate::cli::shared::report::BROKEN;
 use crate::cli::shared::{CliError, GlobalArgs, out, output_file, runtime};
-use crate::sim::model_check::{Bounds, Explored, Invariant, SearchEnd, explore};
+use crate::sim::model_check::{Bounds, Explored, Invariant, explore};
 
 const DEFAULT_NODES: u8 = 3;
 
@@ -91,18 +90,17 @@ pub(super) fn run(args: &Sim, global: &GlobalArgs) -> Result<Summary, CliError> 
         Err(failure) => error = Some(failure),
     }
 
-    let record = report.record();
-    let own_exit = match found.end {
-        SearchEnd::Exhausted | SearchEnd::Depth => Some(0),
-        SearchEnd::Full => Some(BROKEN),
-        SearchEnd::Violated | SearchEnd::Stopped => None,
+    let unknown = if found.end.is_whole() {
+        "undecided"
+    } else {
+        "unfinished"
     };
-    let summary = Summary {
-        name: "exhaustive search".to_owned(),
-        own_exit,
-        ..Summary::of_record(&record, lines.join("\n"), &report.json())
-    };
-    Ok(with_error(summary, error))
+    let name = "exhaustive search".to_owned();
+    Ok(Summary {
+        json_verdicts: ["proved", "unsafe", unknown],
+        errors: Vec::from_iter(error),
+        ..Summary::new(name, report.record(), lines.join("\n"), &report.json())
+    })
 }
 
 /// Runs the model checker, and shows its progress.

@@ -1,6 +1,6 @@
 //! The report of `sim --exhaustive`, as text and as JSON.
 //!
-//! A proof holds only within the bounds of its search, and only for the invariants that it has checked. So both forms
+//! A pass holds only within the bounds of its search, and only for the invariants that it has checked. So both forms
 //! name these, and say which invariants are empty.
 
 use serde::Serialize;
@@ -14,7 +14,7 @@ use crate::cli::shared::report::{describe_missing_rules, repeat_line_with_versio
 use crate::sim::model_check::{
     Bounds, Counterexample, EmptyInvariant, Explored, Invariant, SearchEnd,
 };
-use crate::trials::record::{BrokenPromise, Claim, Evidence, Finding, Record};
+use crate::trials::record::{Claim, Evidence, Finding, Record, Verdict};
 
 pub(super) struct ModelCheckReport<'a> {
     pub(super) bounds: &'a Bounds,
@@ -29,7 +29,6 @@ pub(super) struct ModelCheckSummary<'a> {
     command: String,
     #[serde(skip_serializing_if = "MissingRules::is_empty")]
     without: MissingRules,
-    verdict: &'a str,
     whole: bool,
     nodes: usize,
     bounds: Limits,
@@ -73,12 +72,18 @@ impl ModelCheckReport<'_> {
         record.require(Claim::Invariants, self.invariants());
 
         if self.found.end == SearchEnd::Stopped {
-            let finding = Finding::unobserved("the search was interrupted");
-            record.require(Claim::Completion, finding);
+            record.interrupt("the search was interrupted before it found a violation");
         }
-        if !self.missing_rules().is_empty() && self.found.violation.is_none() {
-            record.note_untested(Claim::MissingRules, self.advice_beyond_bounds());
+        if !self.missing_rules().is_empty() && record.has_passed() {
+            record.doubt_without(self.missing_rules());
+            record.explain(Verdict::Unknown, self.advice_beyond_bounds());
         }
+
+        let held = join(self.tested(), ", ");
+        record.explain(
+            Verdict::Passed,
+            format!("held in every state within these bounds: {held}"),
+        );
         record
     }
 
@@ -103,16 +108,19 @@ impl ModelCheckReport<'_> {
 
     fn invariants(&self) -> Finding {
         if let Some(violation) = &self.found.violation {
-            let witness = BrokenPromise::new(violation.invariant.name(), violation.why.clone());
-            return Finding::Violated(witness);
+            return Finding::violated(violation.invariant.name(), violation.why.clone());
         }
         if !self.found.end.is_whole() {
-            return Finding::unobserved("the search has not reached all states");
+            return Finding::unobserved(
+                "the search ended before it had seen all states; raise --most-states, or lower a bound",
+            );
         }
 
         let limits = join(self.limits(), "; ");
-        if self.proved().is_empty() {
-            return Finding::untested(limits);
+        if self.tested().is_empty() {
+            return Finding::untested(format!(
+                "no invariant was tested within these bounds, so raise them: {limits}"
+            ));
         }
 
         let states = Evidence::of(self.found.states, "state", "states");
@@ -121,15 +129,15 @@ impl ModelCheckReport<'_> {
     }
 
     /// Returns the invariants that the search has checked, and that are not empty.
-    fn proved(&self) -> Vec<Invariant> {
-        let mut proved = self.bounds.invariants.clone();
-        proved.retain(|invariant| {
+    fn tested(&self) -> Vec<Invariant> {
+        let mut tested = self.bounds.invariants.clone();
+        tested.retain(|invariant| {
             self.found
                 .empty
                 .iter()
                 .all(|empty| empty.invariant != *invariant)
         });
-        proved
+        tested
     }
 
     /// Names the invariants that are empty, and those that were not asked for.
@@ -153,27 +161,6 @@ impl ModelCheckReport<'_> {
             limits.push(format!("{why} {}", join(omitted, ", ")));
         }
         limits
-    }
-
-    fn verdict(&self) -> String {
-        let proved = self.proved();
-        let verdict = match self.found.end {
-            SearchEnd::Violated => "UNSAFE",
-            SearchEnd::Full => {
-                "not a proof: there are more states than --most-states allows; no violation so far"
-            }
-            SearchEnd::Stopped => "not a proof: interrupted; no violation so far",
-            SearchEnd::Exhausted | SearchEnd::Depth if proved.is_empty() => {
-                "proved within these bounds: nothing, because each invariant is empty"
-            }
-            SearchEnd::Exhausted | SearchEnd::Depth if !self.missing_rules().is_empty() => {
-                "no violation within these bounds, which does not make it safe"
-            }
-            SearchEnd::Exhausted | SearchEnd::Depth => {
-                return format!("proved within these bounds: {}", join(proved, ", "));
-            }
-        };
-        verdict.to_owned()
     }
 
     fn describe_bounds(&self) -> String {
@@ -250,10 +237,7 @@ impl ModelCheckReport<'_> {
         let mode = self.missing_rules().describe_mode(self.bounds.mode);
         let nodes = self.bounds.nodes;
 
-        let mut lines = vec![format!(
-            "{mode}, {nodes} nodes, exhaustive search: {}",
-            self.verdict()
-        )];
+        let mut lines = vec![format!("{mode}, {nodes} nodes, exhaustive search")];
         lines.extend(describe_missing_rules(self.missing_rules()));
         lines.extend([
             format!("  {}", self.describe_bounds()),
@@ -261,14 +245,12 @@ impl ModelCheckReport<'_> {
             format!("  {}", self.describe_depth()),
         ]);
 
-        let names = self.invariant_names().join(", ");
         match &self.found.violation {
             Some(violation) => self.describe_violation(violation, &mut lines),
-            None if self.found.end.is_whole() => {
-                lines.push(format!("  no state breaks {names}"));
-                lines.extend(self.record().gaps().iter().map(|gap| format!("  {gap}")));
+            None => {
+                let gaps = self.record().describe_gaps();
+                lines.extend(gaps.iter().map(|gap| format!("  {gap}")));
             }
-            None => lines.push(format!("  no explored state violates {names}")),
         }
         lines
     }
@@ -304,7 +286,7 @@ impl ModelCheckReport<'_> {
 
     fn describe_violation(&self, violation: &Counterexample, lines: &mut Vec<String>) {
         lines.push(format!(
-            "\nUNSAFE: {}\n  {}\n  no shorter path leads to a violation than these {} steps:",
+            "\nviolated: {}\n  {}\n  no shorter path leads to a violation than these {} steps:",
             violation.invariant,
             violation.why,
             violation.steps.len()
@@ -328,11 +310,6 @@ impl ModelCheckReport<'_> {
             version: env!("CARGO_PKG_VERSION"),
             command: self.command(),
             without: self.missing_rules(),
-            verdict: match found.end {
-                SearchEnd::Exhausted | SearchEnd::Depth => "proved",
-                SearchEnd::Violated => "unsafe",
-                SearchEnd::Full | SearchEnd::Stopped => "unfinished",
-            },
             whole: found.end.is_whole(),
             nodes: bounds.nodes,
             bounds: Limits {

@@ -7,22 +7,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::base::error_code::ErrorCode;
 use crate::base::rules::MissingRules;
 use crate::base::text::{format_count, format_number};
 use crate::cli::judge::sim::inspected_run::InspectedRun;
 use crate::cli::judge::sim::search_config::SearchConfig;
-use crate::cli::judge::sim::{Sim, resume, stop_flag, with_error};
+use crate::cli::judge::sim::{Sim, resume, stop_flag};
 use crate::cli::shared::command_line::CommandLine;
-use crate::cli::shared::ending::{Summary, outcome_of, result_of};
-use crate::cli::shared::report::{
-    BROKEN, describe_missing_rules, repeat_line_with_version, run_name,
-};
+use crate::cli::shared::ending::Summary;
+use crate::cli::shared::report::{describe_missing_rules, repeat_line_with_version, run_name};
 use crate::cli::shared::{CliError, GlobalArgs, out};
-use crate::front::views::junit::TestCase;
 use crate::model::plan::Plan;
 use crate::sim::{Coverage, Exemption, SeedViolation, Tally, words};
-use crate::trials::record::{BrokenPromise, Claim, Evidence, Finding, Record};
+use crate::trials::record::{Claim, Evidence, Finding, Record, Verdict};
 
 /// In a search of so many seeds, every expected case must have happened.
 const SEEDS_FOR_FULL_COVERAGE: u64 = 10_000;
@@ -53,44 +49,25 @@ impl SearchReport<'_> {
 
         let mut lines = vec![self.headline(plan)];
         self.describe(run, &mut lines);
-        let mut summary = Summary::of_record(&self.record(), lines.join("\n"), &self.json(run));
-        summary.name = "random faults".to_owned();
 
-        if self.is_kept()
-            && let Some(why) = self.why_inconclusive()
-        {
-            summary.errors.push(self.too_little_error(why));
-            summary.own_exit = Some(BROKEN);
-        }
-        Ok(with_error(summary, file_error))
+        Ok(Summary {
+            errors: Vec::from_iter(file_error),
+            ..self.summary(lines.join("\n"), run)
+        })
     }
 
-    fn too_little_error(&self, why: String) -> CliError {
-        let error = CliError::new(ErrorCode::TooLittle, why);
-        if self.global.json {
-            return error;
-        }
-
-        error.hint("so the good result proves nothing; to see what happened: --stats")
-    }
-
-    /// The trace is the whole output, and only a violation changes its exit code.
-    pub(super) fn after_trace(&self, plan: &Arc<Plan>, is_broken: bool) -> Summary {
-        let record = self.record();
-        let mut case = TestCase::error("random faults", self.headline(Some(plan)));
-        case.outcome = outcome_of(result_of(&record));
+    pub(super) fn summary(&self, text: String, run: Option<&InspectedRun>) -> Summary {
+        let failure = self.tally.violations.first().map_or("unsafe", kind_of);
 
         Summary {
-            is_interrupted: false,
-            own_exit: Some(if is_broken { BROKEN } else { 0 }),
-            cases: vec![case],
-            ..Summary::of_record(&record, String::new(), &self.json(None))
+            json_verdicts: ["safe", failure, "undecided"],
+            ..Summary::new(
+                "random faults".to_owned(),
+                self.record(),
+                text,
+                &self.json(run),
+            )
         }
-    }
-
-    /// Whether all seeds were run, and each is known to keep every promise.
-    fn is_kept(&self) -> bool {
-        self.tally.violations.is_empty() && self.is_complete && self.tally.stats.undecided == 0
     }
 
     fn record(&self) -> Record {
@@ -98,13 +75,20 @@ impl SearchReport<'_> {
         record.require(Claim::Invariants, self.invariants());
 
         if let Some(why) = self.why_inconclusive() {
+            let why = format!("{why}; to see what happened: --stats");
             record.require(Claim::Workload, Finding::untested(why));
         }
         if !self.is_complete {
-            let finding = Finding::unobserved("the search was interrupted");
-            record.require(Claim::Completion, finding);
+            record.interrupt("the search was interrupted before it found a violation");
         }
-        record.note_missing_rules(self.missing_rules);
+        record.doubt_without(self.missing_rules);
+
+        let runs = format_count(self.tally.seeds, "run", "runs");
+        record.explain(Verdict::Passed, format!("every promise held in {runs}"));
+        if let Some(violation) = self.tally.violations.first() {
+            let reason = format!("{} (seed {})", record.reason(), violation.seed);
+            record.explain(Verdict::Failed, reason);
+        }
         record
     }
 
@@ -112,11 +96,13 @@ impl SearchReport<'_> {
     fn invariants(&self) -> Finding {
         let Tally { stats, seeds, .. } = self.tally;
         if let Some(violation) = self.tally.violations.first() {
-            let witness = BrokenPromise::new(&violation.invariant, violation.what.clone());
-            return Finding::Violated(witness);
+            return Finding::violated(&violation.invariant, violation.what.clone());
         }
         if stats.undecided > 0 {
-            return Finding::unobserved("a history has too many operations to check");
+            let runs = format_count(stats.undecided, "run has", "runs have");
+            return Finding::unobserved(format!(
+                "{runs} too many operations to check; give fewer --clients or --ops"
+            ));
         }
 
         let events = Evidence::of(stats.events, "event", "events");
@@ -124,33 +110,17 @@ impl SearchReport<'_> {
     }
 
     fn headline(&self, plan: Option<&Arc<Plan>>) -> String {
-        let verdict = self.verdict();
         if let Some(plan) = plan {
             let mode = plan.describe_mode();
             let name = run_name(&mode, plan.nodes, plan.seed, false);
-            return format!("{name}: {verdict}\n  {}", words::drawn(plan));
+            return format!("{name}\n  {}", words::drawn(plan));
         }
 
         let time = Duration::from_secs(self.tally.virtual_time / 1_000_000);
         let time = humantime::format_duration(time);
         let flags = self.config.map_or("", |config| &config.flags);
         let seeds = format_count(self.tally.seeds, "seed", "seeds");
-        format!("{seeds}, {time} of virtual time: {verdict}\n  {flags}")
-    }
-
-    fn verdict(&self) -> String {
-        if let Some(violation) = self.tally.violations.first() {
-            return verdict_of(violation).to_uppercase();
-        }
-
-        let undecided = |runs| format!("UNDECIDED in {}", format_count(runs, "run", "runs"));
-        match self.tally.stats.undecided {
-            0 if self.record().has_passed() => "every promise kept".to_owned(),
-            0 if self.is_complete => "UNKNOWN: no violation, but too little happened".to_owned(),
-            0 => "interrupted; every promise kept so far".to_owned(),
-            runs if self.is_complete => undecided(runs),
-            runs => format!("interrupted; {}", undecided(runs)),
-        }
+        format!("{seeds}, {time} of virtual time\n  {flags}")
     }
 
     /// Returns why the runs prove nothing, if too little happened in them.
@@ -231,7 +201,7 @@ impl SearchReport<'_> {
         self.describe_totals(lines);
 
         // The totals are the evidence, so only the gaps remain to be named.
-        let gaps = self.record().gaps();
+        let gaps = self.record().describe_gaps();
         lines.extend(gaps.iter().map(|gap| format!("  {gap}")));
 
         if self.args.stats {
@@ -262,14 +232,6 @@ impl SearchReport<'_> {
             ),
             format_count(stats.snapshots, "snapshot", "snapshots")
         ));
-
-        if stats.undecided > 0 {
-            lines.push(format!(
-                "  {} not decided: the clients' operations are too many to check, \
-                so the guarantee may or may not hold",
-                format_count(stats.undecided, "run is", "runs are")
-            ));
-        }
 
         if self.global.verbose && self.tally.seeds > 1 {
             let (acknowledged, changes, kinds) = self.tally.median();
@@ -315,8 +277,7 @@ impl SearchReport<'_> {
         lines: &mut Vec<String>,
     ) {
         lines.push(format!(
-            "\n{}: {} (seed {}, after {:.3} s)",
-            verdict_of(violation).to_uppercase(),
+            "\nviolated: {} (seed {}, after {:.3} s)",
             violation.invariant,
             violation.seed,
             violation.at as f64 / 1e6
@@ -379,7 +340,12 @@ impl SearchReport<'_> {
             resume::save_run(file, &command, &violation.invariant, &run.plan)?;
         }
         if let Some(file) = &self.args.html {
-            run.draw(file, violation, &self.command(run.plan.seed), self.global)?;
+            run.draw(
+                file,
+                &self.record(),
+                &self.command(run.plan.seed),
+                self.global,
+            )?;
         }
         Ok(())
     }
@@ -405,7 +371,8 @@ fn list_other_violations(others: &[SeedViolation], lines: &mut Vec<String>) {
     }
 }
 
-pub(super) fn verdict_of(violation: &SeedViolation) -> &'static str {
+/// Returns the value of the JSON field `verdict` for a violation.
+pub(super) fn kind_of(violation: &SeedViolation) -> &'static str {
     if violation.is_liveness_violation() {
         "stuck"
     } else {

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::base::rules::MissingRules;
 use crate::cli::judge::sim::inspected_run::InspectedRun;
-use crate::cli::judge::sim::report::{SearchReport, verdict_of};
+use crate::cli::judge::sim::report::{SearchReport, kind_of};
 use crate::sim::{Coverage, SeedViolation, Stats};
 
 #[derive(Serialize)]
@@ -16,7 +16,6 @@ pub(super) struct SearchSummary<'a> {
     command: String,
     #[serde(skip_serializing_if = "MissingRules::is_empty")]
     without: MissingRules,
-    verdict: &'a str,
     /// Whether the search ended without an interruption.
     whole: bool,
     seeds: u64,
@@ -77,11 +76,6 @@ impl SearchReport<'_> {
         let stats = &tally.stats;
         let (acknowledged, leader_changes, kinds_of_faults) = tally.median();
 
-        let verdict = match tally.violations.first() {
-            Some(violation) => verdict_of(violation),
-            None if stats.undecided > 0 => "undecided",
-            None => "safe",
-        };
         let explanation = if tally.violations.is_empty() {
             self.explanation(run)
         } else {
@@ -94,7 +88,6 @@ impl SearchReport<'_> {
                 .config
                 .map_or(String::new(), |config| config.flags.clone()),
             without: self.missing_rules,
-            verdict,
             whole: self.is_complete,
             seeds: tally.seeds,
             virtual_seconds: tally.virtual_time as f64 / 1e6,
@@ -153,7 +146,7 @@ impl SearchReport<'_> {
     ) -> ViolationSummary<'a> {
         ViolationSummary {
             seed: violation.seed,
-            verdict: verdict_of(violation),
+            verdict: kind_of(violation),
             invariant: &violation.invariant,
             what: &violation.what,
             at_ms: violation.at as f64 / 1e3,

@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use serde::Serialize;
 
 use crate::cli::judge::sweep::Sweep;
-use crate::cli::shared::ending::{self, outcome_of};
+use crate::cli::shared::ending;
 use crate::cli::shared::report::{MAX_LISTED, repeat_line};
 use crate::cli::shared::{CliError, out};
 use crate::external::launch::Launch;
@@ -14,12 +14,11 @@ use crate::external::points::point::Point;
 use crate::external::points::traffic::Traffic;
 use crate::external::sweep::faulted::{FailureKind, FaultedRun};
 use crate::external::sweep::limits::Limits;
-use crate::external::sweep::result::{Group, PointResult, SweepResult, Verdict};
+use crate::external::sweep::result::{Group, PointResult, SweepResult};
 use crate::front::views::chaos::RunPage;
-use crate::front::views::junit::{self, TestCase};
-use crate::front::views::page::Tone;
 use crate::model::wire::triggers::{ClientRequest, Moment, RequestFault};
 use crate::trials::harness::recorded_run::RecordedRun;
+use crate::trials::record::{Case, Verdict};
 
 pub(super) struct Report<'a> {
     pub(super) args: &'a Sweep,
@@ -103,7 +102,6 @@ fn json_kind(kind: FailureKind) -> &'static str {
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Summary<'a> {
-    verdict: Verdict,
     interrupted: bool,
     seed: Option<u64>,
     for_ms: u64,
@@ -145,12 +143,13 @@ impl Report<'_> {
             failures.push(failure);
         }
 
-        let json = self.json(&failures);
-        let text = self.text(&failures);
+        let mut record = self.result.record(|point, result| self.case(point, result));
+        self.explain(&mut record, &failures);
+
+        let text = self.text(&failures, record.verdict());
         ending::Summary {
-            cases: self.cases(),
             errors,
-            ..ending::Summary::new(json.verdict, json.interrupted, text, &json)
+            ..ending::Summary::new("all points".to_owned(), record, text, &self.json(&failures))
         }
     }
 
@@ -180,7 +179,6 @@ impl Report<'_> {
         failures.retain(|failure| failure.verdict == Verdict::Failed);
 
         Summary {
-            verdict: result.verdict(),
             interrupted: result.is_interrupted(),
             seed: self.args.sample.is_some().then_some(self.args.seed),
             for_ms: self.baseline.absence.as_millis() as u64,
@@ -222,10 +220,10 @@ impl Report<'_> {
             .unwrap_or_default();
         let page = RunPage {
             name: &format!("sweep, point {}", faulted.point),
-            verdict: &format!("FAILED: {}", faulted.run.ending),
-            tone: Tone::Bad,
+            verdict: Verdict::Failed,
+            reason: &faulted.sentence(),
             facts: Vec::new(),
-            why: vec![faulted.sentence()],
+            why: Vec::new(),
             explanation: None,
             broken: None,
             lost: &[],
@@ -239,33 +237,7 @@ impl Report<'_> {
         Some(page.saved(faulted.run.recording.clone()?, Some(0)))
     }
 
-    /// Returns the test cases of the JUnit report.
-    fn cases(&self) -> Vec<TestCase> {
-        let points = self.result.points.iter();
-        let mut cases: Vec<TestCase> = points
-            .map(|(point, result)| self.case(*point, result))
-            .collect();
-
-        // A CI service would otherwise show a sweep that was cut short as a success.
-        if self.result.is_interrupted() {
-            cases.push(TestCase::error(
-                "all points",
-                "the sweep was interrupted".to_owned(),
-            ));
-        }
-        for doubt in &self.result.limits.doubts {
-            cases.push(TestCase::error("all points", doubt.clone()));
-        }
-        cases
-    }
-
-    fn case(&self, point: Point, result: &PointResult) -> TestCase {
-        let outcome = match result.verdict {
-            // The command gave up, which was allowed.
-            Verdict::Passed if result.failure.is_some() => junit::Outcome::Skipped,
-            verdict => outcome_of(verdict),
-        };
-
+    fn case(&self, point: Point, result: &PointResult) -> Case {
         let is_warned = self
             .result
             .warnings
@@ -279,11 +251,9 @@ impl Report<'_> {
             None => again(),
         };
 
-        TestCase {
+        Case {
             name: format!("{point} {}", point.planned(&self.baseline.run.requests)),
             took: result.took,
-            outcome,
-            message: result.what.clone(),
             details,
         }
     }

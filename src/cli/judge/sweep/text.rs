@@ -1,4 +1,5 @@
-//! Writes the result of a sweep for people: the verdict, then the findings, and last what any test without retries does.
+//! Writes the result of a sweep for people: what it saw, the findings, what any test without retries does, and the
+//! reason for its verdict.
 //!
 //! Failures with a repeated write come first, then hangs, failed assertions and other errors.
 
@@ -12,7 +13,8 @@ use crate::external::points::point::Point;
 use crate::external::points::traffic::Traffic;
 use crate::external::sweep::faulted::{Doubling, FailureKind};
 use crate::external::sweep::limits::Limits;
-use crate::external::sweep::result::{PointFailure, Verdict};
+use crate::external::sweep::result::PointFailure;
+use crate::trials::record::{Record, Verdict};
 
 /// The points at which the command gave up are folded into one entry. It shows so many of their errors.
 const FOLDED_ERRORS: usize = 3;
@@ -29,9 +31,13 @@ fn points(count: usize) -> String {
 }
 
 impl Report<'_> {
-    pub(super) fn text(&self, failures: &[Failure]) -> String {
+    pub(super) fn text(&self, failures: &[Failure], verdict: Verdict) -> String {
         let traffic = Traffic::of(&self.baseline.run.requests);
-        let mut lines = vec![self.headline(), format!("  saw:   {traffic}")];
+        let mut lines = vec![format!("  saw:   {traffic}")];
+        if verdict == Verdict::Unknown {
+            lines.push(format!("  tried: {}", self.tally(verdict)));
+        }
+
         let Limits { notes, doubts } = &self.result.limits;
         lines.extend(notes.iter().map(|note| format!("  note:  {note}")));
         lines.extend(doubts.iter().map(|doubt| format!("  gap:   {doubt}")));
@@ -48,16 +54,29 @@ impl Report<'_> {
             lines.push(format!("… and {count} of failure, which --json lists"));
         }
         lines.extend(self.warning_lines());
-        lines.extend(self.unreached_lines());
+        lines.extend(self.missed_lines());
         lines.extend(folded.iter().flat_map(|entry| self.folded_lines(entry)));
 
         join(lines.iter().map(|line| clean(line)), "\n")
     }
 
-    /// Returns a line such as `FAILED: the command failed at 2 of 9 points (3 requests); 1 warning`.
-    fn headline(&self) -> String {
+    /// Gives `record` the reasons for a pass and for a failure. The gravest failure comes first in `failures`.
+    pub(super) fn explain(&self, record: &mut Record, failures: &[Failure]) {
+        record.explain(Verdict::Passed, self.tally(Verdict::Passed));
+
+        if let Some(gravest) = failures
+            .iter()
+            .find(|group| group.verdict == Verdict::Failed)
+        {
+            let tally = self.tally(Verdict::Failed);
+            record.explain(Verdict::Failed, format!("{tally}: {}", gravest.what));
+        }
+    }
+
+    /// Returns a text such as `the command failed at 2 of 9 points (3 requests); 1 warning`.
+    fn tally(&self, verdict: Verdict) -> String {
         let result = &self.result;
-        let mut line = self.verdict_clause();
+        let mut line = self.count_points(verdict);
         if result.allows_giving_up {
             line += &format!(
                 ", and gave up at {}",
@@ -73,7 +92,7 @@ impl Report<'_> {
 
         // A pass has already called itself a sample.
         let untried = result.planned() + result.left_out - result.points.len();
-        if untried > 0 && result.verdict() != Verdict::Passed {
+        if untried > 0 && verdict != Verdict::Passed {
             line += &format!("; {} not tried", points(untried));
         }
         if !result.warnings.is_empty() {
@@ -88,7 +107,7 @@ impl Report<'_> {
         line
     }
 
-    fn verdict_clause(&self) -> String {
+    fn count_points(&self, verdict: Verdict) -> String {
         let result = &self.result;
         let succeeded = result.succeeded();
         let failed = result.count(Verdict::Failed);
@@ -96,15 +115,13 @@ impl Report<'_> {
         let all = points(planned + result.left_out);
         let tried = points(result.points.len());
 
-        match result.verdict() {
+        match verdict {
             Verdict::Passed if result.left_out > 0 => {
-                format!(
-                    "PASSED: in a sample of {planned} of {all}, the command succeeded at {succeeded}"
-                )
+                format!("in a sample of {planned} of {all}, the command succeeded at {succeeded}")
             }
-            Verdict::Passed => format!("PASSED: the command succeeded at {succeeded} of {all}"),
-            Verdict::Unknown => format!("UNKNOWN: the command succeeded at {succeeded} of {tried}"),
-            Verdict::Failed => format!("FAILED: the command failed at {failed} of {tried}"),
+            Verdict::Passed => format!("the command succeeded at {succeeded} of {all}"),
+            Verdict::Unknown => format!("the command succeeded at {succeeded} of {tried}"),
+            Verdict::Failed => format!("the command failed at {failed} of {tried}"),
         }
     }
 
@@ -221,7 +238,7 @@ impl Report<'_> {
         lines
     }
 
-    fn unreached_lines(&self) -> Vec<String> {
+    fn missed_lines(&self) -> Vec<String> {
         let mut by_reason: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         for (point, result) in &self.result.points {
             if result.verdict == Verdict::Unknown && result.failure.is_none() {
@@ -235,7 +252,7 @@ impl Report<'_> {
         let mut lines = Vec::new();
         for (reason, points) in by_reason.into_iter().take(MAX_LISTED) {
             lines.push(String::new());
-            lines.push(format!("? not reached: {}", shortened(&points)));
+            lines.push(format!("? no verdict at {}", shortened(&points)));
             lines.push(format!("  {reason}"));
         }
         lines

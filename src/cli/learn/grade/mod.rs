@@ -25,7 +25,7 @@ use crate::cli::shared::subject_args::ProgramArgs;
 use crate::cli::shared::{CliError, GlobalArgs, notices, out, temporary_cluster};
 use crate::external::grade::grader::{GradeSetup, Grader};
 use crate::external::grade::minimum::Demand;
-use crate::external::grade::{Check, Graded, schedule, suite};
+use crate::external::grade::{Check, schedule, suite};
 use crate::external::points::schedule::Progress;
 use crate::external::processes::EngineSpec;
 use crate::external::servers::Environment;
@@ -146,9 +146,6 @@ async fn grade(args: &Grade, global: &GlobalArgs, ending: &Ending<'_>) -> Result
         launch.options.recorder = Some(recorder);
         TemporaryCluster::start(launch).boxed_local()
     };
-    let draw = |graded: &Graded, played: &_, recording| {
-        page::draw(args, ending, graded, played, recording)
-    };
     let log = |line: &str| out::detail(global, line);
     let is_whole_level = args.check.is_empty() && args.checks.is_none();
     let demands = match is_whole_level {
@@ -163,7 +160,6 @@ async fn grade(args: &Grade, global: &GlobalArgs, ending: &Ending<'_>) -> Result
         jobs: args.jobs.into(),
         start: &start,
         log: &log,
-        draw: &draw,
     });
     let mut report = Report::begin(args, global, ending, &checks, demands);
     if args.program.routes.is_some() && args.level < Level::Raft && args.check.is_empty() {

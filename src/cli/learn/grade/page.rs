@@ -1,39 +1,25 @@
 //! The page of a check that did not pass.
 
 use crate::cli::learn::grade::Grade;
-use crate::cli::learn::grade::report::verdict_word;
 use crate::cli::shared::ending::Ending;
-use crate::external::grade::{Graded, Verdict};
+use crate::external::grade::{Graded, Replay};
 use crate::front::views::chaos::RunPage;
-use crate::front::views::page::Tone;
-use crate::trials::chaos::verdict::Verdict as HistoryVerdict;
-use crate::trials::scenario::check::PlayedCheck;
 
-pub(super) fn draw(
-    args: &Grade,
-    ending: &Ending,
-    graded: &Graded,
-    played: &PlayedCheck,
-    recording: String,
-) -> String {
+/// Returns `None` for a check without a verdict or a recording. `reason` is that of the verdict.
+pub(super) fn draw(args: &Grade, ending: &Ending, graded: &Graded, reason: &str) -> Option<String> {
     let (Graded { check, finding, .. }, lang) = (graded, args.lang);
-    let verdict = played.outcome.record.verdict();
-    let broken = match &verdict {
-        HistoryVerdict::Broken(broken) if finding.line.is_none() => Some(broken),
-        _ => None,
-    };
+    let Replay { played, recording } = graded.replay.as_ref()?;
+
+    let violation = played.outcome.record.violation();
+    let broken = violation.filter(|_| finding.line.is_none());
     let [done, expected, seen, assumed, messages, output, hint] = finding.parts(lang);
     let paragraphs = [done, expected, seen, assumed, hint]
         .into_iter()
         .filter(|(_, texts)| !texts.is_empty());
     let page = RunPage {
         name: check.title(lang),
-        verdict: &format!("{}: {}", check.table.id, verdict_word(graded.verdict, lang)),
-        tone: if graded.verdict == Verdict::Failed {
-            Tone::Bad
-        } else {
-            Tone::Unknown
-        },
+        verdict: graded.verdict?,
+        reason: &ending.mask(reason),
         facts: Vec::new(),
         why: paragraphs
             .map(|(label, texts)| ending.mask(&format!("{label} {}", texts.join(" "))))
@@ -49,5 +35,5 @@ pub(super) fn draw(
             .collect(),
         repeat_command: &args.repeat_command(check),
     };
-    page.saved(recording, Some(played.played.run.schedule_end))
+    Some(page.saved(recording.clone(), Some(played.played.run.schedule_end)))
 }

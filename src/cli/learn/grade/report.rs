@@ -1,23 +1,23 @@
-//! Prints each result as it comes, and then the summary as text, JSON and JUnit XML.
+//! Prints the result of each check as it comes, and then fills the record of the grading.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 use serde_json::json;
 
 use crate::base::event::event_text::{Lang, say};
 use crate::base::text::{clean, for_terminal, join};
-use crate::cli::learn::grade::Grade;
+use crate::cli::learn::grade::{Grade, page};
 use crate::cli::shared::command_line::name_of;
-use crate::cli::shared::ending::{self, Ending, Summary};
+use crate::cli::shared::ending::{Ending, Summary};
 use crate::cli::shared::{CliError, GlobalArgs, notices, out, report};
 use crate::external::grade::finding::Finding;
-use crate::external::grade::grader::interrupted;
+use crate::external::grade::grader::{describe_interruption, interrupted};
 use crate::external::grade::minimum::Demand;
 use crate::external::grade::overload::Overload;
-use crate::external::grade::{Check, Graded, Verdict};
-use crate::front::views::junit::{Outcome, TestCase};
+use crate::external::grade::{Check, Graded};
+use crate::trials::record::{self, Case, Record, Role, Verdict};
 use crate::trials::scenario::check::{Level, Limit};
 
 /// The columns before the text of a row.
@@ -45,7 +45,12 @@ pub(super) struct Report<'a> {
 #[serde(rename_all = "camelCase")]
 struct Entry<'a> {
     id: &'a str,
-    verdict: Verdict,
+    /// `None` if the check is skipped.
+    #[serde(serialize_with = "verdict_or_skipped")]
+    verdict: Option<Verdict>,
+    /// Why the check has not passed, in one line.
+    #[serde(skip)]
+    reason: String,
     level: Level,
     title: String,
     file: &'a str,
@@ -59,6 +64,13 @@ struct Entry<'a> {
     limits: Vec<String>,
     repeat: Option<String>,
     page: Option<String>,
+}
+
+fn verdict_or_skipped<S: Serializer>(
+    verdict: &Option<Verdict>,
+    json: S,
+) -> Result<S::Ok, S::Error> {
+    json.serialize_str(&verdict_word(*verdict, Lang::En))
 }
 
 impl<'a> Report<'a> {
@@ -120,7 +132,7 @@ impl<'a> Report<'a> {
         if is_ruled_out {
             // They may be most of the checks, so each reason gets one line at the end.
             self.ruled_out
-                .entry(entry.reason(self.args.lang))
+                .entry(entry.reason.clone())
                 .or_default()
                 .push(entry.id);
         } else if self.global.json {
@@ -128,7 +140,7 @@ impl<'a> Report<'a> {
         } else {
             let details = match entry.verdict {
                 // The headline has the reason.
-                Verdict::Skipped => rows([entry.notes(self.args.lang)], out::width()),
+                None => rows([entry.notes(self.args.lang)], out::width()),
                 _ => entry.details(self.args.lang, out::width()),
             };
             let details = self.ending.mask(&details);
@@ -145,25 +157,25 @@ impl<'a> Report<'a> {
         let Graded { check, verdict, .. } = graded;
         let lang = self.args.lang;
         let title = graded.title(lang);
-        let page = graded.page.map(|html| {
-            out::write_new_page(
-                self.args.pages.as_deref(),
-                &format!("grade-{}", check.table.id),
-                &html,
-            )
-        });
+        let reason = describe_reason(&graded, lang);
+
+        let html = page::draw(self.args, self.ending, &graded, &reason);
+        let name = format!("grade-{}", check.table.id);
+        let page = html.map(|html| out::write_new_page(self.args.pages.as_deref(), &name, &html));
+
         Entry {
             id: &check.table.id,
             verdict,
+            reason,
             level: check.table.level,
             title,
             file: &check.file,
             duration_ms: graded.took.as_millis() as u64,
             blocked_by: graded.blocked_by,
-            stalled: verdict == Verdict::Unknown && graded.overload == Overload::Likely,
+            stalled: is_stalled(&graded),
             finding: graded.finding,
             limits: Vec::from_iter(graded.limits.iter().map(|limit| limit.describe(lang))),
-            repeat: matches!(verdict, Verdict::Failed | Verdict::Unknown)
+            repeat: matches!(verdict, Some(Verdict::Failed | Verdict::Unknown))
                 .then(|| self.args.repeat_command(check)),
             page: page.and_then(|page| page.map_err(|error| self.errors.push(error)).ok()),
         }
@@ -172,14 +184,17 @@ impl<'a> Report<'a> {
     /// Returns an unknown result for the first demand that a grading without other findings has not shown.
     fn unmet_minimum(&self) -> Option<Entry<'a>> {
         let has_passed = |id: &&str| {
-            (self.entries.iter()).any(|entry| entry.id == *id && entry.verdict == Verdict::Passed)
+            (self.entries.iter())
+                .any(|entry| entry.id == *id && entry.verdict == Some(Verdict::Passed))
         };
-        let has_findings = self.count(Verdict::Failed) + self.count(Verdict::Unknown) > 0;
+        let has_findings =
+            self.count(Some(Verdict::Failed)) + self.count(Some(Verdict::Unknown)) > 0;
         let mut demands = self.demands.iter().filter(|_| !has_findings);
         let unmet = demands.find(|demand| !demand.checks().iter().any(has_passed))?;
         Some(Entry {
             id: "minimum",
-            verdict: Verdict::Unknown,
+            verdict: Some(Verdict::Unknown),
+            reason: unmet.describe(self.args.lang),
             level: self.args.level,
             title: say!(
                 self.args.lang,
@@ -246,12 +261,8 @@ impl<'a> Report<'a> {
             .unwrap_or(0);
         let word = verdict_word(*verdict, self.args.lang);
         let symbol = match verdict {
-            Verdict::Passed => '✓',
-            Verdict::Failed => '✗',
-            Verdict::Unknown => '!',
-            Verdict::Skipped => {
-                return format!("- {id:width$}  {word:7}  {}", entry.reason(self.args.lang));
-            }
+            Some(verdict) => verdict.choose(['✓', '✗', '!']),
+            None => return format!("- {id:width$}  {word:7}  {}", entry.reason),
         };
         let seconds = entry.duration_ms as f64 / 1e3;
         format!(
@@ -260,7 +271,7 @@ impl<'a> Report<'a> {
         )
     }
 
-    fn count(&self, verdict: Verdict) -> usize {
+    fn count(&self, verdict: Option<Verdict>) -> usize {
         self.entries
             .iter()
             .filter(|entry| entry.verdict == verdict)
@@ -275,7 +286,7 @@ impl<'a> Report<'a> {
             self.entries.push(entry);
         }
         for (reason, ids) in self.ruled_out.iter().filter(|_| !self.global.json) {
-            let word = verdict_word(Verdict::Skipped, self.args.lang);
+            let word = verdict_word(None, self.args.lang);
             let line = format!("- {word}, {reason}: {}", ids.join(", "));
             self.errors.extend(out::print_coloured(&line).err());
         }
@@ -290,39 +301,74 @@ impl<'a> Report<'a> {
         for warning in warnings {
             notices::warn(&format!("! {}", clean(warning)));
         }
-        let verdict = Verdict::overall(|verdict| self.count(verdict));
-        let result = match verdict {
-            Verdict::Passed => ending::Verdict::Passed,
-            Verdict::Failed => ending::Verdict::Failed,
-            Verdict::Unknown | Verdict::Skipped => ending::Verdict::Unknown,
-        };
-        let summary = json!({
-            "verdict": verdict,
+
+        let record = self.record(!unfinished.is_empty());
+        let json = json!({
             "level": self.level(),
             "seed": self.args.seed,
             "interrupted": !unfinished.is_empty(),
             "warnings": warnings,
-            "notTried": self.not_tried(verdict),
+            "notTried": self.not_tried(record.verdict()),
             "checks": self.entries,
         });
-        let (lang, text) = (self.args.lang, self.last_line(verdict));
+        let text = match record.verdict() {
+            Verdict::Passed => String::new(),
+            Verdict::Failed | Verdict::Unknown => self.tally(),
+        };
+
         Summary {
-            cases: Vec::from_iter(self.entries.iter().map(|it| it.test_case(lang))),
             not_tried: self
                 .claims_kept_writes()
-                .then(|| report::power_failure_line(lang)),
+                .then(|| report::power_failure_line(self.args.lang)),
             errors: self.errors,
-            ..Summary::new(result, !unfinished.is_empty(), text, &summary)
+            ..Summary::new("all checks".to_owned(), record, text, &json)
         }
+    }
+
+    fn record(&self, is_interrupted: bool) -> Record {
+        let lang = self.args.lang;
+        let mut record = Record::default();
+
+        for entry in &self.entries {
+            let Entry { id, reason, .. } = entry;
+            let case = entry.case(lang);
+            match entry.verdict {
+                Some(verdict) => {
+                    let why = say!(lang, "check {id}: {reason}", "vérification {id} : {reason}");
+                    record.add_case(case, Role::Required, record::Finding::of_part(verdict, why));
+                }
+                None => record.add_case(case, Role::Optional, record::Finding::untested(reason)),
+            }
+        }
+        if is_interrupted {
+            record.interrupt(describe_interruption(lang));
+        }
+
+        let limit = self.not_tried(Verdict::Passed);
+        let limit = limit.map(|limit| format!(" ({limit})")).unwrap_or_default();
+        record.explain(Verdict::Passed, format!("{}{limit}", self.tally()));
+
+        // The routes may allow no check at all.
+        if self.count(None) == self.entries.len() {
+            let why = say!(
+                lang,
+                "all checks were skipped",
+                "toutes les vérifications ont été ignorées"
+            );
+            record.explain(Verdict::Unknown, why);
+        }
+        record
     }
 
     /// Only the level `raft` demands that writes outlive the restart of their nodes.
     fn claims_kept_writes(&self) -> bool {
-        let is_durable = |it: &Entry| it.level == Level::Raft && it.verdict == Verdict::Passed;
+        let is_durable =
+            |it: &Entry| it.level == Level::Raft && it.verdict == Some(Verdict::Passed);
         self.entries.iter().any(is_durable)
     }
 
-    fn last_line(&self, verdict: Verdict) -> String {
+    /// Returns a text such as `level chapter: 7 passed, 1 skipped in 9.1 s`.
+    fn tally(&self) -> String {
         let lang = self.args.lang;
         let counted = |verdict| {
             let count = self.count(verdict);
@@ -330,39 +376,54 @@ impl<'a> Report<'a> {
             let s = lang.plural_ending(count as u64);
             (count > 0).then(|| say!(lang, "{count} {word}", "{count} {word}{s}"))
         };
-        let counts = [
-            Verdict::Passed,
-            Verdict::Failed,
-            Verdict::Unknown,
-            Verdict::Skipped,
-        ];
-        let counts = join(counts.into_iter().filter_map(counted), ", ");
-        let word = verdict_word(verdict, lang).to_uppercase();
+        let verdicts = [Verdict::Passed, Verdict::Failed, Verdict::Unknown].map(Some);
+        let counts = join(verdicts.into_iter().chain([None]).filter_map(counted), ", ");
+
+        let level = self.level();
         let seconds = self.began.elapsed().as_secs_f64();
-        let rest = self.not_tried(verdict);
-        let rest = rest.map(|it| format!(" ({it})")).unwrap_or_default();
         say!(
             lang,
-            "{word}: {counts} in {seconds:.1} s{rest}",
-            "{word} : {counts} en {seconds:.1} s{rest}"
+            "level {level}: {counts} in {seconds:.1} s",
+            "niveau {level} : {counts} en {seconds:.1} s"
         )
     }
 }
 
-impl Entry<'_> {
-    fn reason(&self, lang: Lang) -> String {
-        match self.blocked_by {
-            Some(need) => say!(lang, "needs {need}", "dépend de {need}"),
-            None => self
-                .finding
-                .seen
-                .iter()
-                .flat_map(|seen| seen.lines())
-                .take(1)
-                .collect(),
-        }
-    }
+fn is_stalled(graded: &Graded) -> bool {
+    graded.verdict == Some(Verdict::Unknown) && graded.overload == Overload::Likely
+}
 
+/// Says in one line why a check has not passed.
+fn describe_reason(graded: &Graded, lang: Lang) -> String {
+    let Finding {
+        expected,
+        seen,
+        hint,
+        ..
+    } = &graded.finding;
+    let seen = seen
+        .iter()
+        .flat_map(|seen| seen.lines())
+        .next()
+        .unwrap_or_default();
+
+    if let Some(need) = graded.blocked_by {
+        return say!(lang, "needs {need}", "dépend de {need}");
+    }
+    match (graded.verdict, expected, hint) {
+        // The hint of an unknown check says why its failure does not count.
+        (Some(Verdict::Unknown), Some(_), Some(hint)) => hint.clone(),
+        (Some(Verdict::Unknown), _, Some(hint)) => format!("{seen}. {hint}"),
+        (Some(Verdict::Failed), Some(expected), _) => say!(
+            lang,
+            "expected {expected}; seen: {seen}",
+            "attendu : {expected} ; observé : {seen}"
+        ),
+        _ => seen.to_owned(),
+    }
+}
+
+impl Entry<'_> {
     fn notes(&self, lang: Lang) -> (String, &[String]) {
         (say!(lang, "note:", "note :"), &self.finding.notes)
     }
@@ -383,19 +444,12 @@ impl Entry<'_> {
         rows(self.finding.parts(lang).into_iter().chain(passed), width) + &rows(unbroken, None)
     }
 
-    fn test_case(&self, lang: Lang) -> TestCase {
+    fn case(&self, lang: Lang) -> Case {
         let limits = [(say!(lang, "limit:", "limite :"), &self.limits[..])];
 
-        TestCase {
+        Case {
             name: self.id.to_owned(),
             took: std::time::Duration::from_millis(self.duration_ms),
-            outcome: match self.verdict {
-                Verdict::Passed => Outcome::Passed,
-                Verdict::Failed => Outcome::Failure,
-                Verdict::Skipped => Outcome::Skipped,
-                Verdict::Unknown => Outcome::Error,
-            },
-            message: self.reason(lang),
             details: self.details(lang, None) + &rows(limits, None),
         }
     }
@@ -422,11 +476,11 @@ fn rows<'a>(
     rows
 }
 
-pub(super) fn verdict_word(verdict: Verdict, lang: Lang) -> String {
+fn verdict_word(verdict: Option<Verdict>, lang: Lang) -> String {
     match verdict {
-        Verdict::Passed => say!(lang, "passed", "réussi"),
-        Verdict::Failed => say!(lang, "failed", "échec"),
-        Verdict::Skipped => say!(lang, "skipped", "ignoré"),
-        Verdict::Unknown => say!(lang, "unknown", "inconnu"),
+        Some(Verdict::Passed) => say!(lang, "passed", "réussi"),
+        Some(Verdict::Failed) => say!(lang, "failed", "échec"),
+        Some(Verdict::Unknown) => say!(lang, "unknown", "inconnu"),
+        None => say!(lang, "skipped", "ignoré"),
     }
 }

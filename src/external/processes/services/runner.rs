@@ -224,7 +224,9 @@ impl Runner {
         if exit_code == 0 {
             self.slot.note("exited with code 0");
         } else {
-            self.slot.report(&self.core, Event::Crashed { why });
+            let timed_out = failure.is_timeout();
+            self.slot
+                .report(&self.core, Event::Crashed { why, timed_out });
         }
 
         let service = self.service();

@@ -3,33 +3,18 @@
 use std::fmt::Write;
 
 use crate::front::views::lanes::{Lanes, escape};
+use crate::trials::record::{Record, Verdict};
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Tone {
-    Good,
-    Bad,
-    /// The checker did not find out in time.
-    Unknown,
-}
-
-impl Tone {
-    pub(super) fn class(self) -> &'static str {
-        match self {
-            Tone::Good => "good",
-            Tone::Bad => "bad",
-            Tone::Unknown => "unknown",
-        }
-    }
+/// Returns the class that gives a verdict its colour.
+pub(super) fn class(verdict: Verdict) -> &'static str {
+    verdict.choose(["good", "bad", "unknown"])
 }
 
 #[derive(Debug, Clone)]
 pub(crate) struct Page<'a> {
     /// The name of the history, such as its file.
     pub name: &'a str,
-    /// The verdict in words: `not linearizable`.
-    pub verdict: &'a str,
-    /// The colour of the verdict.
-    pub tone: Tone,
+    pub record: &'a Record,
     /// Short facts about the history: `12 operations`.
     pub facts: Vec<String>,
     /// Paragraphs that explain the verdict.
@@ -44,7 +29,7 @@ pub(crate) struct Page<'a> {
 pub(crate) struct Section<'a> {
     /// The title, usually the key.
     pub name: String,
-    pub tone: Tone,
+    pub verdict: Verdict,
     pub note: String,
     pub lanes: Lanes<'a>,
 }
@@ -54,6 +39,7 @@ const MAX_DRAWN: usize = 20_000;
 
 impl Page<'_> {
     pub(crate) fn html(&self) -> String {
+        let verdict = self.record.last_line();
         let drawn = self.drawn_sections();
         let left_out = self.sections.len() - drawn.len();
         let mut sections = String::new();
@@ -75,8 +61,13 @@ impl Page<'_> {
         format!(
             "{start}{header}<main>\n<section class=why>\n{words}{why}</section>\n{nav}{LEGEND}{sections}</main>\n\
              <script>\n{SCRIPT}</script>\n</html>\n",
-            start = html_start(&format!("{}: {}", self.name, self.verdict), "", true),
-            header = html_header(self.tone, self.name, self.verdict, &self.facts),
+            start = html_start(&format!("{}: {}", self.name, verdict), "", true),
+            header = html_header(
+                class(self.record.verdict()),
+                self.name,
+                &verdict,
+                &self.facts
+            ),
             words = paragraphs(&self.words),
             nav = self.nav(&drawn),
         )
@@ -109,7 +100,7 @@ impl Page<'_> {
             return String::new();
         }
         let link = |(at, section): (usize, &Section)| {
-            let (tone, name) = (section.tone.class(), escape(&section.name));
+            let (tone, name) = (class(section.verdict), escape(&section.name));
             match drawn.binary_search(&at) {
                 Ok(_) => format!("<a class={tone} href=#s{at}>{name}</a>"),
                 Err(_) => format!("<a class=\"{tone} left\">{name}</a>"),
@@ -124,7 +115,7 @@ impl Section<'_> {
     fn html(&self, at: usize, is_open: bool) -> String {
         format!(
             "<details id=s{at} class={}{}>\n<summary><h2>{}</h2><p>{}</p></summary>\n{}</details>\n",
-            self.tone.class(),
+            class(self.verdict),
             if is_open { " open" } else { "" },
             escape(&self.name),
             escape(&self.note),
@@ -154,7 +145,7 @@ pub(super) fn html_start(title: &str, style: &str, has_scripts: bool) -> String 
     )
 }
 
-pub(super) fn html_header(tone: Tone, name: &str, verdict: &str, facts: &[String]) -> String {
+pub(super) fn html_header(class: &str, name: &str, verdict: &str, facts: &[String]) -> String {
     let items: String = facts
         .iter()
         .map(|fact| format!("<li>{}</li>", escape(fact)))
@@ -164,8 +155,7 @@ pub(super) fn html_header(tone: Tone, name: &str, verdict: &str, facts: &[String
         false => format!("<ul class=facts>{items}</ul>\n"),
     };
     format!(
-        "<header class={}>\n<h1>{}</h1>\n<p class=verdict>{}</p>\n{list}</header>\n",
-        tone.class(),
+        "<header class={class}>\n<h1>{}</h1>\n<p class=verdict>{}</p>\n{list}</header>\n",
         escape(name),
         escape(verdict)
     )

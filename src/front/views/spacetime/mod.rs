@@ -8,19 +8,21 @@ mod message_arrows;
 
 use std::collections::BTreeSet;
 
+use crate::front::views::page::class;
 use crate::front::views::story::names::span;
 use crate::model::plan::Plan;
 use crate::model::recording::{RunRecord, VerdictView};
 use crate::sim::TraceEvent;
 use crate::trials::harness::recorded_run::RecordedRun;
+use crate::trials::record::Verdict;
 use chart::Chart;
 
 /// The text above the diagram.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Heading {
     pub title: String,
-    /// The result of the run, in a sentence.
-    pub verdict: String,
+    pub verdict: Verdict,
+    pub reason: String,
     /// Which part is shown: `shrunk to 2 of 407 events`.
     pub note: String,
     /// The command that repeats the run.
@@ -32,12 +34,8 @@ pub fn records(heading: &Heading, plan: &Plan, trace: &[TraceEvent]) -> Vec<RunR
     let chart = Chart::of_trace(plan, trace);
     let verdict = RunRecord::Verdict(VerdictView {
         title: heading.title.clone(),
-        tone: if chart.broken.is_some() {
-            "bad"
-        } else {
-            "good"
-        },
-        text: heading.verdict.clone(),
+        tone: class(heading.verdict),
+        text: heading.verdict.line(&heading.reason),
         at: chart.broken.map(|(at, _)| at / 1000),
         broken: chart.broken.map(|(_, invariant)| invariant.to_owned()),
         facts: facts(heading, plan, trace),

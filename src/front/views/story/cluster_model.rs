@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use crate::base::event::Event;
 use crate::base::rules::MissingRules;
-use crate::base::text::join;
 use crate::base::types::{DiskId, EntryId, Term};
 use crate::front::views::story::names::{effect, node, nodes, some};
 use crate::model::plan::{NodeIndex, Plan};
@@ -237,18 +236,6 @@ impl<'a> ClusterModel<'a> {
     pub(super) fn effects<'e>(&self, entries: impl IntoIterator<Item = &'e EntryId>) -> String {
         let effects = entries.into_iter().map(|entry| self.effect(entry));
         some(&effects.collect::<Vec<String>>())
-    }
-
-    /// Replaces the ids of entries in `text` by their effects.
-    pub(super) fn reworded(&self, text: &str) -> String {
-        let reword = |word: &str| {
-            let bare = word.trim_end_matches([',', ';', ':', '.']);
-            match self.entries.keys().find(|id| format!("{id:?}") == bare) {
-                Some(id) => format!("{} ({bare}){}", self.effect(id), &word[bare.len()..]),
-                None => word.to_owned(),
-            }
-        };
-        join(text.split(' ').map(reword), " ")
     }
 
     /// Whether an entry changes anything. The first entry of a leader does not.

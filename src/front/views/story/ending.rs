@@ -18,7 +18,7 @@ impl Narrator<'_> {
             self.say(
                 SentenceKind::Setting,
                 About::Course,
-                "Nothing is broken.".to_owned(),
+                "Nothing is violated.".to_owned(),
             );
             return Vec::new();
         };
@@ -30,12 +30,12 @@ impl Narrator<'_> {
             "monotonic reads" => self.explain_property(Property::MonotonicReads, what),
             "eventual consistency" => self.explain_property(Property::Eventual, what),
             "availability" => self.unavailable(what),
-            _ => (self.cluster.reworded(what), Vec::new()),
+            _ => (what.to_owned(), Vec::new()),
         };
         self.say(
             SentenceKind::Broken,
             About::Course,
-            format!("Broken: {invariant}. {}.", capitalized(&text)),
+            format!("Violated: {invariant}. {}.", capitalized(&text)),
         );
         let why = [meaning(invariant), &self.promise(invariant)].join(" ");
         self.say(SentenceKind::Broken, About::Course, why.trim().to_owned());
@@ -57,19 +57,15 @@ impl Narrator<'_> {
     /// Finds the acknowledged write that the current leader does not have.
     fn missing(&mut self, what: &str) -> (String, Vec<usize>) {
         let Some((leader, _)) = self.cluster.leading().first().copied() else {
-            return (self.cluster.reworded(what), Vec::new());
+            return (what.to_owned(), Vec::new());
         };
         let all = self.missing_at(leader);
-        // Prefer the write that the violation names.
-        let named = all
-            .iter()
-            .find(|(_, entry)| what.starts_with(&format!("{entry:?} ")));
-        let Some((number, entry)) = named.or(all.first()).copied().cloned() else {
-            return (self.cluster.reworded(what), Vec::new());
+        let Some((number, entry)) = all.first().copied().cloned() else {
+            return (what.to_owned(), Vec::new());
         };
         let text = match self.operations.get(number) {
             Some(record) => self.gone(record, &entry, &node(leader)),
-            None => self.cluster.reworded(what),
+            None => what.to_owned(),
         };
         let others = all.iter().filter(|(other, _)| *other != number);
         let names = self.cluster.effects(others.map(|(_, entry)| entry));
@@ -112,7 +108,7 @@ impl Narrator<'_> {
         };
         let last = reasons.iter().rev().find(is_reason).or(reasons.last());
         let Some((number, client, (index, reason))) = last else {
-            return (self.cluster.reworded(what), Vec::new());
+            return (what.to_owned(), Vec::new());
         };
         let (reason, name) = (reason.to_lowercase(), node(*index));
         let text = format!(

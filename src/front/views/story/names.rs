@@ -3,8 +3,8 @@
 use crate::base::text::join_names;
 use crate::base::types::NodeId;
 use crate::model::plan::NodeIndex;
-use crate::replica::kv::Command;
 use crate::replica::protocol::Entry;
+use crate::sim::words;
 
 pub(in crate::front::views) fn node(index: NodeIndex) -> String {
     NodeId::nth(usize::from(index) + 1).to_string()
@@ -58,15 +58,7 @@ pub(super) fn capitalized(text: &str) -> String {
 
 /// Describes the effect of a log entry.
 pub(super) fn effect(entry: &Entry) -> String {
-    match &entry.command {
-        Command::Put { key, value, .. } => format!("{}={}", key.as_str(), value.as_str()),
-        Command::Delete { key, .. } => format!("the delete of {}", key.as_str()),
-        Command::Noop => format!("the entry that begins term {}", entry.id.term),
-        Command::Members(members) => {
-            let voters: Vec<String> = members.voters.iter().map(NodeId::to_string).collect();
-            format!("the members {}", join_names(&voters))
-        }
-    }
+    words::effect(&entry.id, &entry.command)
 }
 
 #[cfg(test)]

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use crate::check::history::{Call, Completion, History};
 use crate::check::{
-    Budget, Property, PropertyVerdict, SequentialVerdict, check_property, explain,
-    explain_sequential, sequential,
+    Budget, Contradiction, Decision, Property, check_property, explain, explain_sequential,
+    linearizable, sequential,
 };
 use crate::front::views::story::Narrator;
 use crate::front::views::story::operation_log::OperationRecord;
@@ -37,8 +37,11 @@ impl Narrator<'_> {
     /// Describes operations that are not linearizable.
     pub(super) fn explain_linearizability(&self, what: &str) -> (String, Vec<usize>) {
         let numbered = self.strongest();
-        let name = what.rsplit(' ').next().unwrap_or_default();
-        let key = numbered.history.keys.iter().position(|key| key == name);
+        let Decision::Violated(Contradiction { key, why, .. }) =
+            linearizable(&numbered.history, Budget::steps(STEPS))
+        else {
+            return (what.to_owned(), Vec::new());
+        };
         let explanation =
             key.and_then(|key| explain(&numbered.history, key, Budget::steps(EXPLAINING)));
         let Some(explanation) = explanation else {
@@ -54,7 +57,7 @@ impl Narrator<'_> {
         };
         let all = 0..numbered.history.operations.len();
         self.shown(
-            what,
+            &why,
             &numbered,
             &all.filter(is_part).collect::<Vec<usize>>(),
         )
@@ -64,14 +67,17 @@ impl Narrator<'_> {
     pub(super) fn explain_sequential_consistency(&self, what: &str) -> (String, Vec<usize>) {
         let numbered = self.strongest();
         match sequential(&numbered.history, Budget::steps(STEPS)) {
-            SequentialVerdict::Violated { operations, order } => {
+            Decision::Violated(Contradiction {
+                operations,
+                order,
+                why,
+                ..
+            }) => {
                 let steps = Budget::steps(EXPLAINING);
                 let explanation = explain_sequential(&numbered.history, &operations, &order, steps);
-                self.shown(what, &numbered, &explanation.operations)
+                self.shown(&why, &numbered, &explanation.operations)
             }
-            SequentialVerdict::Holds(_) | SequentialVerdict::Unknown => {
-                (what.to_owned(), Vec::new())
-            }
+            Decision::Holds(_) | Decision::Undecided { .. } => (what.to_owned(), Vec::new()),
         }
     }
 
@@ -82,10 +88,10 @@ impl Narrator<'_> {
             |record: &OperationRecord| property == Property::Eventual && record.call == Call::Read;
         let numbered = self.numbered(|record| !is_early(record));
         match check_property(&numbered.history, property, never()) {
-            PropertyVerdict::Violated { operations, why } => {
-                self.shown(&why, &numbered, &operations)
-            }
-            PropertyVerdict::Holds | PropertyVerdict::Unknown(_) => (what.to_owned(), Vec::new()),
+            Decision::Violated(Contradiction {
+                operations, why, ..
+            }) => self.shown(&why, &numbered, &operations),
+            Decision::Holds(_) | Decision::Undecided { .. } => (what.to_owned(), Vec::new()),
         }
     }
 

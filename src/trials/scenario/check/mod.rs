@@ -13,7 +13,6 @@ use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use limits::Limit;
-pub(crate) use verdict::CheckVerdict;
 
 use crate::base::event::event_text::Lang;
 use crate::base::task;
@@ -28,8 +27,9 @@ use crate::trials::chaos::reach::store_after;
 use crate::trials::chaos::replication::{Unprobed, look_for_doubt};
 use crate::trials::harness::observer::describe_error;
 use crate::trials::harness::recorded_run::RecordedRun;
-use crate::trials::record::Claim;
+use crate::trials::record::{Claim, Finding};
 use crate::trials::scenario::check::verdict::Evidence;
+use crate::trials::scenario::failure::Failure;
 use crate::trials::scenario::narration::Narration;
 use crate::trials::scenario::played::Candidates;
 use crate::trials::scenario::verdict::{
@@ -113,7 +113,7 @@ impl CheckTable {
 }
 
 pub(crate) struct PlayedCheck {
-    pub(crate) verdict: CheckVerdict,
+    pub(crate) finding: Finding<Failure>,
     /// A failure may come from connections that opened during a cut.
     pub(crate) is_doubted: bool,
     /// The responses on which a failure rests, each with what we took it for.
@@ -174,18 +174,18 @@ pub(crate) async fn play_check(
         outcome: &outcome,
         store: &store,
     };
-    let mut verdict = evidence.verdict(lang);
+    let mut finding = evidence.verdict(lang);
 
     let mut limits = Limit::of_steps(scenario, &played, &store);
-    if matches!(verdict, CheckVerdict::Passed) && shows_replication(scenario, &played) {
+    if finding.is_held() && shows_replication(scenario, &played) {
         match probe_replication(scenario, &control, &store, &played.run, lang).await {
             Ok(unseen) => limits.extend(unseen),
-            Err(doubt) => verdict = CheckVerdict::Unknown(doubt),
+            Err(doubt) => finding = Finding::unobserved(doubt),
         }
     }
 
-    let premises = match &verdict {
-        CheckVerdict::Failed(failure) => {
+    let premises = match &finding {
+        Finding::Violated(failure) => {
             let basis = &failure.mismatch.basis;
             premises::describe(basis, &played, &responses.requests(), lang)
         }
@@ -193,7 +193,7 @@ pub(crate) async fn play_check(
     };
 
     Ok(PlayedCheck {
-        verdict,
+        finding,
         is_doubted,
         premises,
         limits,

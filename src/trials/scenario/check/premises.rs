@@ -83,7 +83,7 @@ fn of_history(invocations: &[usize], played: &PlayedScenario, log: &[LoggedReque
     let mut positions = Vec::new();
 
     for operation in &played.run.operations {
-        let node = played.asked.get(&operation.invoked);
+        let node = operation.asked.as_ref().filter(|_| !operation.is_final);
         if invocations.contains(&operation.invoked)
             && let Some(position) = find_request(operation, node, &played.run, log)
         {

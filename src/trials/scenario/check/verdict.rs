@@ -7,27 +7,22 @@
 //! 4. The history counts, and is wrong or cannot be judged: failed, or unknown.
 //! 5. A schedule did not come about: missed. A hunt needs only half of its schedules.
 //! 6. Otherwise the check has passed.
+//!
+//! A missed check is not checked because it is untested, and an unknown one because it is unobserved.
 
+use crate::base::event::Event;
 use crate::base::event::event_text::{Lang, say};
+use crate::base::types::NodeId;
 use crate::model::wire::store::StoreInfo;
 use crate::trials::chaos::duplicates;
 use crate::trials::chaos::reach::describe_bypasses;
-use crate::trials::chaos::verdict::{BrokenPromise, Verdict};
+use crate::trials::record::{self, Finding, Witness};
 use crate::trials::scenario::check::CheckTable;
 use crate::trials::scenario::failure::{Concern, Failure, Mismatch};
 use crate::trials::scenario::narration::Narration;
 use crate::trials::scenario::played::ScheduleOutcome;
 use crate::trials::scenario::verdict::{END_OF_RUN, ScenarioOutcome};
 use crate::trials::scenario::{PlayedScenario, Scenario, StepFailure};
-
-pub(crate) enum CheckVerdict {
-    Passed,
-    Failed(Box<Failure>),
-    /// A schedule did not come about. The text says what stopped it.
-    Missed(String),
-    /// The run was interrupted, or shows nothing about the nodes. The text says why.
-    Unknown(String),
-}
 
 /// All that is known after the run of a check.
 pub(super) struct Evidence<'a> {
@@ -38,12 +33,12 @@ pub(super) struct Evidence<'a> {
 }
 
 impl Evidence<'_> {
-    pub(super) fn verdict(&self, lang: Lang) -> CheckVerdict {
+    pub(super) fn verdict(&self, lang: Lang) -> Finding<Failure> {
         if let Some(bypass) = describe_bypasses(&self.store.bypasses, lang) {
-            return CheckVerdict::Unknown(bypass);
+            return Finding::unobserved(bypass);
         }
         if self.played.run.final_state.is_interrupted {
-            return CheckVerdict::Unknown(self.outcome.record.why_unknown().unwrap_or_default());
+            return Finding::unobserved(self.outcome.record.why_unknown().unwrap_or_default());
         }
 
         if let Some(failure) = &self.played.failure {
@@ -55,18 +50,18 @@ impl Evidence<'_> {
                 return self.failed(self.failure_of_history(failed));
             }
             if let Some(why) = self.outcome.record.why_unknown() {
-                return CheckVerdict::Unknown(why);
+                return Finding::unobserved(why);
             }
         }
 
         match self.played.missed() {
-            Some(why) if !self.is_sufficient_hunt() => CheckVerdict::Missed(why.to_owned()),
-            _ => CheckVerdict::Passed,
+            Some(why) if !self.is_sufficient_hunt() => Finding::untested(why),
+            _ => Finding::Held(record::Evidence::one("check")),
         }
     }
 
     /// Rules 2 and 3.
-    fn verdict_of_failed_step(&self, mut failure: Failure, lang: Lang) -> CheckVerdict {
+    fn verdict_of_failed_step(&self, mut failure: Failure, lang: Lang) -> Finding<Failure> {
         let is_players_fault = failure.mismatch.concern == Concern::Harness;
         let has_violation = self.have_clients_seen_a_violation();
 
@@ -77,14 +72,42 @@ impl Evidence<'_> {
             return self.failed(self.failure_of_history(failed));
         }
         if failure.mismatch.is_missed {
-            return CheckVerdict::Missed(failure.mismatch.what);
+            return Finding::untested(failure.mismatch.what);
         }
         if is_players_fault {
-            return CheckVerdict::Unknown(failure.mismatch.summary(lang));
+            return Finding::unobserved(failure.mismatch.summary(lang));
+        }
+
+        // A busy machine can make a start slow, but it cannot make a program end.
+        if let Concern::Crash(node) = &failure.mismatch.concern
+            && self.has_timed_out_at_start(node)
+        {
+            failure.is_final = false;
+            failure.mismatch.is_timeout = true;
+            failure.mismatch.seen = Narration::new(|lang| {
+                say!(
+                    lang,
+                    "{node} did not start again in time",
+                    "{node} n'a pas redémarré à temps"
+                )
+            });
         }
 
         failure.is_final |= has_violation;
         self.failed(failure)
+    }
+
+    fn has_timed_out_at_start(&self, node: &NodeId) -> bool {
+        self.played.run.events.iter().any(|timed| {
+            let has_timed_out = matches!(
+                timed.event,
+                Event::Crashed {
+                    timed_out: true,
+                    ..
+                }
+            );
+            has_timed_out && timed.node.as_ref() == Some(node)
+        })
     }
 
     /// Whether the history counts, and operations in it show a violation.
@@ -97,7 +120,7 @@ impl Evidence<'_> {
     fn failure_of_history(&self, failed: &StepFailure) -> Failure {
         let cited = self
             .violation()
-            .and_then(|broken| Mismatch::history(&self.played.run, &broken, &self.played.asked));
+            .and_then(|broken| Mismatch::history(&self.played.run, broken));
         let mismatch = cited.unwrap_or_else(|| self.mismatch_without_operations(failed));
 
         let steps_played = self
@@ -117,8 +140,8 @@ impl Evidence<'_> {
         let expected = Narration::new(|lang| {
             say!(
                 lang,
-                "a cluster that recovers and keeps its promise",
-                "un cluster qui se rétablit et tient sa promesse"
+                "a cluster that recovers, and whose promise is held",
+                "un cluster qui se rétablit, et dont la garantie est respectée"
             )
         });
         Mismatch {
@@ -136,7 +159,7 @@ impl Evidence<'_> {
     fn end_of_violating_section(&self) -> Option<usize> {
         let events = self
             .violation()
-            .map(|broken| broken.events)
+            .map(|broken| &broken.events[..])
             .unwrap_or_default();
         let scheduled = self.played.run.scheduled();
         let last = scheduled
@@ -151,15 +174,12 @@ impl Evidence<'_> {
         Some(section?.steps.end)
     }
 
-    fn violation(&self) -> Option<BrokenPromise> {
-        match self.outcome.record.verdict() {
-            Verdict::Broken(broken) => Some(broken),
-            _ => None,
-        }
+    fn violation(&self) -> Option<&Witness> {
+        self.outcome.record.violation()
     }
 
     /// Adds a note to the hint if the proxy may have repeated a forwarded write.
-    fn failed(&self, mut failure: Failure) -> CheckVerdict {
+    fn failed(&self, mut failure: Failure) -> Finding<Failure> {
         if self.store.duplicates_are_requests() && self.scenario.may_repeat_forwarded() {
             let mut hints = Vec::from_iter(failure.hint.take());
             hints.push(Narration::new(|lang| {
@@ -168,7 +188,7 @@ impl Evidence<'_> {
             }));
             failure.hint = Some(Narration::join(&hints, " "));
         }
-        CheckVerdict::Failed(Box::new(failure))
+        Finding::Violated(failure)
     }
 
     /// The schedules of a hunt are not made for one mistake each, so it is enough if half of them come about.

@@ -154,7 +154,6 @@ pub(super) async fn play<D: ClusterDriver>(
     let played = PlayedScenario {
         run: recorder.run,
         failure,
-        asked: recorder.asked,
         clock: player.time.clock.take(),
         ..player.played
     };

@@ -1,55 +1,72 @@
-//! Finds the reads of a history that could have violated a requirement.
+//! Finds the operations of a history that could have violated a property.
 //!
-//! The checker accepts any history without a contradiction, even an empty one. So each requirement needs its evidence:
+//! The checker accepts any history without a contradiction, even an empty one. So each property needs its evidence:
 //!
-//! | requirement | a read counts if |
+//! | property | evidence |
 //! |---|---|
-//! | linearizable | it follows an acknowledged write of its key, or a read that may have returned a write |
-//! | sequential | it may have returned a write, and its client had written or read a value before |
-//! | read-your-writes | it follows an acknowledged write of its key by its client |
-//! | monotonic reads | its client had read a value of its key before |
-//! | any other | it was answered |
+//! | linearizable | a read that follows an acknowledged write of its key, or a read that may have returned a write |
+//! | sequential | a read that may have returned a write, if its client had written or read a value before |
+//! | read-your-writes | a read that follows an acknowledged write of its key by its client |
+//! | monotonic reads | a read whose client had read a value of its key before |
+//! | eventual | the final reads of a written key, by at least two clients |
+//! | no lost acks | an acknowledged write; the check itself demands a final read of its key |
+//!
+//! For the first two, a compare-and-set counts as a read.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::check::Property;
 use crate::check::history::{Call, Completion, History, Operation};
-use crate::model::plan::history_check::Requirement;
+use crate::check::{Property, session};
 
 /// The operations that a read is compared with: those of a client, those of a key, or both.
 type Group<'a> = (Option<&'a str>, Option<usize>);
 
-pub(crate) fn tested_reads(requirement: Requirement, history: &History) -> Vec<&Operation> {
+pub(crate) fn evidence(property: Property, history: &History) -> Vec<&Operation> {
     let first_writes = first_writes(history);
     let may_see_write = |operation: &Operation| {
         let first = first_writes.get(&operation.key);
         first.is_some_and(|first| Some(*first) < operation.returned)
     };
 
-    let mut reads = match requirement {
-        Requirement::Linearizable => {
+    let mut reads = match property {
+        Property::Linearizable => {
             let is_earlier = |operation: &Operation| is_ok(operation) && may_see_write(operation);
             reads_after(history, is_earlier, same_key)
         }
-        Requirement::Sequential => reads_after(history, shows_write, same_client),
-        Requirement::Has(Property::ReadYourWrites) => {
-            reads_after(history, is_acknowledged, same_session)
-        }
-        Requirement::Has(Property::MonotonicReads) => {
-            let is_earlier = |read: &Operation| is_answered_read(read) && shows_write(read);
+        Property::Sequential => reads_after(history, shows_write, same_client),
+        Property::ReadYourWrites => reads_after(history, is_acknowledged, same_session),
+        Property::MonotonicReads => {
+            let is_earlier = |read: &Operation| read.call == Call::Read && shows_write(read);
             reads_after(history, is_earlier, same_session)
         }
-        Requirement::Has(_) | Requirement::Nothing => return answered_reads(history),
+        Property::Eventual => return session::compared_final_reads(history),
+        Property::NoLostAcks => {
+            let operations = history.operations.iter();
+            return operations.filter(|write| is_acknowledged(write)).collect();
+        }
     };
 
     reads.retain(|read| may_see_write(read));
+    reads.retain(|read| read.call == Call::Read || property.needs_order());
     reads
+}
+
+/// Says what a history without evidence lacks.
+pub(crate) fn describe_lack(property: Property) -> &'static str {
+    match property {
+        Property::Linearizable => "no read followed a write of its key",
+        Property::Sequential => "no client read a written key after it had written or read a value",
+        Property::ReadYourWrites => "no client read a key that it had written",
+        Property::MonotonicReads => "no client read a value, and then read that key again",
+        Property::Eventual => "no key was read by two clients after its last write",
+        Property::NoLostAcks => "no write was acknowledged",
+    }
 }
 
 /// Returns when the first write of each key was invoked that may have taken effect.
 fn first_writes(history: &History) -> BTreeMap<usize, usize> {
     let mut first_writes = BTreeMap::new();
-    for write in history.operations.iter().filter(|write| may_write(write)) {
+    for write in history.operations.iter().filter(|write| write.may_change()) {
         let first = first_writes.entry(write.key).or_insert(write.invoked);
         *first = write.invoked.min(*first);
     }
@@ -65,7 +82,7 @@ pub(crate) fn has_read_after_delete(history: &History) -> bool {
     let later_reads = reads_after(history, found_no_key, same_session);
     later_reads
         .iter()
-        .any(|read| deleted.contains(&read.key) && shows_write(read))
+        .any(|read| read.call == Call::Read && deleted.contains(&read.key) && shows_write(read))
 }
 
 /// Returns the answered reads that began after an operation of their `group` had completed that `is_earlier` selects.
@@ -85,17 +102,12 @@ fn reads_after(
         *first = completed.min(*first);
     }
 
-    let mut reads = answered_reads(history);
+    let mut reads = Vec::from_iter(history.operations.iter().filter(|read| read.observes()));
     reads.retain(|read| {
         let first = first_completed.get(&group(read));
         first.is_some_and(|first| *first < read.invoked)
     });
     reads
-}
-
-fn answered_reads(history: &History) -> Vec<&Operation> {
-    let operations = history.operations.iter();
-    operations.filter(|read| is_answered_read(read)).collect()
 }
 
 fn same_key(operation: &Operation) -> Group<'_> {
@@ -114,16 +126,8 @@ fn is_ok(operation: &Operation) -> bool {
     matches!(operation.completion, Completion::Ok(_))
 }
 
-fn may_write(operation: &Operation) -> bool {
-    operation.call != Call::Read && operation.completion != Completion::Fail
-}
-
 fn is_acknowledged(operation: &Operation) -> bool {
     operation.call != Call::Read && is_ok(operation)
-}
-
-fn is_answered_read(operation: &Operation) -> bool {
-    operation.call == Call::Read && is_ok(operation)
 }
 
 /// Whether the client has learned that a write has taken effect.
