@@ -52,7 +52,7 @@ pub(crate) struct Seen {
 
 fn matches(pattern: &str, name: &str) -> bool {
     // A key may contain a `[`, so a name always matches itself.
-    pattern == name || name_matches(pattern.as_bytes(), name.as_bytes())
+    pattern == name || name_matches(pattern, name)
 }
 
 fn selects(pattern: &str, table: &Table) -> bool {
