@@ -5,7 +5,7 @@
 //! network: [`Rewritten`] for the shared one, or [`Isolation`] for a private one.
 //!
 //! `files`, `copying` and `removal` copy the files of a program, and remove those copies. `snapshots` has
-//! the dependencies that nodes share, and `outer_modules` leads Node.js to them.
+//! the dependencies that nodes share, and `outer_modules` leads Node.js to them. `tmpfs` empties a part of a copy.
 //! `inherited` and `home` choose what a program gets of the user's shell and home.
 //! `env_file` and `variables` read files of variables, for a Compose project and for `--env-file`.
 
@@ -29,6 +29,7 @@ mod rewritten;
 mod settings;
 pub(crate) mod signs;
 mod snapshots;
+mod tmpfs;
 pub(crate) mod variables;
 
 use crate::base::types::NodeId;

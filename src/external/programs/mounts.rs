@@ -28,7 +28,7 @@ pub(crate) struct Mount {
     pub(crate) holds_data: bool,
 }
 
-/// A folder that starts empty, hides what lies below it, and lasts as long as the container.
+/// A folder that is empty at each start, and hides what lies below it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Tmpfs {
     pub(crate) target: PathBuf,

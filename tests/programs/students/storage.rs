@@ -206,6 +206,52 @@ fn check_tmpfs_hides_what_lies_below(network: Network) {
     );
 }
 
+fn check_each_start_empties_only_the_tmpfs(network: Network) {
+    let project = Project::new(network);
+    project.write("site/page", "mine");
+    let mounts = "'db:/data', 'logs:/run/app/logs', './site:/run/site'";
+    let settings = format!("volumes: [{mounts}], tmpfs: [/run, /data/tmp]");
+    define(&project, &settings, "db: , logs: ");
+    let temporary = ["/run/pid", "/run/app/pid", "/run/new/pid", "/data/tmp/lock"];
+    let lasting = ["/data/value", "/run/app/logs/value", "/app/value"];
+
+    project.up("");
+    for path in lasting {
+        project.put("a", path, "stored");
+    }
+
+    for commands in [["kill a", "revive a"], ["compose stop", "compose start"]] {
+        for path in temporary {
+            project.put("a", path, "temporary");
+        }
+        for command in commands {
+            project.run(command);
+        }
+
+        assert_eq!(temporary.map(|path| project.get("a", path)), ["absent"; 4]);
+        assert_eq!(lasting.map(|path| project.get("a", path)), ["stored"; 3]);
+        assert_eq!(project.get("a", "/run/site/page"), "mine");
+    }
+    project.run("compose down");
+}
+
+fn check_emptying_a_tmpfs_follows_no_link(network: Network) {
+    let project = Project::new(network);
+    let links = "ln -s ../data ../one/link; rmdir ../two; ln -s data ../two";
+    let command = format!("command: [sh, -c, '{links}; exec python3 -S files.py']");
+    let settings = format!("volumes: ['db:/data'], tmpfs: [/one, /two], {command}");
+    define(&project, &settings, "db: ");
+
+    project.up("");
+    project.put("a", "/data/value", "stored");
+    assert_eq!(project.get("a", "/one/link/value"), "stored");
+    assert_eq!(project.get("a", "/two/value"), "stored");
+
+    project.run("compose restart");
+    assert_eq!(project.get("a", "/data/value"), "stored");
+    project.run("compose down");
+}
+
 /// An earlier version kept such a volume under its key, among those of the project.
 fn check_misread_external_volume_opens(network: Network) {
     let project = Project::new(network);
@@ -256,6 +302,16 @@ fn check_own_folder_is_out_of_reach(network: Network) {
         let path = format!("{folder}/{secret}");
         assert_eq!(project.get("a", &path), "absent", "{path}");
     }
+}
+
+#[test]
+fn each_start_empties_only_the_tmpfs() {
+    check_each_start_empties_only_the_tmpfs(Network::Shared);
+}
+
+#[test]
+fn emptying_a_tmpfs_follows_no_link() {
+    check_emptying_a_tmpfs_follows_no_link(Network::Shared);
 }
 
 #[test]
@@ -355,6 +411,18 @@ mod private_networks {
         let text = with_few_programs(&project, &["compose", "build"]);
 
         assert_has(&text, "Elixir is not installed");
+    }
+
+    #[test]
+    #[ignore = "needs user namespaces"]
+    fn each_start_empties_only_the_tmpfs() {
+        check_each_start_empties_only_the_tmpfs(Network::Private);
+    }
+
+    #[test]
+    #[ignore = "needs user namespaces"]
+    fn emptying_a_tmpfs_follows_no_link() {
+        check_emptying_a_tmpfs_follows_no_link(Network::Private);
     }
 
     #[test]

@@ -28,8 +28,6 @@ pub(super) use declared::DeclaredVolume;
 pub(super) use findings::Findings;
 pub(super) use mounts::{Storage, read};
 
-const TMPFS_WARNING: &str = "warning: a tmpfs keeps its files when its node is killed, unlike in Docker; to empty it: cluster kill NODE --wipe";
-
 impl Project {
     /// Call this before a build or a mount changes anything. The `services` come from `file`.
     pub(super) fn check_storage(
@@ -146,9 +144,6 @@ impl Project {
     }
 
     fn warn_of_differences(&mut self, service: &DeclaredService) {
-        if service.mounts().any(|volume| volume.is_tmpfs) {
-            self.note(TMPFS_WARNING.to_owned());
-        }
         if self.is_private || !self.only_runs {
             return;
         }

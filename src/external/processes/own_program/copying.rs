@@ -1,8 +1,9 @@
 //! Gives a program its files before it starts.
 //!
-//! A revived node finds its copy as it left it, unless a wipe has removed it. Only under `cluster compose`
+//! A revived node finds its copy as it left it, unless a wipe has removed it. Each tmpfs is empty. Only under `cluster compose`
 //! does each start bring the bind mounts up to date.
 
+use std::path::PathBuf;
 use std::{fs, io};
 
 use crate::base::task::run_blocking;
@@ -19,6 +20,25 @@ impl Environment {
     ) -> io::Result<()> {
         let root = self.root(position);
         run_blocking(move || remove_if_present(&root)).await?
+    }
+
+    /// Returns the targets that keep their files, because a link leads to them.
+    pub(in crate::external::processes) async fn empty_tmpfs(
+        &self,
+        program: &Program,
+        position: usize,
+    ) -> io::Result<Vec<PathBuf>> {
+        let with_tmpfs = program
+            .files
+            .as_ref()
+            .filter(|files| !files.tmpfs.is_empty());
+        let Some(files) = with_tmpfs.cloned() else {
+            return Ok(Vec::new());
+        };
+
+        let root = self.root(position);
+        let data = self.directory(position);
+        run_blocking(move || files.empty_tmpfs(&root, &data)).await?
     }
 
     pub(in crate::external::processes) async fn copy_files(

@@ -134,6 +134,7 @@ impl NodeProcesses {
             .await
             .map_err(|error| self.problem(format!("cannot make its directory: {error}")))?;
         self.needs_copy = false;
+        self.empty_tmpfs(node).await?;
         let former_claim = self.claim.take();
         let port = self.unused_port()?;
         let mut ports = vec![port];
@@ -178,6 +179,21 @@ impl NodeProcesses {
             self.claim = former_claim;
         }
         Ok(address)
+    }
+
+    async fn empty_tmpfs(&self, node: &Program) -> Result<(), NodeFailure> {
+        let emptied = self.environment.empty_tmpfs(node, self.position).await;
+        let skipped =
+            emptied.map_err(|error| self.problem(format!("cannot empty its tmpfs: {error}")))?;
+
+        for target in skipped {
+            (self.environment.notify)(format!(
+                "the tmpfs {} of {} keeps its files, because a link leads to it; use --network private",
+                target.display(),
+                self.id
+            ));
+        }
+        Ok(())
     }
 
     /// With `stdin_open`, the program never reads the end of its input. Otherwise the caller gets `input` back.

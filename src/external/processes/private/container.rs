@@ -92,10 +92,10 @@ impl Environment {
         Ok(all)
     }
 
-    /// Returns a mount for each tmpfs that must hide a part of `outer`. Any other tmpfs is a folder of the copy.
+    /// Returns a mount for each tmpfs that must hide a part of `outer`, or to which a link leads. Any other tmpfs is a folder of the copy.
     ///
     /// A command of `exec` makes all mounts again, so a tmpfs of the kernel would show it other files than the service
-    /// has. We mount a folder of the data directory instead, which lasts as long as the container.
+    /// has. We mount a folder of the data directory instead, which each start makes anew.
     fn tmpfs_inside(
         &self,
         outer: &[Bind],
@@ -104,6 +104,8 @@ impl Environment {
     ) -> io::Result<Vec<Bind>> {
         let root = self.root(position);
         let folder = self.directory(position).join("tmpfs");
+        files::remove_if_present(&folder)?;
+
         let mut binds = Vec::new();
 
         for tmpfs in service.program.files.iter().flat_map(|files| &files.tmpfs) {
@@ -113,7 +115,7 @@ impl Environment {
             let holds_it = |bind: &Bind| {
                 target.starts_with(&bind.target) || tmpfs.target.starts_with(&bind.target)
             };
-            if !outer.iter().any(holds_it) {
+            if target == tmpfs.target && !outer.iter().any(holds_it) {
                 continue;
             }
 
@@ -173,6 +175,9 @@ impl Environment {
         if needs_copy {
             self.copy_files(&service.program, position, true).await?;
         }
+
+        // A tmpfs that this skips gets a mount from `tmpfs_inside`.
+        self.empty_tmpfs(&service.program, position).await?;
 
         let prepare = move || {
             if needs_copy {
