@@ -161,6 +161,29 @@ fn live_comparison_measures_speed_and_lost_writes() {
 }
 
 #[test]
+fn guarantees_stand_beside_the_counts_and_no_zero_looks_safe() {
+    let folder = TempDir::new().expect("a folder");
+    let page = folder.path().join("page.html");
+    let flags = "--sim --seeds 1 -q --json --only bully+sync --only raft+quorum --html";
+    let mut arguments = Vec::from_iter(flags.split(' '));
+    arguments.push(page.to_str().expect("UTF-8"));
+
+    let report = json(&compare(&arguments).success());
+    for (name, linearizable) in [("bully + sync", false), ("raft + quorum", true)] {
+        let guarantees = &pair(&report, name)["guarantees"];
+        assert_eq!(guarantees["noLostAcks"], true, "{name}");
+        assert_eq!(guarantees["linearizable"], linearizable, "{name}");
+    }
+
+    let html = std::fs::read_to_string(page).expect("it is drawn");
+    assert!(
+        html.contains("<td class=good>yes<td>0/1<td class=bad>no"),
+        "{html}"
+    );
+    assert!(!html.contains("class=good>0/"), "{html}");
+}
+
+#[test]
 fn invalid_arguments_are_rejected_with_a_reason() {
     for (flags, why) in [
         (&["--only", "raft+none"][..], "raft+quorum"),

@@ -1,4 +1,7 @@
 //! Compares pairs of modes, as text and as a web page: what each pair costs, and what it gives.
+//!
+//! A rare violation may need thousands of seeds. So the guarantee of a mode stands beside each count that it covers, and
+//! a count of 0 has no colour.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -10,7 +13,7 @@ use crate::base::wrap::{fill, split};
 use crate::front::views::lanes::escape;
 use crate::front::views::page::{html_header, html_start, paragraphs};
 use crate::front::views::table::{fitted, plain_table};
-use crate::trials::compare::findings::{Findings, Speed};
+use crate::trials::compare::findings::{Failover, Findings, Speed};
 use crate::trials::compare::load::CLIENTS;
 use crate::trials::compare::partitions::{RATE, TIME};
 use crate::trials::compare::sites::{self, SiteFindings};
@@ -58,23 +61,78 @@ impl Comparison {
 
 struct Column {
     head: &'static str,
-    cell: fn(&Findings) -> String,
-    /// Whether a cell is a fraction of which 0 is the best.
-    counts_failures: bool,
+    cell: fn(&Findings) -> Cell,
 }
 
-fn column(head: &'static str, cell: fn(&Findings) -> String) -> Column {
-    Column {
-        head,
-        cell,
-        counts_failures: false,
+fn column(head: &'static str, cell: fn(&Findings) -> Cell) -> Column {
+    Column { head, cell }
+}
+
+struct Cell {
+    text: String,
+    style: Style,
+}
+
+/// How the page shows a cell. Its text says the same.
+#[derive(Clone, Copy)]
+enum Style {
+    Plain,
+    Good,
+    Bad,
+    /// Has the writes per second.
+    Bar(f64),
+}
+
+impl Cell {
+    fn new(text: impl Into<String>, style: Style) -> Cell {
+        let text = text.into();
+        Cell { text, style }
     }
-}
 
-fn failure_column(head: &'static str, cell: fn(&Findings) -> String) -> Column {
-    Column {
-        counts_failures: true,
-        ..column(head, cell)
+    fn plain(text: String) -> Cell {
+        Cell::new(text, Style::Plain)
+    }
+
+    fn millis(ms: f64) -> Cell {
+        Cell::plain(format_millis(ms))
+    }
+
+    fn write_rate(speed: &Speed) -> Cell {
+        let style = speed.per_second.map_or(Style::Plain, Style::Bar);
+        Cell::new(format_rate(speed), style)
+    }
+
+    /// Shows the time without acknowledged writes, and how often no write was acknowledged before the timeout.
+    fn failover(failover: &Failover, ms: Option<f64>) -> Cell {
+        match (ms, failover.never) {
+            (Some(ms), 0) => Cell::millis(ms),
+            (Some(ms), never) => {
+                Cell::new(format!("{}; {never} never", format_millis(ms)), Style::Bad)
+            }
+            (None, _) => Cell::new("never", Style::Bad),
+        }
+    }
+
+    fn yes_or_no(is_yes: bool) -> Cell {
+        if is_yes {
+            Cell::new("yes", Style::Good)
+        } else {
+            Cell::new("no", Style::Bad)
+        }
+    }
+
+    fn failures(failed: usize, all: usize) -> Cell {
+        let style = if failed > 0 { Style::Bad } else { Style::Plain };
+        Cell::new(format_fraction(failed, all), style)
+    }
+
+    fn successes(succeeded: usize, all: usize) -> Cell {
+        let is_uniform = all > 0 && (succeeded == 0 || succeeded == all);
+        if is_uniform {
+            Cell::yes_or_no(succeeded > 0)
+        } else {
+            Cell::plain(format_fraction(succeeded, all))
+        }
     }
 }
 
@@ -88,69 +146,90 @@ fn tables(simulated: bool) -> [(&'static str, Vec<Column>); 3] {
 }
 
 fn cost_columns(simulated: bool) -> Vec<Column> {
-    let mut columns = vec![
-        column("PUT/s", |pair| format_rate(&pair.put)),
-        column("p50\nms", |pair| format_millis(pair.put.p50_ms)),
-        column("p99\nms", |pair| format_millis(pair.put.p99_ms)),
-        column("GET/s", |pair| format_rate(&pair.get)),
-        column("p50\nms", |pair| format_millis(pair.get.p50_ms)),
-        column("p99\nms", |pair| format_millis(pair.get.p99_ms)),
+    // Virtual time has no throughput.
+    let mut columns = if simulated {
+        vec![
+            column("PUT, p50\nms", |pair| Cell::millis(pair.put.p50_ms)),
+            column("p99\nms", |pair| Cell::millis(pair.put.p99_ms)),
+            column("GET, p50\nms", |pair| Cell::millis(pair.get.p50_ms)),
+        ]
+    } else {
+        vec![
+            column("PUT/s", |pair| Cell::write_rate(&pair.put)),
+            column("p50\nms", |pair| Cell::millis(pair.put.p50_ms)),
+            column("p99\nms", |pair| Cell::millis(pair.put.p99_ms)),
+            column("GET/s", |pair| Cell::plain(format_rate(&pair.get))),
+            column("p50\nms", |pair| Cell::millis(pair.get.p50_ms)),
+        ]
+    };
+
+    columns.extend([
+        column("p99\nms", |pair| Cell::millis(pair.get.p99_ms)),
         column("failover\nms", |pair| {
-            format_failover(pair, pair.failover.median_ms)
+            Cell::failover(&pair.failover, pair.failover.median_ms)
         }),
         column("longest\nms", |pair| {
-            format_failover(pair, pair.failover.worst_ms)
+            Cell::failover(&pair.failover, pair.failover.worst_ms)
         }),
-    ];
-    if simulated {
-        columns.retain(|column| !column.head.ends_with("/s"));
-        columns[0].head = "PUT, p50\nms";
-        columns[2].head = "GET, p50\nms";
-    }
+    ]);
     columns
+}
+
+fn no_loss_column() -> Column {
+    column("guarantees\nno lost\nwrites", |pair| {
+        Cell::yes_or_no(pair.guarantees.no_lost_acks)
+    })
 }
 
 fn benefit_columns() -> Vec<Column> {
     vec![
-        failure_column("writes\nlost in\nfailovers", |pair| {
-            format_fraction(pair.deaths.lost, pair.deaths.acknowledged)
+        no_loss_column(),
+        column("writes\nlost in\nfailovers", |pair| {
+            Cell::failures(pair.deaths.lost, pair.deaths.acknowledged)
         }),
-        failure_column("stale\nreads", |pair| {
-            format_fraction(pair.stale.stale, pair.stale.reads)
+        column("stale\nlocal\nreads", |pair| {
+            Cell::failures(pair.stale.stale, pair.stale.reads)
         }),
         column("PUT with\none node\ndead", |pair| {
-            format_yes(pair.one_gone.writes, pair.one_gone.writes_tried)
+            Cell::successes(pair.one_gone.writes, pair.one_gone.writes_tried)
         }),
         column("GET with\none node\ndead", |pair| {
-            format_yes(pair.one_gone.reads, pair.one_gone.reads_tried)
+            Cell::successes(pair.one_gone.reads, pair.one_gone.reads_tried)
         }),
-        column("PUT with a\nmajority\ndead", |pair| {
-            format_yes(pair.majority_gone.writes, pair.majority_gone.writes_tried)
+        column("PUT with\nmajority\ndead", |pair| {
+            Cell::successes(pair.majority_gone.writes, pair.majority_gone.writes_tried)
         }),
-        column("GET with a\nmajority\ndead", |pair| {
-            format_yes(pair.majority_gone.reads, pair.majority_gone.reads_tried)
+        column("GET with\nmajority\ndead", |pair| {
+            Cell::successes(pair.majority_gone.reads, pair.majority_gone.reads_tried)
         }),
     ]
 }
 
 fn partition_columns() -> Vec<Column> {
     vec![
-        failure_column("runs with\nlost writes", |pair| {
-            format_fraction(pair.partitions.lost, pair.partitions.seeds)
+        no_loss_column(),
+        column("runs with\nlost\nwrites", |pair| {
+            Cell::failures(pair.partitions.lost, pair.partitions.seeds)
         }),
-        failure_column("runs not\nlinearizable", |pair| {
-            let violations =
-                format_fraction(pair.partitions.not_linearizable, pair.partitions.seeds);
-            match pair.partitions.undecided {
-                0 => violations,
-                undecided => format!("{violations}, {undecided} undecided"),
+        column("guarantees\nlinearizable\nhistories", |pair| {
+            Cell::yes_or_no(pair.guarantees.linearizable)
+        }),
+        column("runs not\nlinearizable", |pair| {
+            let runs = &pair.partitions;
+            let mut cell = Cell::failures(runs.not_linearizable, runs.seeds);
+            if runs.undecided > 0 {
+                cell.text += &format!(", {} not checked", runs.undecided);
             }
+            cell
         }),
-        failure_column("runs with\ntwo leaders", |pair| {
-            format_fraction(pair.partitions.two_leaders, pair.partitions.seeds)
+        column("runs with\ntwo\nleaders", |pair| {
+            Cell::failures(pair.partitions.two_leaders, pair.partitions.seeds)
         }),
         column("operations\nanswered", |pair| {
-            format_percent(pair.partitions.answered, pair.partitions.operations)
+            Cell::plain(format_percent(
+                pair.partitions.answered,
+                pair.partitions.operations,
+            ))
         }),
     ]
 }
@@ -191,7 +270,7 @@ fn text_table(group: &[&Findings], columns: &[Column], width: Option<usize>) -> 
         .chain(columns.iter().map(|column| column.head))
         .collect();
     let row = |pair: &&Findings| {
-        let cells = columns.iter().map(|column| (column.cell)(pair));
+        let cells = columns.iter().map(|column| (column.cell)(pair).text);
         std::iter::once(pair.pair.clone()).chain(cells).collect()
     };
     aligned_table(&heads, group.iter().map(row), width)
@@ -281,28 +360,10 @@ fn format_millis(ms: f64) -> String {
     }
 }
 
-/// Formats the time without acknowledged writes, and how often no write was acknowledged before the timeout.
-fn format_failover(pair: &Findings, ms: Option<f64>) -> String {
-    match ms {
-        Some(ms) if pair.failover.never == 0 => format_millis(ms),
-        Some(ms) => format!("{}; {} never", format_millis(ms), pair.failover.never),
-        None => "never".to_owned(),
-    }
-}
-
 fn format_fraction(part: usize, all: usize) -> String {
     match all {
         0 => "-".to_owned(),
         _ => format!("{part}/{all}"),
-    }
-}
-
-fn format_yes(part: usize, all: usize) -> String {
-    match part {
-        _ if all == 0 => "-".to_owned(),
-        0 => "no".to_owned(),
-        _ if part == all => "yes".to_owned(),
-        _ => format_fraction(part, all),
     }
 }
 
@@ -320,33 +381,48 @@ fn summary(comparison: &Comparison, group: &[&Findings]) -> Vec<String> {
         let pairs = group.iter().filter(|pair| holds(pair));
         pairs.map(|pair| pair.pair.as_str()).collect::<Vec<_>>()
     };
-    let mut add = |head: &str, pairs: Vec<&str>, none: &str| {
-        sentences.push(match pairs.is_empty() {
-            true => none.to_owned(),
-            false => format!("{head} {}.", pairs.join(", ")),
-        });
+    let mut add = |head: &str, pairs: Vec<&str>, none: Option<&str>| {
+        if pairs.is_empty() {
+            sentences.extend(none.map(str::to_owned));
+        } else {
+            sentences.push(format!("{head} {}.", pairs.join(", ")));
+        }
     };
+
+    let shows_no_loss = |pair: &Findings| pair.deaths.lost == 0 && pair.partitions.lost == 0;
     add(
-        "No acknowledged write was lost, in failovers or in partitions, with:",
-        pairs_where(&|pair| pair.deaths.lost == 0 && pair.partitions.lost == 0),
-        "Every pair lost acknowledged writes.",
+        "Guaranteed to lose no acknowledged write, unless a disk is lost:",
+        pairs_where(&|pair| pair.guarantees.no_lost_acks),
+        Some("No pair guarantees to lose no acknowledged write."),
     );
     add(
-        "All runs with partitions were linearizable with:",
-        pairs_where(&|pair| {
-            pair.partitions.not_linearizable == 0 && pair.partitions.undecided == 0
-        }),
-        "No pair was linearizable in all runs with partitions.",
+        "These runs lost no write, but other runs can, with:",
+        pairs_where(&|pair| !pair.guarantees.no_lost_acks && shows_no_loss(pair)),
+        None,
     );
+
+    let shows_linearizability =
+        |pair: &Findings| pair.partitions.not_linearizable == 0 && pair.partitions.undecided == 0;
+    add(
+        "Guaranteed to be linearizable:",
+        pairs_where(&|pair| pair.guarantees.linearizable),
+        Some("No pair guarantees linearizability."),
+    );
+    add(
+        "Linearizability held in these runs, but is not guaranteed, with:",
+        pairs_where(&|pair| !pair.guarantees.linearizable && shows_linearizability(pair)),
+        None,
+    );
+
     add(
         "Writes continue when one node is dead with:",
         pairs_where(&|pair| pair.one_gone.writes > 0),
-        "No pair accepts writes when one node is dead.",
+        Some("No pair accepts writes when one node is dead."),
     );
     add(
         "Writes continue when a majority is dead with:",
         pairs_where(&|pair| pair.majority_gone.writes > 0),
-        "No pair accepts writes when a majority is dead.",
+        Some("No pair accepts writes when a majority is dead."),
     );
 
     // A live cluster runs each load once, and one run may show only how busy the machine was.
@@ -497,34 +573,20 @@ fn html_table(group: &[&Findings], columns: &[Column]) -> String {
         let _ = write!(html, "<tr><th>{}", escape(&pair.pair));
         for column in columns {
             let cell = (column.cell)(pair);
-            let attributes = match (column.head, pair.put.per_second) {
-                ("PUT/s", Some(rate)) => {
-                    format!(
-                        " style=\"--share:{:.0}%\" class=rate",
-                        100.0 * rate / highest
-                    )
+            let attributes = match cell.style {
+                Style::Plain => String::new(),
+                Style::Good => " class=good".to_owned(),
+                Style::Bad => " class=bad".to_owned(),
+                Style::Bar(rate) => {
+                    let share = 100.0 * rate / highest;
+                    format!(" style=\"--share:{share:.0}%\" class=rate")
                 }
-                _ => cell_class(column.counts_failures, &cell).to_owned(),
             };
-            let _ = write!(html, "<td{attributes}>{}", escape(&cell));
+            let _ = write!(html, "<td{attributes}>{}", escape(&cell.text));
         }
         html.push('\n');
     }
     html + "</table></div>\n"
-}
-
-/// Colours good and bad results. The text of a cell says the same without colours.
-fn cell_class(counts_failures: bool, cell: &str) -> &'static str {
-    let is_bad = match counts_failures {
-        true => !cell.starts_with("0/") && cell != "-",
-        false => cell == "no" || cell.contains("never"),
-    };
-    let is_good = cell == "yes" || (counts_failures && cell.starts_with("0/"));
-    match (is_bad, is_good) {
-        (true, _) => " class=bad",
-        (_, true) => " class=good",
-        _ => "",
-    }
 }
 
 const PAGE_STYLE: &str = "

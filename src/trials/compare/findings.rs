@@ -12,6 +12,7 @@ pub(crate) struct Findings {
     /// Such as `raft + quorum`.
     pub pair: String,
     pub nodes: usize,
+    pub guarantees: Guarantees,
     pub put: Speed,
     pub get: Speed,
     /// Time from the death of a leader to the next acknowledged write.
@@ -32,6 +33,7 @@ impl Findings {
         Findings {
             pair: mode.to_string(),
             nodes,
+            guarantees: Guarantees::of(mode),
             put: Speed::default(),
             get: Speed::default(),
             failover: Failover::default(),
@@ -40,6 +42,25 @@ impl Findings {
             one_gone: Availability::default(),
             majority_gone: Availability::default(),
             partitions: Partitions::default(),
+        }
+    }
+}
+
+/// What holds in every run. A few runs without a finding do not show that.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Guarantees {
+    pub no_lost_acks: bool,
+    pub linearizable: bool,
+}
+
+impl Guarantees {
+    fn of(mode: Mode) -> Guarantees {
+        // No run of a comparison loses a disk.
+        let promise = mode.promise(false);
+        Guarantees {
+            no_lost_acks: promise.no_lost_acks,
+            linearizable: promise.linearizable,
         }
     }
 }
