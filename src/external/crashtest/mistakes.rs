@@ -87,7 +87,7 @@ pub(super) fn no_change() -> RunError {
     RunError::failed(
         ErrorCode::NoChange,
         "the command changes nothing that is compared, so no fault could show".to_owned(),
-        "let --before leave work for it to do, and check --only and --ignore; keys that expire \
-         soon, and values that differ between runs without faults, show no change",
+        "let --before leave work for it to do, and check --only and --ignore; values that differ \
+         between runs without faults show no change",
     )
 }

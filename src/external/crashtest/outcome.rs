@@ -152,6 +152,13 @@ impl Outcome {
         Outcome::Unknown(why.to_owned())
     }
 
+    pub(super) fn unreadable_key(key: &str, kind: &str) -> Outcome {
+        Outcome::Unknown(format!(
+            "the command wrote to the key {key:?} of the type {kind}, which cluster cannot \
+             compare; test that key with --check COMMAND, or leave it out with --ignore"
+        ))
+    }
+
     pub(super) fn size_not_confirmed() -> Outcome {
         let why = "a random value has another size than without faults. That may be chance, and \
                    we could not repeat the fault to find out; try again with --jobs 1";

@@ -131,6 +131,9 @@ fn add_prefix(table: &mut Table, prefix: &str) {
     for reference in &mut table.references {
         reference.table.insert_str(0, prefix);
     }
+    if let Some(key) = &mut table.part_of {
+        key.insert_str(0, prefix);
+    }
     if let Some(expiry) = &mut table.expiry {
         expiry.key.insert_str(0, prefix);
     }

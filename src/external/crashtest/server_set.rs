@@ -125,8 +125,13 @@ impl ServerSet {
     }
 
     /// Notes that the servers have the initial data now.
-    pub(super) fn mark_reset(&mut self) {
+    pub(super) async fn mark_reset(&mut self) -> Result<(), RunError> {
+        for database in self.databases() {
+            database.begin_run().await?;
+        }
+
         self.reset_at = Some(SystemTime::now());
+        Ok(())
     }
 
     /// Takes the data that has just been read. A time in it counts as recent if it lies after the last reset.

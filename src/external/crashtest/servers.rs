@@ -180,8 +180,7 @@ impl<'a> ServerPool<'a> {
             self.run_before(servers).await?;
         }
 
-        servers.mark_reset();
-        Ok(())
+        servers.mark_reset().await
     }
 
     async fn run_before(&self, servers: &ServerSet) -> Result<(), RunError> {

@@ -103,10 +103,24 @@ impl<'a, 'b> Trial<'a, 'b> {
             suspicion = self.rule_out_chance(fault, &played).await?;
         }
 
-        match suspicion {
-            Some(suspicion) => self.confirm(point, suspicion, played.story).await,
-            None => self.judge_sizes(point, action, played).await,
+        let doubt = self.doubt_about_unreadable_key(&played);
+        let outcome = match suspicion {
+            Some(suspicion) => self.confirm(point, suspicion, played.story).await?,
+            None => self.judge_sizes(point, action, played).await?,
+        };
+
+        // Wrong data elsewhere still fails the point, but right data does not pass it.
+        match (outcome, doubt) {
+            (Outcome::Passed { .. } | Outcome::Accepted { .. }, Some(doubt)) => Ok(doubt),
+            (outcome, _) => Ok(outcome),
         }
+    }
+
+    fn doubt_about_unreadable_key(&self, played: &Played) -> Option<Outcome> {
+        let comparison = self.baseline.comparison.borrow();
+        let key = comparison.unreadable_write(played.state()?)?;
+        let kind = key.unreadable_type.as_ref()?;
+        Some(Outcome::unreadable_key(&key.name, kind))
     }
 
     /// Takes a suspicion that no further run without faults has explained.

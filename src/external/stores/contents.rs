@@ -54,7 +54,7 @@ pub(crate) enum TableKind {
     Schema,
     /// A key of Redis, or one field of a hash.
     Key,
-    /// The time at which a key expires.
+    /// The time at which a key or a field expires.
     Expiry,
     /// The output of a command.
     Lines,
@@ -66,6 +66,8 @@ pub(crate) struct Table {
     pub(crate) name: String,
     /// Further names by which a pattern selects it, such as the key of a field.
     pub(crate) aliases: Vec<String>,
+    /// The key to which a field or the groups of a stream belong.
+    pub(crate) part_of: Option<String>,
     pub(crate) columns: Vec<Column>,
     pub(crate) references: Vec<Reference>,
     pub(crate) rows: Rows,
@@ -74,10 +76,13 @@ pub(crate) struct Table {
     pub(crate) is_ordered: bool,
     /// Whether the server says that the run has neither updated nor deleted a row.
     pub(crate) has_only_grown: bool,
+    /// The type of a key that the run has written to, if we cannot read values of that type.
+    pub(crate) unreadable_type: Option<String>,
 }
 
 #[derive(Clone)]
 pub(crate) struct Expiry {
+    /// The name of the key, or of the field of a hash that expires before its key.
     pub(crate) key: String,
     pub(crate) left: Duration,
 }
@@ -118,6 +123,7 @@ impl Table {
             kind,
             name,
             aliases: Vec::new(),
+            part_of: None,
             columns: columns
                 .iter()
                 .map(|name| Column::named(name.to_string()))
@@ -127,6 +133,7 @@ impl Table {
             expiry: None,
             is_ordered: false,
             has_only_grown: false,
+            unreadable_type: None,
         }
     }
 }
@@ -238,6 +245,11 @@ pub(crate) trait Contents {
 
     /// Goes back to the data with which the server began. Its sessions must have ended.
     fn restore<'a>(&'a self, saved: &'a Saved) -> LocalBoxFuture<'a, ContentsResult<()>>;
+
+    /// Notes the initial data of a run, so that [`read`](Contents::read) can tell what the run has written to.
+    fn begin_run(&self) -> LocalBoxFuture<'_, ContentsResult<()>> {
+        boxed_local(async move { Ok(()) })
+    }
 
     /// Returns a text that changes with each durable change, also with one inside a function or a script.
     fn version(&self) -> LocalBoxFuture<'_, ContentsResult<String>>;

@@ -153,7 +153,7 @@ fn random_value_of_a_rerun_is_noise_but_a_missing_consumer_group_is_not() {
     let stream = "[ $(r exists events) = 1 ] || { r xadd events '*' a 1; r xgroup create events workers 0; }";
     assert_has(
         &crashtest(&flags, ":", stream, 1).0,
-        r#"events.groups: 1 value missing (group = "workers", pending = 0)"#,
+        r#"events.groups: 1 value missing (group = "workers", pending = 0, undelivered = 1)"#,
     );
 }
 

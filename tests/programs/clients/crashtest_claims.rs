@@ -46,6 +46,52 @@ fn second_order_fails_although_it_expires() {
 }
 
 #[test]
+fn key_that_expires_soon_is_compared_if_both_runs_have_it() {
+    for count in ["'incr', 'quota'", "'hincrby', 'quota', 'ann', 1"] {
+        let charge =
+            format!(r#"r eval "redis.call({count}); redis.call('expire', 'quota', 60)" 0"#);
+        let script = format!(r#"[ "$(r get done)" ] || {{ {charge}; r set done 1; }}"#);
+
+        assert_has(&crash_on_redis("", ":", &script, 1), "quota");
+    }
+}
+
+#[test]
+fn hash_that_has_lost_a_short_expiry_fails() {
+    let script = r#"[ "$(r hsetnx cart ann tea)" = 0 ] || r expire cart 60"#;
+
+    assert_has(
+        &crash_on_redis("", ":", script, 1),
+        "cart: the key never expires",
+    );
+}
+
+#[test]
+fn key_that_may_have_expired_is_named_and_no_finding() {
+    let script = r#"[ -z "$(r set done 1 nx)" ] || r set cache 1 ex 60"#;
+
+    assert_has(&crash_on_redis("", ":", script, 0), "cache (expires)");
+}
+
+#[test]
+fn position_of_a_consumer_group_is_compared() {
+    let before = "r xadd jobs '*' a 1; r xgroup create jobs workers 0";
+    let consume = "r xreadgroup group workers me noack streams jobs '>'";
+    let script = format!(r#"[ -z "$(r set done 1 nx)" ] || {consume}"#);
+
+    assert_has(&crash_on_redis("", before, &script, 1), "undelivered");
+}
+
+#[test]
+fn cached_count_of_a_hyperloglog_is_not_compared() {
+    let counts = r#"[ "$(r pfadd visitors ann)" = 0 ] || r pfcount visitors"#;
+    let adds = r#"[ "$(r pfadd visitors ann)" = 0 ] || r pfadd visitors bob"#;
+
+    crash_on_redis("", ":", counts, 0);
+    crash_on_redis("", ":", adds, 1);
+}
+
+#[test]
 fn failure_names_a_counter_that_other_values_follow() {
     let import = r#"[ "$(r get order)" ] || r set order $(r incr next)"#;
 

@@ -86,6 +86,12 @@ impl Comparison<'_> {
         }
 
         uncompared.extend(self.rules.groups_left_out().map(describe_group));
+        for table in &self.first().state.tables {
+            if let Some(kind) = &table.unreadable_type {
+                uncompared.insert(format!("{} ({kind})", without_numbers(&table.name)));
+            }
+        }
+
         NoisyParts {
             reduced,
             uncompared,

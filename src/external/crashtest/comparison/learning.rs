@@ -9,11 +9,10 @@ use std::time::Duration;
 use super::group::GroupName;
 use super::names::without_numbers;
 use super::shapes::Shapes;
-use super::view::{Purpose, View};
 use super::{CleanState, Comparison, State, repeats};
 use crate::external::stores::contents::TableKind;
 
-/// A key that expires is compared if it has at least this time left, besides the times that a point waits.
+/// A key that expires must still be there after a point if it has at least this time left, besides the times that a point waits.
 const LASTING: Duration = Duration::from_secs(100);
 
 /// Positions among the accepted states.
@@ -31,6 +30,10 @@ impl Comparison<'_> {
             let horizon = self.horizon(&state);
             self.rules
                 .choose_lasting(self.start.state(), &state, horizon);
+            self.rules.choose_short_lived(&state, horizon);
+
+            // The polls of the first run have left out each key that expires, because none was chosen yet.
+            self.rules.filter.seen.borrow_mut().expiring.clear();
         }
 
         let digests = self.view(&state).digests();
@@ -51,6 +54,10 @@ impl Comparison<'_> {
     /// Takes the state after another first run without faults, and reduces all that differs in it. Returns whether
     /// anything did.
     pub(crate) fn learn(&mut self, other: &State) -> bool {
+        if self.rules.forget_short_lived_missing_in(other) {
+            self.apply_rules_to_clean_states();
+        }
+
         let has_differed = self.learn_beside(AFTER_ONE_RUN, other);
 
         let reordered = self.reordered(other);
@@ -123,10 +130,13 @@ impl Comparison<'_> {
 
     fn apply_rules_to_clean_states(&mut self) {
         self.shapes.clear();
-        for clean in &mut self.clean {
-            let view = View::of(&clean.state, &self.rules, Purpose::Compare);
-            clean.digests = view.digests();
-            self.shapes.push(Shapes::of(&view));
+        for position in 0..self.clean.len() {
+            let view = self.view(&self.clean[position].state);
+            let digests = view.digests();
+            let shapes = Shapes::of(&view);
+
+            self.clean[position].digests = digests;
+            self.shapes.push(shapes);
         }
     }
 

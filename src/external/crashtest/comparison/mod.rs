@@ -13,7 +13,7 @@
 //! judge a state, and those in `coverage` tell the report what was compared.
 //!
 //! In a column that varies between runs without faults, any two values of up to three characters count as equal. A key
-//! that expires is compared only if it has more than 100 s left, besides the time that a point takes.
+//! that expires within about 100 s is compared only in the runs that have it, because its absence shows nothing.
 
 mod coverage;
 pub(crate) mod difference;
@@ -133,7 +133,14 @@ impl<'a> Comparison<'a> {
     }
 
     fn view<'v>(&'v self, state: &'v State) -> View<'v> {
-        View::of(state, &self.rules, Purpose::Compare)
+        match self.clean.first() {
+            Some(first) => View::beside(&first.state, state, &self.rules),
+            None => View::of(state, &self.rules, Purpose::Compare),
+        }
+    }
+
+    fn view_of_start(&self) -> View<'_> {
+        View::of(self.start.state(), &self.rules, Purpose::Compare)
     }
 
     /// Returns what one run without faults leaves. This is what we expect after a fault.
@@ -166,7 +173,14 @@ impl<'a> Comparison<'a> {
     }
 
     pub(crate) fn sees_a_change(&self) -> bool {
-        !self.is_expected(self.start.state())
+        let has_unreadable_write = self.unreadable_write(&self.first().state).is_some();
+        has_unreadable_write || self.view_of_start().digests() != self.first().digests
+    }
+
+    /// Returns a key of a type that we cannot read, to which this run or the first one has written.
+    pub(super) fn unreadable_write<'s>(&'s self, state: &'s State) -> Option<&'s Table> {
+        let mut tables = state.tables.iter().chain(&self.first().state.tables);
+        tables.find(|table| table.unreadable_type.is_some())
     }
 
     /// Whether one run without faults leaves this data.
@@ -192,7 +206,7 @@ impl<'a> Comparison<'a> {
             return (Vec::new(), None);
         }
 
-        let start = self.view(self.start.state());
+        let start = self.view_of_start();
         let expected = self.view(&self.first().state);
         let views = Views {
             start: &start,

@@ -33,6 +33,8 @@ pub(super) struct Rules<'a> {
     lasting_patterns: HashSet<String>,
     /// A key that only matches such a pattern must have more time left than this.
     horizon: Duration,
+    /// The keys that all runs without faults have left, but that may expire during a point.
+    short_lived: HashSet<String>,
 }
 
 /// A group whose own cells differ between two states.
@@ -70,6 +72,7 @@ impl<'a> Rules<'a> {
             lasting: HashSet::new(),
             lasting_patterns: HashSet::new(),
             horizon: Duration::ZERO,
+            short_lived: HashSet::new(),
         }
     }
 
@@ -105,6 +108,9 @@ impl<'a> Rules<'a> {
         let Some(expiry) = &table.expiry else {
             return true;
         };
+        if self.is_short_lived(table) {
+            return true;
+        }
 
         let name = self.names.general(&expiry.key);
         let is_renumbered = || self.lasting_patterns.contains(&without_digits(&name));
@@ -134,6 +140,40 @@ impl<'a> Rules<'a> {
         self.lasting_patterns = lasting.iter().map(|name| without_digits(name)).collect();
         self.lasting = lasting;
         self.horizon = horizon;
+    }
+
+    /// Takes the state after the first run. Each key in it that expires within `horizon` counts in the runs that have it.
+    pub(super) fn choose_short_lived(&mut self, first: &State, horizon: Duration) {
+        let ending_soon = expiries(first).filter(|expiry| expiry.left <= horizon);
+        self.short_lived = ending_soon.map(|expiry| expiry.key.clone()).collect();
+    }
+
+    /// Takes the state after another run without faults. A key that it lacks has a random name, or expires too soon.
+    /// Returns whether there is such a key.
+    pub(super) fn forget_short_lived_missing_in(&mut self, other: &State) -> bool {
+        let missing = self.short_lived_missing_in(other);
+        self.short_lived.retain(|key| !missing.contains(key));
+        !missing.is_empty()
+    }
+
+    pub(super) fn is_short_lived(&self, table: &Table) -> bool {
+        let Some(Expiry { key, .. }) = &table.expiry else {
+            return false;
+        };
+
+        // The keys with a random name form one group, in which we could not tell which of them has expired.
+        self.short_lived.contains(key) && self.names.general(key) == *key
+    }
+
+    pub(super) fn short_lived_missing_in(&self, state: &State) -> HashSet<String> {
+        let mut missing = self.short_lived.clone();
+        for table in &state.tables {
+            missing.remove(&table.name);
+            if let Some(key) = &table.part_of {
+                missing.remove(key);
+            }
+        }
+        missing
     }
 
     pub(super) fn learn_names(&mut self, [one, other]: [&State; 2]) {

@@ -306,6 +306,32 @@ fn key_that_lasts_is_compared_but_a_lock_that_remains_is_not() {
         sentences(&comparison, &run(&["=usage: 3", "=cache: 1"])).len(),
         2
     );
+
+    // The key `beat` may have expired above. A run that has it must have the right value.
+    assert!(sentences(&comparison, &run(&clean)).is_empty());
+    assert_eq!(
+        sentences(&comparison, &run(&["=usage: 2", "=beat: 2"])).len(),
+        1
+    );
+}
+
+#[test]
+fn write_to_an_unreadable_type_is_found_in_either_run() {
+    let filter = Filter::new(&[], &[]);
+    let untouched = || state(&["=points: vectorset"]);
+    let written = || {
+        let mut state = untouched();
+        state.tables[0].unreadable_type = Some("vectorset".to_owned());
+        state
+    };
+
+    let writing = comparison(&filter, untouched(), [written(), written()]);
+    assert!(writing.sees_a_change());
+    assert!(writing.unreadable_write(&untouched()).is_some());
+
+    let reading = comparison(&filter, untouched(), [untouched(), untouched()]);
+    assert!(reading.unreadable_write(&untouched()).is_none());
+    assert!(reading.unreadable_write(&written()).is_some());
 }
 
 /// Takes one table at the start, after one run without faults, and after two in a row.

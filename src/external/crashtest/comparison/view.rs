@@ -55,6 +55,28 @@ impl<'a> View<'a> {
         builder.into_view()
     }
 
+    /// Returns the view of a state that is compared with `first`. A short-lived key that it lacks may have expired, so
+    /// the view takes that key from `first`, and the filter notes that it was not compared.
+    pub(super) fn beside(first: &'a State, state: &'a State, rules: &'a Rules) -> View<'a> {
+        let mut view = View::of(state, rules, Purpose::Compare);
+        let missing = rules.short_lived_missing_in(state);
+        if missing.is_empty() {
+            return view;
+        }
+
+        for (name, group) in View::of(first, rules, Purpose::Compare).groups {
+            let table = group.members[0].table;
+            if let Some(expiry) = &table.expiry
+                && rules.is_short_lived(table)
+                && missing.contains(&expiry.key)
+            {
+                rules.filter.note_expiring(&expiry.key);
+                view.groups.entry(name).or_insert(group);
+            }
+        }
+        view
+    }
+
     pub(super) fn group(&self, name: &GroupName) -> Option<&Group<'a>> {
         self.groups.get(name)
     }
@@ -123,7 +145,10 @@ impl<'a> Builder<'a> {
 
         // The time that a key has left changes by itself, so it does not show that a worker is busy.
         let is_watched_expiry = self.purpose == Purpose::Watch && table.kind == TableKind::Expiry;
-        if self.rules.compares(table) && !is_watched_expiry {
+        // A short-lived key may be a heartbeat. No row may link to it either, because the link would end with the key.
+        let is_unreliable = self.purpose != Purpose::Compare && self.rules.is_short_lived(table);
+
+        if self.rules.compares(table) && !is_watched_expiry && !is_unreliable {
             self.hash_rows(&mut member, &name);
         }
 

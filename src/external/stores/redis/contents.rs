@@ -2,7 +2,11 @@
 //!
 //! Saving takes a `DUMP` of each key, and a restore flushes the server and replays them. For a comparison, `keyspace`
 //! lists the keys, and `tables` turns their values into tables.
+//!
+//! We cannot read the types of modules, such as a vector set. Their `DUMP` may differ for equal values, so it only shows
+//! whether a run has written to such a key.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -17,6 +21,7 @@ use crate::base::task::{LocalBoxFuture, boxed_local};
 use crate::external::stores::contents::{
     Contents, ContentsResult, Counter, Saved, Size, Table, Wanted,
 };
+use crate::model::wire::triggers::Likeness;
 
 /// How far [`Contents::advance_counter`] advances a key.
 const COUNTER_GAP: u32 = 1000;
@@ -25,7 +30,12 @@ pub(crate) struct Redis {
     address: SocketAddr,
     /// Its connections stay in database 0, because one that gets a `SELECT` is never released.
     pool: Pool,
+    /// The keys of unreadable types with which the run began.
+    initial_dumps: RefCell<DumpHashes>,
 }
+
+/// The hash of the `DUMP` of each key, by the name of its table.
+type DumpHashes = BTreeMap<String, u64>;
 
 /// The commands that bring the data back. A key that expires gets the time that it had left.
 #[derive(Default)]
@@ -45,7 +55,11 @@ impl Redis {
         let port = texts(setting).pop().and_then(|port| port.parse().ok());
         let address = SocketAddr::new(front.ip(), port.unwrap_or(front.port()));
         let pool = Pool::new(address.to_string());
-        Ok(Redis { address, pool })
+        Ok(Redis {
+            address,
+            pool,
+            initial_dumps: RefCell::default(),
+        })
     }
 }
 
@@ -84,6 +98,25 @@ impl Contents for Redis {
             if let Saved::Keys(dump) = saved {
                 send_all(connection, &dump.0).await?;
             }
+            Ok(())
+        })
+    }
+
+    fn begin_run(&self) -> LocalBoxFuture<'_, ContentsResult<()>> {
+        boxed_local(async move {
+            // Listing all keys takes long, and a server without modules has none of their types.
+            let [modules] = self.pool.send([command("MODULE", "LIST")]).await?;
+            if words(modules).is_empty() {
+                return Ok(());
+            }
+
+            let connection = &mut self.pool.take().await?;
+            let mut dumps = DumpHashes::new();
+            for database in databases(connection).await? {
+                dumps.extend(dumps_of_unreadable_keys(connection, &database).await?);
+            }
+
+            self.initial_dumps.replace(dumps);
             Ok(())
         })
     }
@@ -149,9 +182,11 @@ impl Contents for Redis {
 
     fn read<'a>(&'a self, wanted: Wanted<'a>) -> LocalBoxFuture<'a, ContentsResult<Vec<Table>>> {
         boxed_local(async move {
+            let connection = self.pool.take().await?;
             let mut reader = Reader {
-                connection: self.pool.take().await?,
+                connection,
                 wanted,
+                initial_dumps: self.initial_dumps.borrow().clone(),
                 tables: Vec::new(),
                 size: Size::default(),
             };
@@ -222,10 +257,38 @@ fn restore_command(key: &ListedKey, value: &[u8]) -> Cmd {
     command("RESTORE", (&key.name, milliseconds, value))
 }
 
+async fn types_of(
+    connection: &mut Connection,
+    names: impl Iterator<Item = &Vec<u8>>,
+) -> ContentsResult<Vec<String>> {
+    let questions = Vec::from_iter(names.map(|name| command("TYPE", name)));
+    let answers = send_all(connection, &questions).await?;
+    Ok(answers.into_iter().map(joined_text).collect())
+}
+
+async fn dumps_of_unreadable_keys(
+    connection: &mut Connection,
+    database: &str,
+) -> ContentsResult<DumpHashes> {
+    let keys = select(connection, database).await?;
+    let kinds = types_of(connection, keys.iter().map(|key| &key.name)).await?;
+
+    let mut dumps = DumpHashes::new();
+    for (key, kind) in keys.iter().zip(kinds) {
+        if read_value(&key.name, &kind).is_none() {
+            let [dump] = connection.send([command("DUMP", &key.name)]).await?;
+            let table = tables::of_key(key, database);
+            dumps.insert(table.name, Likeness::hash(words(dump)));
+        }
+    }
+    Ok(dumps)
+}
+
 /// Collects the wanted tables of all databases.
 struct Reader<'a> {
     connection: Connection,
     wanted: Wanted<'a>,
+    initial_dumps: DumpHashes,
     tables: Vec<Table>,
     size: Size,
 }
@@ -243,15 +306,8 @@ impl Reader<'_> {
         let expiries = keys.iter().filter_map(|key| tables::of_expiry(&key.table));
         self.tables.extend(expiries.filter(self.wanted));
 
-        let questions = Vec::from_iter(keys.iter().map(|key| command("TYPE", &key.name)));
-        let answers = send_all(&mut self.connection, &questions).await?;
-        let kinds = Vec::from_iter(answers.into_iter().map(joined_text));
-
-        for (key, kind) in keys.iter().zip(&kinds) {
-            if kind == "stream" {
-                self.read_groups(key).await?;
-            }
-        }
+        let names = keys.iter().map(|key| &key.name);
+        let kinds = types_of(&mut self.connection, names).await?;
         self.read_values(keys, &kinds).await
     }
 
@@ -268,27 +324,25 @@ impl Reader<'_> {
         Ok(keys)
     }
 
-    async fn read_groups(&mut self, stream: &WantedKey) -> ContentsResult<()> {
-        let question = command("XINFO", ("GROUPS", &stream.name));
-        let [reply] = self.connection.send([question]).await?;
-
-        let table = tables::of_groups(&stream.table, reply);
-        if (self.wanted)(&table) {
-            self.tables.push(table);
-        }
-        Ok(())
-    }
-
     /// `kinds` has the type of each key.
     async fn read_values(&mut self, keys: Vec<WantedKey>, kinds: &[String]) -> ContentsResult<()> {
         let mut reads = Vec::new();
         for (WantedKey { name, .. }, kind) in keys.iter().zip(kinds) {
             reads.push(read_value(name, kind).unwrap_or_else(|| command("DUMP", name)));
         }
-        let replies = send_all(&mut self.connection, &reads).await?;
+        let values = send_all(&mut self.connection, &reads).await?;
+        let details = self.read_details(&keys, kinds, &values).await?;
 
-        for ((key, kind), reply) in keys.into_iter().zip(kinds).zip(replies) {
-            let filled = tables::of_value(key.table, kind, reply);
+        let replies = values.into_iter().zip(details);
+        for ((key, kind), (value, details)) in keys.into_iter().zip(kinds).zip(replies) {
+            let filled = match kind.as_str() {
+                "hash" => tables::of_hash(&key.table, value, details),
+                "stream" => tables::of_stream(key.table, value, details),
+                _ if read_value(&key.name, kind).is_some() => {
+                    vec![tables::of_value(key.table, kind, value)]
+                }
+                _ => Vec::from_iter(self.table_of_dump(key.table, kind, value)),
+            };
 
             for table in filled.into_iter().filter(self.wanted) {
                 self.size.add(table.rows.len(), table.rows.text.len())?;
@@ -297,4 +351,53 @@ impl Reader<'_> {
         }
         Ok(())
     }
+
+    /// Returns one reply for each key, with what its value lacks: the groups of a stream, or the expiry of the fields of
+    /// a hash. A reply may be an error, because versions before 7.4 lack `HPEXPIRETIME`.
+    async fn read_details(
+        &mut self,
+        keys: &[WantedKey],
+        kinds: &[String],
+        values: &[Reply],
+    ) -> ContentsResult<Vec<Reply>> {
+        let mut positions = Vec::new();
+        let mut questions = Vec::new();
+        for (position, WantedKey { name, .. }) in keys.iter().enumerate() {
+            let question = match kinds[position].as_str() {
+                "hash" => ask_for_field_expiries(name, &values[position]),
+                "stream" => command("XINFO", ("GROUPS", name)),
+                _ => continue,
+            };
+            positions.push(position);
+            questions.push(question);
+        }
+
+        let mut replies = Vec::new();
+        for batch in questions.chunks(BATCH) {
+            replies.extend(self.connection.send_all(batch).await?);
+        }
+
+        let mut details = vec![Reply::Nil; keys.len()];
+        for (position, reply) in positions.into_iter().zip(replies) {
+            details[position] = reply;
+        }
+        Ok(details)
+    }
+
+    /// Returns `None` for a key that has expired meanwhile, and so has no `dump`.
+    fn table_of_dump(&self, key: Table, kind: &str, dump: Reply) -> Option<Table> {
+        let dump = words(dump);
+        if dump.is_empty() {
+            return None;
+        }
+
+        let is_written = self.initial_dumps.get(&key.name) != Some(&Likeness::hash(dump));
+        Some(tables::of_unreadable(key, kind, is_written))
+    }
+}
+
+/// `hash` is the reply to `HGETALL`, in which names and values alternate.
+fn ask_for_field_expiries(key: &[u8], hash: &Reply) -> Cmd {
+    let fields = Vec::from_iter(words(hash.clone()).into_iter().step_by(2));
+    command("HPEXPIRETIME", (key, "FIELDS", fields.len(), fields))
 }

@@ -6,13 +6,11 @@
 //! The comparison covers neither the times at which keys expire nor the consumer groups of streams. `wait equal` fails
 //! if reading the replicas takes more than 3 s.
 
-use std::ops::Range;
-
 use redis::{Cmd, InfoDict, Value as Reply};
 
 use super::command::{command, read_value};
 use super::connection::{Connection, Pool};
-use super::reply::{SCAN_BOUNDARY, TTL_OF_MISSING_KEY, parse};
+use super::reply::{SCAN_BOUNDARY, TTL_OF_MISSING_KEY, clear_cached_count, parse};
 use crate::client::data::RequestError;
 use crate::stores::digest::Digest;
 
@@ -20,8 +18,6 @@ use crate::stores::digest::Digest;
 const PAGE_KEYS: usize = 256;
 /// Longer than a comparison may take, in milliseconds.
 const SOON_MS: i64 = 5_000;
-/// Where `PFCOUNT` caches its result in a HyperLogLog. It does so on a replica too.
-const HYPERLOGLOG_CACHE: Range<usize> = 8..16;
 
 /// One member, field or entry of a value, such as a field's name and its content.
 type Element = Vec<Vec<u8>>;
@@ -128,12 +124,7 @@ fn canonical(kind: &str, reply: Reply) -> Result<Vec<Element>, RequestError> {
 
 fn string(reply: Reply) -> Result<Element, RequestError> {
     let mut bytes = parse::<Option<Vec<u8>>>(reply)?.unwrap_or_default();
-
-    if bytes.starts_with(b"HYLL")
-        && let Some(cache) = bytes.get_mut(HYPERLOGLOG_CACHE)
-    {
-        cache.fill(0);
-    }
+    clear_cached_count(&mut bytes);
     Ok(vec![bytes])
 }
 

@@ -59,6 +59,16 @@ pub(super) fn parse_for_key<T: FromRedisValue>(
     parse(reply)
 }
 
+/// Clears the result that `PFCOUNT` caches in a HyperLogLog, even on a replica. Any other string stays as it is.
+pub(super) fn clear_cached_count(string: &mut [u8]) {
+    // The header has a signature, the encoding, three unused bytes, and eight bytes of cache.
+    if let [b'H', b'Y', b'L', b'L', 0 | 1, 0, 0, 0, rest @ ..] = string
+        && let Some(cache) = rest.get_mut(..8)
+    {
+        cache.fill(0);
+    }
+}
+
 /// Reads the reply to `ROLE`.
 pub(super) fn is_master(role: &Reply) -> Result<bool, RequestError> {
     let role: Vec<Reply> = parse(role.clone())?;
