@@ -33,13 +33,12 @@ pub(crate) struct Run {
     pub(crate) recording: Option<String>,
 }
 
-/// What the store did in a run, and what it may do.
+/// What the store did in a run.
 pub(crate) struct StoreFacts {
     /// At the end of the run.
     pub(crate) nodes: Vec<DesiredState>,
     pub(crate) subject: Subject,
     pub(crate) protocol: Protocol,
-    pub(crate) promises_no_lost_acks: bool,
     /// What no fault reaches, each as a sentence.
     pub(crate) bypasses: Vec<String>,
     /// How many acknowledged writes it has lost.

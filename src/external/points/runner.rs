@@ -25,7 +25,6 @@ use crate::hosts::cluster::requests::RequestWatch;
 use crate::model::host::{Caller, HostError};
 use crate::model::recording::Recorder;
 use crate::model::wire::pace::NO_VERDICT;
-use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::triggers::{Trigger, TriggerState};
 use crate::os::process::Guardian;
 use crate::trials::harness::cluster_observation::ClusterObservation;
@@ -273,17 +272,11 @@ fn check_fault_reach(trigger: &Trigger, store: &StoreFacts) -> Result<(), RunErr
 
 fn store_facts(cluster: &TemporaryCluster) -> StoreFacts {
     let host = cluster.host();
-    let has_lost_disks = false;
-    let promise = match host.store() {
-        StoreUnderTest::BuiltIn => host.info().mode.mode().promise(has_lost_disks),
-        StoreUnderTest::Other(store) => store.promise,
-    };
     StoreFacts {
         nodes: host.desired_states(),
         subject: host.subject(),
         protocol: host.protocol(),
         bypasses: host.store().bypasses().to_vec(),
-        promises_no_lost_acks: promise.no_lost_acks,
         lost_writes: host.lost_writes().count,
     }
 }

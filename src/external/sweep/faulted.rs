@@ -105,7 +105,7 @@ impl FaultedRun {
         FaultedRun {
             reaction: Reaction::of(point, &run.requests, position, planned),
             repeat: Repeat::find(&run.requests, position, planned),
-            blame: Blame::of(&run, point.fault, position),
+            blame: Blame::of(&run),
             absence: baseline.absence,
             point,
             run,
@@ -193,7 +193,7 @@ impl FaultedRun {
         let has_crashed = status
             .code()
             .is_none_or(|code| SIGNAL_EXIT_CODES.contains(&code));
-        let has_store_failed = self.blame.as_ref().is_some_and(Blame::is_certain);
+        let has_store_failed = self.blame.is_some();
 
         // A test runner goes on with its next test, and reports the failure of each.
         let is_unexplained = self.has_gone_on() && !self.run.error.is_in_tests;

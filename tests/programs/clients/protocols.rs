@@ -254,21 +254,13 @@ fn node_that_cannot_return_is_named_before_the_client() {
 }
 
 #[test]
-fn store_that_may_lose_writes_is_named_before_the_client() {
-    let script = r#"url=${CLUSTER_URLS%%,*}; curl -f -X PUT -d 1 $url/key/n && curl -f $url/key/n"#;
-    for (up, start) in [
-        ("--nodes 3", "the store may have lost"),
-        ("--raft", "request 2"),
-    ] {
-        let report = sweep(
-            &Home::new(),
-            up,
-            "--point 2:before:kill",
-            &["sh", "-c", script],
-            1,
-        );
-        assert!(first_failure(&report).starts_with(start), "{report}");
-    }
+fn store_that_may_lose_writes_excuses_no_client_without_a_loss() {
+    let script =
+        r#"url=${CLUSTER_URLS%%,*}; curl -f -X PUT -d 1 $url/key/n && curl -f -m 1 $url/key/n"#;
+    let flags = "--point 2:before:pause --for 5s";
+    let report = sweep(&Home::new(), "--nodes 3", flags, &["sh", "-c", script], 1);
+
+    assert!(first_failure(&report).starts_with("request 2"), "{report}");
 }
 
 #[test]
