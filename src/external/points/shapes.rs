@@ -4,15 +4,12 @@
 //! of the client most likely sends them, so a sweep can let a few stand for all, and can recognize a retry with a new
 //! id.
 
+use crate::external::stores::redis;
 use crate::model::wire::triggers::{ClientRequest, Likeness, Protocol};
 
 /// A longer segment of a path or a key counts as a value even without a digit.
 const MAX_NAME_LENGTH: usize = 24;
 
-/// Client libraries of Redis send these by themselves, on a new connection or to find a node.
-const REDIS_HANDSHAKE: [&str; 10] = [
-    "AUTH", "CLIENT", "COMMAND", "HELLO", "INFO", "PING", "READONLY", "ROLE", "SELECT", "SENTINEL",
-];
 /// Drivers of PostgreSQL send these by themselves, to prepare a session or a transaction.
 const POSTGRES_HANDSHAKE: [&str; 6] = ["CONNECT", "BEGIN", "ROLLBACK", "SET", "SHOW", "EMPTY"];
 
@@ -20,7 +17,7 @@ impl ClientRequest {
     /// Whether the client library, and not the application, has most likely sent this request.
     pub(crate) fn is_handshake(&self) -> bool {
         match self.protocol {
-            Protocol::Redis => REDIS_HANDSHAKE.contains(&&*self.method),
+            Protocol::Redis => redis::protocol::HANDSHAKE.contains(&&*self.method),
             Protocol::Postgres => POSTGRES_HANDSHAKE.contains(&&*self.method),
             _ => self.is_read() && self.path.as_deref() == Some("/status"),
         }

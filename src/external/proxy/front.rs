@@ -236,8 +236,12 @@ impl Route {
             && self.proxy.unpublished.lock().contains(&self.node)
     }
 
+    pub(super) fn backend(&self) -> SocketAddr {
+        *self.backend.lock()
+    }
+
     pub(super) async fn connect(&self) -> io::Result<TcpStream> {
-        let backend = *self.backend.lock();
+        let backend = self.backend();
         let connected = match self.dialer.get() {
             Some(Dialer { network, source }) => network.connect(*source, backend).await,
             None => own_connections::connect(backend).await,

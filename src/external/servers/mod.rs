@@ -1,6 +1,7 @@
 //! Puts the proxy in front of servers that the user runs. Each server is one node.
 //!
-//! They hold the user's data. So the proxy passes on what clients send, and nothing else ever sends them a byte.
+//! They hold the user's data. So the proxy passes on what clients send, and its only own request is the
+//! `COMMAND INFO` of `external/stores/redis/catalogue.rs`.
 //!
 //! 1. [`environment`] has the user's variables, and [`names`] says which of them make one server.
 //! 2. [`variables`] reads its address, which [`url`] or [`keywords`] parses into [`parts`].

@@ -42,6 +42,7 @@ impl Limits {
         }
         limits.check_turns(baseline);
         limits.check_connections(baseline.run.unwatched);
+        limits.check_commands(baseline.run.unwatched);
         limits.check_moments(moments, &baseline.run.requests);
         limits.check_drops(selection, baseline);
         limits
@@ -161,6 +162,16 @@ impl Limits {
                 "on {}, the node also sent a stream or bytes that the client had not requested; \
                  no point tests the loss of only those bytes",
                 connections(unwatched.with_unasked_bytes)
+            ));
+        }
+    }
+
+    fn check_commands(&mut self, unwatched: Unwatched) {
+        if unwatched.undescribed_commands > 0 {
+            self.notes.push(format!(
+                "Redis did not describe the command of {}, so even a read counts as a write there; \
+                 check that the server allows COMMAND INFO",
+                format_count(unwatched.undescribed_commands, "request", "requests")
             ));
         }
     }

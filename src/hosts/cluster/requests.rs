@@ -56,7 +56,7 @@ struct State {
     unwatched: Unwatched,
 }
 
-/// Counts the connections with bytes at which no trigger can fire.
+/// Counts the connections with bytes at which no trigger can fire, and the requests whose effect is unknown.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Unwatched {
     /// The sender closed before the proxy could tell whether it was a client.
@@ -65,6 +65,8 @@ pub(crate) struct Unwatched {
     pub(crate) with_unasked_bytes: usize,
     /// A user's server did not accept the connection of the proxy.
     pub(crate) not_accepted: usize,
+    /// The requests of which Redis has not said whether they change data.
+    pub(crate) undescribed_commands: usize,
 }
 
 #[derive(Debug)]

@@ -155,3 +155,44 @@ fn repeated_update_gets_a_note_or_a_warning() {
         assert_has(&run(&Home::new(), &words, 0).0, expected);
     }
 }
+
+const REPEAT_WARNING: &str = "taken effect twice";
+
+#[test]
+fn redis_tells_which_repeated_commands_are_reads() {
+    let reads = "retry geodist places a b; retry zunion 1 a; retry object encoding a; retry time";
+    let text = sweep("--at applied", reads, 0);
+    assert!(!text.contains(REPEAT_WARNING), "{text}");
+
+    // Only its subcommands have flags.
+    let write = "retry xgroup createconsumer jobs workers ann";
+    let script = format!("r xgroup create jobs workers 0 mkstream; {write}");
+    let text = sweep(
+        &format!("{RESET} --at applied --key createconsumer"),
+        &script,
+        0,
+    );
+    assert_has(&text, REPEAT_WARNING);
+}
+
+/// Sweeps a repeated read by a user that has these `rights`, on a server that demands a login.
+fn sweep_as_user(rights: &str) -> String {
+    let admin = r#"redis-cli -u "$REDIS_URL" acl setuser"#;
+    let locks = format!("{admin} shop on '>letmein' '~*' {rights}; {admin} default off;");
+    let read = "retry --user shop --pass letmein geodist places a b";
+
+    sweep_with(&locks, "--at applied --method GEODIST", read, 0)
+}
+
+#[test]
+fn question_to_redis_uses_the_login_of_the_client() {
+    let text = sweep_as_user("+@all");
+
+    assert!(!text.contains(REPEAT_WARNING), "{text}");
+    assert!(!text.contains("COMMAND INFO"), "{text}");
+}
+
+#[test]
+fn redis_that_refuses_to_describe_its_commands_is_named() {
+    assert_has(&sweep_as_user("+@all -command"), "allows COMMAND INFO");
+}

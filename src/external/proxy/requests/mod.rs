@@ -35,6 +35,7 @@ use super::http::framing::{Frame, Reader, Rest, Stop};
 use super::link::Link;
 use crate::base::sync::Mutex;
 use crate::external::stores::postgres::protocol::Postgres;
+use crate::external::stores::redis::catalogue::Login;
 use crate::hosts::cluster::requests::{Interruption, RequestWatch, WatchedRequest};
 use crate::model::wire::effect::Access;
 use crate::model::wire::effect::Answer;
@@ -89,6 +90,8 @@ struct Side<'a> {
     is_subscribed: bool,
     /// After Redis's `MULTI`: what the commands so far can do, and the hash of their values.
     queued: Option<(Access, u64)>,
+    /// How the client has logged in to Redis.
+    login: Option<Login>,
     is_opaque: bool,
     /// Why no bytes follow those that were read.
     end: Option<Stop>,
@@ -247,6 +250,7 @@ impl<'a> Side<'a> {
             body: None,
             is_subscribed: false,
             queued: None,
+            login: None,
             is_opaque: connection.protocol == Protocol::Tcp,
             end: None,
         }

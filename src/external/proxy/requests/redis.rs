@@ -6,8 +6,9 @@ use tokio::io::AsyncRead;
 
 use super::{Message, Side};
 use crate::external::proxy::http::framing::{Frame, Reader, Stop};
+use crate::external::stores::redis::catalogue::{self, Changes, Login};
 use crate::external::stores::redis::protocol::{
-    IN_TRANSACTION, SCRIPTS, access, answer, is_among, name_and_kind, script_name, text,
+    HANDSHAKE, IN_TRANSACTION, SCRIPTS, access, answer, is_among, name_and_kind, script_name, text,
 };
 use crate::external::stores::redis::resp::{self, Head};
 use crate::model::wire::effect::Access;
@@ -21,7 +22,16 @@ impl Side<'_> {
         read_value(&mut self.reader).await?;
         let (name, mut kind) = name_and_kind(self.reader.buffered()).ok_or(Stop::Opaque)?;
         let frame = self.reader.take();
-        let mut carried = (access(&name, &frame.bytes), Likeness::hash(&frame.bytes));
+
+        if let Some(login) = Login::of(&name, &frame.bytes) {
+            self.login = Some(login);
+        }
+        let changes = self.changes(&name, &frame.bytes).await;
+
+        let mut carried = (
+            access(&name, &frame.bytes, changes),
+            Likeness::hash(&frame.bytes),
+        );
         match (&*name, &mut self.queued) {
             ("MULTI", queued) => *queued = Some((Access::Reads, 0)),
             ("EXEC", queued) => carried = queued.take().unwrap_or(carried),
@@ -47,6 +57,28 @@ impl Side<'_> {
             ..ClientRequest::new(&self.connection.route.node, Protocol::Redis, &name)
         });
         Ok(Message::Request(frame, watched))
+    }
+
+    /// Asks the server only while a trigger or a log needs the answer.
+    async fn changes(&self, name: &str, request: &[u8]) -> Changes {
+        let route = self.connection.route;
+        let watch = self.connection.watch();
+
+        // A server describes nothing before the login.
+        if HANDSHAKE.contains(&name) || SUBSCRIPTIONS.contains(&name) {
+            return Changes::Nothing;
+        }
+        if !watch.is_active() {
+            return Changes::Unknown;
+        }
+
+        let login = self.login.as_ref();
+        let changes =
+            catalogue::changes(name, request, route.backend(), route.connect(), login).await;
+        if changes == Changes::Unknown {
+            watch.note_unwatched(|unwatched| unwatched.undescribed_commands += 1);
+        }
+        changes
     }
 
     pub(super) async fn reply(&mut self) -> Result<Message, Stop> {

@@ -88,6 +88,12 @@ impl Pool {
     }
 }
 
+impl From<TcpStream> for Connection {
+    fn from(stream: TcpStream) -> Connection {
+        Connection(stream)
+    }
+}
+
 impl Connection {
     pub(crate) async fn send<const N: usize>(
         &mut self,

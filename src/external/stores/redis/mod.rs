@@ -5,6 +5,7 @@
 //! The term of a node is the configuration epoch of its sentinel. Redis rewrites its configuration files, so a `--set`
 //! of an earlier start can persist in a data directory.
 
+pub(crate) mod catalogue;
 mod command;
 mod connection;
 pub(super) mod contents;

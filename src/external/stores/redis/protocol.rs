@@ -4,12 +4,13 @@
 //! is the new value after `DECR`. So the lists below sort the commands by how to read their replies.
 //!
 //! Two questions are independent, so a command can be in two lists. [`access`] tells from the request what a retry can
-//! do, with `READS` and `OVERWRITES`. [`answer`] tells from the reply what has happened, with `WRITES` and
+//! do, with the `catalogue` and `OVERWRITES`. [`answer`] tells from the reply what has happened, with `WRITES` and
 //! `CONDITIONAL_WRITES`.
 //!
 //! The *kind* of a command selects how its reply is read. It is the command's name, or `SET_WITH_GET`, or
 //! [`IN_TRANSACTION`]. These two contain a space, so they match no entry of a list.
 
+use super::catalogue::Changes;
 use super::resp;
 use crate::model::wire::effect::{Access, Answer, Shown};
 use crate::model::wire::triggers::SUBSCRIPTIONS;
@@ -23,13 +24,10 @@ const CONDITIONAL_WRITES: &str = "BLMOVE BLPOP BRPOP BRPOPLPUSH BZPOPMAX BZPOPMI
 /// The same command again leaves the same data.
 const OVERWRITES: &str = "DEL EXPIRE EXPIREAT GETSET HDEL HMSET HSET LSET MSET PERSIST PEXPIRE PEXPIREAT PFADD PSETEX \
     SADD SET SETBIT SETEX SETRANGE SREM UNLINK ZADD ZREM ZREMRANGEBYSCORE";
-/// These change no data. Any command that no list has may do so.
-const READS: &str = "AUTH BITCOUNT CLIENT CLUSTER COMMAND CONFIG DBSIZE DISCARD DUMP ECHO EVAL_RO EVALSHA_RO EXISTS \
-    FCALL_RO GET GETBIT GETRANGE HELLO HEXISTS HGET HGETALL HKEYS HLEN HMGET HRANDFIELD HSCAN HSTRLEN HVALS INFO KEYS \
-    LINDEX LLEN LPOS LRANGE MGET MULTI OBJECT PFCOUNT PING PTTL PUBSUB QUIT RANDOMKEY READONLY RESET ROLE SCAN SCARD \
-    SCRIPT SDIFF SELECT SENTINEL SINTER SISMEMBER SMEMBERS SMISMEMBER SRANDMEMBER SSCAN STRLEN SUNION TIME TTL TYPE \
-    UNWATCH WAIT WAITAOF WATCH XINFO XLEN XPENDING XRANGE XREAD XREVRANGE ZCARD ZCOUNT ZMSCORE ZRANGE ZRANGEBYLEX \
-    ZRANGEBYSCORE ZRANK ZREVRANGE ZREVRANGEBYSCORE ZREVRANK ZSCAN ZSCORE";
+/// Client libraries send these by themselves, on a new connection or to find a node.
+pub(crate) const HANDSHAKE: [&str; 10] = [
+    "AUTH", "CLIENT", "COMMAND", "HELLO", "INFO", "PING", "READONLY", "ROLE", "SELECT", "SENTINEL",
+];
 /// These carry a Lua script, or its hash.
 pub(crate) const SCRIPTS: &str = "EVAL EVAL_RO EVALSHA EVALSHA_RO";
 /// The kind of a `SET` with the option `GET`. Its reply is the old value, whether it wrote or not.
@@ -71,12 +69,12 @@ pub(crate) fn name_and_kind(command: &[u8]) -> Option<(String, String)> {
 }
 
 /// Tells whether a command only reads, leaves the same data when it is retried, or may do anything.
-pub(crate) fn access(name: &str, command: &[u8]) -> Access {
+pub(crate) fn access(name: &str, command: &[u8], changes: Changes) -> Access {
     // With this option, `ZADD` adds to the score instead of setting it.
     let increments =
         name == "ZADD" && resp::words(command).any(|word| word.eq_ignore_ascii_case(b"INCR"));
 
-    if is_among(name, READS) || SUBSCRIPTIONS.contains(&name) {
+    if changes == Changes::Nothing {
         Access::Reads
     } else if is_among(name, OVERWRITES) && !increments {
         Access::Overwrites
@@ -213,7 +211,16 @@ mod tests {
             ),
         ] {
             let (name, kind) = name_and_kind(&command(words)).unwrap();
-            let read = answer(&kind, access(&name, &command(words)), reply.as_bytes());
+            let changes = if name == "HGETALL" {
+                Changes::Nothing
+            } else {
+                Changes::Data
+            };
+            let read = answer(
+                &kind,
+                access(&name, &command(words), changes),
+                reply.as_bytes(),
+            );
             let read = read.map(|answer| (answer.moment, answer.outcome));
             assert_eq!(read, expected, "{words:?}");
         }
