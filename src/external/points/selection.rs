@@ -2,6 +2,8 @@
 //!
 //! The flags of the user filter the points of the baseline. A small client then gets all of them, in order. A real test
 //! suite has too many, so there [`priority`] orders them, and marks those that a pass does not need.
+//!
+//! The [`set_up`] of a database that the command creates itself has points only with `--all` or `--point`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,6 +17,7 @@ use crate::external::points::point::{self, Point};
 use crate::external::points::priority;
 use crate::external::points::run::RunError;
 use crate::external::points::schedule::DEFAULT_BUDGET;
+use crate::external::points::set_up;
 use crate::hosts::cluster::requests::{LoggedRequest, MAX_LOGGED_REQUESTS};
 use crate::model::wire::triggers::{ClientRequest, Moment, RequestFault, Trigger};
 
@@ -95,6 +98,8 @@ pub(crate) struct Selection {
     /// In the order in which they are tried.
     pub(crate) points: Vec<Point>,
     pub(crate) needs: BTreeMap<Point, Need>,
+    /// How many points were left out, because they create, prepare or drop a database.
+    pub(crate) omitted: usize,
 }
 
 impl Selection {
@@ -110,6 +115,16 @@ impl Selection {
         points.retain(|point| wanted.allows(*point, requests));
         if points.is_empty() {
             return Err(no_point(wanted, requests));
+        }
+
+        let selected = points.len();
+        if !wanted.all && wanted.point.is_none() {
+            let is_omitted = set_up::find_of_own_database(requests);
+            points.retain(|point| !is_omitted[point.request - 1]);
+        }
+        let omitted = selected - points.len();
+        if points.is_empty() {
+            return Err(only_set_up());
         }
 
         if let Some(RandomSample { size, seed }) = wanted.sample {
@@ -135,6 +150,7 @@ impl Selection {
         Ok(Selection {
             points: ordered.iter().map(|(point, _)| *point).collect(),
             needs: ordered.into_iter().collect(),
+            omitted,
         })
     }
 
@@ -179,6 +195,12 @@ fn no_request(launch: &Launch) -> RunError {
          that; an argument needs a shell that reads the variable late: -- sh -c '…'"
     );
     RunError::failed(ErrorCode::NoRequest, message.to_owned(), hint)
+}
+
+fn only_set_up() -> RunError {
+    let message = "each selected request creates, prepares or drops a database".to_owned();
+    let hint = "add --all to inject faults there too";
+    RunError::failed(ErrorCode::NoPoint, message, hint)
 }
 
 fn no_point(wanted: &Wanted, requests: &[LoggedRequest]) -> RunError {

@@ -2,10 +2,14 @@
 //!
 //! A test runner such as Django's sends hundreds of them before the first test. They change the schema, share a
 //! transaction with such a change, or go to the table in which a migration tool keeps its records.
+//!
+//! A command that creates or drops a database is most likely such a runner. No runner retries its own work, so a fault
+//! there would fail a correct application.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::hosts::cluster::requests::LoggedRequest;
+use crate::model::wire::effect::Shown;
 use crate::model::wire::triggers::ClientRequest;
 
 /// The tables of migration tools, separated by spaces. Django also fills its content types and its permissions in each
@@ -33,6 +37,54 @@ pub(super) fn find(requests: &[LoggedRequest]) -> Vec<bool> {
         is_in_migration || changes_schema(&logged.request) || uses_table_of_tool(&logged.request)
     };
     requests.iter().map(is_set_up).collect()
+}
+
+/// Returns for each request whether it creates, prepares or drops a database of the command's own.
+pub(super) fn find_of_own_database(requests: &[LoggedRequest]) -> Vec<bool> {
+    let mut found = vec![false; requests.len()];
+    if !requests
+        .iter()
+        .any(|logged| creates_or_drops_database(&logged.request))
+    {
+        return found;
+    }
+
+    // We go backwards, because the start of a session or of a transaction belongs to the request that follows it.
+    let is_set_up = find(requests);
+    let mut is_next_found = BTreeMap::new();
+    for (position, logged) in requests.iter().enumerate().rev() {
+        let request = &logged.request;
+        let precedes_found = is_next_found.get(&logged.connection) == Some(&true);
+
+        found[position] = creates_or_drops_database(request)
+            || reads_catalog(request)
+            || (is_set_up[position] && !is_single_change(request))
+            || (is_preamble(request) && precedes_found);
+        is_next_found.insert(logged.connection, found[position]);
+    }
+    found
+}
+
+/// Migrations run in transactions, so a change of the schema outside of one may be the work of a test.
+fn is_single_change(request: &ClientRequest) -> bool {
+    changes_schema(request) && request.outcome != Some(Shown::InTransaction)
+}
+
+fn reads_catalog(request: &ClientRequest) -> bool {
+    let table = request.key.as_deref().unwrap_or_default();
+    request.is_read() && table.starts_with("pg_catalog.")
+}
+
+/// Django sets the time zone of a session with a function.
+fn is_preamble(request: &ClientRequest) -> bool {
+    request.is_handshake() || request.key.as_deref() == Some("set_config")
+}
+
+fn creates_or_drops_database(request: &ClientRequest) -> bool {
+    request
+        .sql
+        .as_ref()
+        .is_some_and(|sql| sql.creates_or_drops_database)
 }
 
 fn changes_schema(request: &ClientRequest) -> bool {

@@ -88,6 +88,7 @@ fn make_statement(logged: &mut LoggedRequest, transaction: u64) {
         after: None,
         is_write: method != "SELECT",
         changes_schema: method == "ALTER",
+        creates_or_drops_database: false,
         has_steps: false,
     }));
 

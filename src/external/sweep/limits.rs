@@ -43,6 +43,7 @@ impl Limits {
         limits.check_turns(baseline);
         limits.check_connections(baseline.run.unwatched);
         limits.check_commands(baseline.run.unwatched);
+        limits.check_set_up(selection);
         limits.check_moments(moments, &baseline.run.requests);
         limits.check_drops(selection, baseline);
         limits
@@ -172,6 +173,16 @@ impl Limits {
                 "Redis did not describe the command of {}, so even a read counts as a write there; \
                  check that the server allows COMMAND INFO",
                 format_count(unwatched.undescribed_commands, "request", "requests")
+            ));
+        }
+    }
+
+    fn check_set_up(&mut self, selection: &Selection) {
+        if selection.omitted > 0 {
+            self.notes.push(format!(
+                "we left out {} at which the command creates, prepares or drops a database; \
+                 to try those too, add --all",
+                format_count(selection.omitted, "point", "points")
             ));
         }
     }

@@ -247,6 +247,8 @@ pub(crate) struct Sql {
     pub(crate) is_write: bool,
     #[serde(skip)]
     pub(crate) changes_schema: bool,
+    #[serde(skip)]
+    pub(crate) creates_or_drops_database: bool,
     /// Whether it commits in several steps, as `CREATE INDEX CONCURRENTLY` does.
     #[serde(skip)]
     pub(crate) has_steps: bool,

@@ -247,9 +247,18 @@ fn recipe_for_django_finds_the_bug_first() {
 
 #[test]
 fn database_that_a_failed_run_leaves_shows_in_the_words_of_the_command() {
-    let line = "cluster sweep --env DATABASE_URL --method CREATE --faults reset -- python manage.py test shop";
+    let line = "cluster sweep --env DATABASE_URL --all --method CREATE --faults reset -- python manage.py test shop";
     let output = in_django(&Home::new(), line).output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout);
     assert_has(&text, r#"test_postgres\" already exists"#);
-    assert_has(&text, "some failures are in the set-up of the database");
+}
+
+#[test]
+fn set_up_of_a_test_database_gets_no_fault_by_default() {
+    let sweep =
+        "cluster sweep --env DATABASE_URL --method CREATE -- python manage.py test --noinput shop";
+    let output = in_django(&Home::new(), sweep).output().unwrap();
+
+    assert_has(&String::from_utf8_lossy(&output.stderr), "add --all");
+    assert_ne!(output.status.code(), Some(1));
 }

@@ -82,6 +82,7 @@ pub(crate) struct Sweep {
     /// Pass only if every point was tested
     ///
     /// Without --all, a sweep that runs out of time can pass even though it skipped some reads and the database setup.
+    /// Only with --all does a database that the command creates get faults while it is created, migrated and dropped.
     /// With --all, there is no time limit unless --budget is set.
     #[arg(long, conflicts_with_all = ["point", "sample"])]
     all: bool,

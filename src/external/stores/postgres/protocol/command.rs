@@ -161,6 +161,11 @@ impl<'a> Command<'a> {
         self.is_schema_write() && !self.has("TEMP") && !self.has("TEMPORARY")
     }
 
+    pub(super) fn creates_or_drops_database(&self) -> bool {
+        let names_database = self.tokens.get(1).is_some_and(|token| token.is("DATABASE"));
+        matches!(self.verb(), "CREATE" | "DROP") && names_database
+    }
+
     /// Whether it commits in several steps, so that an error can leave it half done.
     pub(super) fn has_steps(&self) -> bool {
         (self.is_schema_write() || self.verb() == "REINDEX") && self.has("CONCURRENTLY")

@@ -85,6 +85,7 @@ pub(crate) fn describe(node: &NodeId, request: &Request) -> ClientRequest {
         after: after.map(|after| after.name.clone()),
         is_write: statement.is_write || after.is_some_and(|after| after.is_write),
         changes_schema: statement.changes_schema,
+        creates_or_drops_database: statement.creates_or_drops_database,
         has_steps: statement.has_steps,
     };
 

@@ -48,6 +48,7 @@ pub struct Statement {
     /// Whether it only sets columns to the values that it carries.
     pub(crate) overwrites: bool,
     pub(crate) changes_schema: bool,
+    pub(crate) creates_or_drops_database: bool,
     /// Whether it commits in several steps, so that an error can leave it half done.
     pub(crate) has_steps: bool,
     /// Whether it changes the schema only `IF EXISTS` or `IF NOT EXISTS`.
@@ -126,6 +127,7 @@ impl Statement {
             is_write: command.is_write(),
             has_uncounted_writes: command.has_uncounted_writes,
             overwrites: command.overwrites(),
+            creates_or_drops_database: command.creates_or_drops_database(),
             has_steps: command.has_steps(),
             is_conditional: command.is_conditional(),
             ..Statement::default()
