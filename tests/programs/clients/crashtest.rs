@@ -243,7 +243,7 @@ fn crash_test_that_can_see_nothing_is_unknown() {
     let error = |flags: &str, script| crashtest(&format!("{REDIS} {flags}"), ":", script, 4).1;
     assert_has(&error("", "true"), "the command sent no request to redis");
     assert_has(
-        &error("", "r set a 1 ex 60"),
+        &error("", "r set a:$$ 1 ex 60"),
         "changes nothing that is compared",
     );
     assert_has(
