@@ -250,7 +250,9 @@ impl<'a> HuntReport<'a> {
         }
 
         let text = self.violation_text(search, found, file, page.as_deref());
-        let record = found.run.outcome.record.of_promise();
+        let mut record = found.run.outcome.record.of_promise();
+        record.doubt_without(self.missing_rules);
+
         let mut json = self.json(search, &record);
         json["broken"] = self.violation_json(found, file, page.as_deref());
         Summary {
