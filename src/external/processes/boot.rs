@@ -8,6 +8,7 @@ use tokio::sync::{MutexGuard, watch};
 
 use crate::base::debug_log::OrLog;
 use crate::base::error_code::ErrorCode;
+use crate::base::sync::Mutex;
 use crate::base::task::join_few;
 use crate::base::types::NodeId;
 use crate::external::processes::EngineSpec;
@@ -100,6 +101,7 @@ async fn prepare_host(
         warnings: watch::Sender::default(),
         listened: watch::Sender::default(),
         escapes: watch::Sender::default(),
+        emptied: Mutex::default(),
         notify,
         spec,
         layout,

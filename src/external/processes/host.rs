@@ -294,6 +294,8 @@ impl ProcessHost {
             join_few(slots.iter().map(stop)).await;
         }
 
+        self.environment.empty_used_tmpfs().await;
+
         let escapes = self.environment.escapes.borrow().clone();
         escapes.into_iter().for_each(self.environment.notify);
         self.environment.guardian.stop().await;

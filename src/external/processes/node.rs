@@ -20,6 +20,7 @@ use tokio::sync::watch;
 use tracing::debug;
 
 use crate::base::secrets::{MASK, keep_visible};
+use crate::base::sync::Mutex;
 use crate::base::task::join_few;
 use crate::base::text::{clean, cut};
 use crate::base::types::NodeId;
@@ -66,6 +67,8 @@ pub(super) struct Environment {
     pub(super) listened: watch::Sender<BTreeSet<String>>,
     /// One sentence for each process that signals have not reached.
     pub(super) escapes: watch::Sender<BTreeSet<String>>,
+    /// The positions of the programs whose tmpfs mounts hold only files of this cluster.
+    pub(super) emptied: Mutex<BTreeSet<usize>>,
     /// Tells the user a sentence.
     pub(super) notify: fn(String),
 }
@@ -118,7 +121,7 @@ impl Environment {
     }
 
     /// Returns `None` unless the cluster runs a user's programs.
-    fn program(&self, position: usize) -> Option<Arc<Program>> {
+    pub(super) fn program(&self, position: usize) -> Option<Arc<Program>> {
         if let Some(service) = self.services.get(position) {
             return Some(service.description);
         }

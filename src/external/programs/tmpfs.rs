@@ -5,6 +5,9 @@
 //!
 //! Only the contents of the tmpfs go. A volume or a bind mount inside it stays, and no link is followed: a service can
 //! make one that leads to its volume, or to the user's files.
+//!
+//! In a data directory, the folder may have stood for a volume before the user edited the Compose file. So the files
+//! that a first start finds there are moved away instead.
 
 use std::fs;
 use std::io;
@@ -19,16 +22,26 @@ struct Disk<'a> {
     data: &'a Path,
     /// The path of the container for which `data` stands.
     data_path: Option<&'a Path>,
+    /// Gets the files that would be removed.
+    refuge: Option<&'a Path>,
 }
 
 impl Files {
     /// Empties each tmpfs of the copy at `root`. Returns the targets that it has skipped, because a link leads to them.
-    pub(crate) fn empty_tmpfs(&self, root: &Path, data: &Path) -> io::Result<Vec<PathBuf>> {
+    ///
+    /// With a `refuge`, the files move there, under their paths in the container.
+    pub(crate) fn empty_tmpfs(
+        &self,
+        root: &Path,
+        data: &Path,
+        refuge: Option<&Path>,
+    ) -> io::Result<Vec<PathBuf>> {
         let disk = Disk {
             files: self,
             root,
             data,
             data_path: self.data_path(),
+            refuge,
         };
 
         let mut skipped = Vec::new();
@@ -85,13 +98,12 @@ impl Disk<'_> {
         let (base, inside) = self.locate(directory);
         let place = base.join(inside);
         if !place.symlink_metadata().is_ok_and(|found| found.is_dir()) {
-            remove_if_present(&place)?;
+            self.discard(directory)?;
             return fs::create_dir_all(place);
         }
 
         for entry in fs::read_dir(place)? {
-            let entry = entry?;
-            let path = directory.join(entry.file_name());
+            let path = directory.join(entry?.file_name());
 
             if self.is_mount(&path) || self.is_our_file(&path) {
                 continue;
@@ -99,10 +111,22 @@ impl Disk<'_> {
             if self.is_our_directory(&path) {
                 self.empty(&path)?;
             } else {
-                remove_if_present(&entry.path())?;
+                self.discard(&path)?;
             }
         }
         Ok(())
+    }
+
+    fn discard(&self, path: &Path) -> io::Result<()> {
+        let (base, inside) = self.locate(path);
+        let place = base.join(inside);
+        let Some(refuge) = self.refuge.filter(|_| place.symlink_metadata().is_ok()) else {
+            return remove_if_present(&place);
+        };
+
+        let saved = refuge.join(path.strip_prefix("/").unwrap_or(path));
+        fs::create_dir_all(saved.parent().unwrap_or(refuge))?;
+        fs::rename(place, saved)
     }
 
     fn is_mount(&self, path: &Path) -> bool {

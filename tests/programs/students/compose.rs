@@ -213,6 +213,32 @@ fn data_directory_keeps_what_nodes_wrote_and_gets_the_changes_of_the_project() {
 }
 
 #[test]
+fn new_tmpfs_removes_no_file_of_a_data_directory() {
+    let (home, data) = (Home::new(), Home::new());
+    let run = |mounts: &str| {
+        let write = "echo x >> $$DATA_DIR/value; cp $$DATA_DIR/value seen; python gossip.py";
+        let settings =
+            format!("{mounts}, environment: [DATA_DIR=/data], command: [sh, -c, '{write}']");
+        let project = gossip_project(&home, &settings);
+        let directory = data.path().to_str().unwrap();
+
+        let mut up = Up::start(&["--compose", &project, "--data-dir", directory]);
+        let seen = file_of(&up, 1, "seen").unwrap();
+        up.says(&["down"]);
+        up.ended();
+        seen
+    };
+
+    assert_eq!(run("volumes: [/data]"), "x\n");
+    assert_eq!(run("tmpfs: [/data]"), "x\n");
+    assert_eq!(run("tmpfs: [/data]"), "x\n");
+
+    let moved = data.path().join("node-1.before-tmpfs-1/data/value");
+    assert_eq!(fs::read_to_string(moved).unwrap(), "x\n");
+    assert!(!data.path().join("node-1.before-tmpfs-2").exists());
+}
+
+#[test]
 fn node_has_its_own_home_environment_and_directories_but_the_tools_of_the_user() {
     let (home, user) = (Home::new(), Home::new());
     let script = "(cd; rm victim; echo x > made); sh venv/bin/pip; git rev-parse --git-dir > seen; \

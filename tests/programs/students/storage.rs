@@ -209,10 +209,17 @@ fn check_tmpfs_hides_what_lies_below(network: Network) {
 fn check_each_start_empties_only_the_tmpfs(network: Network) {
     let project = Project::new(network);
     project.write("site/page", "mine");
-    let mounts = "'db:/data', 'logs:/run/app/logs', './site:/run/site'";
+    let mounts = "'db:/data', 'logs:/run/app/logs', './site:/run/site', 'memory:/memory'";
     let settings = format!("volumes: [{mounts}], tmpfs: [/run, /data/tmp]");
-    define(&project, &settings, "db: , logs: ");
-    let temporary = ["/run/pid", "/run/app/pid", "/run/new/pid", "/data/tmp/lock"];
+    let volumes = "db: , logs: , memory: {driver_opts: {type: tmpfs, device: tmpfs}}";
+    define(&project, &settings, volumes);
+    let temporary = [
+        "/run/pid",
+        "/run/app/pid",
+        "/run/new/pid",
+        "/data/tmp/lock",
+        "/memory/value",
+    ];
     let lasting = ["/data/value", "/run/app/logs/value", "/app/value"];
 
     project.up("");
@@ -228,7 +235,7 @@ fn check_each_start_empties_only_the_tmpfs(network: Network) {
             project.run(command);
         }
 
-        assert_eq!(temporary.map(|path| project.get("a", path)), ["absent"; 4]);
+        assert_eq!(temporary.map(|path| project.get("a", path)), ["absent"; 5]);
         assert_eq!(lasting.map(|path| project.get("a", path)), ["stored"; 3]);
         assert_eq!(project.get("a", "/run/site/page"), "mine");
     }

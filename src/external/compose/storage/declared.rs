@@ -29,6 +29,8 @@ pub(in crate::external::compose) struct DeclaredVolume {
     pub(in crate::external::compose) former_name: Option<String>,
     /// Otherwise Docker puts the name of the project before the key.
     pub(in crate::external::compose) has_name: bool,
+    /// Docker loses its files with the last container that mounts it. We do so only if there is one.
+    pub(super) is_tmpfs: bool,
     pub(super) findings: Findings,
 }
 
@@ -50,7 +52,28 @@ impl Project {
         }
 
         self.forget_former_names_in_use();
+        self.find_tmpfs_volumes(file);
         Ok(())
+    }
+
+    fn find_tmpfs_volumes(&mut self, file: &Value) {
+        let mut keys = Vec::from_iter(self.declared_volumes.keys().cloned());
+        keys.retain(|key| file["volumes"][key]["driver_opts"]["type"] == "tmpfs");
+        if keys.is_empty() {
+            return;
+        }
+
+        let mounted = self.mounted_volumes(file, |_| true);
+        for (key, declared) in &mut self.declared_volumes {
+            let mounts = mounted.iter().filter(|source| **source == declared.source);
+            match mounts.count() {
+                _ if !keys.contains(key) => {}
+                0 | 1 => declared.is_tmpfs = true,
+                _ => declared.findings.warn(
+                    "this tmpfs has several mounts, so it keeps its files when all its services stop, unlike in Docker",
+                ),
+            }
+        }
     }
 
     /// Returns the names of the volumes that `down -v` removes.
@@ -205,6 +228,7 @@ fn read(key: &str, entry: &Value, mut findings: Findings) -> DeclaredVolume {
             source: Source::Named(own_name),
             former_name: None,
             has_name: name.is_some(),
+            is_tmpfs: false,
             findings,
         };
     }
@@ -215,6 +239,7 @@ fn read(key: &str, entry: &Value, mut findings: Findings) -> DeclaredVolume {
         source: Source::External(inner_name.unwrap_or(&own_name).to_owned()),
         former_name: was_misread.then_some(own_name),
         has_name: true,
+        is_tmpfs: false,
         findings,
     }
 }
@@ -258,10 +283,8 @@ fn check_driver(entry: &Value, findings: &mut Findings) {
     }
 
     let options = findings.map(entry, "driver_opts");
-    if options["type"] == "tmpfs" {
-        // Our folder only lasts longer than such a volume.
-        findings.ignore("volume.driver_opts");
-    } else if options.as_object().is_some_and(|all| !all.is_empty()) {
+    let has_options = options.as_object().is_some_and(|all| !all.is_empty());
+    if has_options && options["type"] != "tmpfs" {
         findings.keeps_volume = true;
         findings.warn(format!("`driver_opts` has no effect, {USE_A_FOLDER}"));
     }

@@ -84,6 +84,11 @@ pub(in crate::external::compose) fn read(entry: &Value, project: &mut Project) -
     let mut tmpfs = read_list(entry, "tmpfs", Reader::tmpfs, project, &mut findings);
     keep_one_for_each_target(&mut volumes, &mut tmpfs, &mut findings);
 
+    for volume in volumes.iter_mut().filter(|volume| volume.is_named()) {
+        let declared = project.declared_volumes.get(&volume.name);
+        volume.is_tmpfs |= declared.is_some_and(|declared| declared.is_tmpfs);
+    }
+
     Storage {
         volumes,
         tmpfs,

@@ -3,9 +3,10 @@
 //! A revived node finds its copy as it left it, unless a wipe has removed it. Each tmpfs is empty. Only under `cluster compose`
 //! does each start bring the bind mounts up to date.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use crate::base::debug_log::OrLog;
 use crate::base::task::run_blocking;
 use crate::external::processes::node::Environment;
 use crate::external::programs::files::remove_if_present;
@@ -38,7 +39,35 @@ impl Environment {
 
         let root = self.root(position);
         let data = self.directory(position);
-        run_blocking(move || files.empty_tmpfs(&root, &data)).await?
+
+        // `cluster compose` keeps its volumes apart from the files of a container.
+        let may_find_volume = !self.spec.only_runs() && self.emptied.lock().insert(position);
+        let refuge = may_find_volume.then(|| unused_refuge(&data));
+
+        let own_refuge = refuge.clone();
+        let empty = move || files.empty_tmpfs(&root, &data, own_refuge.as_deref());
+        let skipped = run_blocking(empty).await??;
+
+        if let Some(refuge) = refuge.filter(|refuge| refuge.exists()) {
+            (self.notify)(format!(
+                "a tmpfs of {} starts empty, so the files that were there have moved to {}",
+                self.spec.id(position),
+                refuge.display()
+            ));
+        }
+        Ok(skipped)
+    }
+
+    /// Call this after the last process has ended. The next cluster in this data directory then has nothing to move.
+    pub(in crate::external::processes) async fn empty_used_tmpfs(&self) {
+        let positions = self.emptied.lock().clone();
+
+        for position in positions {
+            if let Some(program) = self.program(position) {
+                let emptied = self.empty_tmpfs(&program, position).await;
+                emptied.map(drop).or_log("empty a tmpfs");
+            }
+        }
     }
 
     pub(in crate::external::processes) async fn copy_files(
@@ -76,4 +105,11 @@ impl Environment {
         }
         Ok(())
     }
+}
+
+/// Returns a path such as `node-1.before-tmpfs-1`, beside the data directory of that node.
+fn unused_refuge(data: &Path) -> PathBuf {
+    let mut paths =
+        (1..u32::MAX).map(|number| data.with_extension(format!("before-tmpfs-{number}")));
+    paths.find(|path| !path.exists()).unwrap_or_default()
 }

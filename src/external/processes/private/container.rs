@@ -104,8 +104,6 @@ impl Environment {
     ) -> io::Result<Vec<Bind>> {
         let root = self.root(position);
         let folder = self.directory(position).join("tmpfs");
-        files::remove_if_present(&folder)?;
-
         let mut binds = Vec::new();
 
         for tmpfs in service.program.files.iter().flat_map(|files| &files.tmpfs) {
@@ -120,6 +118,7 @@ impl Environment {
             }
 
             let origin = folder.join(binds.len().to_string());
+            files::remove_if_present(&origin)?;
             std::fs::create_dir_all(&origin)?;
             binds.push(Bind {
                 origin,
