@@ -74,6 +74,13 @@ fn key_that_may_have_expired_is_named_and_no_finding() {
 }
 
 #[test]
+fn missing_key_fails_if_the_command_writes_only_keys_that_expire() {
+    let script = r#"[ -z "$(r set done 1 nx ex 90)" ] || r set result 1 ex 90"#;
+
+    assert_has(&crash_on_redis("", ":", script, 1), "result");
+}
+
+#[test]
 fn position_of_a_consumer_group_is_compared() {
     let before = "r xadd jobs '*' a 1; r xgroup create jobs workers 0";
     let consume = "r xreadgroup group workers me noack streams jobs '>'";

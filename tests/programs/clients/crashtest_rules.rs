@@ -238,7 +238,8 @@ fn server_ends_when_it_listens_and_its_later_requests_do_not_count() {
         serve.replace('$', "\\$")
     );
     let (text, _) = crashtest(&format!("{REDIS} --stop-when-listening"), ":", &script, 0);
-    assert_has(&text, "1 commit)\n  compared: 1 key or field");
+    assert_has(&text, "compared: 1 key or field");
+    assert_has(&text, "1 commit)");
 }
 
 #[test]

@@ -31,6 +31,7 @@ impl Comparison<'_> {
             self.rules
                 .choose_lasting(self.start.state(), &state, horizon);
             self.rules.choose_short_lived(&state, horizon);
+            self.has_lasting_change = self.activity(self.start.state()) != self.activity(&state);
 
             // The polls of the first run have left out each key that expires, because none was chosen yet.
             self.rules.filter.seen.borrow_mut().expiring.clear();
@@ -47,8 +48,7 @@ impl Comparison<'_> {
 
     /// Returns how much time a key must have left, so that it cannot expire during a point.
     fn horizon(&self, first: &State) -> Duration {
-        let took = first.period.ended.duration_since(first.period.began);
-        LASTING + self.waits + RUNS_OF_A_POINT * took.unwrap_or_default()
+        LASTING + self.waits + RUNS_OF_A_POINT * first.period.length()
     }
 
     /// Takes the state after another first run without faults, and reduces all that differs in it. Returns whether

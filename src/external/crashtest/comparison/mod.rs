@@ -13,7 +13,7 @@
 //! judge a state, and those in `coverage` tell the report what was compared.
 //!
 //! In a column that varies between runs without faults, any two values of up to three characters count as equal. A key
-//! that expires within about 100 s is compared only in the runs that have it, because its absence shows nothing.
+//! that expires within about 100 s may be missing, unless the command changes nothing else and the key cannot have expired.
 
 mod coverage;
 pub(crate) mod difference;
@@ -37,7 +37,7 @@ mod view;
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
-use crate::external::stores::contents::{Rows, Table};
+use crate::external::stores::contents::{Expiry, Rows, Table};
 pub(crate) use coverage::Extent;
 use difference::Difference;
 use filter::Filter;
@@ -111,6 +111,8 @@ pub(crate) struct Comparison<'a> {
     waits: Duration,
     /// The states after one run without faults, after two in a row, and so on.
     clean: Vec<CleanState>,
+    /// Beside such a change, a short-lived key is a cache or a lock. Without one, it is the work of the command.
+    has_lasting_change: bool,
     /// The lists whose order differs between runs without faults.
     unordered: BTreeSet<String>,
     /// The shapes of the states in `clean`, once the rules have learned something.
@@ -126,6 +128,7 @@ impl<'a> Comparison<'a> {
             start,
             waits,
             clean: Vec::new(),
+            has_lasting_change: true,
             unordered: BTreeSet::new(),
             shapes: Vec::new(),
             unsteady: BTreeSet::new(),
@@ -133,10 +136,18 @@ impl<'a> Comparison<'a> {
     }
 
     fn view<'v>(&'v self, state: &'v State) -> View<'v> {
-        match self.clean.first() {
-            Some(first) => View::beside(&first.state, state, &self.rules),
-            None => View::of(state, &self.rules, Purpose::Compare),
-        }
+        let Some(first) = self.clean.first() else {
+            return View::of(state, &self.rules, Purpose::Compare);
+        };
+
+        let may_lack = |key: &Expiry| self.has_lasting_change || self.may_have_expired(key, state);
+        View::beside(&first.state, state, &self.rules, may_lack)
+    }
+
+    /// A key of the start may have begun to age before the run.
+    fn may_have_expired(&self, expiry: &Expiry, state: &State) -> bool {
+        let mut at_start = rules::expiries(self.start.state());
+        expiry.left <= state.period.length() || at_start.any(|other| other.key == expiry.key)
     }
 
     fn view_of_start(&self) -> View<'_> {

@@ -374,7 +374,7 @@ fn without_digits(name: &str) -> String {
     name.replace(|character: char| character.is_ascii_digit(), "")
 }
 
-fn expiries(state: &State) -> impl Iterator<Item = &Expiry> {
+pub(super) fn expiries(state: &State) -> impl Iterator<Item = &Expiry> {
     state
         .tables
         .iter()

@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 use std::str::FromStr;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// All time zones differ by multiples of this.
 const QUARTER_HOUR: f64 = 900.0;
@@ -31,6 +31,10 @@ pub(super) struct Period {
 }
 
 impl Period {
+    pub(super) fn length(self) -> Duration {
+        self.ended.duration_since(self.began).unwrap_or_default()
+    }
+
     /// Returns the distance of a time from this run, in quarter hours. Another time zone shifts it equally in all runs.
     pub(super) fn distance(self, time: Time) -> f64 {
         let middle = (seconds(self.began) + seconds(self.ended)) / 2.0;

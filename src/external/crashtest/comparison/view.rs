@@ -13,7 +13,7 @@ use super::noise::{Leaf, Level};
 use super::rules::Rules;
 use super::times::Period;
 use super::values::{Token, tokens};
-use crate::external::stores::contents::{Table, TableKind};
+use crate::external::stores::contents::{Expiry, Table, TableKind};
 use crate::model::wire::triggers::Likeness;
 
 const LINK_STEPS: usize = 2;
@@ -55,9 +55,14 @@ impl<'a> View<'a> {
         builder.into_view()
     }
 
-    /// Returns the view of a state that is compared with `first`. A short-lived key that it lacks may have expired, so
-    /// the view takes that key from `first`, and the filter notes that it was not compared.
-    pub(super) fn beside(first: &'a State, state: &'a State, rules: &'a Rules) -> View<'a> {
+    /// Returns the view of a state that is compared with `first`. If it lacks a short-lived key, and `may_lack` it, the
+    /// view takes that key from `first`, and the filter notes that it was not compared.
+    pub(super) fn beside(
+        first: &'a State,
+        state: &'a State,
+        rules: &'a Rules,
+        may_lack: impl Fn(&Expiry) -> bool,
+    ) -> View<'a> {
         let mut view = View::of(state, rules, Purpose::Compare);
         let missing = rules.short_lived_missing_in(state);
         if missing.is_empty() {
@@ -69,6 +74,7 @@ impl<'a> View<'a> {
             if let Some(expiry) = &table.expiry
                 && rules.is_short_lived(table)
                 && missing.contains(&expiry.key)
+                && may_lack(expiry)
             {
                 rules.filter.note_expiring(&expiry.key);
                 view.groups.entry(name).or_insert(group);
