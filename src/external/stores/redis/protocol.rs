@@ -21,9 +21,9 @@ const WRITES: &str = "APPEND DECR DECRBY GETSET HINCRBY HINCRBYFLOAT HMSET HSET 
 /// These change data unless their reply is an error, nil, 0 or empty.
 const CONDITIONAL_WRITES: &str = "BLMOVE BLPOP BRPOP BRPOPLPUSH BZPOPMAX BZPOPMIN DEL EXPIRE GETDEL HDEL HSETNX LMOVE LPOP \
     LREM MSETNX PEXPIRE RENAMENX RPOP RPOPLPUSH SADD SET SETNX SMOVE SPOP SREM UNLINK XACK XADD ZPOPMAX ZPOPMIN ZREM";
-/// The same command again leaves the same data.
-const OVERWRITES: &str = "DEL EXPIRE EXPIREAT GETSET HDEL HMSET HSET LSET MSET PERSIST PEXPIRE PEXPIREAT PFADD PSETEX \
-    SADD SET SETBIT SETEX SETRANGE SREM UNLINK ZADD ZREM ZREMRANGEBYSCORE";
+/// The same command again leaves the same data. Redis flags some as writes although they often only read, such as `SORT`.
+const OVERWRITES: &str = "BITFIELD DEL EXPIRE EXPIREAT GEORADIUS GEORADIUSBYMEMBER GETEX GETSET HDEL HMSET HSET LSET MSET \
+    PERSIST PEXPIRE PEXPIREAT PFADD PSETEX SADD SET SETBIT SETEX SETRANGE SORT SREM UNLINK ZADD ZREM ZREMRANGEBYSCORE";
 /// Client libraries send these by themselves, on a new connection or to find a node.
 pub(crate) const HANDSHAKE: [&str; 10] = [
     "AUTH", "CLIENT", "COMMAND", "HELLO", "INFO", "PING", "READONLY", "ROLE", "SELECT", "SENTINEL",
@@ -70,9 +70,13 @@ pub(crate) fn name_and_kind(command: &[u8]) -> Option<(String, String)> {
 
 /// Tells whether a command only reads, leaves the same data when it is retried, or may do anything.
 pub(crate) fn access(name: &str, command: &[u8], changes: Changes) -> Access {
-    // With this option, `ZADD` adds to the score instead of setting it.
-    let increments =
-        name == "ZADD" && resp::words(command).any(|word| word.eq_ignore_ascii_case(b"INCR"));
+    let has_word =
+        |option: &[u8]| resp::words(command).any(|word| word.eq_ignore_ascii_case(option));
+    let increments = match name {
+        "ZADD" => has_word(b"INCR"),
+        "BITFIELD" => has_word(b"INCRBY"),
+        _ => false,
+    };
 
     if changes == Changes::Nothing {
         Access::Reads
@@ -224,6 +228,18 @@ mod tests {
             let read = read.map(|answer| (answer.moment, answer.outcome));
             assert_eq!(read, expected, "{words:?}");
         }
+    }
+
+    #[test]
+    fn retry_of_a_read_that_redis_flags_as_a_write_is_harmless() {
+        let of = |words: &[&str]| access(words[0], &command(words), Changes::Data);
+
+        assert_eq!(of(&["SORT", "list"]), Access::Overwrites);
+        assert_eq!(of(&["BITFIELD", "b", "GET", "u8", "0"]), Access::Overwrites);
+        assert_eq!(
+            of(&["BITFIELD", "b", "incrby", "u8", "0", "1"]),
+            Access::Any
+        );
     }
 
     #[test]
