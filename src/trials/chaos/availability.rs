@@ -110,7 +110,7 @@ impl Judge<'_> {
             return false;
         }
         if write.is_acknowledged() {
-            return is_of_majority(write, run, periods);
+            return periods_in_majority(write, run, periods).next().is_some();
         }
         if !write.asked_one_node {
             return true;
@@ -251,9 +251,12 @@ impl Judge<'_> {
 
     /// Returns the finding on a run without a long outage.
     fn weigh_writes(&self, run: &RecordedRun, periods: &[Period]) -> Finding {
-        let scheduled = run.scheduled();
-        let writes = Vec::from_iter(scheduled.filter(|write| is_of_majority(write, run, periods)));
         let away = times_where(periods, |period| period.has_minority_away);
+        let is_evidence = |write: &&RecordedOperation| {
+            let mut in_majority = periods_in_majority(write, run, periods);
+            in_majority.any(|period| period.has_minority_away || away.is_empty())
+        };
+        let writes = Vec::from_iter(run.scheduled().filter(is_evidence));
 
         if away.is_empty() {
             let acknowledged = writes.iter().filter(|write| write.is_acknowledged());
@@ -312,20 +315,23 @@ impl TimedRun<'_> {
     }
 }
 
-/// Whether the node that answered `write` belonged to a connected majority at some time while it ran.
-fn is_of_majority(write: &RecordedOperation, run: &RecordedRun, periods: &[Period]) -> bool {
-    let Some(node) = write.answered_by().or(write.asked.as_ref()) else {
-        return false;
-    };
+/// Returns the periods of `write` in which the node that answered it belonged to a connected majority.
+fn periods_in_majority<'a>(
+    write: &'a RecordedOperation,
+    run: &RecordedRun,
+    periods: &'a [Period],
+) -> impl Iterator<Item = &'a Period> {
+    let node = write.answered_by().or(write.asked.as_ref());
     // The periods know only the nodes at the start.
-    let has_joined = !run.nodes.contains(node);
+    let has_joined = node.is_some_and(|node| !run.nodes.contains(node));
 
     let first = periods.partition_point(|period| period.time.start <= write.invoked_at);
     let later = periods[first.saturating_sub(1)..].iter();
     later
         .take_while(|period| period.time.start <= write.returned_at)
-        .any(|period| {
-            period.connected.contains(node) || (has_joined && !period.connected.is_empty())
+        .filter(move |period| {
+            let is_connected = node.is_some_and(|node| period.connected.contains(node));
+            is_connected || (has_joined && !period.connected.is_empty())
         })
 }
 
@@ -455,6 +461,20 @@ mod tests {
 
         assert!(finding_at(1).cause().is_some());
         assert!(finding_at(2).is_held());
+    }
+
+    #[test]
+    fn write_of_an_isolated_node_shows_nothing_if_the_fault_ends_with_it() {
+        let isolation = Fault::Isolate {
+            nodes: vec![NodeId::nth(3).into()],
+            direction: Direction::Both,
+        };
+        let acknowledged = write(2 * SECOND, Completion::Ok(None));
+        let healed_at = acknowledged.returned_at;
+        let mut run = run(isolation, 3, vec![acknowledged]);
+        run.faults[0].until = Some(healed_at);
+
+        assert!(judged(Replication::Async, &run).cause().is_some());
     }
 
     #[test]
