@@ -22,7 +22,7 @@ def sim(options):
     for what, flags, events, times in loads:
         runs = [simulated("--raft", "--nodes", "5", *flags.split()) for _ in range(options.pairs)]
         found, took = min(runs, key=lambda run: run[1])
-        assert not found["violations"], "a promise was broken"
+        assert not found["violations"], "a promise was violated"
         rate, faster = found["events"] / took, found["virtualSeconds"] / took
         value = f"{rate / 1e6:.2f} million events/s, {faster:,.0f} times real time"
         asked = f"{events / 1e6} million, {times:,} times" if events else f"{times:,} times"

@@ -112,7 +112,7 @@ fn violated(history: &History, key: usize, order: Vec<usize>) -> Decision {
 
 fn undecided_keys(history: &History, keys: Vec<usize>) -> Decision {
     let names = Vec::from_iter(keys.iter().map(|key| history.keys[*key].as_str()));
-    let why = format!("not decided in time: {}", names.join(", "));
+    let why = format!("the search ran out of time: {}", names.join(", "));
 
     Decision::Undecided { why, keys }
 }

@@ -50,7 +50,7 @@ pub fn sequential(history: &History, budget: impl Into<Budget>) -> Decision {
     match find_order(history, &operations, &[], budget).0 {
         SearchResult::Found(order) => Decision::Holds(vec![order]),
         SearchResult::Impossible(order) => violated(operations, order),
-        SearchResult::OutOfBudget => Decision::undecided("not decided in time"),
+        SearchResult::OutOfBudget => Decision::undecided("the search ran out of time"),
     }
 }
 

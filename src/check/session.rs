@@ -252,7 +252,7 @@ impl KeyOperations<'_> {
         let mut sessions: Map<&str, Vec<(usize, &Operation)>> = Map::default();
         for (number, operation) in self.iter() {
             if Instant::now() > self.deadline {
-                return Decision::undecided("not decided in time");
+                return Decision::undecided("the search ran out of time");
             }
             let session = sessions.entry(&operation.process).or_default();
             if operation.read_value().is_some() {

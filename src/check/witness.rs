@@ -1,4 +1,4 @@
-//! Puts the few operations that show a violation into one sentence, with their keys, values and nodes:
+//! Finds the few operations that show a violation, and puts them into one sentence, with their keys, values and nodes:
 //!
 //! ```text
 //! node-3 returned x = 1 after x = 2 was acknowledged
@@ -7,10 +7,16 @@
 //! Most violations are a result that something earlier has outdated. Any other is told as a list of its operations.
 
 use crate::check::history::{Call, Completion, Operation};
-use crate::check::{Explanation, History};
+use crate::check::short_cases::short_case;
+use crate::check::{
+    Budget, Contradiction, Explanation, History, Property, explain, explain_sequential,
+};
 
+/// Each key costs a pass over the history.
+const MAX_KEYS: usize = 50;
 /// So many operations tell a stale read: a write, a later one, and the read.
 const MAX_OF_STALE_READ: usize = 3;
+/// An explanation with more operations is hard to read.
 const MAX_LISTED: usize = 5;
 /// The end of a longer value is quoted, because a value that grows differs there.
 const MAX_VALUE_CHARACTERS: usize = 40;
@@ -18,10 +24,88 @@ const MAX_VALUE_CHARACTERS: usize = 40;
 /// Returns the node that has answered an operation, if that is known.
 pub(crate) type NodeOf<'a> = &'a dyn Fn(&Operation) -> Option<String>;
 
-impl Explanation {
-    pub(crate) fn witness(&self, node_of: NodeOf) -> String {
-        describe(&self.history, &self.operations, node_of)
+/// What shows a violation.
+#[derive(Debug, Clone)]
+pub(crate) struct Witness {
+    pub invariant: String,
+    pub description: String,
+    /// The operations that show the violation, by the number of their invocation in the history.
+    pub events: Vec<usize>,
+    /// The smallest set of operations that have no valid order, if the violation is of that kind.
+    pub explanation: Option<Explanation>,
+}
+
+impl Witness {
+    pub(crate) fn new(invariant: &str, description: String) -> Witness {
+        Witness {
+            invariant: invariant.to_owned(),
+            description,
+            events: Vec::new(),
+            explanation: None,
+        }
     }
+
+    pub(crate) fn of(
+        found: Contradiction,
+        history: &History,
+        budget: Budget,
+        node_of: NodeOf,
+    ) -> Witness {
+        let explanation = match found.key {
+            Some(key) => shortest_explanation(history, key, budget),
+            None if found.invariant == Property::Sequential.invariant() => Some(
+                explain_sequential(history, &found.operations, &found.order, budget),
+            ),
+            None => None,
+        };
+        let (history, numbers) = match &explanation {
+            Some(explanation) => (&explanation.history, &explanation.operations),
+            None => (history, &found.operations),
+        };
+
+        let mut witness = Witness::new(found.invariant, found.why);
+        if !numbers.is_empty() {
+            witness.description = describe(history, numbers, node_of);
+        }
+        witness.events = Vec::from_iter(numbers.iter().map(|n| history.operations[*n].invoked));
+        witness.explanation = explanation;
+        witness
+    }
+
+    pub(crate) fn is_loss(&self) -> bool {
+        self.invariant == Property::NoLostAcks.invariant()
+    }
+}
+
+/// Explains why `history` is not linearizable. `key` is known to violate it, but another key may
+/// have a shorter explanation.
+fn shortest_explanation(history: &History, key: usize, budget: Budget) -> Option<Explanation> {
+    let keys = [key].into_iter().chain(0..history.keys.len());
+    let case = shortest_case(history, keys);
+    if case.as_ref().is_some_and(|case| length(case) <= MAX_LISTED) {
+        return case;
+    }
+
+    // The general search is slower, but explains any violation.
+    let searched = explain(history, key, budget);
+    case.into_iter().chain(searched).min_by_key(length)
+}
+
+/// Returns the shortest stale read or lost write among the first [`MAX_KEYS`] of `keys`.
+pub(crate) fn shortest_case(
+    history: &History,
+    keys: impl Iterator<Item = usize>,
+) -> Option<Explanation> {
+    let cases = keys
+        .take(MAX_KEYS)
+        .filter_map(|key| short_case(history, key));
+    cases
+        .map(|case| case.explanation(history))
+        .min_by_key(length)
+}
+
+fn length(explanation: &Explanation) -> usize {
+    explanation.operations.len()
 }
 
 /// `numbers` are indices in the operations of `history`.
@@ -105,11 +189,17 @@ pub(crate) fn shorten(value: &str) -> String {
     }
 
     let tail = value.chars().skip(length + 1 - MAX_VALUE_CHARACTERS);
-    format!("…{}", String::from_iter(tail))
+    let tail = String::from_iter(tail);
+
+    // Without its scheme, nobody could find the password of a URL and mask it.
+    let end_of_login = tail.rfind('@').filter(|_| value.contains("://"));
+    format!("…{}", &tail[end_of_login.unwrap_or(0)..])
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fmt::Write;
+
     use super::*;
 
     /// Takes events such as `1 invoke write 5`. Client 3 asks node-3.
@@ -153,5 +243,57 @@ mod tests {
         ] {
             assert_eq!(witness(events), expected);
         }
+    }
+
+    #[test]
+    fn short_form_of_a_url_has_no_part_of_its_password() {
+        let url = "postgres://user:supersecretpassword1@db.example.com/shop";
+        assert_eq!(shorten(url), "…@db.example.com/shop");
+    }
+
+    /// Parses steps such as `"1 write 5"`: client 1 writes 5. Each completes before the next
+    /// begins.
+    fn history(steps: &[String]) -> History {
+        let mut lines = String::new();
+        for step in steps {
+            let words: Vec<&str> = step.split(' ').collect();
+            let (process, f, value) = (words[0], words[1], words[2]);
+            for kind in ["invoke", "ok"] {
+                let _ = writeln!(
+                    lines,
+                    r#"{{"process":{process},"type":"{kind}","f":"{f}","key":"k","value":{value}}}"#
+                );
+            }
+        }
+        History::from_json_lines(&lines).expect("a history")
+    }
+
+    #[test]
+    fn explanation_stays_short_despite_many_deletes() {
+        let mut steps: Vec<String> = Vec::new();
+        for n in 0..40 {
+            steps.push(format!("1 write {n}"));
+            steps.push("2 delete null".to_owned());
+        }
+        // The key is missing although no delete explains it. A later read is also stale.
+        steps.extend(
+            ["1 write 100", "2 read null", "1 write 101", "1 write 102"].map(str::to_owned),
+        );
+        steps.push("2 read 101".to_owned());
+        let history = history(&steps);
+        let budget = Budget::steps(10_000_000);
+        let plain = explain(&history, 0, budget).expect("it is not linearizable");
+        assert!(plain.operations.len() > MAX_LISTED);
+        let short = shortest_explanation(&history, 0, budget).expect("it is not linearizable");
+        assert_eq!(short.operations.len(), 3);
+    }
+
+    #[test]
+    fn violation_that_depends_on_a_delete_is_explained_with_it() {
+        let steps = ["1 write 1", "1 delete null", "2 read 1"].map(str::to_owned);
+        let budget = Budget::steps(10_000_000);
+        let short =
+            shortest_explanation(&history(&steps), 0, budget).expect("it is not linearizable");
+        assert_eq!(short.operations.len(), 3);
     }
 }

@@ -85,7 +85,7 @@ mod tally;
 mod time_limits;
 pub(crate) mod trace;
 pub(crate) mod trace_lines;
-mod verdict;
+pub(crate) mod verdict;
 pub(crate) mod words;
 mod workload;
 mod world;

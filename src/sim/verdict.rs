@@ -12,10 +12,8 @@ use std::time::{Duration, Instant};
 use crate::base::types::{EntryId, Index};
 use crate::check::evidence::evidence;
 use crate::check::history::{Call, History, Operation};
-use crate::check::short_cases::short_case;
-use crate::check::{
-    Budget, Contradiction, Decision, Property, explain, explain_sequential, witness,
-};
+use crate::check::witness::{Witness, shorten};
+use crate::check::{Budget, Contradiction, Decision, Property};
 use crate::model::plan::history_check::check_history;
 use crate::model::plan::{Expect, ReadConsistency, node_id};
 use crate::replica::protocol::Node;
@@ -28,7 +26,7 @@ use crate::sim::world::World;
 pub(super) const STEPS: u64 = 1_000_000;
 
 /// Small, because shrinking repeats a failing run many times.
-const STEPS_TO_EXPLAIN: u64 = 100_000;
+pub(crate) const STEPS_TO_EXPLAIN: u64 = 100_000;
 
 /// The checker also needs a deadline. The limit on steps ends its search long before.
 const UNREACHED_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
@@ -52,8 +50,9 @@ impl World {
         match check_history(property, checked, history, budget, deadline) {
             Decision::Holds(_) => {}
             Decision::Violated(contradiction) => {
-                let what = self.describe_contradiction(checked, &contradiction);
-                self.fail(contradiction.invariant, what);
+                let invariant = contradiction.invariant;
+                let what = self.describe_contradiction(checked, contradiction);
+                self.fail(invariant, what);
             }
             Decision::Undecided { .. } => self.stats.undecided += 1,
         }
@@ -69,7 +68,7 @@ impl World {
         }
     }
 
-    fn describe_contradiction(&self, history: &History, found: &Contradiction) -> String {
+    fn describe_contradiction(&self, history: &History, found: Contradiction) -> String {
         let node_of = |operation: &Operation| {
             let mut all = self.clients.operations.iter();
             let own = all.find(|own| own.invoked == operation.invoked)?;
@@ -83,25 +82,8 @@ impl World {
             Some(node.to_string())
         };
 
-        let Contradiction {
-            operations, order, ..
-        } = found;
         let budget = Budget::steps(STEPS_TO_EXPLAIN);
-        let explanation = match found.key {
-            Some(key) => short_case(history, key)
-                .map(|case| case.explanation(history))
-                .or_else(|| explain(history, key, budget)),
-            None if found.invariant == Property::Sequential.invariant() => {
-                Some(explain_sequential(history, operations, order, budget))
-            }
-            None => None,
-        };
-
-        match explanation {
-            Some(explanation) => explanation.witness(&node_of),
-            None if operations.is_empty() => found.why.clone(),
-            None => witness::describe(history, operations, &node_of),
-        }
+        Witness::of(found, history, budget, &node_of).description
     }
 
     /// Returns the operations that may have had an effect or returned a value. `strongest_only`: without reads that
@@ -172,7 +154,7 @@ impl World {
 
         let key = self.clients.key(write.key).as_str();
         let change = match &write.call {
-            Call::Write(value) | Call::Cas(_, value) => format!("{key} = {value}"),
+            Call::Write(value) | Call::Cas(_, value) => format!("{key} = {}", shorten(value)),
             _ => format!("a delete of {key}"),
         };
 

@@ -107,6 +107,7 @@ impl Clients {
         let reading = Some(ReadConsistency::Linearizable(node));
         let number = self.record_invocation(process, key, Call::Read, reading, now);
         self.operations[number].had_no_effect = true;
+        self.operations[number].node = Some(node);
         number
     }
 

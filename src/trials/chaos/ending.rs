@@ -7,16 +7,17 @@ use std::collections::BTreeSet;
 
 use crate::base::event::Event;
 use crate::base::types::Replication;
+use crate::check::{Property, witness};
 use crate::model::plan::Expect;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::Promise;
 use crate::model::wire::subject::StoreUnderTest;
 use crate::trials::chaos::losses::{Losses, final_history};
 use crate::trials::chaos::run_facts::{describe_write, has_lost_disks};
+use crate::trials::chaos::siblings;
 use crate::trials::chaos::verdict::Judge;
-use crate::trials::chaos::{explanation, siblings};
 use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
-use crate::trials::record::{Claim, Evidence, Finding, NO_LOSS, Record, Role, Witness};
+use crate::trials::record::{Claim, Evidence, Finding, Record, Role, Witness};
 
 pub(super) const NO_WRITE: &str = "no write was acknowledged";
 pub(super) const UNSETTLED: &str = "the cluster was not seen to settle";
@@ -228,7 +229,7 @@ impl Judge<'_> {
             writes.sort_by_key(|write| Reverse(write.returned));
             let keys = writes.iter().map(|write| write.key);
             let history = final_history(&self.with_single_values(run));
-            broken.explanation = explanation::shortest_case(&history, keys);
+            broken.explanation = witness::shortest_case(&history, keys);
         }
         Some(broken)
     }
@@ -306,6 +307,6 @@ fn describe_losses(run: &RecordedRun, lost: &[&RecordedOperation]) -> Option<Wit
 
     Some(Witness {
         events: lost.iter().map(|write| write.invoked).collect(),
-        ..Witness::new(NO_LOSS, description)
+        ..Witness::new(Property::NoLostAcks.invariant(), description)
     })
 }

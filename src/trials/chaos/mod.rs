@@ -10,7 +10,7 @@
 //!    evaluate it, and [`verdict`] fills its record with the code that also judges scenarios. Its comment lists the
 //!    checks with their modules. `trial` joins these steps, and adds the exit code of a user's command.
 //!
-//! `explanation`, `loss_causes` and `witness` only describe what went wrong, and decide no verdict. `openings` and
+//! `loss_causes` and `witness` only describe what went wrong, and decide no verdict. `openings` and
 //! `duplicates` say when a violation may be an effect of our own faults. `replication` and `own_copies` probe a
 //! user's nodes after a run.
 //!
@@ -31,7 +31,6 @@ pub(crate) mod duplicates;
 mod ending;
 #[cfg(test)]
 mod engine_tests;
-mod explanation;
 mod fault_choice;
 mod fault_schedule;
 mod final_log;

@@ -6,17 +6,16 @@
 use std::time::Instant;
 
 use crate::check::evidence::{describe_lack, evidence, has_read_after_delete};
-use crate::check::history::Call;
+use crate::check::history::{Call, Operation};
 use crate::check::{Budget, Decision, History, Property};
 use crate::model::plan::history_check;
 use crate::model::plan::{Expect, ReadConsistency};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::Promise;
 use crate::trials::chaos::ending::{NO_WRITE, UNSETTLED};
-use crate::trials::chaos::explanation;
 use crate::trials::chaos::verdict::{JUDGING_TIMEOUT, Judge};
 use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
-use crate::trials::record::{Claim, Evidence, Finding, Record, Role};
+use crate::trials::record::{Claim, Evidence, Finding, Record, Role, Witness};
 
 const ONLY_FINAL_READS: &str = "only the final reads followed a write";
 const BLIND_SWAP: &str =
@@ -108,7 +107,10 @@ impl Judge<'_> {
                 Some(Finding::unobserved(why))
             }
             Decision::Violated(contradiction) => {
-                let witness = explanation::explain_violation(&history, contradiction, run);
+                let budget = Budget::from(Instant::now() + JUDGING_TIMEOUT);
+                let node_of =
+                    |operation: &Operation| run.node_of(operation).map(ToString::to_string);
+                let witness = Witness::of(contradiction, &history, budget, &node_of);
                 Some(Finding::Violated(witness))
             }
         }

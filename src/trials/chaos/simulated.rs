@@ -39,7 +39,7 @@ pub(super) fn invariants(outcome: &RunResult) -> Finding {
         return Finding::violated(invariant, what.clone());
     }
     if outcome.stats.undecided > 0 {
-        return Finding::unobserved("not decided in time");
+        return Finding::unobserved("the search ran out of time");
     }
 
     let events = Evidence::of(outcome.stats.events, "event", "events");

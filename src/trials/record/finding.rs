@@ -4,10 +4,8 @@ use std::fmt;
 use std::num::NonZeroU64;
 
 use crate::base::text::format_count;
-use crate::check::{Explanation, Property};
+use crate::check::witness::Witness;
 use crate::trials::record::Verdict;
-
-pub(crate) const NO_LOSS: &str = Property::NoLostAcks.invariant();
 
 /// A check of `grade` has a richer witness than `Witness`.
 #[derive(Debug, Clone)]
@@ -36,32 +34,6 @@ pub(crate) struct Evidence {
     plural: &'static str,
     /// What the check has not examined, or has allowed as an exception.
     left_out: Vec<String>,
-}
-
-/// What shows a violation.
-#[derive(Debug, Clone)]
-pub(crate) struct Witness {
-    pub invariant: String,
-    pub description: String,
-    /// The operations that show the violation, by the number of their invocation in the history.
-    pub events: Vec<usize>,
-    /// The smallest set of operations that have no valid order, if the violation is of that kind.
-    pub explanation: Option<Explanation>,
-}
-
-impl Witness {
-    pub(crate) fn new(invariant: &str, description: String) -> Witness {
-        Witness {
-            invariant: invariant.to_owned(),
-            description,
-            events: Vec::new(),
-            explanation: None,
-        }
-    }
-
-    pub(crate) fn is_loss(&self) -> bool {
-        self.invariant == NO_LOSS
-    }
 }
 
 impl Evidence {

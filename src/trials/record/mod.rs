@@ -27,8 +27,9 @@ use std::time::Duration;
 
 use crate::base::rules::MissingRules;
 
+pub(crate) use crate::check::witness::Witness;
 pub(crate) use claim::Claim;
-pub(crate) use finding::{Cause, Evidence, Finding, NO_LOSS, Witness};
+pub(crate) use finding::{Cause, Evidence, Finding};
 pub use verdict::Verdict;
 pub(crate) use verdict::describe_violation;
 

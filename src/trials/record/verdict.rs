@@ -10,6 +10,7 @@
 
 use serde::Serialize;
 
+use crate::base::secrets::mask_passwords;
 use crate::base::text::{MAX_ERROR_LINE, abridge_lines, clean};
 use crate::check::Property;
 use crate::trials::record::{Claim, Conclusion, Record, Witness};
@@ -35,9 +36,9 @@ impl Verdict {
     /// Returns the verdict with the first line of `reason`. The word is the same in all languages, for scripts.
     pub(crate) fn line(self, reason: &str) -> String {
         let word = self.choose(["PASSED", "FAILED", "UNKNOWN"]);
-        let reason = reason.lines().next().unwrap_or_default();
+        let reason = mask_passwords(reason.lines().next().unwrap_or_default());
 
-        format!("{word}: {}", abridge_lines(&clean(reason), MAX_ERROR_LINE))
+        format!("{word}: {}", abridge_lines(&clean(&reason), MAX_ERROR_LINE))
     }
 }
 

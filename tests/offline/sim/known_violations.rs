@@ -81,13 +81,7 @@ fn assert_explained(shrunk: &Shrunk) {
             "no node acknowledges {key}:\n{text}"
         );
     }
-    // Violations that clients see name clients. All others name nodes.
-    let is_client_view = matches!(
-        violation.invariant,
-        "linearizability" | "sequential consistency"
-    );
-    let subject = if is_client_view { "client " } else { "node-" };
-    assert!(what.contains(subject), "{subject} is not named:\n{text}");
+    assert!(what.contains("node-"), "no node is named:\n{text}");
     // Repeated events are summarized in one sentence.
     assert!(
         sentences.len() <= 48,

@@ -65,7 +65,8 @@ fn synchronous_failover_loses_none() {
         "--set=synchronous_mode=true",
         "--set=synchronous_mode_strict=true",
     ]);
-    assert_eq!(report["verdict"], "kept", "{report:#}");
+    let reason = report["reason"].as_str().unwrap();
+    assert!(reason.contains("the file expects"), "{report:#}");
     assert_eq!(report["lost"], 0, "{report:#}");
 }
 

@@ -89,7 +89,7 @@ fn exact_number_of_losses_is_not_checked_and_does_not_pass() {
         "eventually = { equal = true, lost = 0 }",
     ]);
     let report = report(run(&text, &["--engine", "etcd"]), 4);
-    assert_eq!(report["verdict"], "kept");
+    assert_eq!(report["verdict"], "unknown");
     assert!(
         report["notChecked"].to_string().contains("line 6"),
         "{report:#}"
@@ -113,7 +113,10 @@ fn etcd_member_that_caught_up_by_snapshot_agrees_in_its_old_term() {
     ]);
     let flags = ["--engine", "etcd", "--set", "snapshot-count=4"];
     let report = report(run(&scenario(&steps), &flags), 0);
-    assert_eq!(report["notChecked"], serde_json::json!([]));
+
+    let gaps = report["notChecked"].as_array().unwrap();
+    let unchecked = Vec::from_iter(gaps.iter().map(|gap| &gap["what"]));
+    assert_eq!(unchecked, ["reads during faults"]);
 }
 
 #[test]

@@ -189,7 +189,7 @@ fn linearizable_read_is_stale_in_old_etcd() {
         played["why"][0]
             .as_str()
             .unwrap()
-            .starts_with("linearizability"),
+            .starts_with("not linearizable"),
         "{played}"
     );
 }

@@ -111,7 +111,7 @@ fn write_that_only_a_follower_lacks_is_a_difference_and_no_loss() {
         4,
     );
     let values = "at the end  node-1 has 1, node-2 has 1, node-3 has no value";
-    assert_tells(&text, &["0 lost", "node-1 acknowledged x=1", values]);
+    assert_tells(&text, &["0 lost", "node-1 acknowledged x = 1", values]);
 }
 
 #[test]
@@ -122,7 +122,7 @@ fn stale_read_after_a_repeated_forwarded_write_names_nodes_times_and_the_repetit
         [[step]]\nput = { key = 'x', value = 2, node = 'node-1' }
         [[step]]\nrelease = 'again'";
     let text = cluster("run scenario.toml", Some("forwards"), STATUS, scenario, 1);
-    assert_tells(&text, &[DOUBT, "read → 1, at node-1, from "]);
+    assert_tells(&text, &["read → 1, at node-1, from ", DOUBT]);
 }
 
 #[test]

@@ -92,7 +92,7 @@ impl ChaosReport<'_> {
         Some(explain_losses(&self.result.run, &self.result.losses))
     }
 
-    /// Returns the causes of losses. If the promise is broken, the writes follow each cause.
+    /// Returns the causes of losses. If the promise is violated, the writes follow each cause.
     fn loss_lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for group in self.loss_groups().unwrap_or_default() {

@@ -58,13 +58,15 @@ fn explain_verdict(report: &CheckReport, verdict: Verdict) -> Vec<String> {
         (Property::Sequential, Verdict::Failed) => {
             "No order of all operations explains these results and keeps the order of each client. Time does not count."
         }
-        (Property::ReadYourWrites, _) => "Clients never read anything older than their own writes.",
-        (Property::MonotonicReads, _) => {
-            "Clients never read anything older than what they read before."
+        (Property::ReadYourWrites, _) => {
+            "A client must never read anything older than its own writes."
         }
-        (Property::Eventual, _) => "All clients read the same after the last write.",
+        (Property::MonotonicReads, _) => {
+            "A client must never read anything older than what it read before."
+        }
+        (Property::Eventual, _) => "All clients must read the same after the last write.",
         (Property::NoLostAcks, _) => {
-            "Every acknowledged write is there at the end, unless a later one replaced it."
+            "Every acknowledged write must be there at the end, unless a later one replaced it."
         }
         (_, Verdict::Unknown) => "The history does not show whether the store has the property.",
     };

@@ -223,7 +223,11 @@ impl<'a> CheckReport<'a> {
     fn witness(&self) -> Option<String> {
         let no_node = &|_: &Operation| None;
         if let Some(explanation) = &self.explanation {
-            return Some(explanation.witness(no_node));
+            return Some(witness::describe(
+                &explanation.history,
+                &explanation.operations,
+                no_node,
+            ));
         }
         if self.args.property.needs_order() {
             return None;
@@ -424,7 +428,7 @@ impl<'a> CheckReport<'a> {
 
 fn out_of_time(budget: Duration) -> String {
     let budget = humantime::format_duration(budget);
-    format!("not decided within {budget}; to allow more time: --budget 10m")
+    format!("the search did not end within {budget}; to allow more time: --budget 10m")
 }
 
 const UNEXPLAINED: &str = "a short explanation needs more time: --budget 10m";

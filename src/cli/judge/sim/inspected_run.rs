@@ -12,7 +12,7 @@ use crate::front::views::{spacetime, story};
 use crate::model::plan::Plan;
 use crate::model::recording::append;
 use crate::sim::{self, SHORT, THOROUGH, TraceEvent, TraceEventKind, events_of, trace_lines};
-use crate::trials::record::{Claim, Record, Witness, describe_violation};
+use crate::trials::record::{Record, Witness};
 
 /// A run with all its events.
 pub(super) struct InspectedRun {
@@ -94,18 +94,20 @@ impl InspectedRun {
         text
     }
 
-    /// Returns the text above the drawing.
-    fn heading(&self, record: &Record, command: &str) -> spacetime::Heading {
-        // The witness of the record belongs to the run before it was shrunk.
-        let violation = self.trace.iter().find_map(|event| match &event.what {
+    /// Shrinking may change the nodes and values of a violation.
+    pub(super) fn violation(&self) -> Option<Witness> {
+        self.trace.iter().find_map(|event| match &event.what {
             TraceEventKind::Violated { invariant, what } => {
                 Some(Witness::new(invariant, what.clone()))
             }
             _ => None,
-        });
+        })
+    }
 
+    /// Returns the text above the drawing.
+    fn heading(&self, record: &Record, command: &str) -> spacetime::Heading {
         let events = self.events();
-        let note = match &violation {
+        let note = match self.violation() {
             Some(_) => format!("shrunk to {events} of {} events", self.original_events),
             None => format!("{events} events"),
         };
@@ -113,10 +115,7 @@ impl InspectedRun {
         spacetime::Heading {
             title: format!("{}, seed {}", self.plan.describe_mode(), self.plan.seed),
             verdict: record.verdict(),
-            reason: match &violation {
-                Some(witness) => describe_violation(Claim::Invariants, witness),
-                None => record.reason(),
-            },
+            reason: record.reason(),
             note,
             command: command.to_owned(),
         }

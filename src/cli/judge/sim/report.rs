@@ -63,16 +63,20 @@ impl SearchReport<'_> {
             json_verdicts: ["safe", failure, "undecided"],
             ..Summary::new(
                 "random faults".to_owned(),
-                self.record(),
+                self.record(run),
                 text,
                 &self.json(run),
             )
         }
     }
 
-    fn record(&self) -> Record {
+    /// The witness is that of `run`, because the report shows its events.
+    fn record(&self, run: Option<&InspectedRun>) -> Record {
+        let shown = run.and_then(InspectedRun::violation);
+        let finding = shown.map_or_else(|| self.invariants(), Finding::Violated);
+
         let mut record = Record::default();
-        record.require(Claim::Invariants, self.invariants());
+        record.require(Claim::Invariants, finding);
 
         if let Some(why) = self.why_inconclusive() {
             let why = format!("{why}; to see what happened: --stats");
@@ -201,7 +205,7 @@ impl SearchReport<'_> {
         self.describe_totals(lines);
 
         // The totals are the evidence, so only the gaps remain to be named.
-        let gaps = self.record().describe_gaps();
+        let gaps = self.record(None).describe_gaps();
         lines.extend(gaps.iter().map(|gap| format!("  {gap}")));
 
         if self.args.stats {
@@ -342,7 +346,7 @@ impl SearchReport<'_> {
         if let Some(file) = &self.args.html {
             run.draw(
                 file,
-                &self.record(),
+                &self.record(Some(run)),
                 &self.command(run.plan.seed),
                 self.global,
             )?;

@@ -36,7 +36,7 @@ pub(super) fn cases(judged: &Judged) -> Vec<TestCase> {
         name: judged.name.clone(),
         took,
         outcome,
-        message: record.last_line(),
+        message: judged.last_line.clone(),
         details: judged.report(),
     });
     cases

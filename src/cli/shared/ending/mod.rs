@@ -119,12 +119,13 @@ struct Judged {
     name: String,
     record: Record,
     text: String,
+    last_line: String,
     took: Duration,
 }
 
 impl Judged {
     fn report(&self) -> String {
-        let report = format!("{}\n{}", self.text, self.record.last_line());
+        let report = format!("{}\n{}", self.text, self.last_line);
         report.trim_start_matches('\n').to_owned()
     }
 }
@@ -311,11 +312,13 @@ impl Ending<'_> {
             return Ok(());
         }
 
-        // A secret must be masked before the line is cut.
-        let verdict = record.verdict();
-        let line = verdict.line(&self.mask(&record.reason()));
-        let colour = verdict.choose([AnsiColor::Green, AnsiColor::Red, AnsiColor::Yellow]);
-        out::print_in(colour, &line)
+        let colours = [AnsiColor::Green, AnsiColor::Red, AnsiColor::Yellow];
+        out::print_in(record.verdict().choose(colours), &self.last_line(record))
+    }
+
+    /// A secret must be masked before the line is cut.
+    fn last_line(&self, record: &Record) -> String {
+        record.verdict().line(&self.mask(&record.reason()))
     }
 
     /// Prints an error of the input `name`, and keeps it like a summary. The checker may go on with its next input.
@@ -364,6 +367,7 @@ impl Ending<'_> {
         let took = self.since.replace(Instant::now()).elapsed();
         self.judged.borrow_mut().push(Judged {
             name,
+            last_line: self.last_line(&record),
             record,
             text,
             took,
@@ -380,7 +384,10 @@ impl Ending<'_> {
 
         let mut total = Record::default();
         for Judged { name, record, .. } in all.iter() {
-            let why = format!("{name}: {}", record.reason());
+            let why = match record.reason() {
+                reason if reason.starts_with(name) => reason,
+                reason => format!("{name}: {reason}"),
+            };
             total.require(Claim::Part, Finding::of_part(record.verdict(), why));
         }
         if self.is_interrupted() {
@@ -388,12 +395,19 @@ impl Ending<'_> {
         }
 
         let verdict = total.verdict();
-        let alike = all.iter().filter(|input| input.record.verdict() == verdict);
-        let (count, first) = (alike.count(), total.reason());
-        let reason = match verdict {
-            Verdict::Passed => format!("all {files} files passed"),
-            Verdict::Failed => format!("{count} of {files} files failed; {first}"),
-            Verdict::Unknown => format!("no verdict for {count} of {files} files; {first}"),
+        let first = total.reason();
+        let [failed, unknown] = [Verdict::Failed, Verdict::Unknown].map(|wanted| {
+            let alike = all.iter().filter(|input| input.record.verdict() == wanted);
+            alike.count()
+        });
+
+        let reason = match (verdict, unknown) {
+            (Verdict::Passed, _) => format!("all {files} files passed"),
+            (Verdict::Failed, 0) => format!("{failed} of {files} files failed; {first}"),
+            (Verdict::Failed, _) => {
+                format!("{failed} of {files} files failed, and {unknown} got no verdict; {first}")
+            }
+            (Verdict::Unknown, _) => format!("no verdict for {unknown} of {files} files; {first}"),
         };
         total.explain(verdict, reason);
         total

@@ -1,5 +1,7 @@
 //! Describes which invariant is violated, and why that matters.
 
+use clap::ValueEnum;
+
 use crate::base::text::name_of;
 use crate::base::types::{EntryId, Replication};
 use crate::check::Property;
@@ -22,15 +24,12 @@ impl Narrator<'_> {
             );
             return Vec::new();
         };
-        let (text, mut culprits) = match invariant {
-            "no acknowledged write may be lost" => self.missing(what),
-            "linearizability" => self.explain_linearizability(what),
-            "sequential consistency" => self.explain_sequential_consistency(what),
-            "read your writes" => self.explain_property(Property::ReadYourWrites, what),
-            "monotonic reads" => self.explain_property(Property::MonotonicReads, what),
-            "eventual consistency" => self.explain_property(Property::Eventual, what),
-            "availability" => self.unavailable(what),
-            _ => (what.to_owned(), Vec::new()),
+        let mut properties = Property::value_variants().iter().copied();
+        let (text, mut culprits) = match properties.find(|known| known.invariant() == invariant) {
+            Some(Property::NoLostAcks) => self.missing(what),
+            Some(property) => (what.to_owned(), self.culprits(property)),
+            None if invariant == "availability" => self.unavailable(what),
+            None => (what.to_owned(), Vec::new()),
         };
         self.say(
             SentenceKind::Broken,
