@@ -79,6 +79,11 @@ impl ModelCheckReport<'_> {
             record.explain(Verdict::Unknown, self.advice_beyond_bounds());
         }
 
+        if self.found.end.is_whole() && self.tested().is_empty() {
+            let reason = "no invariant was tested, because too little happens within these bounds; raise them";
+            record.explain(Verdict::Unknown, reason.to_owned());
+        }
+
         let held = join(self.tested(), ", ");
         record.explain(
             Verdict::Passed,
@@ -118,9 +123,7 @@ impl ModelCheckReport<'_> {
 
         let limits = join(self.limits(), "; ");
         if self.tested().is_empty() {
-            return Finding::untested(format!(
-                "no invariant was tested within these bounds, so raise them: {limits}"
-            ));
+            return Finding::untested(limits);
         }
 
         let states = Evidence::of(self.found.states, "state", "states");

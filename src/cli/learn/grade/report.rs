@@ -379,12 +379,19 @@ impl<'a> Report<'a> {
         let verdicts = [Verdict::Passed, Verdict::Failed, Verdict::Unknown].map(Some);
         let counts = join(verdicts.into_iter().chain([None]).filter_map(counted), ", ");
 
+        // A few checks say nothing about their whole level.
         let level = self.level();
+        let scope = if self.args.check.is_empty() {
+            say!(lang, "level {level}", "niveau {level}")
+        } else {
+            say!(lang, "chosen checks", "vérifications choisies")
+        };
+
         let seconds = self.began.elapsed().as_secs_f64();
         say!(
             lang,
-            "level {level}: {counts} in {seconds:.1} s",
-            "niveau {level} : {counts} en {seconds:.1} s"
+            "{scope}: {counts} in {seconds:.1} s",
+            "{scope} : {counts} en {seconds:.1} s"
         )
     }
 }
