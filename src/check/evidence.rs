@@ -55,7 +55,7 @@ pub(crate) fn evidence(property: Property, history: &History) -> Vec<&Operation>
 /// Says what a history without evidence lacks.
 pub(crate) fn describe_lack(property: Property) -> &'static str {
     match property {
-        Property::Linearizable => "no read followed a write of its key",
+        Property::Linearizable => "no read followed an acknowledged write of its key",
         Property::Sequential => "no client read a written key after it had written or read a value",
         Property::ReadYourWrites => "no client read a key that it had written",
         Property::MonotonicReads => "no client read a value, and then read that key again",

@@ -117,7 +117,14 @@ pub(crate) fn describe(history: &History, numbers: &[usize], node_of: NodeOf) ->
         return format!("{}, which no write explains", clause(only));
     }
     if let Some([result, newer]) = outdated_result(&operations) {
-        return format!("{} after {}", clause(&result), clause(&newer));
+        // Most properties allow a stale read of another client's write.
+        let is_own_write = newer.process == result.process && newer.call != Call::Read;
+        let whose = if is_own_write {
+            " to the same client"
+        } else {
+            ""
+        };
+        return format!("{} after {}{whose}", clause(&result), clause(&newer));
     }
 
     // The result that cannot be explained usually comes last.

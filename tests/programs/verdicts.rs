@@ -199,7 +199,7 @@ fn each_checker_gives_each_verdict_in_all_four_forms() {
         (
             "check unread.jsonl".to_owned(),
             "unknown",
-            "no read followed a write",
+            "no read followed an acknowledged write",
         ),
         (
             format!("{SWEEP} -- sh -c '{PUT} || {PUT}'"),

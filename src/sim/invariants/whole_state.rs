@@ -117,7 +117,7 @@ impl World {
 
         if let [first, second, ..] = leaders[..] {
             let what = format!(
-                "{} and {} both lead for a long time",
+                "{} and {} both lead for more than two election timeouts",
                 node_id(first),
                 node_id(second)
             );

@@ -202,7 +202,7 @@ impl Judge<'_> {
 
         Some(format!(
             "from {:.3} s on a minority of the nodes was down or cut off for {:.1} s, \
-            and no write that was sent in that time was acknowledged",
+            and sync, which waits for all nodes, acknowledged no write that was sent in that time",
             seconds(away.start),
             seconds(away.end - away.start)
         ))

@@ -13,7 +13,7 @@ use crate::model::wire::subject::StoreUnderTest;
 use crate::trials::chaos::losses::Losses;
 use crate::trials::chaos::trial::{ChaosResult, PlannedRun};
 use crate::trials::chaos::verdict::Judge;
-use crate::trials::record::{Claim, Finding, Record, Role};
+use crate::trials::record::{Claim, Entry, Finding, Record, Role};
 
 impl PlannedRun {
     pub(crate) fn describe_pass(&self, result: &ChaosResult) -> String {
@@ -52,20 +52,34 @@ impl Judge<'_> {
     pub(crate) fn describe_held(&self, record: &Record) -> Option<String> {
         let entries = record.entries().iter();
         let held = entries.filter(|entry| entry.finding.is_held() && entry.role != Role::Invariant);
-        let clauses = Vec::from_iter(held.filter_map(|entry| self.clause(entry.claim)));
+        let clauses = Vec::from_iter(held.filter_map(|entry| self.clause(entry)));
 
         (!clauses.is_empty()).then(|| join_names(&clauses))
     }
 
-    fn clause(&self, claim: Claim) -> Option<String> {
-        let clause = match (claim, self.plan.expect) {
+    fn clause(&self, entry: &Entry) -> Option<String> {
+        let limit = match &entry.finding {
+            Finding::Held(evidence) => evidence.left_out().first(),
+            _ => None,
+        };
+
+        let clause = match (entry.claim, self.plan.expect) {
+            (Claim::LinearizableReads, Expect::Promised) if limit.is_some() => {
+                "the reads that the guarantee covers were linearizable"
+            }
             (Claim::LinearizableReads, _) => "the history was linearizable",
             (Claim::OrderOfReads, Expect::Sequential) => "the history was sequentially consistent",
             (Claim::OrderOfReads, Expect::ReadYourWrites) => "each client read its own writes",
             (Claim::OrderOfReads, _) => "no client read an older value than before",
             (Claim::LostWrites, _) => "no acknowledged write was lost",
+            (Claim::OneLeader, Expect::OneLeader) if self.store.is_built_in() => {
+                "no two nodes led at once for more than two election timeouts"
+            }
             (Claim::OneLeader, _) => "no term had two leaders",
             (Claim::Convergence, _) => "the replicas converged",
+            (Claim::Availability, _) if let Some(limit) = limit => {
+                &format!("the majority acknowledged writes ({limit})")
+            }
             (Claim::Availability, _) => "the majority acknowledged writes",
             (Claim::MinAvailability, _) => "enough operations were answered",
             (Claim::Command, _) => "the command succeeded",

@@ -65,7 +65,7 @@ impl Evidence {
         self.count.get()
     }
 
-    pub(super) fn left_out(&self) -> &[String] {
+    pub(crate) fn left_out(&self) -> &[String] {
         &self.left_out
     }
 }

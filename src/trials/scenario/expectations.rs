@@ -182,7 +182,7 @@ impl ScenarioJudge<'_> {
         let expected = self.scenario.verdict;
         let finding = match expected {
             ExpectedVerdict::Kept => return,
-            ExpectedVerdict::Broken => self.expected_violation(promise),
+            ExpectedVerdict::Broken => self.expected_violation(losses, promise),
             ExpectedVerdict::Lost => self.expected_losses(losses, promise),
         };
 
@@ -202,7 +202,7 @@ impl ScenarioJudge<'_> {
         promise.require(Claim::ExpectedVerdict, finding);
     }
 
-    fn expected_violation(&self, promise: &Record) -> Finding {
+    fn expected_violation(&self, losses: &Losses, promise: &Record) -> Finding {
         let violations = promise
             .entries()
             .iter()
@@ -218,6 +218,9 @@ impl ScenarioJudge<'_> {
             Conclusion::Passed if self.scenario.promise == Expect::NoLostAcks => {
                 self.without_losses(promise, what)
             }
+            Conclusion::Passed if !losses.lost.is_empty() => unmet_verdict(&format!(
+                "{what}; the promise allows lost writes, so expect them with verdict = \"lost\""
+            )),
             Conclusion::Passed => unmet_verdict(what),
         }
     }

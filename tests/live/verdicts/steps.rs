@@ -82,5 +82,5 @@ fn pause_by_a_trigger_counts_without_an_await() {
         "eventually = { term = 'higher', leaders = 1 }",
         "wait = '2500ms'",
     ];
-    run(&head, &steps, "").assert(PASSED, &["no term had two leaders"]);
+    run(&head, &steps, "").assert(PASSED, &["no two nodes led at once"]);
 }

@@ -301,7 +301,9 @@ fn byte_order_marks_windows_line_ends_and_empty_files_are_accepted() {
     assert!(text_of(&output.get_output().stdout).contains("no operation"));
     let unanswered = r#"{"process":1,"type":"invoke","f":"write","key":"x","value":1}"#;
     let output = check(&["-"]).write_stdin(unanswered).assert().code(4);
-    assert!(text_of(&output.get_output().stdout).contains("no read followed a write"));
+    assert!(
+        text_of(&output.get_output().stdout).contains("no read followed an acknowledged write")
+    );
     let output = check(&["-"]).write_stdin(&b"\n\xff\n"[..]).assert().code(2);
     assert!(text_of(&output.get_output().stderr).contains("line 2: invalid UTF-8"));
 }

@@ -45,7 +45,7 @@ fn each_case_gets_its_verdict() {
     }
     says(
         check(&[&case("all-failed.edn")], "", 4),
-        "no read followed a write",
+        "no read followed an acknowledged write",
     );
     says(
         check(&[&case("long-explanation.edn")], "", 1),

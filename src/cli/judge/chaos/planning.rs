@@ -124,11 +124,14 @@ impl PlannedRun {
         engine.unwrap_or_else(|| self.plan.mode.to_string())
     }
 
-    pub(super) fn name(&self, is_simulated: bool) -> String {
+    pub(super) fn name_with_missing_rules(&self) -> String {
         // Only the built-in store can lack a rule.
         let missing = self.plan.raft_options.missing_rules;
-        let store = missing.describe_mode(self.store_name());
+        missing.describe_mode(self.store_name())
+    }
 
+    pub(super) fn name(&self, is_simulated: bool) -> String {
+        let store = self.name_with_missing_rules();
         run_name(&store, self.plan.nodes, self.plan.seed, is_simulated)
     }
 

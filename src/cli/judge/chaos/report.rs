@@ -75,7 +75,12 @@ impl ChaosReport<'_> {
             is_real_time: !self.args.sim,
             not_tried,
             errors,
-            ..Summary::new(self.planned.store_name(), record, self.text(), &self.json())
+            ..Summary::new(
+                self.planned.name_with_missing_rules(),
+                record,
+                self.text(),
+                &self.json(),
+            )
         }
     }
 

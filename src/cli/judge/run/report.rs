@@ -138,11 +138,14 @@ impl ScenarioReport<'_> {
         }
 
         let judge = self.judge();
-        let held = judge.describe_held(record);
-        let clauses = held
-            .into_iter()
-            .chain(judge.describe_allowed_losses(losses));
-        clauses.map(|clause| format!("; {clause}")).collect()
+        let mut clauses = Vec::from_iter(judge.describe_held(record));
+        clauses.extend(judge.describe_allowed_losses(losses));
+
+        // Replicas without data agree, whatever the store does.
+        if self.outcome.measures.acknowledged == 0 {
+            clauses.push("no write was acknowledged".to_owned());
+        }
+        clauses.iter().flat_map(|clause| ["; ", clause]).collect()
     }
 
     /// Returns what the run shows of the promise, and all lost writes.

@@ -80,7 +80,7 @@ impl ModelCheckReport<'_> {
         }
 
         if self.found.end.is_whole() && self.tested().is_empty() {
-            let reason = "no invariant was tested, because too little happens within these bounds; raise them";
+            let reason = "no invariant was tested, because too little happens within these bounds; raise --depth or another bound";
             record.explain(Verdict::Unknown, reason.to_owned());
         }
 
