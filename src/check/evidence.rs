@@ -4,7 +4,7 @@
 //!
 //! | property | evidence |
 //! |---|---|
-//! | linearizable | a read that follows an acknowledged write of its key, or a read of a written value |
+//! | linearizable | a read that follows an acknowledged write of its key, or a read that may have returned a write |
 //! | sequential | a read that may have returned a write, if its client had written or read a value before |
 //! | read-your-writes | a read that follows an acknowledged write of its key by its client |
 //! | monotonic reads | a read whose client had read a value of its key before |
@@ -30,8 +30,7 @@ pub(crate) fn evidence(property: Property, history: &History) -> Vec<&Operation>
 
     let mut reads = match property {
         Property::Linearizable => {
-            let is_earlier =
-                |operation: &Operation| shows_write(operation) && may_see_write(operation);
+            let is_earlier = |operation: &Operation| is_ok(operation) && may_see_write(operation);
             reads_after(history, is_earlier, same_key)
         }
         Property::Sequential => reads_after(history, shows_write, same_client),

@@ -263,7 +263,7 @@ fn check_raft(seed: u64) {
 
     assert_has(
         &up.says(&["check", file.to_str().expect("text")]),
-        ": linearizable",
+        "PASSED: the history is linearizable",
     );
 }
 

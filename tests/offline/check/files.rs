@@ -64,10 +64,20 @@ fn each_case_gets_its_verdict() {
 #[test]
 #[ignore = "needs the folder that SHARED_HISTORIES names; see tests/offline/check/mod.rs"]
 fn published_histories_of_knossos_get_the_verdicts_of_its_authors() {
+    // Every write of these has failed, so they test nothing.
+    let without_evidence = [
+        "mongodb-v0-ack-rollback-9.edn",
+        "mongodb-v0-ack-rollback-10.edn",
+    ];
+
     let shared = shared_histories();
     for (folder, exit) in [("knossos/good", 0), ("knossos/bad", 1)] {
         for file in std::fs::read_dir(shared.join(folder)).expect("a directory") {
-            check(&[&file.expect("a file").path().to_string_lossy()], "", exit);
+            let path = file.expect("a file").path();
+            let is_unknown = without_evidence.iter().any(|name| path.ends_with(name));
+
+            let exit = if is_unknown { 4 } else { exit };
+            check(&[&path.to_string_lossy()], "", exit);
         }
     }
 }

@@ -66,7 +66,7 @@ fn synchronous_failover_loses_none() {
         "--set=synchronous_mode_strict=true",
     ]);
     let reason = report["reason"].as_str().unwrap();
-    assert!(reason.contains("the file expects"), "{report:#}");
+    assert!(reason.contains("but all are there"), "{report:#}");
     assert_eq!(report["lost"], 0, "{report:#}");
 }
 
