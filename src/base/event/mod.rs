@@ -243,6 +243,21 @@ pub enum Event {
     Stopping,
 }
 
+impl Event {
+    /// Whether a fault begins or ends.
+    pub(crate) fn is_fault(&self) -> bool {
+        matches!(
+            self,
+            Event::FaultInjected { .. }
+                | Event::FaultHealed { .. }
+                | Event::Killed
+                | Event::Crashed { .. }
+                | Event::Revived
+                | Event::Wiped
+        )
+    }
+}
+
 /// Writes that a node discarded, or that the whole cluster lost.
 ///
 /// A write is *lost* if it was acknowledged and no node holds it any more. The cluster finds lost writes in two steps:
@@ -252,7 +267,7 @@ pub enum Event {
 /// 2. The cluster knows both. It keeps only the lost writes of the report, and counts each of them once. Only these
 ///    appear in `status`, `watch` and `logs`.
 ///
-/// A write is lost even if a later write had changed the key again. While a dead node still holds it, it is *missing*
+/// A write is lost even if a later write had changed the key again. While a killed node still holds it, it is *missing*
 /// and not lost, because this node may lead again.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

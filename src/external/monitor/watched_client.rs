@@ -11,7 +11,7 @@ use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::client::data::{RequestError, WriteOptions, WriteOutcome, has_load_mark};
 use crate::external::monitor::Shared;
-use crate::model::recording::{PortReport, WriteCounters};
+use crate::model::recording::{OpenOperation, PortReport, WriteCounters};
 use crate::model::wire::data::{Consistency, NodeStatus};
 use crate::model::wire::outcome::Outcome;
 use crate::model::wire::store::ClientCapabilities;
@@ -41,6 +41,25 @@ struct Operation<'a> {
     level: Option<Consistency>,
 }
 
+impl Operation<'_> {
+    /// Tells the recording of a write that may take effect before it ends, so that no read of it counts as stale.
+    fn open(&self) -> Option<Arc<OpenOperation>> {
+        let recorder = self.shared.core.recorder.as_ref()?;
+
+        let began = recorder.timestamp_of(self.began, None);
+        Some(recorder.open_operation(began, &self.request()))
+    }
+
+    fn request(&self) -> PortReport<'_> {
+        PortReport {
+            value: self.value.as_ref().filter(|_| !self.shared.is_attached),
+            is_load: has_load_mark(),
+            level: self.level,
+            ..PortReport::new(self.node, &self.method, self.key)
+        }
+    }
+}
+
 impl Drop for Operation<'_> {
     fn drop(&mut self) {
         let Some(recorder) = &self.shared.core.recorder else {
@@ -56,11 +75,8 @@ impl Drop for Operation<'_> {
         }
         let headers = HeaderMap::new();
         let report = PortReport {
-            value: self.value.as_ref().filter(|_| !self.shared.is_attached),
             answer: self.status.map(|status| (status, &headers)),
-            is_load: has_load_mark(),
-            level: self.level,
-            ..PortReport::new(self.node, &self.method, self.key)
+            ..self.request()
         };
 
         let began = recorder.timestamp_of(self.began, None);
@@ -112,6 +128,8 @@ impl WatchedClient {
         };
         let mut operation = self.begin(method, node, key);
         operation.value = value.cloned();
+        let open = operation.open();
+
         let result = request.await;
         let status = result.as_ref().map_or_else(error_status, write_status);
         operation.status = Some(status);
@@ -121,6 +139,10 @@ impl WatchedClient {
                 .ledger
                 .end(key, number, Outcome::of_status(status));
         }
+
+        // The write must count as open until it is recorded.
+        drop(operation);
+        drop(open);
         result
     }
 }

@@ -50,7 +50,7 @@ impl RunPage<'_> {
             records.iter_mut().for_each(remove_value);
         }
 
-        append(&mut recording, &records);
+        append(&mut recording, records);
         page::saved(&recording)
     }
 

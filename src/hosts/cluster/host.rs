@@ -131,6 +131,11 @@ pub trait NodeHost: Send + Sync + 'static {
         boxed(async move { Err(only_real_time()) })
     }
 
+    /// While time does not run, lets the recording have the present as a moment.
+    fn record_moment(&self) -> BoxFuture<'_, ()> {
+        boxed(async {})
+    }
+
     fn change_time<'a>(
         &'a self,
         _caller: &'a Caller,

@@ -57,6 +57,8 @@ struct State {
     up: Option<CommandLine>,
     why_not_kept: Unrepeatable,
     timeline: Timeline,
+    /// The undone actions that `timeline` has lost.
+    discarded_actions: usize,
     last_action_id: Option<u64>,
     turn: Option<TurnState>,
     /// The changes of members that are under way, or may have been made.
@@ -174,6 +176,7 @@ impl Journal {
 
             state.why_not_kept = why;
             if !state.has_time_run() {
+                state.discarded_actions += state.timeline.undone_actions();
                 state.timeline = Timeline::default();
             }
         });
@@ -246,6 +249,11 @@ impl Journal {
         };
         let turn = self.wait_until(take).await.then(|| Turn(self.clone()))?;
 
+        // The action before this one gets its own moment, however quickly this one follows.
+        if let Some(host) = self.host() {
+            host.record_moment().await;
+        }
+
         if action_id != Some(REPLAY) {
             let at = self.timestamp();
             let fingerprint = Some(self.fingerprint().await);
@@ -277,6 +285,8 @@ impl Journal {
         let time = TimeState {
             can_go_back: false,
             can_go_forward: false,
+            undone_actions: 0,
+            discarded_actions: 0,
             stops: 0,
             ..host.time_state().await.unwrap_or_default()
         };
@@ -327,15 +337,16 @@ impl Journal {
             Effect::BeginsAction
         };
 
-        let timeline = &mut state.timeline;
-        timeline.add(Entry {
+        let discarded = state.timeline.add(Entry {
             input,
             effect,
             has_failed: outcome.has_failed,
             fingerprint,
             at,
         });
+        state.discarded_actions += discarded;
 
+        let timeline = &state.timeline;
         if timeline.entries().len() > MAX_ENTRIES || timeline.bytes() > MAX_BYTES {
             drop(state);
             self.end(Unrepeatable::TooLong);
@@ -346,8 +357,17 @@ impl Journal {
         self.is_kept() && self.0.state.lock().timeline.present() > 0
     }
 
-    pub(crate) fn can_go_forward(&self) -> bool {
-        self.is_kept() && self.0.state.lock().timeline.undone_actions() > 0
+    /// Returns how many actions `time forward` can redo.
+    pub(crate) fn undone_actions(&self) -> usize {
+        if !self.is_kept() {
+            return 0;
+        }
+
+        self.0.state.lock().timeline.undone_actions()
+    }
+
+    pub(crate) fn discarded_actions(&self) -> usize {
+        self.0.state.lock().discarded_actions
     }
 
     /// Returns the run up to its present state, or says why it is not repeatable.

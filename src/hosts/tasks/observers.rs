@@ -23,11 +23,12 @@ use tokio_util::sync::CancellationToken;
 use crate::base::event::message_outcome::Reason;
 use crate::base::event::{EntryRange, Event, Loss};
 use crate::base::types::{NodeId, Time};
-use crate::hosts::cluster::acknowledged::LogChange;
 use crate::hosts::cluster::events::EventLog;
-use crate::hosts::cluster::loss_causes::AcknowledgedWrite;
 use crate::hosts::cluster::requests::WatchedRequest;
 use crate::hosts::tasks::setup::NodeContext;
+use crate::model::losses::LossTime;
+use crate::model::losses::acknowledged::LogChange;
+use crate::model::losses::recent::AcknowledgedWrite;
 use crate::model::recording::{NodeRecorder, WriteCounters};
 use crate::model::wire::triggers::Moment;
 use crate::replica::protocol::notes::Note;
@@ -64,6 +65,8 @@ struct Unreported {
     /// False if the batch persists nothing but commit indexes.
     may_change_log: bool,
     log_change: LogChange,
+    /// The leader whose log the batch has adopted. `None` at a start, when only the disk can have lost entries.
+    log_source: Option<NodeId>,
 }
 
 impl Observers {
@@ -175,6 +178,7 @@ impl Observers {
             let deadline = node.timeout().and_then(|time| clock.alarm(time));
 
             recorder.end_batch(deadline.map(|instant| instant.into_std()));
+            recorder.add_commits(&self.batch.notes);
             recorder.time_stands_still = clock.stands_still();
         }
     }
@@ -215,6 +219,10 @@ impl Observers {
         self.record_view(node, now);
         if self.batch.may_change_log {
             self.record_log(node);
+
+            // A later input of the batch may have ended the leader's term.
+            let last_writer = || node.log().last().map(|entry| entry.leader);
+            self.batch.log_source = node.leader().cloned().or_else(last_writer);
         }
 
         self.before_send();
@@ -235,7 +243,10 @@ impl Observers {
     pub(super) fn after_send(&mut self) {
         // The cluster must know what was acknowledged before it hears of a loss.
         if !self.acknowledged.is_empty() {
-            self.context.acknowledged.add(self.acknowledged.drain(..));
+            let now = LossTime::live(self.context.net.time().now());
+            self.context
+                .acknowledged
+                .add(self.acknowledged.drain(..), now);
         }
 
         for event in mem::take(&mut self.lost) {
@@ -302,6 +313,7 @@ impl Observers {
     /// entries as found that counted as lost.
     fn report_log_change(&mut self) {
         let LogChange { discarded, found } = mem::take(&mut self.batch.log_change);
+        let to = self.batch.log_source.take();
 
         if !found.is_empty() {
             self.emit(Event::Found {
@@ -312,7 +324,10 @@ impl Observers {
             });
         }
         if !discarded.is_empty() {
-            self.emit(Event::Lost(Loss::unnamed(discarded)));
+            self.emit(Event::Lost(Loss {
+                to,
+                ..Loss::unnamed(discarded)
+            }));
         }
     }
 

@@ -171,6 +171,10 @@ impl NodeHost for Cluster {
         boxed(async move { Ok(self.describe_time().await) })
     }
 
+    fn record_moment(&self) -> BoxFuture<'_, ()> {
+        boxed(self.record_present())
+    }
+
     fn change_time<'a>(
         &'a self,
         caller: &'a Caller,
@@ -292,11 +296,7 @@ impl NodeHost for Cluster {
     }
 
     fn explain_losses(&self, key: Option<&str>) -> LostWrites {
-        if self.options().raft.missing_rules.is_empty() {
-            self.core.events.explain_losses(key, self.mode())
-        } else {
-            self.explain_unsafe_losses(key)
-        }
+        self.core.events.explain_losses(key)
     }
 
     fn keep_data<'a>(&'a self, caller: &'a Caller) -> BoxFuture<'a, Result<KeptData, HostError>> {

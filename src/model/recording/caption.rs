@@ -168,8 +168,8 @@ impl Caption {
             Rejection => ["rejection of a copy", "rejet d'une copie"],
             CommitIndex { .. } => ["commit index", "index validé"],
             CommitIndexRequest => ["request for the commit index", "demande de l'index validé"],
-            Snapshot => ["snapshot", "snapshot"],
-            SnapshotResponse => ["answer to a snapshot", "réponse à un snapshot"],
+            Snapshot => ["snapshot", "instantané"],
+            SnapshotResponse => ["answer to a snapshot", "réponse à un instantané"],
             EmptyResponse => ["empty response", "réponse vide"],
 
             VoteRequest(Ballot { pre: true, .. }) => {

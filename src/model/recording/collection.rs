@@ -10,10 +10,12 @@ use crate::model::recording::lines::{Extra, NewContent};
 use crate::model::recording::messages::AnyMessage;
 use crate::model::recording::node_view::micros;
 use crate::model::recording::operations::PortOperation;
+use crate::model::recording::stale_reads::{Access, MissedWrite, RecentWrites};
 use crate::model::recording::waiting::WaitingList;
 use crate::model::recording::{
     PortReport, RecordedMessage, Recorder, Recording, Timestamp, WaitingMessage, WriteCounts,
 };
+use crate::model::stale_read::Coverage;
 
 impl Recorder {
     /// Records an operation unless there are too many. Calls `end` only then, because all ports share the clock.
@@ -58,18 +60,54 @@ impl Recorder {
     pub(super) fn collect_locked(&self, list: &mut WaitingList) {
         let waiting = list.take_change(self);
         let requests = self.take_open_requests();
+        let open_writes = self.open_writes();
 
         // The lock comes first. Otherwise this call could return while another one still carries earlier messages.
         let mut recording = self.0.recording.lock();
         let messages = self.0.messages.take();
-        let operations = self.take_operations();
-        recording.add_traffic(self.now(), messages, operations);
+        let (mut operations, left_out) = self.take_operations();
+
+        if left_out > 0 {
+            recording.recent_writes.coverage = Coverage::SomeWrites;
+        }
+        self.mark_stale_reads(&mut recording.recent_writes, open_writes, &mut operations);
+        recording.add_traffic(self.now(), messages, (operations, left_out));
 
         if let Some(waiting) = waiting {
             recording.set_waiting(self.now(), waiting);
         }
         if !requests.is_empty() {
             recording.add_extra(self.now(), Extra::Requests(&requests));
+        }
+    }
+
+    fn mark_stale_reads(
+        &self,
+        recent: &mut RecentWrites,
+        open_writes: Vec<Access>,
+        operations: &mut [PortOperation],
+    ) {
+        let ended_writes = operations.iter().filter(|operation| !operation.is_read());
+        for write in open_writes
+            .into_iter()
+            .chain(ended_writes.filter_map(PortOperation::access))
+        {
+            recent.add(write);
+        }
+
+        for read in operations
+            .iter_mut()
+            .filter(|operation| operation.is_read())
+        {
+            let Some(access) = read.access() else {
+                continue;
+            };
+
+            // An acknowledgement counts only once it has reached its client.
+            let began = access.invoked;
+            let has_arrived =
+                |write: &MissedWrite| !self.0.responses.lock().was_missing(write.invoked, began);
+            read.missed = recent.missed_by(access).filter(has_arrived).map(Box::new);
         }
     }
 

@@ -75,6 +75,23 @@ impl Recorder {
         recording.add_event(self.now(), event, text, explained);
     }
 
+    /// Says that the recording has the events up to `seq`, and the state of the cluster after them.
+    pub(crate) fn set_last_event(&self, seq: u64) {
+        self.0.last_event.send_replace(Some(seq));
+    }
+
+    /// Whether a task records the events.
+    pub(crate) fn has_events(&self) -> bool {
+        self.0.last_event.borrow().is_some()
+    }
+
+    pub(crate) async fn await_event(&self, seq: u64) {
+        let mut last_event = self.0.last_event.subscribe();
+        let recorded = last_event.wait_for(|last| *last >= Some(seq)).await;
+
+        recorded.map(drop).expect("the recorder has the sender");
+    }
+
     fn sentence(&self, timed: &TimedEvent) -> String {
         let (lang, nodes) = self.read(|recording| (recording.lang, recording.cluster.nodes.len()));
         let text = lang.with_virtual_duration(&timed.event, timed.for_us, &*self.0.words);

@@ -19,6 +19,7 @@ use crate::model::wire::control::ClusterInfo;
 use crate::model::wire::lost::ExplainedLoss;
 use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::time::TimeState;
+use crate::replica::protocol::notes::Commit;
 
 /// The version of the format. Fields may be added under the same version.
 pub(super) const FORMAT: u32 = 1;
@@ -77,6 +78,8 @@ pub(super) enum NewContent<'a> {
         changes: NewView<'a>,
         #[serde(skip_serializing_if = "<[_]>::is_empty")]
         facts: &'a [TimedFact],
+        #[serde(skip_serializing_if = "<[_]>::is_empty")]
+        commits: &'a [Commit],
     },
     /// How a node answered the writes of clients since its last such record.
     Writes {

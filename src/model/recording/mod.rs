@@ -15,6 +15,7 @@
 //! - Each of these, and each event and fact, has a timestamp, which gives the causal order and the virtual time
 //!   (`timestamps.rs`). A request that waits is recorded before its end (`open_operations.rs`). While time is stopped,
 //!   the recording also has what a step says about messages and timers (`step_lines.rs`).
+//! - `stale_reads.rs` marks the stale reads. `time.rs` marks the moments of a time that does not run.
 //! - `safety.rs` adds the missing rules of Raft, and the violations of safety properties.
 //! - Beside its sentence, each message and operation has typed fields (`fields.rs`). A view carries the facts of its node.
 //! - `front/page` shows a recording in a browser, and `front/sequence` as a sequence diagram.
@@ -28,7 +29,7 @@
 //!
 //! Four layers share the limit of a recording, and each drops its oldest parts. The tape takes up to a half, messages
 //! up to a quarter, and operations up to an eighth. Heartbeats alone fill that quarter in minutes, so older messages
-//! that are not idle keep a sixteenth.
+//! that are not idle keep a sixteenth. The last sixteenth is for the writes that a stale read may miss.
 //!
 //! Each layer counts the blocks that it keeps alive, with their unused capacity, and not the lengths of its texts.
 //!
@@ -69,6 +70,7 @@ mod responses;
 mod run;
 mod safety;
 mod site_messages;
+mod stale_reads;
 mod step_lines;
 mod tape;
 mod time;
@@ -84,6 +86,7 @@ use std::sync::Arc;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use serde::Serialize;
+use tokio::sync::watch;
 
 use crate::base::event::Event;
 use crate::base::event::event_text::Lang;
@@ -117,6 +120,7 @@ pub(crate) use run::{
 };
 pub(crate) use safety::{RecordedViolation, missing_rules_warning};
 pub(crate) use site_messages::{Passage, SiteFlight};
+pub(crate) use stale_reads::MissedWrite;
 pub(crate) use step_lines::{MessageLine, StepLine};
 pub(crate) use timestamps::Timestamp;
 pub(crate) use views::NodeSample;
@@ -129,6 +133,8 @@ use lines::{Extra, ExtraRecord, NewContent};
 use messages::AnyMessage;
 use open_operations::OpenOperations;
 use operations::PortOperation;
+use responses::Responses;
+use stale_reads::RecentWrites;
 use tape::Tape;
 use timestamps::Clocks;
 use used_keys::{KeyGate, UsedKeys};
@@ -145,6 +151,7 @@ pub struct Recording {
     old_messages: Layer<AnyMessage>,
     left_out_messages: u64,
     operations: Layer<PortOperation>,
+    recent_writes: RecentWrites,
     /// The last recorded view of each node.
     nodes: BTreeMap<NodeId, NodeView>,
     /// The same for the nodes of an engine.
@@ -176,6 +183,7 @@ impl Recording {
             old_messages: Layer::default(),
             left_out_messages: 0,
             operations: Layer::default(),
+            recent_writes: RecentWrites::within(limit / 16),
             nodes: BTreeMap::new(),
             probed: BTreeMap::new(),
             stores: BTreeMap::new(),
@@ -230,6 +238,9 @@ struct Shared {
     key_gate: KeyGate,
     clocks: Clocks,
     open_operations: Mutex<OpenOperations>,
+    responses: Mutex<Responses>,
+    /// The number of the last event that the recording has. `None` while no task records events.
+    last_event: watch::Sender<Option<u64>>,
     /// Whoever needs both locks takes this one first.
     waiting: Mutex<WaitingList>,
     recording: Mutex<Recording>,
@@ -270,6 +281,8 @@ impl Recorder {
             key_gate: KeyGate::default(),
             clocks: Clocks::default(),
             open_operations: Mutex::default(),
+            responses: Mutex::default(),
+            last_event: watch::Sender::new(None),
             waiting: Mutex::default(),
             recording: Mutex::new(Recording::new(limit)),
         }))

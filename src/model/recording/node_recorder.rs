@@ -10,6 +10,7 @@ use crate::base::types::{EntryId, NodeId, Role, Term, Time};
 use crate::model::recording::fields::TimedFact;
 use crate::model::recording::{NodeSample, NodeView, Recorder, WriteCounters};
 use crate::replica::protocol::Node;
+use crate::replica::protocol::notes::{Commit, Note};
 
 /// The interval between two views, unless something important changes.
 const INTERVAL: Duration = Duration::from_millis(20);
@@ -24,6 +25,7 @@ pub(crate) struct NodeRecorder {
     writes: Arc<WriteCounters>,
     /// The facts for the next view.
     facts: Vec<TimedFact>,
+    commits: Vec<Commit>,
     landmarks: Option<Landmarks>,
     last_entry: Option<EntryId>,
     /// The node's clock at which the next view may be recorded.
@@ -70,6 +72,7 @@ impl NodeRecorder {
             recorder,
             writes,
             facts: Vec::new(),
+            commits: Vec::new(),
             landmarks: None,
             last_entry: None,
             next: Time::ZERO,
@@ -103,6 +106,14 @@ impl NodeRecorder {
                 text,
             });
         }
+    }
+
+    /// Keeps the commits among `notes` for the next view. Of a busy leader, it keeps only the first ones.
+    pub(crate) fn add_commits(&mut self, notes: &[Note]) {
+        let room = FEW_ENTRIES as usize - self.commits.len();
+
+        self.commits
+            .extend(notes.iter().filter_map(Note::commit).take(room));
     }
 
     /// Records a view if facts wait for one.
@@ -184,6 +195,7 @@ impl NodeRecorder {
         let id = &node.config().id;
         let mut sample = NodeSample::new(view, node.store(), mem::take(&mut self.facts));
         sample.is_busy = is_busy;
+        sample.commits = mem::take(&mut self.commits);
         self.recorder.add_sample(id, sample);
 
         if let Some(counts) = self.writes.take() {

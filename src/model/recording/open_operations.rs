@@ -11,6 +11,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use crate::base::types::{EntryId, NodeId};
 use crate::model::recording::operations::PortOperation;
+use crate::model::recording::stale_reads::Access;
 use crate::model::recording::{OperationView, PortReport, Recorder, Timestamp};
 
 /// The most open requests in one collection while time runs. So a load cannot fill the tape.
@@ -97,6 +98,19 @@ impl Recorder {
         let operations = self.0.open_operations.lock();
         let behind = operations.0.iter().filter(is_behind);
         behind.map(|listed| listed.request.node.clone()).collect()
+    }
+
+    pub(super) fn open_writes(&self) -> Vec<Access> {
+        let operations = self.0.open_operations.lock();
+        let open = operations
+            .0
+            .iter()
+            .filter(|listed| listed.unless_recorded().is_some());
+
+        let writes = open.filter(|listed| !listed.request.is_read());
+        writes
+            .filter_map(|listed| listed.request.access())
+            .collect()
     }
 
     /// Returns the open requests that no collection has recorded yet.

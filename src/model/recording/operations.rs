@@ -16,7 +16,9 @@ use crate::model::recording::layer::Item;
 use crate::model::recording::lines::TrafficRecord;
 use crate::model::recording::node_data::MAX_SIBLINGS;
 use crate::model::recording::outcome_text::response_text;
+use crate::model::recording::stale_reads::{Access, MissedWrite};
 use crate::model::recording::{CallKind, OperationView, Timestamp, shorten};
+use crate::model::stale_read::Content;
 use crate::model::wire::data::{Consistency, ENTRY_HEADER};
 use crate::model::wire::outcome::Outcome;
 
@@ -43,6 +45,7 @@ pub(super) struct PortOperation {
     status: Option<StatusCode>,
     invoked: Timestamp,
     pub(super) ended: Timestamp,
+    pub(super) missed: Option<Box<MissedWrite>>,
 }
 
 /// A write of a client. A long key or value is cut.
@@ -124,6 +127,7 @@ impl PortOperation {
             status: report.answer.map(|(status, _)| status),
             invoked,
             ended,
+            missed: None,
         }
     }
 
@@ -148,6 +152,39 @@ impl PortOperation {
         self.entry.clone().or_else(answered)
     }
 
+    pub(super) fn is_read(&self) -> bool {
+        self.call() == CallKind::Get
+    }
+
+    /// Returns `None` for a read of several siblings, none of which is older than another.
+    pub(super) fn access(&self) -> Option<Access> {
+        let is_absent = self.is_read() && self.status == Some(StatusCode::NOT_FOUND);
+        let content = if is_absent || self.method == Method::DELETE {
+            Content::Absent
+        } else {
+            Content::Value(self.short_value.as_deref().map(str::to_owned))
+        };
+
+        self.siblings.is_empty().then(|| Access {
+            key: shorten(self.key.as_str()),
+            content,
+            outcome: self.outcome(),
+            invoked: self.invoked.at,
+            ended: self.ended.at,
+            entry: self.entry(),
+            version: self.version(),
+        })
+    }
+
+    /// A read that finds no key has succeeded.
+    fn outcome(&self) -> Outcome {
+        match self.status {
+            Some(StatusCode::NOT_FOUND) if self.is_read() => Outcome::Done,
+            Some(status) => Outcome::of_status(status),
+            None => Outcome::Unknown,
+        }
+    }
+
     fn call(&self) -> CallKind {
         match self.method {
             Method::PUT => CallKind::Put,
@@ -157,15 +194,13 @@ impl PortOperation {
     }
 
     fn view(&self, lang: Lang) -> OperationView {
-        let (outcome, result) = self.result(lang);
-
         OperationView {
             client: None,
             node: Some(self.node.clone()),
-            text: format!("{} {result}", self.request_text(lang)),
+            text: format!("{} {}", self.request_text(), self.result(lang)),
             invoked: self.invoked.at,
             ended: Some(self.ended.at),
-            outcome,
+            outcome: self.outcome(),
             is_marked: false,
             call: self.call(),
             key: shorten(self.key.as_str()),
@@ -182,13 +217,14 @@ impl PortOperation {
             response: Some(self.response_caption(lang)),
             invoked_us: self.invoked.now_us,
             ended_us: self.ended.now_us,
+            missed: self.missed.as_deref().cloned(),
         }
     }
 
     /// Returns the view of an operation that has not ended.
     pub(super) fn open_view(&self, lang: Lang) -> OperationView {
         OperationView {
-            text: self.request_text(lang),
+            text: self.request_text(),
             ended: None,
             response: None,
             ended_us: None,
@@ -196,14 +232,14 @@ impl PortOperation {
         }
     }
 
-    fn request_text(&self, lang: Lang) -> String {
+    fn request_text(&self) -> String {
         let key = self.key.as_str();
 
         match (&self.method, &self.value) {
             (&Method::PUT, Some(value)) => format!("put {key}={}", value.as_str()),
             (&Method::PUT, None) => format!("put {key}"),
             (&Method::DELETE, _) => format!("delete {key}"),
-            _ => say!(lang, "read {key}", "get {key}"),
+            _ => format!("get {key}"),
         }
     }
 
@@ -242,33 +278,26 @@ impl PortOperation {
         response_text(self.status, &content, lang)
     }
 
-    /// Returns the outcome, and the answer in words.
-    fn result(&self, lang: Lang) -> (&'static str, String) {
+    /// Returns the answer in words.
+    fn result(&self, lang: Lang) -> String {
         let version = self.version();
         let version = version.map_or(String::new(), |version| format!(", version {version:?}"));
-        let is_read = !matches!(self.method, Method::PUT | Method::DELETE);
         let Some(status) = self.status else {
-            return ("unknown", say!(lang, "? no answer", "? pas de réponse"));
+            return say!(lang, "? no answer", "? pas de réponse");
         };
+
         let is_absent = status == StatusCode::NOT_FOUND;
-        match (Outcome::of_status(status), &self.value) {
-            (Outcome::Unknown, _) => ("unknown", say!(lang, "? unknown", "? résultat inconnu")),
-            (Outcome::Done, Some(value)) if is_read => {
-                ("done", format!("→ {}{version}", value.as_str()))
+        match (self.outcome(), &self.value) {
+            (Outcome::Unknown, _) => say!(lang, "? unknown", "? résultat inconnu"),
+            (Outcome::Done, _) if is_absent => say!(lang, "→ nothing", "→ rien"),
+            (Outcome::Done, Some(value)) if self.is_read() => {
+                format!("→ {}{version}", value.as_str())
             }
-            (Outcome::Done, _) => ("done", format!("✓{version}")),
-            (Outcome::NotDone, _) if is_absent && is_read => {
-                ("done", say!(lang, "→ nothing", "→ rien"))
-            }
-            (Outcome::NotDone, _) if is_absent => {
-                ("refused", say!(lang, "✗ no such key", "✗ clé absente"))
-            }
+            (Outcome::Done, _) => format!("✓{version}"),
+            (Outcome::NotDone, _) if is_absent => say!(lang, "✗ no such key", "✗ clé absente"),
             (Outcome::NotDone, _) => {
                 let code = status.as_u16();
-                (
-                    "refused",
-                    say!(lang, "✗ refused ({code})", "✗ refusé ({code})"),
-                )
+                say!(lang, "✗ refused ({code})", "✗ refusé ({code})")
             }
         }
     }
@@ -287,8 +316,12 @@ impl Item for PortOperation {
             .map_or(0, |text| block(text.len()));
         let texts = self.siblings.iter().map(|text| block(text.capacity()));
         let siblings = list_block(&self.siblings) + texts.sum::<usize>();
+        let missed = self.missed.as_ref().map_or(0, |missed| {
+            let value = missed.value.as_ref();
+            block(size_of::<MissedWrite>()) + value.map_or(0, |value| block(value.capacity()))
+        });
 
-        arc_block(self.key.as_str().len()) + value + short_value + version + siblings
+        arc_block(self.key.as_str().len()) + value + short_value + version + siblings + missed
     }
 
     fn to_record(&self, lang: Lang) -> TrafficRecord {

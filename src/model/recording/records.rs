@@ -111,14 +111,6 @@ impl Recording {
         self.with_traffic(self.tape.from(at), at)
     }
 
-    /// Like [`Recording::from`], and also returns the earlier operations.
-    pub(crate) fn with_all_operations(&self, at: u64) -> Records {
-        Records {
-            operations: self.operations.all(),
-            ..self.from(at)
-        }
-    }
-
     /// Returns the records after the one at `at`. If some of them were dropped, the first one is a full state.
     pub fn after(&self, at: u64) -> Records {
         self.with_traffic(self.tape.after(at), at)

@@ -1,6 +1,7 @@
 //! Follows a response from the port to its client. A fault or a trigger may delay or destroy it on that way, after the
 //! port has recorded the operation. The client then has no acknowledgement, or a later one.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::{Deserialize, Serialize};
@@ -10,6 +11,29 @@ use crate::model::recording::{Recorder, Timestamp};
 
 /// A shorter delay, in microseconds, is only the work of the port.
 const NOTABLE_DELAY: u64 = 1000;
+
+const MAX_REMEMBERED: usize = 10_000;
+
+/// The latest responses that are on their way, late or lost, by the beginning of their operations. Each has the time of
+/// its arrival, if there is one.
+#[derive(Default)]
+pub(super) struct Responses(BTreeMap<u64, Option<u64>>);
+
+impl Responses {
+    /// Whether the client of the operation that began at `invoked` still lacked its response at `moment`.
+    pub(super) fn was_missing(&self, invoked: u64, moment: u64) -> bool {
+        let arrival = self.0.get(&invoked);
+        arrival.is_some_and(|arrival| arrival.is_none_or(|at| at >= moment))
+    }
+
+    fn set(&mut self, invoked: u64, arrives: Option<u64>) {
+        self.0.insert(invoked, arrives);
+
+        if self.0.len() > MAX_REMEMBERED {
+            self.0.pop_first();
+        }
+    }
+}
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct LateResponse {
@@ -29,6 +53,8 @@ pub(crate) struct ResponseInFlight {
 
 impl ResponseInFlight {
     pub(crate) fn new(recorder: &Recorder, invoked: Timestamp) -> ResponseInFlight {
+        recorder.0.responses.lock().set(invoked.at, None);
+
         ResponseInFlight {
             recorder: recorder.clone(),
             invoked,
@@ -41,9 +67,14 @@ impl ResponseInFlight {
         self.has_arrived.store(true, Ordering::SeqCst);
 
         let now = self.recorder.timestamp();
-        if now.at - self.sent.at >= NOTABLE_DELAY {
-            self.record(Some(now.at));
+        let responses = &self.recorder.0.responses;
+        if now.at - self.sent.at < NOTABLE_DELAY {
+            responses.lock().0.remove(&self.invoked.at);
+            return;
         }
+
+        responses.lock().set(self.invoked.at, Some(now.at));
+        self.record(Some(now.at));
     }
 
     fn record(&self, arrives: Option<u64>) {

@@ -6,8 +6,10 @@ use crate::base::event::fact::ConditionKind;
 use crate::base::types::{EntryId, NodeId};
 use crate::model::recording::fields::{MessageArrow, MessageFields};
 use crate::model::recording::masking::mask;
+use crate::model::recording::stale_reads::{MissedWrite, mark_stale_reads};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::messages::DeliveryStatus;
+use crate::model::wire::outcome::Outcome;
 use crate::replica::protocol::MessageKind;
 
 /// A message or an operation, or a record about a run that was recorded to its end. All times are in microseconds since
@@ -106,8 +108,7 @@ pub struct OperationView {
     pub invoked: u64,
     /// Null if the client got no answer before the end.
     pub ended: Option<u64>,
-    /// `done`, `refused` or `unknown`.
-    pub outcome: &'static str,
+    pub(crate) outcome: Outcome,
     /// The verdict is about this operation.
     pub is_marked: bool,
     pub(crate) call: CallKind,
@@ -147,6 +148,9 @@ pub struct OperationView {
     pub invoked_us: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ended_us: Option<u64>,
+    /// Present if this is a stale read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) missed: Option<MissedWrite>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -223,9 +227,11 @@ pub struct FaultView {
 }
 
 /// Adds records about the whole run to the text of a recording.
-pub(crate) fn append(recording: &mut String, records: &[RunRecord]) {
+pub(crate) fn append(recording: &mut String, mut records: Vec<RunRecord>) {
+    mark_stale_reads(&mut records);
+
     let mut lines = Vec::new();
-    for record in records {
+    for record in &records {
         serde_json::to_writer(&mut lines, record).expect("records are always JSON");
         lines.push(b'\n');
     }

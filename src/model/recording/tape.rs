@@ -95,6 +95,12 @@ impl Tape {
         self.last
     }
 
+    /// Like [`Tape::last`], without the records that are kept elsewhere.
+    pub(super) fn last_line(&self) -> u64 {
+        let last = self.segments.back().and_then(|segment| segment.ends.last());
+        last.map_or(0, |(at, _)| *at)
+    }
+
     /// Returns the time of the oldest record.
     pub(super) fn first(&self) -> u64 {
         self.segments.front().map_or(0, Segment::first)

@@ -109,7 +109,7 @@ fn applied_changes_give_the_exact_view_of_each_node_at_each_record() {
             let id = NodeId::nth(at + 1);
             // If the view has changed, its record gets this time.
             let time = recording.tape.time(micros(now));
-            recording.add_view(now, &id, view.clone(), &[]);
+            recording.add_view(now, &id, view.clone(), &[], &[]);
             expected.insert(time, (id, view));
         }
         let text = String::from_utf8(recording.from(0).into_lines()).expect("text");
@@ -163,7 +163,7 @@ fn tail_of_a_truncated_log_is_complete() {
             first: *entries.start(),
             entries: entries.map(entry).collect(),
         };
-        recording.add_view(Time::ZERO, &id, view.clone(), &[]);
+        recording.add_view(Time::ZERO, &id, view.clone(), &[], &[]);
     }
     let mut state = State::default();
     for line in recording.from(0).into_lines().split(|byte| *byte == b'\n') {
@@ -186,6 +186,7 @@ fn recording_stays_within_its_limit_and_says_how_far_back_it_reaches() {
             now,
             &NodeId::nth(at + 1),
             NodeView::of(&world.nodes[at]),
+            &[],
             &[],
         );
         assert!(recording.size() <= limit);

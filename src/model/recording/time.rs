@@ -1,4 +1,8 @@
-//! Notes each stop and each step of the cluster's time. The field `t` of a record keeps real time.
+//! Records the moments of a time that does not run. The field `t` of a record keeps real time.
+//!
+//! A moment is a record of the time, with the clock, the timers and the messages in flight. It follows each action, and
+//! each instant of a step at which something happens, once all their effects are recorded. So the records up to it add
+//! up to a state that has existed. Between two moments they do not, and the page shows no such position.
 
 use crate::base::types::Time;
 use crate::model::recording::lines::Extra;
@@ -6,24 +10,20 @@ use crate::model::recording::{Recorder, Recording};
 use crate::model::wire::time::{TimePace, TimeState};
 
 impl Recorder {
-    /// Records the state if it is new. Running time gets only one record, at its beginning.
+    /// Records a moment, unless nothing is new. Running time gets only one record, at its beginning.
     pub(crate) fn set_time(&self, state: &TimeState) {
         let mut recording = self.0.recording.lock();
+        let stopped = unless_running(state);
 
-        if recording.time.as_ref() != unless_running(state) {
+        let has_new_records = recording.tape.last() > recording.time_recorded_at;
+        if recording.time.as_ref() != stopped || (stopped.is_some() && has_new_records) {
             recording.add_time(self.now(), state);
         }
     }
 
-    /// Records the state before the clock moves. A reader dates each record by the next state, so it would otherwise
-    /// place a kill or a heal between two steps at the end of the second one.
-    pub(crate) fn begin_step(&self, state: &TimeState) {
-        let mut recording = self.0.recording.lock();
-        let has_undated_records = recording.tape.last() > recording.time_recorded_at;
-
-        if has_undated_records || recording.time.as_ref() != unless_running(state) {
-            recording.add_time(self.now(), state);
-        }
+    /// Whether the recording has more than traffic after its last moment.
+    pub(crate) fn needs_moment(&self) -> bool {
+        self.read(|recording| recording.tape.last_line() > recording.time_recorded_at)
     }
 }
 

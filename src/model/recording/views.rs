@@ -12,6 +12,7 @@ use crate::model::recording::node_data::{StoreChanges, StoreView};
 use crate::model::recording::{ClusterView, NodeView, ProbedView, Recorder, Recording};
 use crate::replica::kv::Store;
 use crate::replica::multi_leader::Replica;
+use crate::replica::protocol::notes::Commit;
 
 /// What a built-in node hands over to the recording.
 #[derive(Debug, Clone)]
@@ -24,6 +25,7 @@ pub struct NodeSample {
     pub(super) is_busy: bool,
     /// What the node has done since its last sample.
     facts: Vec<TimedFact>,
+    pub(crate) commits: Vec<Commit>,
 }
 
 impl NodeSample {
@@ -35,6 +37,7 @@ impl NodeSample {
             store: store.clone(),
             is_busy: false,
             facts,
+            commits: Vec::new(),
         }
     }
 }
@@ -83,7 +86,7 @@ impl Recording {
     ) -> Option<Store> {
         let store_view = sample.view.store.get_or_insert_default();
         store_view.look_up(&sample.store, &self.used);
-        self.add_view(at, node, sample.view, &sample.facts);
+        self.add_view(at, node, sample.view, &sample.facts, &sample.commits);
 
         if sample.is_busy {
             self.stores.remove(node)
@@ -98,6 +101,7 @@ impl Recording {
         node: &NodeId,
         view: NodeView,
         facts: &[TimedFact],
+        commits: &[Commit],
     ) {
         let before = self.nodes.get(node);
         if before == Some(&view) && facts.is_empty() {
@@ -108,6 +112,7 @@ impl Recording {
             node,
             changes: NewView::BuiltIn(view.changes(before)),
             facts,
+            commits,
         };
         let at = self.tape.push_record(at, &content);
 
@@ -127,6 +132,7 @@ impl Recording {
             node,
             changes: NewView::Probed { view: &view, store },
             facts: &[],
+            commits: &[],
         };
         let at = self.tape.push_record(at, &content);
 
@@ -141,7 +147,7 @@ impl Recording {
 
         if let Some(mut view) = self.nodes.get(node).cloned() {
             view.store = Some(store_view);
-            self.add_view(at, node, view, &[]);
+            self.add_view(at, node, view, &[], &[]);
         } else if let Some(mut view) = self.probed.get(node).cloned() {
             view.store = Some(store_view);
             self.add_probed_view(at, node, view);

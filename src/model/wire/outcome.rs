@@ -1,11 +1,14 @@
 //! Decides whether a request took effect. Commands, chaos, scenarios, the recording and the page all follow these rules.
 
 use http::StatusCode;
+use serde::{Deserialize, Serialize};
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub(crate) enum Outcome {
     Done,
     /// The request had no effect, and never will.
+    #[serde(rename = "refused")]
     NotDone,
     /// The request may have taken effect, or may still do so.
     Unknown,

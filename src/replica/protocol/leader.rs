@@ -276,9 +276,11 @@ impl Node {
         self.update_progress(now, from, header, body);
 
         // A majority may now have more entries. The leader commits them, and replies to their clients (figure 3.1).
+        let committed = self.commit;
         self.advance_commit();
         self.confirm_sync_acks();
         self.acknowledge_writes();
+        self.note_commit(committed, from);
 
         // Reads, recoveries, changes of members and transfers of leadership also wait for responses.
         self.confirm_reads(now);

@@ -4,6 +4,8 @@
 //! A host that wants notes calls [`Node::begin_notes`] before a batch, and [`Node::take_notes`] after it. No rule of the
 //! protocol reads them, so a node does the same with notes and without.
 
+use serde::Serialize;
+
 use crate::base::event::fact::{ConditionKind, Fact, NoEffect, WriteStage};
 use crate::base::event::message_outcome::Reason;
 use crate::base::types::{EntryId, Index, NodeId, Term};
@@ -21,8 +23,16 @@ pub(crate) enum Note {
     Event,
     Fact(Fact),
     Write(WriteNote),
+    Commit(Commit),
     /// The node has rejected or ignored the message of this step.
     Declined(Reason),
+}
+
+/// A response of the follower `by` has let the leader commit up to `index`.
+#[derive(Debug, Clone, Serialize)]
+pub(crate) struct Commit {
+    index: Index,
+    by: NodeId,
 }
 
 /// A write that shares its key and its value with the log. Under load most are only counted, so nothing is copied yet.
@@ -37,6 +47,15 @@ pub(crate) struct WriteNote {
     pub(crate) no_effect: Option<NoEffect>,
 }
 
+impl Note {
+    pub(crate) fn commit(&self) -> Option<Commit> {
+        match self {
+            Note::Commit(commit) => Some(commit.clone()),
+            _ => None,
+        }
+    }
+}
+
 impl Node {
     pub(crate) fn begin_notes(&mut self) {
         self.notes = Some(Vec::new());
@@ -48,6 +67,17 @@ impl Node {
 
     pub(super) fn note(&mut self, fact: Fact) {
         self.add_note(Note::Fact(fact));
+    }
+
+    /// Notes the commit that a response of `follower` has caused, if the commit index has grown from `before`.
+    pub(super) fn note_commit(&mut self, before: Index, follower: &NodeId) {
+        if self.commit > before && self.notes.is_some() {
+            let by = follower.clone();
+            self.add_note(Note::Commit(Commit {
+                index: self.commit,
+                by,
+            }));
+        }
     }
 
     pub(super) fn note_declined(&mut self, reason: Reason) {

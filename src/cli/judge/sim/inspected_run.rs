@@ -90,7 +90,7 @@ impl InspectedRun {
         let words = Lang::En.recorded_words(plan.mode, plan.raft_options);
 
         let mut text = sim::recording::record(plan, words, false);
-        append(&mut text, &spacetime::records(heading, plan, &self.trace));
+        append(&mut text, spacetime::records(heading, plan, &self.trace));
         text
     }
 

@@ -14,6 +14,7 @@ use crate::model::recording::{
 };
 use crate::model::wire::data::Consistency;
 use crate::model::wire::messages::DeliveryStatus;
+use crate::model::wire::outcome::Outcome;
 use crate::sim::{TraceEvent, TraceEventKind, written};
 use crate::trials::harness::recorded_run::RecordedRun;
 
@@ -164,16 +165,16 @@ impl Chart {
 }
 
 /// Returns the [outcome](OperationView::outcome) of an operation, and its result in words.
-fn outcome(record: &OperationRecord) -> (&'static str, String) {
+fn outcome(record: &OperationRecord) -> (Outcome, String) {
     let (outcome, result) = match &record.end {
-        None if record.ended.is_none() => ("unknown", "…"),
-        None => ("refused", "✗ not done"),
-        Some(Completion::Fail) => ("refused", "✗ it is not"),
-        Some(Completion::Unknown) => ("unknown", "? unknown"),
-        Some(Completion::Ok(None)) => ("done", "✓"),
-        Some(Completion::Ok(_)) if record.call != Call::Read => ("refused", "✗ no such key"),
-        Some(Completion::Ok(Some(seen))) if &**seen == "null" => ("done", "→ nothing"),
-        Some(Completion::Ok(Some(seen))) => return ("done", format!("→ {seen}")),
+        None if record.ended.is_none() => (Outcome::Unknown, "…"),
+        None => (Outcome::NotDone, "✗ not done"),
+        Some(Completion::Fail) => (Outcome::NotDone, "✗ it is not"),
+        Some(Completion::Unknown) => (Outcome::Unknown, "? unknown"),
+        Some(Completion::Ok(None)) => (Outcome::Done, "✓"),
+        Some(Completion::Ok(_)) if record.call != Call::Read => (Outcome::NotDone, "✗ no such key"),
+        Some(Completion::Ok(Some(seen))) if &**seen == "null" => (Outcome::Done, "→ nothing"),
+        Some(Completion::Ok(Some(seen))) => return (Outcome::Done, format!("→ {seen}")),
     };
     (outcome, result.to_owned())
 }
@@ -223,6 +224,7 @@ fn operation_view(record: &OperationRecord, value_bytes: usize) -> OperationView
         response: None,
         invoked_us: None,
         ended_us: None,
+        missed: None,
     }
 }
 

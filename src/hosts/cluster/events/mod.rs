@@ -22,10 +22,11 @@ use crate::base::event::Event;
 use crate::base::event::event_text::Lang;
 use crate::base::event::fact::Fact;
 use crate::base::sync::Mutex;
-use crate::base::types::{Election, EntryId, Mode, NodeId};
+use crate::base::types::{Election, EntryId, NodeId};
 use crate::hosts::cluster::ClusterOptions;
-use crate::hosts::cluster::acknowledged::{AcknowledgedEntries, LossCounter};
 use crate::hosts::cluster::time::ClusterTime;
+use crate::model::losses::LossTime;
+use crate::model::losses::acknowledged::{AcknowledgedEntries, LossCounter};
 use crate::model::recording::{Recorder, TimedEvent, Timestamp};
 use crate::model::wire::control::{EventRecord, LostTotals};
 use crate::model::wire::faults::ActiveFault;
@@ -53,6 +54,7 @@ struct LogState {
     /// `None` if the nodes report no facts.
     detail: Option<Detail>,
     lost: LossCounter,
+    time: ClusterTime,
     recorder: Option<Recorder>,
     /// `None` if the mode has none of the properties that it checks.
     monitor: Option<SafetyMonitor>,
@@ -138,6 +140,10 @@ impl LogState {
         self.order.add(Item::Event(timed));
     }
 
+    fn now(&self) -> LossTime {
+        LossTime::live(self.time.now())
+    }
+
     fn timestamp(&self) -> Option<Timestamp> {
         self.recorder.as_ref().map(Recorder::timestamp)
     }
@@ -151,7 +157,7 @@ impl LogState {
             match note {
                 Note::Fact(fact) => facts.push(fact),
                 Note::Write(write) if keeps_writes => self.naming.add(now, write, &mut facts),
-                Note::Write(_) | Note::Event | Note::Declined(_) => {}
+                Note::Write(_) | Note::Commit(_) | Note::Event | Note::Declined(_) => {}
             }
         }
         facts
@@ -165,6 +171,7 @@ impl EventLog {
         let lang = Lang::named(&options.lang);
         let mut state = self.state.lock();
 
+        state.lost.missing_rules = options.raft.missing_rules;
         state.monitor = SafetyMonitor::new(options.mode, lang);
         state.detail = Some(Detail {
             writes: options.recorder.is_some(),
@@ -183,8 +190,7 @@ impl EventLog {
 
     /// Lets the causes of lost writes follow a time that the user can stop.
     pub(crate) fn follow_time(&self, time: &ClusterTime) {
-        self.state.lock().lost.causes.time = time.clone();
-        self.acknowledged.follow_time(time);
+        self.state.lock().time = time.clone();
     }
 
     /// In steps, real time must not decide what the log says. So it names every write, and adds nothing up.
@@ -340,12 +346,17 @@ impl EventLog {
 
     fn add_to(&self, state: &mut LogState, timed: TimedEvent) {
         let node = timed.node.clone();
-        state.lost.causes.record_event(node.as_ref(), &timed.event);
+        let now = state.now();
+        state
+            .lost
+            .observe(node.as_ref(), &timed.event, &self.acknowledged, now);
 
         let loss = match timed.event {
-            Event::Lost(loss) => state
-                .lost
-                .count(node.as_ref(), loss, true, &self.acknowledged),
+            Event::Lost(loss) => {
+                state
+                    .lost
+                    .count(node.as_ref(), loss, true, &self.acknowledged, now)
+            }
             Event::TailTruncated {
                 entries,
                 to,
@@ -359,20 +370,14 @@ impl EventLog {
                 state.push(TimedEvent::new(node.clone(), event));
                 state
                     .lost
-                    .count(node.as_ref(), *discarded, false, &self.acknowledged)
+                    .count(node.as_ref(), *discarded, false, &self.acknowledged, now)
             }
-            Event::Found { count, entries, .. } => {
-                let writes = state.lost.remove_found(&entries);
-                let event = Event::Found {
-                    count,
-                    writes,
-                    entries,
-                };
+            Event::Found { entries, .. } => {
+                let event = state.lost.count_found(entries);
                 state.push(TimedEvent::new(node.clone(), event));
                 None
             }
             _ => {
-                self.track(node.as_ref(), &timed.event);
                 state.push(timed);
                 None
             }
@@ -397,19 +402,8 @@ impl EventLog {
         self.state
             .lock()
             .lost
-            .causes
+            .history
             .blocking_fault(link, sent, until)
-    }
-
-    /// Keeps track of leaders and running nodes.
-    fn track(&self, node: Option<&NodeId>, event: &Event) {
-        let Some(id) = node else { return };
-        match event {
-            Event::Leader { term } => self.acknowledged.add_leader_term(*term, id),
-            Event::Listening { .. } => self.acknowledged.set_running(id, true),
-            Event::Killed | Event::Crashed { .. } => self.acknowledged.set_running(id, false),
-            _ => {}
-        }
     }
 
     /// Returns up to `limit` events with numbers above `seq`.
@@ -449,19 +443,21 @@ impl EventLog {
 
     /// Records a fault as a possible cause of lost writes.
     pub(crate) fn record_fault(&self, fault: &ActiveFault) {
-        self.state.lock().lost.causes.record_fault(fault);
+        let mut state = self.state.lock();
+        let now = state.now();
+        state.lost.history.record_fault(fault, now);
+    }
+
+    /// Records that `node` is about to lose its disk because it leaves the cluster.
+    pub(crate) fn record_removal(&self, node: &NodeId) {
+        let mut state = self.state.lock();
+        let now = state.now();
+        state.lost.history.record_removal(node, now);
     }
 
     /// Returns the lost writes with their causes, of one key if `key` is given.
-    pub(crate) fn explain_losses(&self, key: Option<&str>, mode: Mode) -> LostWrites {
-        let state = self.state.lock();
-        let totals = state.lost.totals();
-        let mut report = state.lost.causes.report(totals.count, key, mode);
-        // The count of all keys includes the writes without a cause already.
-        if key.is_some() {
-            report.count += report.unexplained(&totals.writes, key).len() as u64;
-        }
-        report
+    pub(crate) fn explain_losses(&self, key: Option<&str>) -> LostWrites {
+        self.state.lock().lost.explain(key, &self.acknowledged)
     }
 
     pub(crate) fn lost_writes(&self) -> LostTotals {
@@ -480,7 +476,7 @@ mod tests {
     use crate::base::event::{EntryRange, Loss, LostWrite};
     use crate::base::types::{EntryId, Index};
     use crate::base::value::Key;
-    use crate::hosts::cluster::loss_causes::AcknowledgedWrite;
+    use crate::model::losses::recent::AcknowledgedWrite;
 
     fn entry(index: Index) -> EntryId {
         EntryId {
@@ -544,7 +540,8 @@ mod tests {
             key: Key::new("k"),
             value: None,
         };
-        log.acknowledged().add([1, 2, 5].map(write));
+        let now = log.state.lock().now();
+        log.acknowledged().add([1, 2, 5].map(write), now);
         log.add(Some(NodeId::nth(2)), loss(4));
         log.add(Some(NodeId::nth(3)), loss(9));
         log.add(Some(NodeId::nth(1)), loss(9));

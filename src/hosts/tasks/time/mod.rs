@@ -17,7 +17,8 @@ use std::sync::Weak;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
+use tracing::debug;
 
 use crate::base::event::event_text::Lang;
 use crate::base::task;
@@ -115,6 +116,9 @@ impl Cluster {
         let listed = waiting.iter().take(MAX_LISTED);
         let requests = Vec::from_iter(listed.map(|request| request.summary.clone()));
 
+        let journal = self.core.net.journal();
+        let undone_actions = journal.undone_actions();
+
         TimeState {
             pace: time.pace(),
             now_us: as_micros(now.elapsed()),
@@ -128,8 +132,10 @@ impl Cluster {
             periods,
             omitted_requests: waiting.len() - requests.len(),
             requests,
-            can_go_back: self.core.net.journal().can_go_back(),
-            can_go_forward: self.core.net.journal().can_go_forward(),
+            can_go_back: journal.can_go_back(),
+            can_go_forward: undone_actions > 0,
+            undone_actions,
+            discarded_actions: journal.discarded_actions(),
             violations: Vec::new(),
         }
     }
@@ -169,6 +175,7 @@ impl Cluster {
             TimeRequest::Run => self.request_pace(TimePace::Running),
             TimeRequest::Step { for_us, .. } => {
                 check_span(for_us)?;
+                check_single_goal(&request)?;
                 self.set_pace(TimePace::Stopped);
             }
             TimeRequest::Drop { .. }
@@ -211,10 +218,12 @@ impl Cluster {
         request: &TimeRequest,
         condition: Option<&dyn StepCondition>,
     ) -> TimeReport {
+        let horizon = self.options().election_timeout * HORIZON;
         let goal = match (condition, request.span_us()) {
             (Some(condition), _) => Goal::Until(condition),
             (None, Some(span)) => Goal::Span(Duration::from_micros(span)),
-            (None, None) => Goal::NextChange(self.options().election_timeout * HORIZON),
+            (None, None) if request.stops_at_entries() => Goal::NextChangeOrEntries(horizon),
+            (None, None) => Goal::NextChange(horizon),
         };
         let report = step.go(goal).await;
 
@@ -361,21 +370,28 @@ impl Cluster {
         Ok(())
     }
 
+    /// Records the present as a moment. The caller holds the step lock, so no message is half delivered.
     async fn record_time(&self) -> TimeState {
-        let state = self.describe_time().await;
+        let Some(recorder) = &self.core.recorder else {
+            return self.describe_time().await;
+        };
 
-        if let Some(recorder) = &self.core.recorder {
-            recorder.collect();
-            recorder.set_time(&state);
+        // Another task records the events and the faults.
+        let events = recorder.await_event(self.core.events.last());
+        if recorder.has_events() && timeout(WORK_TIMEOUT, events).await.is_err() {
+            debug!("the recording is behind, and this moment lacks its last events");
         }
+
+        let state = self.describe_time().await;
+        recorder.collect();
+        recorder.set_time(&state);
         state
     }
 
-    async fn record_start_of_step(&self) {
-        if let Some(recorder) = &self.core.recorder {
-            let state = self.describe_time().await;
-            recorder.collect();
-            recorder.begin_step(&state);
+    pub(super) async fn record_present(&self) {
+        if self.core.recorder.is_some() && self.time().stands_still() {
+            let _step_lock = self.step_lock.lock().await;
+            self.record_time().await;
         }
     }
 
@@ -397,6 +413,16 @@ impl Cluster {
 fn check_span(for_us: Option<u64>) -> Result<(), HostError> {
     if for_us.is_some_and(|span| span > as_micros(MAX_STEP)) {
         let why = "a step goes at most 10 minutes; take several steps";
+        return Err(HostError::InvalidRequest(why.to_owned()));
+    }
+    Ok(())
+}
+
+fn check_single_goal(request: &TimeRequest) -> Result<(), HostError> {
+    let has_other_goal = request.span_us().is_some() || request.has_conditions();
+
+    if request.stops_at_entries() && has_other_goal {
+        let why = "a step with stopsAtEntries takes neither forUs nor until";
         return Err(HostError::InvalidRequest(why.to_owned()));
     }
     Ok(())

@@ -30,7 +30,8 @@ use crate::hosts::tasks::Cluster;
 use crate::hosts::tasks::time::report::ReportBuilder;
 use crate::hosts::tasks::time::{NodeOutlook, Timers, WORK_TIMEOUT, outlook};
 use crate::model::host::Caller;
-use crate::model::wire::time::{StepDetail, TimeReport, UNTIL_HORIZON};
+use crate::model::recording::Recorder;
+use crate::model::wire::time::{StepDetail, TimeReport, TravellingMessage, UNTIL_HORIZON};
 
 /// While a step waits for work, it looks this often whether another terminal has paused a node, or changed the pace.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -40,6 +41,8 @@ const MAX_UNCOLLECTED: usize = 32;
 pub(super) enum Goal<'a> {
     /// The next change, if it comes within this span.
     NextChange(Duration),
+    /// The same, or the moment at which a node sends entries, if that comes first.
+    NextChangeOrEntries(Duration),
     Span(Duration),
     Until(&'a dyn StepCondition),
     /// The delivery of the message with this number. No clock moves.
@@ -70,6 +73,8 @@ pub(super) struct TimeStep<'a> {
     is_quiet: bool,
     /// The step advances to a whole microsecond, and cannot be interrupted meanwhile.
     is_rounding: bool,
+    /// If a message with entries gets a higher number than this, the step ends.
+    last_known_entries: Option<u64>,
 }
 
 impl<'a> TimeStep<'a> {
@@ -89,6 +94,7 @@ impl<'a> TimeStep<'a> {
             has_worked: false,
             is_quiet: detail == StepDetail::Changes,
             is_rounding: false,
+            last_known_entries: None,
         }
     }
 
@@ -106,6 +112,7 @@ impl<'a> TimeStep<'a> {
 
         TimeReport {
             equals_span,
+            sent: self.sent_entries(),
             has_worked: self.has_worked,
             is_unfinished: reached.is_err(),
             is_interrupted,
@@ -127,14 +134,18 @@ impl<'a> TimeStep<'a> {
     async fn reach(&mut self, goal: Goal<'_>) -> Result<bool, Elapsed> {
         self.ask_all().await?;
         let has_news = self.report.begin();
-        if goal.moves_time() {
-            self.cluster.record_start_of_step().await;
+        if self.cluster.core.recorder.is_some() {
+            self.cluster.record_time().await;
         }
 
         let time = self.cluster.time();
         let began = time.now();
         match goal {
             Goal::NextChange(span) => return self.go_to_news(began + span, has_news).await,
+            Goal::NextChangeOrEntries(span) => {
+                self.last_known_entries = Some(time.last_number_with_entries());
+                return self.go_to_news(began + span, has_news).await;
+            }
             Goal::Until(condition) => return self.go_until(condition).await,
             Goal::Span(span) => while self.go_to_change(began + span).await? {},
             Goal::Timeout(node) => self.expire(&node).await?,
@@ -257,7 +268,7 @@ impl<'a> TimeStep<'a> {
         sooner(deadlines.min(), self.cluster.time().next_due(&self.paused))
     }
 
-    /// Lets all happen that is due at `moment`. Returns whether something has changed.
+    /// Lets all happen that is due at `moment`. Returns whether something has changed, or the awaited entries are sent.
     async fn visit(&mut self, moment: Time) -> Result<bool, Elapsed> {
         let time = self.cluster.time();
         time.advance_to(moment);
@@ -281,7 +292,26 @@ impl<'a> TimeStep<'a> {
             }
         }
 
-        self.end_moment().await
+        let has_changed = self.end_moment().await?;
+        Ok(has_changed || self.has_sent_entries())
+    }
+
+    fn has_sent_entries(&self) -> bool {
+        self.last_known_entries
+            .is_some_and(|known| known < self.cluster.time().last_number_with_entries())
+    }
+
+    /// Returns the messages that have ended a step with [`Goal::NextChangeOrEntries`].
+    fn sent_entries(&self) -> Vec<TravellingMessage> {
+        let Some(known) = self.last_known_entries else {
+            return Vec::new();
+        };
+
+        let mut messages = self.cluster.time().messages();
+        messages.retain(|message| message.number > known && message.brings_entries());
+
+        let (listed, _) = self.cluster.list_messages(messages);
+        listed
     }
 
     /// Waits for dispatched work, and reports what it has caused.
@@ -369,6 +399,7 @@ impl<'a> TimeStep<'a> {
         }
 
         if !self.report.end_moment() {
+            self.record_news().await;
             return Ok(false);
         }
 
@@ -376,6 +407,15 @@ impl<'a> TimeStep<'a> {
         self.ask_all().await?;
         self.cluster.record_time().await;
         Ok(true)
+    }
+
+    /// What has happened needs a moment in the recording before the clock moves on.
+    async fn record_news(&self) {
+        let recorder = self.cluster.core.recorder.as_ref();
+
+        if recorder.is_some_and(Recorder::needs_moment) {
+            self.cluster.record_time().await;
+        }
     }
 
     async fn ask_all(&mut self) -> Result<(), Elapsed> {
