@@ -169,11 +169,11 @@ fn svg_of_a_split_brain_folds_its_pings_and_marks_the_stale_read() {
 
     up.play("put owner Ann --to node-1; time step 3s; put owner Bob --to node-2; time step 3s");
     up.play("get owner --from node-1; heal; time step 1s");
-    page.await_text("installs a snapshot");
+    page.await_text("installs it, up to entry");
 
     let (height, texts) = download_svg(&page);
     assert!(height < 2000, "{height}");
-    for part in ["loop for", "stale read", "leads term 2", "] heartbeat"] {
+    for part in ["repeated", "stale read", "leads term 2", "] heartbeat"] {
         assert!(texts.contains(part), "{part} in {texts}");
     }
 
@@ -183,15 +183,99 @@ fn svg_of_a_split_brain_folds_its_pings_and_marks_the_stale_read() {
     page.close();
 }
 
+/// Reads the downloaded file by its geometry, and returns its arrows and notes as statements of Mermaid.
+const SVG_AS_MERMAID: &str = "
+const file = new DOMParser().parseFromString(downloaded, 'image/svg+xml');
+const numbers = (path) => path.getAttribute('d').match(/[\\d.]+/g).map(Number);
+const lanes = [...file.querySelectorAll('path[d*=\" 0V\"]')].map((path) => numbers(path)[0]);
+const near = (x) => lanes.findIndex((lane) => Math.abs(lane - x) < 40);
+const frames = [...file.querySelectorAll('text')].filter((text) => text.textContent === 'repeated')
+  .map((text) => text.parentNode.firstChild).map((frame) => ['y', 'height'].map((name) => +frame.getAttribute(name)));
+
+return [...file.querySelectorAll('[data-shape]')].map((row) => {
+  const texts = [...row.querySelectorAll('text')];
+  const y = +texts[0].getAttribute('y');
+  const indent = frames.some(([top, height]) => top < y && y < top + height) ? 'in loop ' : '';
+  const label = texts.map((text) => text.textContent).join('<br/>');
+
+  const arrow = { request: '->>', response: '-->>', lost: '-x' }[row.dataset.shape];
+  if (!arrow) return `${indent}Note: ${label}`;
+
+  const [from, , to] = numbers(row.querySelector('path')).map((x) => (near(x) === 0 ? 'C' : `N${near(x)}`));
+  return `${indent}${from}${arrow}${to}: ${label}`;
+});
+";
+
+fn statements(mermaid: &str) -> Vec<String> {
+    let entity = regex_lite::Regex::new(r"#(\d+);").expect("a pattern");
+    let plain = |captures: &regex_lite::Captures| {
+        let code = captures[1].parse().expect("a number");
+        char::from_u32(code).expect("a character").to_string()
+    };
+
+    let rows = mermaid.lines().filter_map(|line| line.split_once(": "));
+    Vec::from_iter(rows.map(|(place, label)| {
+        let indent = if place.starts_with("     ") {
+            "in loop "
+        } else {
+            ""
+        };
+        let place = place.trim().split(" over ").next().expect("a first part");
+
+        format!("{indent}{place}: {}", entity.replace_all(label, plain))
+    }))
+}
+
+#[test]
+fn svg_and_mermaid_have_the_same_arrows_and_loops() {
+    let failover = "put name Alice; time step 100ms; kill node-1; time step 3s; put name Bob; revive node-1; time step 3s";
+    let lag = "link from leader --only replicate --delay 2s; put name Alice; get name --from node-2; \
+        get name --from node-2; get name --from node-2; time step 3s; get name --from node-2";
+    let split_brain = "partition node-1; time step 5s; put name Ann --to node-1; put name Bob --to node-2; \
+        time step 3s; heal; time step 2s";
+
+    for (exercise, part) in [
+        (failover, "was killed"),
+        (lag, "stale read"),
+        (split_brain, "in loop"),
+    ] {
+        let up = Up::seeded(&[], 7);
+        up.play(&format!("time step 100ms; {exercise}"));
+
+        let page = open_diagram(&up);
+        download_svg(&page);
+        let expected = statements(&saved_text(&up, &[]));
+        assert_eq!(page.script(SVG_AS_MERMAID), json!(expected));
+        assert!(
+            expected.iter().any(|row| row.contains(part)),
+            "{expected:?}"
+        );
+        page.close();
+    }
+}
+
+#[test]
+fn restart_that_takes_no_time_leaves_a_gap_in_its_lane() {
+    let up = Up::led_by_node_1(&["--raft"]);
+    up.play("restart node-3; time step 100ms");
+
+    let page = open_diagram(&up);
+    let gap = "const [gap] = all('.area .gap rect').map(box);
+        const [lane] = all('.heads b').slice(-1).map(box);
+        return gap?.height > 20 && gap.left < lane.right && lane.left < gap.right;";
+    measure(&page, "the gap of node-3", gap);
+    page.close();
+}
+
 #[test]
 fn notes_of_five_nodes_fit_a_small_projector_and_the_svg_ignores_the_selection() {
     let up = Up::led_by_node_1(&["--raft", "--nodes", "5"]);
     up.play("link 3,4,5 all --hold; put x pear --no-wait; time step 20ms");
 
     let page = open_diagram(&up);
-    page.await_text("] held: ");
+    page.await_text("] held for ");
     page.resize(1024, 768);
-    let notes_fit = "const notes = all('.area li').map(box);
+    let notes_fit = "const notes = all('.area .note rect').map(box);
         return notes.length > 3 && notes.every((note) => note.right <= box(diagram.area).right)
           && !pairs(notes).some(([one, other]) => overlap(one, other));";
     measure(&page, "whole notes", notes_fit);
@@ -214,15 +298,14 @@ fn svg_has_the_beginning_of_a_run_that_is_too_long_for_the_page() {
     up.play("time step 60s; time step 60s; time step 60s; revive node-1");
 
     let page = open_diagram(&up);
-    // The event list has that sentence before the diagram is drawn.
-    let notes = "const text = document.querySelector('.area ol')?.textContent;
-        return text?.includes('node-1 was revived') && text;";
+    let notes = "const text = diagram.stops.map(({ says }) => says).join();
+        return text.includes('was revived') && text;";
     let shown = page.until("the last note", notes, &[]);
     assert!(!shown.to_string().contains("killed"), "{shown}");
 
     let (height, texts) = download_svg(&page);
     assert!(height < 2000, "{height}");
-    for part in ["PUT name = \"Alice\"", "node-2 ✗ was killed", "loop for"] {
+    for part in ["PUT name = \"Alice\"", "✗ was killed", "repeated"] {
         assert!(texts.contains(part), "{part} in {texts}");
     }
     assert_eq!(page.script(notes), shown);

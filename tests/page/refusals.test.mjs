@@ -61,5 +61,5 @@ test("a story tells the recorded reason", () => {
 });
 
 test("the sequence diagram of a simulated run has no notes for refusals", () => {
-  assert.doesNotMatch(embedded("mermaid"), /refuses its/);
+  assert.doesNotMatch(JSON.parse(embedded("diagrams")).mermaid, /refuses its/);
 });

@@ -209,7 +209,7 @@ fn warn_of_size(diagram: &Diagram, args: &Save) {
              choose fewer arrows with --last"
         ));
     }
-    if diagram.arrows == 0 {
+    if diagram.outline.arrows() == 0 {
         out::warn(match args.key {
             _ if args.from.is_some() => {
                 "the diagram has no arrows from that action on; choose an earlier one"

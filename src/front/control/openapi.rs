@@ -10,6 +10,7 @@ use crate::front::control::history::NoHistory;
 use crate::front::control::lifetime::Stopping;
 use crate::front::control::messages::{ListRestarted, Messages};
 use crate::front::lessons::desk::{DeskState, LessonRequest};
+use crate::front::sequence::Outline;
 use crate::hosts::tasks::http::listing::Listed;
 use crate::hosts::tasks::http::response::{Error, KeyError, LimitError, VersionError};
 use crate::model::wire::control::{
@@ -287,6 +288,23 @@ impl Operation<'_> {
         self.parameter("query", name, json!({"type": "string"}), meaning)
     }
 
+    fn diagram_options(self) -> Self {
+        self.rules("Without options, the diagram is that of `cluster save FILE.mmd`.")
+            .rules(NO_RECORDING)
+            .number(
+                "from",
+                "Begin at this time of the recording, in microseconds",
+            )
+            .number(
+                "until",
+                "End at this time of the recording, in microseconds",
+            )
+            .number(
+                "arrows",
+                "Omit the least important arrows beyond this number; 60 by default",
+            )
+    }
+
     fn flag(self, name: &str, meaning: &str) -> Self {
         let schema = json!({"type": "string", "enum": ["yes", "no"]});
         self.parameter("query", name, schema, meaning)
@@ -373,7 +391,10 @@ impl Operation<'_> {
     fn gateway_to_node(self) -> Self {
         self.gateway()
             .answer::<ErrorBody>("404", "No node has this name")
-            .answer::<FailedResponse>("503", "The node is down, or cannot answer at present")
+            .answer::<FailedResponse>(
+                "503",
+                "The node is not running, or cannot answer at present",
+            )
     }
 
     fn refusals(self) -> Self {
@@ -690,7 +711,7 @@ fn fault_routes(api: &mut Document) {
         "Start a killed node again",
     )
     .rules(
-        "`id` is the name of a node, or `random` for any dead node. `bootstrap=yes` lets \
+        "`id` is the name of a node, or `random` for any killed node. `bootstrap=yes` lets \
          a node vote although it has lost its disk. If the node did not need this \
          permission, the answer has a `note`.",
     )
@@ -873,13 +894,15 @@ fn observation_routes(api: &mut Document) {
         "GET /api/diagram",
         "A sequence diagram of the recording",
     )
-    .rules("The diagram has the latest 100 arrows, as in a file of `cluster save FILE.mmd`.")
-    .rules(NO_RECORDING)
-    .number(
-        "until",
-        "End at this time of the recording, in microseconds",
-    )
+    .diagram_options()
     .text("text/plain", "Mermaid text");
+    api.control(
+        "outline",
+        "GET /api/outline",
+        "The arrows and notes of that diagram, for the page",
+    )
+    .diagram_options()
+    .ok::<Outline>();
     api.control(
         "messages",
         "GET /api/messages",

@@ -11,28 +11,27 @@ use axum::response::Response;
 use futures_util::stream::{self, StreamExt};
 use http::{StatusCode, header};
 use serde::Deserialize;
-use tokio::sync::{Notify, broadcast, watch};
+use tokio::sync::{Notify, broadcast};
 use tokio::time::{Instant, timeout, timeout_at};
 use tracing::debug;
 
 use crate::base::error_code::ErrorCode;
+use crate::base::event::Event;
 use crate::base::event::event_text::Lang;
-use crate::base::event::{Event, Loss};
 use crate::base::sync::Mutex;
 use crate::base::task;
 use crate::base::types::NodeId;
 use crate::front::control::input::Query;
-use crate::front::control::response::{bad_request, error_response};
+use crate::front::control::response::{bad_request, error_response, json};
 use crate::front::control::{ControlState, Shared};
 use crate::front::page;
-use crate::front::sequence::{self, DiagramOptions};
+use crate::front::sequence::{self, Diagram, DiagramOptions};
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::host::DesiredState;
 use crate::model::recording::{
     COLLECTION_INTERVAL, ClusterView, French, NodeEntry, Recorder, Recording, Records,
 };
 use crate::model::wire::control::{NodeState, VERSION_HEADER};
-use crate::model::wire::lost::ExplainedLoss;
 
 /// The interval between two updates of the open pages.
 const UPDATE_INTERVAL: Duration = Duration::from_millis(50);
@@ -42,12 +41,6 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The most events that are read at once.
 const MAX_EVENTS: usize = 500;
-
-/// The most causes of lost writes in a view.
-const MAX_CAUSES: usize = 10;
-
-/// The most lost writes whose stories an event has.
-const MAX_EXPLAINED: usize = 3;
 
 /// How many updates may wait for a slow page. It then has to connect again.
 const MAX_WAITING: usize = 100;
@@ -61,8 +54,6 @@ pub(super) struct Feed {
     sent: Mutex<u64>,
     updates: broadcast::Sender<Bytes>,
     page_opened: Notify,
-    /// The number of the last event that the recording has.
-    last_event: watch::Sender<u64>,
 }
 
 impl Default for Feed {
@@ -71,7 +62,6 @@ impl Default for Feed {
             sent: Mutex::default(),
             updates: broadcast::Sender::new(MAX_WAITING),
             page_opened: Notify::new(),
-            last_event: watch::Sender::new(0),
         }
     }
 }
@@ -168,6 +158,8 @@ async fn record(shared: &ControlState, recorder: &Recorder) {
     loop {
         cluster = view(host, &failed_disks, cluster);
         set_cluster(&cluster);
+        recorder.set_last_event(seq);
+
         let poll = Instant::now() + POLL_INTERVAL;
         let mut has_changed = false;
         while !has_changed
@@ -175,6 +167,8 @@ async fn record(shared: &ControlState, recorder: &Recorder) {
                 .await
                 .is_ok()
         {
+            // An explanation reads thousands of writes, so the events that are read at once share one.
+            let mut lost = None;
             for mut record in host.core().events.timed_after(seq, MAX_EVENTS) {
                 seq = record.seq;
                 if let Some(node) = &record.node {
@@ -188,10 +182,14 @@ async fn record(shared: &ControlState, recorder: &Recorder) {
                         _ => {}
                     }
                 }
-                // A page that jumps to a loss must show it as counted.
                 let mut explained = Vec::new();
                 if let Event::Lost(loss) = &record.event {
-                    explained = explain(host, loss);
+                    let lost = lost.get_or_insert_with(|| host.explain_losses(None));
+                    explained = lost.recorded_writes(loss);
+                }
+
+                // A page that jumps to a fault must show it as active, and a loss as counted.
+                if record.event.is_fault() || matches!(record.event, Event::Lost(_)) {
                     cluster = view(host, &failed_disks, cluster);
                     set_cluster(&cluster);
                 }
@@ -204,26 +202,16 @@ async fn record(shared: &ControlState, recorder: &Recorder) {
                     recorder.add_event(&record, &explained);
                     has_changed = true;
                 }
-                shared.feed.last_event.send_replace(seq);
                 if record.event == Event::Stopping {
-                    return;
+                    return recorder.set_last_event(u64::MAX);
                 }
+            }
+
+            if !has_changed {
+                recorder.set_last_event(seq);
             }
         }
     }
-}
-
-/// Returns the stories of the first writes of a loss, so that a saved page can tell them, too.
-fn explain(host: &dyn NodeHost, loss: &Loss) -> Vec<ExplainedLoss> {
-    let writes = loss.writes.iter().take(MAX_EXPLAINED);
-    let stories = writes.filter_map(|write| {
-        let mut of_key = host
-            .explain_losses(Some(write.key.as_str()))
-            .writes
-            .into_iter();
-        of_key.rfind(|story| write.entry.as_ref().is_none_or(|id| *id == story.entry))
-    });
-    stories.collect()
 }
 
 /// `failed_disks` says why the disks of nodes failed. Such a node runs, but takes no part.
@@ -234,11 +222,10 @@ fn view(
 ) -> ClusterView {
     let lost = host.lost_writes();
     // An explanation reads thousands of writes, so it is made only after a loss.
-    let mut causes = match lost.count == before.lost {
+    let causes = match lost.count == before.lost {
         true => before.causes,
-        false => host.explain_losses(None).causes,
+        false => host.explain_losses(None).recorded_causes(),
     };
-    causes.truncate(MAX_CAUSES);
     let nodes = host.desired_states().into_iter();
     let node_entry = |desired: DesiredState| {
         let failed_disk = failed_disks.get(&desired.id).cloned();
@@ -290,11 +277,11 @@ pub(super) async fn page(State(shared): Shared) -> Response {
 /// Lets a reader see all that has happened before its request, although other tasks record it.
 async fn catch_up(shared: &ControlState, recorder: &Recorder) {
     let last_event = shared.host.core().events.last();
-    let mut recorded = shared.feed.last_event.subscribe();
 
     let caught_up = async {
         shared.host.core().await_responses().await;
-        recorded.wait_for(|seq| *seq >= last_event).await.is_ok()
+        recorder.await_event(last_event).await;
+        shared.host.record_moment().await;
     };
     if timeout(CATCH_UP_TIMEOUT, caught_up).await.is_err() {
         debug!("the recording is behind, and a reader gets what it has");
@@ -305,27 +292,47 @@ async fn catch_up(shared: &ControlState, recorder: &Recorder) {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct DiagramQuery {
+    from: Option<u64>,
     until: Option<u64>,
+    arrows: Option<usize>,
 }
 
 /// Sends the diagram of `cluster save`, up to the moment that a page shows.
 pub(super) async fn diagram(State(shared): Shared, Query(query): Query<DiagramQuery>) -> Response {
-    let Some(recorder) = shared.host.recorder() else {
+    let Some(diagram) = draw(&shared, query).await else {
         return no_recording();
     };
-    catch_up(&shared, recorder).await;
-
-    let options = DiagramOptions {
-        period: query.until.map(|until| 0..until.saturating_add(1)),
-        ..DiagramOptions::default()
-    };
-    let text = sequence::draw(recorder, &shared.host.info(), options).await;
 
     Response::builder()
         .header(header::CONTENT_TYPE, "text/plain; charset=utf-8")
         .header(header::X_CONTENT_TYPE_OPTIONS, "nosniff")
-        .body(Body::from(text))
+        .body(Body::from(diagram.text))
         .expect("constant headers are valid")
+}
+
+/// Sends the same diagram for the page to draw.
+pub(super) async fn outline(State(shared): Shared, Query(query): Query<DiagramQuery>) -> Response {
+    match draw(&shared, query).await {
+        Some(diagram) => json(StatusCode::OK, &diagram.outline),
+        None => no_recording(),
+    }
+}
+
+async fn draw(shared: &ControlState, query: DiagramQuery) -> Option<Diagram> {
+    let recorder = shared.host.recorder()?;
+
+    // A reader that names the end has the records up to it, and need not wait for a long step.
+    if query.until.is_none() {
+        catch_up(shared, recorder).await;
+    }
+
+    let end = query.until.unwrap_or(u64::MAX).saturating_add(1);
+    let options = DiagramOptions {
+        period: Some(query.from.unwrap_or(0)..end),
+        max_arrows: query.arrows,
+        ..DiagramOptions::default()
+    };
+    Some(sequence::draw(recorder, &*shared.host, options).await)
 }
 
 #[derive(Deserialize)]

@@ -26,6 +26,7 @@ pub(super) fn router(shared: Arc<ControlState>) -> Router {
         .route("/", get(recording::page))
         .route("/api/recording", get(recording::stream))
         .route("/api/diagram", get(recording::diagram))
+        .route("/api/outline", get(recording::outline))
         .route(auth::TICKETS, post(auth::create_ticket))
         .route(auth::SESSION, post(auth::redeem_ticket))
         .route("/api/info", get(status::info))

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::front::sequence::{self, DiagramOptions};
+use crate::front::sequence::{self, DiagramOptions, Outline};
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::recording::{Cutoff, WaitingMessage};
 use crate::model::wire::data::Consistency;
@@ -28,6 +28,8 @@ pub(crate) struct Recorded {
     pub(crate) waiting: Vec<WaitingMessage>,
     /// The sequence diagram of the experiment, as Mermaid text.
     pub(crate) mermaid: String,
+    /// The same diagram, for the page to draw.
+    pub(crate) outline: Outline,
 }
 
 /// The operations of an experiment. The recording also has the reads with which a lesson checks its conditions.
@@ -95,6 +97,7 @@ pub(super) async fn catch_up(host: &dyn NodeHost) -> Option<Cutoff> {
     let recorder = host.core().recorder.as_ref()?;
 
     tokio::time::sleep(VIEW_DELAY).await;
+    host.record_moment().await;
     Some(recorder.cutoff())
 }
 
@@ -112,11 +115,13 @@ pub(super) async fn end(host: &dyn NodeHost, began: u64, requests: Requests) -> 
         read_periods: Some(periods.collect()),
         ..DiagramOptions::default()
     };
+    let diagram = sequence::draw(recorder, host, options).await;
 
     Some(Recorded {
         ended: cutoff.last,
         requests,
         waiting: cutoff.waiting,
-        mermaid: sequence::draw(recorder, &host.info(), options).await,
+        mermaid: diagram.text,
+        outline: diagram.outline,
     })
 }

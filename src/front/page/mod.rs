@@ -21,7 +21,7 @@ use serde_json::json;
 
 use crate::base::event::event_text::Lang;
 use crate::base::text::name_of;
-use crate::front::sequence::{Diagram, DiagramOptions};
+use crate::front::sequence::Diagram;
 use crate::front::words::FRENCH;
 use crate::model::recording::Header;
 use crate::model::wire::control::NodeAddress;
@@ -61,15 +61,13 @@ pub(crate) fn saved(recording: &str) -> String {
     let header = Header::of(recording);
     let lang = header.map_or(Lang::En, |header| Lang::named(&header.cluster.lang));
 
-    let diagram = Diagram::of(recording, &DiagramOptions::default());
-    let mermaid = embedded(
-        "mermaid",
-        "application/json",
-        &json!(diagram.text).to_string(),
-    );
+    let [file, screen] = Diagram::for_file_and_screen(recording);
+    let diagrams =
+        json!({ "mermaid": file.text, "outline": file.outline, "screen": screen.outline });
+    let diagrams = embedded("diagrams", "application/json", &diagrams.to_string());
     let recording = embedded("recording", "application/x-ndjson", recording);
 
-    html(lang, &offline_policy(), &(mermaid + &recording))
+    html(lang, &offline_policy(), &(diagrams + &recording))
 }
 
 /// Returns the page with a lesson inside it, which has a recording for each of its parts.

@@ -4,10 +4,13 @@ use crate::base::event::event_text::{Lang, say};
 use crate::base::event::message_outcome::MessageOutcome;
 use crate::base::text::join;
 use crate::front::sequence::DiagramOptions;
-use crate::front::sequence::row::{ArrowKind, Folding, Label, Participant, Place, Row, Subject};
+use crate::front::sequence::row::{Folding, Label, Participant, Place, Row, Shape, Sign, Subject};
 use crate::front::sequence::run::{Fate, Message, Operation, Run};
 use crate::front::sequence::selection::KeyEntries;
 use crate::model::recording::MessageLine;
+
+/// The topic of requests and their responses.
+const CLIENTS: &str = "clients";
 
 /// Names messages as the options of a diagram ask.
 pub(super) struct Names<'a> {
@@ -49,15 +52,16 @@ impl<'a> Names<'a> {
 
 pub(super) fn request<'a>(run: &Run, operation: &'a Operation, subject: Subject) -> Row<'a> {
     let port = Participant::Node(operation.port());
-    let place = Place::Arrow(Participant::Client, ArrowKind::Request, port);
+    let place = Place::Arrow(Participant::Client, Shape::Request, port);
 
     Row {
         folding: folding_of(run, operation),
+        topic: Some(CLIENTS),
         ..Row::new(place, request_text(operation), subject)
     }
 }
 
-pub(super) fn request_text(operation: &Operation) -> String {
+fn request_text(operation: &Operation) -> String {
     operation.request.clone().unwrap_or_else(|| {
         let call = operation.call;
         let method = call.map(|call| format!("{call:?}").to_uppercase());
@@ -68,8 +72,8 @@ pub(super) fn request_text(operation: &Operation) -> String {
 
 pub(super) fn response<'a>(run: &Run, operation: &'a Operation, subject: Subject) -> Row<'a> {
     let kind = match run.answered_at(operation) {
-        Some(_) => ArrowKind::Response,
-        None => ArrowKind::Lost,
+        Some(_) => Shape::Response,
+        None => Shape::Lost,
     };
     let port = Participant::Node(operation.port());
     let place = Place::Arrow(port, kind, Participant::Client);
@@ -77,6 +81,8 @@ pub(super) fn response<'a>(run: &Run, operation: &'a Operation, subject: Subject
     let text = operation.response.as_ref().unwrap_or(&operation.text);
     Row {
         folding: folding_of(run, operation),
+        topic: Some(CLIENTS),
+        sign: operation.missed.as_ref().map(|_| Sign::StaleRead),
         ..Row::new(place, text.clone(), subject)
     }
 }
@@ -122,6 +128,7 @@ pub(super) fn message<'a>(
     };
     Row {
         numbers: Vec::from_iter(message.arrow.number),
+        topic: Some(&message.kind),
         kind: Label {
             text: names.kind(message),
             remarks: Vec::from_iter(outcome),
@@ -130,16 +137,16 @@ pub(super) fn message<'a>(
     }
 }
 
-fn arrow_kind(message: &Message, line: Option<&MessageLine>) -> ArrowKind {
+fn arrow_kind(message: &Message, line: Option<&MessageLine>) -> Shape {
     let is_lost = matches!(message.fate, Fate::Lost | Fate::Unheard)
         || line.is_some_and(|line| line.outcome == MessageOutcome::Lost);
 
     if is_lost {
-        ArrowKind::Lost
+        Shape::Lost
     } else if message.arrow.is_response {
-        ArrowKind::Response
+        Shape::Response
     } else {
-        ArrowKind::Request
+        Shape::Request
     }
 }
 
@@ -162,5 +169,5 @@ fn fate_word(fate: Fate, lang: Lang) -> Option<String> {
 }
 
 fn fate_reason(Message { fate, to, .. }: &Message, lang: Lang) -> Option<String> {
-    (*fate == Fate::Unheard).then(|| say!(lang, "{to} is down", "{to} est tombé"))
+    (*fate == Fate::Unheard).then(|| say!(lang, "{to} is not running", "{to} ne tourne pas"))
 }

@@ -185,7 +185,7 @@ fn is_news_in_steps(run: &Run, message: &Message, step: &Step) -> bool {
 fn is_news_while_running(step: &Step) -> bool {
     match step {
         Step::Request(_) => true,
-        Step::Event(recorded) => recorded.is_fault(),
+        Step::Event(recorded) => recorded.event.is_fault(),
         _ => false,
     }
 }

@@ -17,7 +17,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::front::sequence::rounds::Round;
-use crate::front::sequence::row::{Folding, Label, Participant, Place, Repeat, Row, Subject};
+use crate::front::sequence::row::{Folding, Label, Participant, Place, Repeat, Row, Sign, Subject};
 
 /// A loop has a first and a last line of its own.
 const MIN_SAVED_ROWS: usize = 2;
@@ -54,7 +54,7 @@ fn boundaries(rows: &[Row]) -> Vec<usize> {
 
     for (position, row) in rows.iter().enumerate() {
         if let Place::Arrow(Participant::Node(node), _, Participant::Client) = row.place
-            && matches!(row.subject, Subject::Read | Subject::StaleRead)
+            && (row.subject == Subject::Read || row.sign == Some(Sign::StaleRead))
         {
             read_nodes.insert(node);
         }

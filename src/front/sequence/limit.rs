@@ -1,7 +1,9 @@
 //! Omits rows until a diagram has few enough arrows, and says where.
 //!
-//! Messages between nodes go first, then those in loops, then reads and failed writes, and successful writes last. Among equals, the oldest round goes
-//! first. So the omitted rows of each kind lie in one part of the diagram, and two notes can enclose it. If there is room,
+//! Messages between nodes go first, then those in loops, then reads and failed writes, then successful writes, and
+//! anomalies last. Among equals, the oldest round goes first, but a write never goes before the read that misses it.
+//!
+//! So the omitted rows of each kind lie in one part of the diagram, and two notes can enclose it. If there is room,
 //! that part goes on to the next request or fault, so that the diagram shows no half of an election.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,8 +24,8 @@ impl Group {
     fn of(row: &Row) -> Group {
         Group {
             subject: row.subject,
-            is_in_loop: row.repeat.is_some(),
-            round: row.round,
+            is_in_loop: row.repeat.is_some() && row.subject != Subject::Anomaly,
+            round: row.needed_by.unwrap_or(row.round),
         }
     }
 }

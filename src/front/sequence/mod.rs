@@ -1,19 +1,21 @@
-//! Draws a recording as a sequence diagram in Mermaid.
+//! Makes a sequence diagram of a recording.
 //!
 //! The diagram has a participant for the client and one for each node, and a row for each step:
 //!
 //! 1. `run.rs` reads the lines of the recording, and sorts their steps by timestamp. That is the causal order.
 //!    `translation.rs` puts them into another language.
 //! 2. `selection.rs` chooses the steps, and `order.rs` moves the OK of an asynchronous write before its replication.
-//! 3. `rows.rs` turns each step into a row, with `arrows.rs`, `notes.rs` and `departures.rs`. `stale.rs` finds the stale
-//!    reads for it, and `rounds.rs` the rows that belong together.
+//! 3. `rows.rs` turns each step into a row, with `arrows.rs`, `notes.rs` and `departures.rs`. `rounds.rs` finds the rows
+//!    that belong together, and `anomalies.rs` the writes that matter most.
 //! 4. `folds.rs` folds repeats into loops, and `limit.rs` omits what is still too much. `--last` skips both. No option
 //!    and no limit omits a violation of a safety property.
-//! 5. `mermaid.rs` writes the text.
+//! 5. `outline.rs` gives each row its lanes and its final text. `mermaid.rs` writes that outline as text, and the page
+//!    draws it (`front/page/panels/diagram_outline.js`).
 //!
-//! The names of messages come from the recording, so the diagram of the page has the same ones. The text has no time of
-//! day, no address and no name of the cluster. So a repeatable run gives the same bytes each time.
+//! The Mermaid text has no time of day, no address and no name of the cluster. So a repeatable run gives the same bytes
+//! each time.
 
+mod anomalies;
 mod arrows;
 mod departures;
 mod folds;
@@ -21,26 +23,29 @@ mod limit;
 mod mermaid;
 mod notes;
 mod order;
+mod outline;
 mod rounds;
 mod row;
 mod rows;
 mod run;
 mod selection;
-mod stale;
 mod translation;
 
 use std::ops::Range;
 
 use crate::base::event::event_text::Lang;
 use crate::base::task;
+use crate::hosts::cluster::host::NodeHost;
 use crate::model::recording::Recorder;
-use crate::model::wire::control::ClusterInfo;
-use crate::model::wire::subject::StoreUnderTest;
 use arrows::Names;
+pub(crate) use outline::Outline;
 use row::{Row, Subject};
 use run::Run;
 
 const MAX_ARROWS: usize = 60;
+
+/// The diagram in a saved page scrolls, so it can have more.
+const MAX_ARROWS_ON_SCREEN: usize = 2000;
 
 /// Mermaid's default `maxTextSize`. It draws an error in place of a longer diagram.
 pub(crate) const MAX_CHARACTERS: usize = 50_000;
@@ -48,8 +53,10 @@ pub(crate) const MAX_CHARACTERS: usize = 50_000;
 #[derive(Debug, Default)]
 pub(crate) struct DiagramOptions {
     pub(crate) key: Option<String>,
-    /// Draws just the last arrows, each by itself. Without it, the diagram also stays within [`MAX_CHARACTERS`].
+    /// Draws just the last arrows, each by itself.
     pub(crate) last: Option<usize>,
+    /// Without this and `last`, the diagram has [`MAX_ARROWS`], and stays within [`MAX_CHARACTERS`].
+    pub(crate) max_arrows: Option<usize>,
     /// By default that of the cluster.
     pub(crate) lang: Option<Lang>,
     /// Whether messages have the names and fields of the Raft paper.
@@ -60,9 +67,11 @@ pub(crate) struct DiagramOptions {
     pub(crate) read_periods: Option<Vec<Range<u64>>>,
 }
 
+#[derive(Default)]
 pub(crate) struct Diagram {
+    pub(crate) outline: Outline,
+    /// The outline in Mermaid.
     pub(crate) text: String,
-    pub(crate) arrows: usize,
 }
 
 impl Diagram {
@@ -71,14 +80,33 @@ impl Diagram {
         if let Some(lang) = options.lang {
             translation::translate(&mut run, lang);
         }
+        Diagram::of_run(&run, options)
+    }
 
-        let mut steps = selection::select(&run, options);
-        order::raise_acknowledgements(&run, &mut steps);
-        let names = Names::new(&run, options);
+    /// Returns the diagram of `cluster save`, and a longer one.
+    pub(crate) fn for_file_and_screen(recording: &str) -> [Diagram; 2] {
+        let run = Run::read(recording);
+
+        [None, Some(MAX_ARROWS_ON_SCREEN)].map(|max_arrows| {
+            let options = DiagramOptions {
+                max_arrows,
+                ..DiagramOptions::default()
+            };
+            Diagram::of_run(&run, &options)
+        })
+    }
+
+    fn of_run(run: &Run, options: &DiagramOptions) -> Diagram {
+        let mut steps = selection::select(run, options);
+        order::raise_acknowledgements(run, &mut steps);
+        let names = Names::new(run, options);
 
         let Some(last) = options.last else {
-            let rows = folds::fold(&rows::of_steps(&run, &names, &steps));
-            return Diagram::fitted(&run, &rows);
+            let rows = folds::fold(&rows::of_steps(run, &names, &steps));
+            return match options.max_arrows {
+                Some(most) => Diagram::of_rows(run, &limit::apply(&rows, most, run.lang), 0),
+                None => Diagram::fitted(run, &rows),
+            };
         };
 
         let (earlier, shown) = steps.split_at(selection::start_of_last(&steps, last));
@@ -86,7 +114,14 @@ impl Diagram {
 
         let violations = earlier.iter().filter(|step| step.is_violation());
         let shown = Vec::from_iter(violations.chain(shown).copied());
-        mermaid::write(&run, &rows::of_steps(&run, &names, &shown), omitted)
+        Diagram::of_rows(run, &rows::of_steps(run, &names, &shown), omitted)
+    }
+
+    fn of_rows(run: &Run, rows: &[Row], omitted: usize) -> Diagram {
+        let outline = Outline::of(run, rows, omitted);
+        let text = mermaid::write(&outline);
+
+        Diagram { outline, text }
     }
 
     /// Leaves out the oldest rows if Mermaid would refuse the text, as after hundreds of faults.
@@ -103,7 +138,7 @@ impl Diagram {
             let mut shown = Vec::from_iter(violations.cloned());
             shown.extend(limit::apply(later, MAX_ARROWS, run.lang));
 
-            let diagram = mermaid::write(run, &shown, omitted);
+            let diagram = Diagram::of_rows(run, &shown, omitted);
             if diagram.characters() < MAX_CHARACTERS || later.is_empty() {
                 return diagram;
             }
@@ -120,18 +155,17 @@ impl Diagram {
 /// Returns the diagram of a cluster in this process.
 pub(crate) async fn draw(
     recorder: &Recorder,
-    cluster: &ClusterInfo,
+    host: &dyn NodeHost,
     options: DiagramOptions,
-) -> String {
-    // A read may miss a write from before the period, so that must be known too.
+) -> Diagram {
     let start = options.period.as_ref().map_or(0, |period| period.start);
-    let mut recording = recorder.header(cluster, &StoreUnderTest::BuiltIn);
-    let records = recorder.read(|recording| recording.with_all_operations(start));
+    let mut recording = recorder.header(&host.info(), &host.store());
+    let records = recorder.read(|recording| recording.from(start));
 
     // Nodes run on the same threads.
     let drawing = task::run_blocking(move || {
         recording.extend(records.into_lines());
-        Diagram::of(&String::from_utf8_lossy(&recording), &options).text
+        Diagram::of(&String::from_utf8_lossy(&recording), &options)
     });
     drawing.await.unwrap_or_default()
 }

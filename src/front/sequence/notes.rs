@@ -4,10 +4,11 @@
 use crate::base::event::event_text::{Lang, say, with_sign};
 use crate::base::event::fact::{Fact, WriteFact, WriteStage};
 use crate::base::event::{Event, Loss};
+use crate::base::text::clean;
 use crate::base::types::Election;
-use crate::front::sequence::arrows::request_text;
-use crate::front::sequence::row::{Folding, Place, Row, Subject};
+use crate::front::sequence::row::{Folding, Place, Row, Sign, Subject};
 use crate::front::sequence::run::{Gap, NodeFact, Operation, RecordedEvent, Run};
+use crate::model::recording::{CallKind, MissedWrite};
 use crate::model::wire::violation::SafetyViolation;
 
 /// `is_named` says whether the arrow that has brought a write names it.
@@ -79,7 +80,10 @@ pub(super) fn event<'a>(recorded: &'a RecordedEvent, run: &Run) -> Row<'a> {
     };
 
     if recorded.is_milestone() {
-        return Row::new(place, text, Subject::Milestone);
+        return Row {
+            sign: sign_of(&recorded.event),
+            ..Row::new(place, text, Subject::Milestone)
+        };
     }
 
     let mut row = Row::new(place, text, Subject::Message);
@@ -92,10 +96,23 @@ pub(super) fn event<'a>(recorded: &'a RecordedEvent, run: &Run) -> Row<'a> {
     row
 }
 
+fn sign_of(event: &Event) -> Option<Sign> {
+    match event {
+        Event::Killed | Event::Crashed { .. } => Some(Sign::Crash),
+        Event::Revived => Some(Sign::Start),
+        Event::Lost(_) => Some(Sign::Harm),
+        Event::Leader { .. } | Event::SteppedDown { .. } => Some(Sign::Leadership),
+        other => other.is_fault().then_some(Sign::Fault),
+    }
+}
+
 pub(super) fn violation(violation: &SafetyViolation, lang: Lang) -> Row<'_> {
     let place = Place::Note(violation.node.as_str());
 
-    Row::new(place, violation.sentence(lang), Subject::Violation)
+    Row {
+        sign: Some(Sign::Harm),
+        ..Row::new(place, violation.sentence(lang), Subject::Violation)
+    }
 }
 
 pub(super) fn timer(node: &str, lang: Lang) -> Row<'_> {
@@ -104,15 +121,24 @@ pub(super) fn timer(node: &str, lang: Lang) -> Row<'_> {
     Row::new(Place::Note(node), text, Subject::Message)
 }
 
-pub(super) fn stale_read<'a>(read: &'a Operation, missed: &Operation, lang: Lang) -> Row<'a> {
-    let write = request_text(missed);
+pub(super) fn stale_read<'a>(read: &'a Operation, missed: &MissedWrite, lang: Lang) -> Row<'a> {
+    let key = read.key.as_deref().unwrap_or_default();
+    let write = clean(&match (missed.call, &missed.value) {
+        (CallKind::Delete, _) => format!("DELETE {key}"),
+        (_, Some(value)) => format!("PUT {key} = {value}"),
+        (_, None) => format!("PUT {key}"),
+    });
+
     let text = say!(
         lang,
         "stale read: {write} was already acknowledged",
         "lecture périmée : {write} était déjà confirmé"
     );
 
-    Row::new(Place::Note(read.port()), text, Subject::StaleRead)
+    Row {
+        sign: Some(Sign::StaleRead),
+        ..Row::new(Place::Note(read.port()), text, Subject::Anomaly)
+    }
 }
 
 pub(super) fn gap<'a>(gap: Gap, lang: Lang) -> Row<'a> {

@@ -1,6 +1,9 @@
 //! A row of a diagram: an arrow or a note, and what `folds.rs` and `limit.rs` need to know of it.
 
+use serde::Serialize;
+
 use crate::front::sequence::rounds::Round;
+use crate::model::recording::Timestamp;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Participant<'a> {
@@ -8,19 +11,56 @@ pub(super) enum Participant<'a> {
     Node(&'a str),
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum ArrowKind {
+/// The kind of an arrow, or a note.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Shape {
+    /// An arrow that asks.
     Request,
+    /// An arrow that answers.
     Response,
+    /// An arrow that does not arrive.
     Lost,
+    /// A text without an arrow.
+    Note,
+}
+
+/// Why a row stands out.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Sign {
+    /// The node is killed, or crashes. Its lane has a gap up to its next `start`.
+    Crash,
+    /// The node starts again.
+    Start,
+    /// Another fault begins or ends.
+    Fault,
+    /// The node begins or ceases to lead.
+    Leadership,
+    /// A read has missed an acknowledged write.
+    StaleRead,
+    /// A write is lost, a safety property is violated, or a rule is missing.
+    Harm,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Place<'a> {
-    Arrow(Participant<'a>, ArrowKind, Participant<'a>),
+    Arrow(Participant<'a>, Shape, Participant<'a>),
     Note(&'a str),
     /// A note over all participants.
     Everywhere,
+}
+
+impl<'a> Place<'a> {
+    pub(super) fn ends(self) -> Option<[Participant<'a>; 2]> {
+        match self {
+            Place::Arrow(from, _, to) => Some([from, to]),
+            Place::Note(node) => Some([Participant::Node(node); 2]),
+            Place::Everywhere => None,
+        }
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,8 +86,9 @@ pub(super) enum Subject {
     Read,
     /// It was refused, or its outcome is unknown.
     FailedWrite,
-    StaleRead,
     Write,
+    /// A stale read, the write that it has missed, or a write that is lost.
+    Anomaly,
     /// A fault, a change of leader or a loss. It is never omitted.
     Milestone,
     /// It stays even if the diagram begins later.
@@ -82,7 +123,14 @@ pub(super) struct Row<'a> {
     /// The label without terms and indexes. Rows with the same place and kind are repeats.
     pub(super) kind: Label,
 
+    /// `at` is its position in the recording.
+    pub(super) moment: Option<Timestamp>,
+    pub(super) topic: Option<&'a str>,
+    pub(super) sign: Option<Sign>,
+
     pub(super) round: Round,
+    /// A later round that needs this row, such as that of a read which misses this write.
+    pub(super) needed_by: Option<Round>,
     pub(super) subject: Subject,
     pub(super) folding: Folding,
     /// `None` outside a loop.
@@ -102,7 +150,11 @@ impl<'a> Row<'a> {
             numbers: Vec::new(),
             kind: label.clone(),
             label,
+            moment: None,
+            topic: None,
+            sign: None,
             round: 0,
+            needed_by: None,
             subject,
             folding,
             repeat: None,

@@ -5,28 +5,31 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::event::fact::{Fact, WriteFact, WriteStage};
 use crate::base::event::fact_text::refusal_reason;
+use crate::front::sequence::anomalies::Anomalies;
 use crate::front::sequence::arrows::{self, Names};
 use crate::front::sequence::departures::Departures;
 use crate::front::sequence::notes;
 use crate::front::sequence::rounds::{self, Round};
 use crate::front::sequence::row::{Row, Subject};
 use crate::front::sequence::run::{
-    EntryKey, Fate, Message, NodeFact, Operation, OperationOutcome, Run, Step, entry_key,
+    EntryKey, Fate, Message, NodeFact, Operation, Run, Step, entry_key,
 };
-use crate::front::sequence::stale::Writes;
 use crate::model::recording::caption::Caption;
-use crate::model::recording::{MessageLine, StepLine};
+use crate::model::recording::{MessageLine, StepLine, Timestamp};
+use crate::model::wire::outcome::Outcome;
 
 /// A message leaves directly after its fact. While time runs, the steps of other nodes can come between.
 const MAX_DISTANCE: usize = 100;
 
 pub(super) fn of_steps<'a>(run: &'a Run, names: &'a Names, steps: &[Step<'a>]) -> Vec<Row<'a>> {
     let rounds = rounds::of_steps(run, steps);
-    let mut builder = RowBuilder::new(run, names, steps);
+    let anomalies = Anomalies::of(run, steps, &rounds);
+    let mut builder = RowBuilder::new(run, names, anomalies, steps);
 
     let mut position = 0;
     while position < steps.len() {
         builder.round = rounds[position];
+        builder.moment = run.moment_of(steps[position]);
         position += builder.add(&steps[position..]);
     }
     builder.rows
@@ -36,7 +39,7 @@ struct RowBuilder<'a> {
     run: &'a Run,
     names: &'a Names<'a>,
     departures: Departures<'a>,
-    writes: Writes<'a>,
+    anomalies: Anomalies,
 
     /// What a step has said about the arrival of each message, by its number.
     arrival_lines: BTreeMap<u64, &'a MessageLine>,
@@ -51,6 +54,7 @@ struct RowBuilder<'a> {
     failed_writes: BTreeSet<Round>,
 
     round: Round,
+    moment: Option<Timestamp>,
     rows: Vec<Row<'a>>,
 }
 
@@ -61,7 +65,12 @@ enum NamedWrite<'a> {
 }
 
 impl<'a> RowBuilder<'a> {
-    fn new(run: &'a Run, names: &'a Names, steps: &[Step<'a>]) -> RowBuilder<'a> {
+    fn new(
+        run: &'a Run,
+        names: &'a Names,
+        anomalies: Anomalies,
+        steps: &[Step<'a>],
+    ) -> RowBuilder<'a> {
         let lines = run.lines.iter().filter_map(|line| line.message.as_ref());
         let arrivals = lines.filter(|line| !line.outcome.is_at_sender());
 
@@ -74,7 +83,7 @@ impl<'a> RowBuilder<'a> {
             run,
             names,
             departures: Departures::new(run, names, steps),
-            writes: Writes::of(run),
+            anomalies,
             arrival_lines: arrivals.map(|line| (line.number, line)).collect(),
             numbered: run.numbered_messages(),
             refusals: BTreeMap::new(),
@@ -82,6 +91,7 @@ impl<'a> RowBuilder<'a> {
             answered: answered.collect(),
             failed_writes: BTreeSet::new(),
             round: 0,
+            moment: None,
             rows: Vec::new(),
         }
     }
@@ -97,7 +107,9 @@ impl<'a> RowBuilder<'a> {
             Step::Fact(fact) => self.add_fact(fact, &steps[1..]),
             Step::Line(line) => self.add_line(line),
             Step::Event(event) => self.push(notes::event(event, self.run)),
-            Step::Violation(violation) => self.push(notes::violation(violation, self.run.lang)),
+            Step::Violation(violation) => {
+                self.push(notes::violation(&violation.violation, self.run.lang))
+            }
             Step::Gap(gap) => self.push(notes::gap(gap, self.run.lang)),
         }
         1
@@ -105,10 +117,17 @@ impl<'a> RowBuilder<'a> {
 
     fn push(&mut self, mut row: Row<'a>) {
         row.round = self.round;
+        row.moment = self.moment;
 
         // A note about a write is omitted together with its request.
         if row.subject == Subject::Write && self.failed_writes.contains(&row.round) {
             row.subject = Subject::FailedWrite;
+        }
+        if row.subject == Subject::Write
+            && let Some(round) = self.anomalies.that_needs(row.round)
+        {
+            row.subject = Subject::Anomaly;
+            row.needed_by = Some(round);
         }
         self.rows.push(row);
     }
@@ -140,7 +159,7 @@ impl<'a> RowBuilder<'a> {
         let named = NamedWrite::OfClient(operation);
         self.named_write.insert(operation.port(), named);
 
-        let subject = self.subject_of(operation);
+        let subject = subject_of(operation);
         if subject == Subject::FailedWrite {
             self.failed_writes.insert(self.round);
         }
@@ -148,23 +167,11 @@ impl<'a> RowBuilder<'a> {
     }
 
     fn add_response(&mut self, operation: &'a Operation) {
-        let subject = self.subject_of(operation);
+        let subject = subject_of(operation);
         self.push(arrows::response(self.run, operation, subject));
 
-        if let Some(missed) = self.writes.missed_by(operation) {
+        if let Some(missed) = &operation.missed {
             self.push(notes::stale_read(operation, missed, self.run.lang));
-        }
-    }
-
-    fn subject_of(&self, operation: &Operation) -> Subject {
-        if self.writes.missed_by(operation).is_some() {
-            Subject::StaleRead
-        } else if operation.is_read() {
-            Subject::Read
-        } else if operation.ended.is_some() && operation.outcome != OperationOutcome::Done {
-            Subject::FailedWrite
-        } else {
-            Subject::Write
         }
     }
 
@@ -239,6 +246,18 @@ impl<'a> RowBuilder<'a> {
             }
             _ => false,
         }
+    }
+}
+
+fn subject_of(operation: &Operation) -> Subject {
+    if operation.missed.is_some() {
+        Subject::Anomaly
+    } else if operation.is_read() {
+        Subject::Read
+    } else if operation.ended.is_some() && operation.outcome != Outcome::Done {
+        Subject::FailedWrite
+    } else {
+        Subject::Write
     }
 }
 

@@ -15,9 +15,11 @@ use crate::base::rules::MissingRules;
 use crate::base::types::{Election, EntryId, Index, NodeId, Replication, Term};
 use crate::model::faults::Fault;
 use crate::model::recording::fields::MessageArrow;
-use crate::model::recording::{CallKind, Header, LateResponse, RecordedViolation, StepLine};
+use crate::model::recording::{
+    CallKind, Header, LateResponse, MissedWrite, RecordedViolation, StepLine, Timestamp,
+};
 use crate::model::wire::data::Consistency;
-use crate::model::wire::violation::SafetyViolation;
+use crate::model::wire::outcome::Outcome;
 use crate::replica::protocol::MessageKind;
 
 #[derive(Default)]
@@ -37,8 +39,8 @@ pub(super) struct Run {
     pub(super) faults: BTreeMap<String, Vec<FaultForm>>,
     pub(super) lines: Vec<StepLine>,
     /// By their timestamps, because each full state repeats them.
-    violations: BTreeMap<u64, SafetyViolation>,
-    pub(super) gaps: Vec<(u64, Gap)>,
+    violations: BTreeMap<u64, RecordedViolation>,
+    gaps: Vec<(u64, Gap)>,
     /// When a delayed response has reached its client, by the beginning of its operation. `None` if it is lost.
     late_responses: BTreeMap<u64, Option<u64>>,
 }
@@ -77,7 +79,7 @@ pub(super) enum Step<'a> {
     Fact(&'a NodeFact),
     Event(&'a RecordedEvent),
     Line(&'a StepLine),
-    Violation(&'a SafetyViolation),
+    Violation(&'a RecordedViolation),
     Gap(Gap),
 }
 
@@ -102,7 +104,7 @@ pub(super) struct Message {
     /// `None` while it is in flight.
     pub(super) arrives: Option<u64>,
     pub(super) fate: Fate,
-    kind: String,
+    pub(super) kind: String,
     /// Only the messages of built-in nodes have it.
     #[serde(rename = "type")]
     pub(super) exact_kind: Option<MessageKind>,
@@ -192,14 +194,16 @@ pub(super) struct Operation {
     pub(super) values: Vec<String>,
     pub(super) invoked: u64,
     pub(super) ended: Option<u64>,
-    pub(super) outcome: OperationOutcome,
+    pub(super) outcome: Outcome,
     pub(super) status: Option<u16>,
-    pub(super) version: Option<EntryId>,
     pub(super) entry: Option<EntryId>,
     pub(super) text: String,
     pub(super) request: Option<String>,
     pub(super) response: Option<String>,
+    pub(super) missed: Option<MissedWrite>,
     level: Option<Consistency>,
+    invoked_us: Option<u64>,
+    ended_us: Option<u64>,
 }
 
 impl Operation {
@@ -216,17 +220,11 @@ impl Operation {
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(super) enum OperationOutcome {
-    Done,
-    Refused,
-    Unknown,
-}
-
 pub(super) struct NodeFact {
     pub(super) node: NodeId,
     at: u64,
+    /// With the position of its record, which follows `at`.
+    recorded: Timestamp,
     pub(super) fact: Fact,
 }
 
@@ -238,6 +236,10 @@ pub(super) struct RecordedEvent {
     pub(super) event: Event,
     pub(super) text: String,
     pub(super) at: Option<u64>,
+    now_us: Option<u64>,
+    /// The position of its record, which follows `at`.
+    #[serde(skip)]
+    position: u64,
     pub(super) for_us: Option<u64>,
     #[serde(default)]
     pub(super) has_facts: bool,
@@ -245,19 +247,6 @@ pub(super) struct RecordedEvent {
 }
 
 impl RecordedEvent {
-    /// Whether a fault begins or ends.
-    pub(super) fn is_fault(&self) -> bool {
-        matches!(
-            self.event,
-            Event::FaultInjected { .. }
-                | Event::FaultHealed { .. }
-                | Event::Killed
-                | Event::Crashed { .. }
-                | Event::Revived
-                | Event::Wiped
-        )
-    }
-
     /// Whether every diagram must show it. The others only follow from messages, or lead to them.
     pub(super) fn is_milestone(&self) -> bool {
         !matches!(
@@ -309,9 +298,11 @@ struct View {
 }
 
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct TimedFact {
     /// Absent for a fact of the simulator, which has no place in the causal order.
     at: Option<u64>,
+    now_us: Option<u64>,
     #[serde(flatten)]
     fact: Fact,
 }
@@ -376,8 +367,7 @@ impl Run {
         unfinished.requests.extend(line.requests);
 
         for recorded in line.violations {
-            self.violations
-                .insert(recorded.timestamp.at, recorded.violation);
+            self.violations.insert(recorded.timestamp.at, recorded);
         }
         if let Some(waiting) = line.waiting {
             unfinished.messages = waiting;
@@ -387,13 +377,18 @@ impl Run {
         }
         if let Some(mut event) = line.event {
             event.at.get_or_insert(line.t);
+            event.position = line.t;
             self.events.push(event);
         }
         if let Some(View { node, facts }) = line.view {
-            for TimedFact { at, fact } in facts {
+            for TimedFact { at, now_us, fact } in facts {
                 if let Some(at) = at {
-                    let node = node.clone();
-                    self.facts.push(NodeFact { node, at, fact });
+                    self.facts.push(NodeFact {
+                        node: node.clone(),
+                        at,
+                        recorded: Timestamp { at: line.t, now_us },
+                        fact,
+                    });
                 }
             }
         }
@@ -476,8 +471,7 @@ impl Run {
 
     /// Returns when the client got a response; `None` if it got none.
     pub(super) fn answered_at(&self, operation: &Operation) -> Option<u64> {
-        let has_response =
-            operation.status.is_some() || operation.outcome != OperationOutcome::Unknown;
+        let has_response = operation.status.is_some() || operation.outcome != Outcome::Unknown;
         let late = self.late_responses.get(&operation.invoked);
 
         late.copied()
@@ -486,7 +480,7 @@ impl Run {
     }
 
     pub(super) fn is_acknowledged_write(&self, operation: &Operation) -> bool {
-        let is_done = operation.outcome == OperationOutcome::Done;
+        let is_done = operation.outcome == Outcome::Done;
 
         is_done && !operation.is_read() && self.answered_at(operation).is_some()
     }
@@ -496,6 +490,28 @@ impl Run {
         let messages = self.messages.iter().enumerate();
 
         BTreeMap::from_iter(messages.filter_map(|(at, message)| Some((message.arrow.number?, at))))
+    }
+
+    /// Returns the position from which the recording shows a step, with the virtual time of that step.
+    pub(super) fn moment_of(&self, step: Step) -> Option<Timestamp> {
+        let (at, now_us) = match step {
+            Step::Request(operation) => (operation.invoked, operation.invoked_us),
+            Step::Response(operation) => (operation.ended?, operation.ended_us),
+            Step::Departure(position) => {
+                let message = &self.messages[position];
+                (message.sent, message.arrow.sent_us)
+            }
+            Step::Arrival(position) => {
+                let message = &self.messages[position];
+                (message.arrives?, message.arrow.arrives_us)
+            }
+            Step::Event(event) => (event.position, event.now_us),
+            Step::Fact(fact) => return Some(fact.recorded),
+            Step::Line(line) => return Some(line.timestamp),
+            Step::Violation(violation) => return Some(violation.timestamp),
+            Step::Gap(_) => return None,
+        };
+        Some(Timestamp { at, now_us })
     }
 
     /// Returns all steps in causal order, each with its time.

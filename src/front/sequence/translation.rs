@@ -9,10 +9,11 @@ use crate::base::event::Event;
 use crate::base::event::event_text::{Lang, with_sign};
 use crate::base::text::{clean, join};
 use crate::base::types::Election;
-use crate::front::sequence::run::{Operation, OperationOutcome, RecordedEvent, Run};
+use crate::front::sequence::run::{Operation, RecordedEvent, Run};
 use crate::model::faults::description::describe;
 use crate::model::recording::CallKind;
 use crate::model::recording::outcome_text::{Route, reason_text, response_text};
+use crate::model::wire::outcome::Outcome;
 
 pub(super) fn translate(run: &mut Run, lang: Lang) {
     if run.lang == lang {
@@ -39,7 +40,7 @@ pub(super) fn translate(run: &mut Run, lang: Lang) {
 fn translate_response(operation: &mut Operation, lang: Lang) {
     // The values of other stores are only in the sentence.
     let lacks_value = operation.value.is_none() && operation.values.is_empty();
-    let is_ok = operation.outcome == OperationOutcome::Done && operation.status != Some(404);
+    let is_ok = operation.outcome == Outcome::Done && operation.status != Some(404);
     let is_delete = operation.call == Some(CallKind::Delete);
     if operation.response.is_none() || (is_ok && lacks_value && !is_delete) {
         return;

@@ -1,5 +1,7 @@
-// A space-time diagram (Lamport 1978): time runs down, each client and node has a lane, and messages are arrows. For our
-// own nodes, `diagram_outline.js` decides what it shows. `diagram_scale.js` gives each moment its height.
+// The diagram below the picture: time runs down, each client and node has a lane, and messages are arrows.
+//
+// For our own nodes it draws the outline that Mermaid draws too (`diagram_outline.js`). The messages of other programs, and
+// the story of a finished run, have no outline. It plots those as they were recorded (`diagram_scale.js`).
 
 import { byId, html, set, setText, svg } from "../base/dom.js";
 import { duration, NUMBERS, shortened } from "../base/format.js";
@@ -7,13 +9,12 @@ import { firstWhere } from "../base/lists.js";
 import { conditionText, say } from "../base/words.js";
 import { distinctEnd } from "../picture/labels.js";
 import { store } from "../recording/store.js";
-import { countText } from "./diagram_loops.js";
-import { fitToFile } from "./diagram_omissions.js";
-import { outlinePeriod } from "./diagram_outline.js";
-import { BAR_HEIGHT, CALL_HEIGHT, drawnOperations, LIVE_DELAY, LOOP_LABEL_HEIGHT, MANY_MESSAGES, STORY_WIDTH, TimeScale, usualDelay } from "./diagram_scale.js";
+import { OutlineLayout } from "./diagram_outline.js";
+import { AXIS_WIDTH, BAR_HEIGHT, CALL_HEIGHT, drawnOperations, LETTER, LIVE_DELAY, MANY_MESSAGES, STORY_WIDTH, TimeScale, usualDelay } from "./diagram_scale.js";
 import { shapeOf } from "./timeline.js";
 
 /** @import { Recording } from "../recording/recording.js" */
+/** @import { Outlines } from "./diagram_tools.js" */
 
 const MESSAGE_KINDS = {
   heartbeats: say("heartbeats"),
@@ -25,8 +26,7 @@ const MESSAGE_KINDS = {
   clients: say("clients"),
 };
 
-/** The width of the time axis, of the texts of operations, and of a lane. */
-const AXIS_WIDTH = 92;
+/** The width of the texts of operations, and of a lane. */
 const CALL_WIDTH = 172;
 const CLIENT_WIDTH = 26;
 const NODE_WIDTH = { least: 84, most: 150 };
@@ -34,23 +34,11 @@ const NODE_WIDTH = { least: 84, most: 150 };
 /** The space between the last lane and the story. */
 const STORY_GAP = 16;
 
-/** With captions: the distance from the client to the first node, the width of a lane, and the room after the last one. */
-const CAPTIONED = { client: { least: 140, most: 250 }, lane: { least: 130, most: 290 }, margin: 40 };
-
-/** The longest caption in characters. */
-const CAPTION_LETTERS = 56;
-
-/** An arrow with a caption that does not arrive ends at most this far from its receiver, so that it points to no other lane. */
-const LOST_GAP = 44;
-
 /** On a phone, the texts of operations are left out, and the story is only in the list of what happened. */
 const NARROW = 600;
 
 /** The milliseconds between two drawings of the present. */
 const FOLLOW_PAUSE = 500;
-
-/** The average width of a letter in the diagram. */
-const LETTER = 6.4;
 
 /** How much is drawn above and below the visible part. */
 const MARGIN = 500;
@@ -68,7 +56,7 @@ function examples(messages) {
   return [...forms.values()];
 }
 
-/** Prepares a run without captions. Leaves out heartbeats while nothing else happened. The diagram only counts them. */
+/** Leaves out heartbeats while nothing else happened. The diagram only counts them. */
 function withoutIdle(run, isLive) {
   const near = 3 * Math.max(isLive ? LIVE_DELAY : 1, usualDelay(run.messages));
   const others = run.messages.filter((one) => one.kind !== "heartbeats");
@@ -114,10 +102,10 @@ class Room {
 export class Diagram {
   /** Null until there are messages or operations. @type {any} */
   scale = null;
-  /** What it shows, as `Recording.around` returns it, but without idle heartbeats. @type {any} */
-  run = { key: null };
-  /** The card of a lesson that it shows. @type {any} */
-  card = null;
+  /** What it shows: an outline, or a result of `Recording.around`. @type {any} */
+  source = null;
+  /** The arrows and notes that the keyboard visits. @type {{kind: string, y: number, says: string}[]} */
+  stops = [];
   /** The middle of each lane. @type {Map<string, any>} */
   lanes = new Map();
   /** The node that each lane of clients has asked. @type {Map<string | undefined, string | undefined>} */
@@ -126,6 +114,9 @@ export class Diagram {
   /** The width for which it was built. */
   fullWidth = 0;
   width = 0;
+  isNarrow = false;
+  /** The period of the recording that it shows. */
+  from = 0;
   end = 0;
   /** The height of the moment that was drawn last. @type {number | null} */
   nowAt = null;
@@ -133,8 +124,9 @@ export class Diagram {
   /** @type {{top: number, bottom: number, create: () => Node, kind: string}[]} */
   shapes = [];
 
-  /** @param {Recording} recording @param {(t: number) => void} choose */
-  constructor(parent, recording, choose) {
+  /** @param {Recording} recording @param {Outlines} outlines @param {(t: number) => void} choose */
+  constructor(parent, recording, outlines, choose) {
+    this.outlines = outlines;
     this.parent = parent;
     this.recording = recording;
     this.choose = choose;
@@ -162,7 +154,7 @@ export class Diagram {
   }
 
   refit() {
-    if (this.scale && !this.parent.hidden && this.area.clientWidth !== this.fullWidth) this.build(this.run);
+    if (this.scale && !this.parent.hidden && this.area.clientWidth !== this.fullWidth) this.build(this.source);
     this.fill();
   }
 
@@ -190,14 +182,13 @@ export class Diagram {
       this.nowAt = null;
       return;
     }
-    this.card = card;
-    const part = card ? recording.period(card.began, card.recorded.ended) : recording.around(t);
-    if (this.run.key !== part.key) this.build(this.prepare(part));
+    const source = this.isOutlined ? (card?.recorded.outline ?? this.outlines.around(t)) : recording.around(t);
+    if (!source) return;
+    if (source !== this.source) this.build(source);
     if (this.selected.join() !== selected.join()) {
       this.selected = selected;
       this.fill(false, true);
     }
-    this.t = t;
     const y = this.scale.y(Math.min(t, this.end));
     set(this.now, { d: `M${AXIS_WIDTH - 8} ${y}H${this.width}` });
     // The user may scroll away from a moment that stays where it is.
@@ -206,78 +197,88 @@ export class Diagram {
     this.fill();
   }
 
-  /** Returns what the diagram shows of a result of `Recording.period`. */
-  prepare(part) {
-    const { recording, hidden, card } = this;
-    const { messages, operations } = recording.run;
-    const hasCaptions = store.hasValues && !recording.verdict && (messages.at(-1)?.caption ?? operations.at(-1)?.request);
-
-    if (!hasCaptions) return withoutIdle(part, recording.header.startedAt > 0);
-    return outlinePeriod(part, recording, { hidden, readSpans: card?.recorded.requests });
+  get isOutlined() {
+    return store.hasValues && !this.recording.verdict;
   }
 
-  /** Builds the diagram for a file: of the whole run, and with all the width that its captions need. */
-  buildWhole() {
-    const { recording, run, card } = this;
-    if (!run.hasCaptions) return;
+  build(source, fullWidth = this.area.clientWidth) {
+    Object.assign(this, { source, fullWidth, shapes: [], stops: [], chosen: null, range: "", isNarrow: fullWidth < NARROW });
+    if (source.rows) this.buildOutline(source, fullWidth);
+    else this.buildTrace(withoutIdle(source, this.recording.header.startedAt > 0), fullWidth);
 
-    const whole = card ? run : this.prepare(recording.period(0, Math.max(recording.header.now, recording.last)));
-    this.build(fitToFile(whole, (outline) => new TimeScale(outline, recording).height), Infinity);
+    set(this.drawing, { width: this.width, height: this.scale.height, viewBox: `0 0 ${this.width} ${this.scale.height}` });
+    this.heads.style.width = `${this.width}px`;
+    this.heads.replaceChildren(...[...this.lanes].map(([name, x]) => this.head(name, x)));
   }
 
-  build(run, fullWidth = this.area.clientWidth) {
-    this.run = run;
-    this.fullWidth = fullWidth;
+  buildOutline(outline, fullWidth) {
+    const layout = new OutlineLayout(outline, fullWidth, this.hidden);
+    const nodes = outline.lanes.filter(Boolean);
+    const lanes = new Map(layout.names.map((name, at) => [name, layout.xs[at]]));
+    Object.assign(this, { scale: layout, lanes, width: layout.width, firstNode: lanes.get(nodes[0]), from: 0, end: Infinity });
+
+    this.addLanes(layout.names, nodes);
+    this.add(0, layout.height, () => layout.background(this.recording));
+    for (const row of layout.rows) this.addRow(row, layout);
+    this.addFilter(new Set(outline.rows.map(({ topic }) => topic)));
+  }
+
+  addRow(row, layout) {
+    const { shape, topic, sign, t } = row;
+    const stop = { kind: topic, y: row.bottom, says: layout.describe(row) };
+    const click = () => t !== null && this.choose(t);
+    this.stops.push(stop);
+
+    this.add(row.top, row.bottom, () => {
+      const emphasis = this.emphasis(stop, layout.names[row.from], layout.names[row.to]);
+      const classes = `message ${shape} ${topic ?? ""} ${sign ?? ""} ${emphasis}`;
+      return svg("g", { class: classes, "data-shape": shape, "data-says": stop.says, click }, ...layout.partsOf(row));
+    });
+  }
+
+  emphasis(stop, ...ends) {
+    if (this.chosen === stop) return "chosen";
+    return this.selected.length > 0 && !ends.some((end) => this.selected.includes(end)) ? "pale" : "";
+  }
+
+  buildTrace(run, fullWidth) {
     setText(byId("messages-title"), run.messages.length > 0 ? say("Messages") : say("Operations"));
     this.said.hidden = run.messages.length === 0;
     this.said.classList.toggle("bodies", !store.isBuiltIn);
     const missing = run.leftOut.reduce((sum, one) => sum + one.messages + one.operations, 0);
     setText(this.missing, missing > 0 ? say("the cluster was too busy to record {count} more", { count: NUMBERS.format(missing) }) : "");
-    this.end = run.to;
+    [this.from, this.end] = [run.from, run.to];
     const operations = drawnOperations(run);
     const nodes = this.recording.latest.cluster.nodes.map((node) => node.id);
     this.ports = new Map(operations.map(({ client, node }) => [client, this.recording.verdict ? undefined : node]));
     const ends = [...run.messages.flatMap((one) => [one.from, one.to]), ...operations.map((one) => one.client)];
     const clients = [...new Set(ends)].filter((name) => !nodes.includes(name));
     clients.sort((a, b) => a.localeCompare(b, "en", { numeric: true }));
-    this.isNarrow = fullWidth < NARROW;
-    const isWide = run.hasCaptions && !this.isNarrow;
-    const first = AXIS_WIDTH + (clients.length > 0 && !this.isNarrow && !run.hasCaptions ? CALL_WIDTH : 0);
+    const first = AXIS_WIDTH + (clients.length > 0 && !this.isNarrow ? CALL_WIDTH : 0);
     this.lanes = new Map(clients.map((name, at) => [name, first + at * CLIENT_WIDTH + 12]));
-    const clientGap = Math.max(CAPTIONED.client.least, Math.min(CAPTIONED.client.most, (fullWidth - first - STORY_WIDTH.most) / (nodes.length + 1)));
-    const next = first + clients.length * CLIENT_WIDTH + (isWide && clients.length > 0 ? clientGap : this.isNarrow ? 30 : 50);
+    const next = first + clients.length * CLIENT_WIDTH + (this.isNarrow ? 30 : 50);
     this.firstNode = next;
-    const gaps = isWide ? Math.max(1, nodes.length - 1) : nodes.length;
-    const margin = isWide ? CAPTIONED.margin : 0;
-    const roomBeside = (storyWidth) => (fullWidth - next - margin - (this.isNarrow ? 0 : storyWidth + STORY_GAP)) / gaps;
-    const { least, most } = isWide ? CAPTIONED.lane : NODE_WIDTH;
+    const roomBeside = (storyWidth) => (fullWidth - next - (this.isNarrow ? 0 : storyWidth + STORY_GAP)) / nodes.length;
 
     // Where room is short, the story gets narrower first, and then the lanes. Only then does the diagram scroll sideways.
-    const wanted = Math.max(least, Math.min(most, roomBeside(STORY_WIDTH.most)));
+    const wanted = Math.max(NODE_WIDTH.least, Math.min(NODE_WIDTH.most, roomBeside(STORY_WIDTH.most)));
     const width = Math.max(this.isNarrow ? 50 : NODE_WIDTH.least, Math.min(wanted, roomBeside(STORY_WIDTH.least)));
     for (const [at, id] of nodes.entries()) this.lanes.set(id, next + at * width);
-    this.width = next + gaps * width + margin;
+    this.width = next + nodes.length * width;
 
     const storyWidth = Math.max(STORY_WIDTH.least, Math.min(STORY_WIDTH.most, fullWidth - this.width - STORY_GAP));
     this.story.style.width = `${storyWidth}px`;
     this.scale = new TimeScale(run, this.recording, storyWidth);
-    this.shapes = [];
     this.room = new Room();
     this.addStory(run.story);
     this.addLanes(clients, nodes);
     for (const bar of this.scale.bars) this.addBar(bar);
-    for (const loop of run.loops ?? []) this.addLoop(loop);
     this.addEnd();
     for (const mark of run.marks) this.addMark(mark);
-    const captions = run.messages.map((message) => this.addMessage(message));
-    for (const caption of captions) if (caption) this.addCaption(caption);
+    const labels = run.messages.flatMap((message) => this.addMessage(message) ?? []);
+    for (const label of labels) this.addLabel(label);
     this.addOperations(operations);
-    set(this.drawing, { width: this.width, height: this.scale.height, viewBox: `0 0 ${this.width} ${this.scale.height}` });
-    const heads = [...this.lanes].map(([name, x]) => this.head(name, x));
-    this.heads.style.width = `${this.width}px`;
-    this.heads.replaceChildren(...heads);
     this.addFilter(run.kinds);
-    this.range = "";
   }
 
   /** The requests to the port of a node have a lane of their own, with `@` before the node. @param {string} lane */
@@ -288,7 +289,7 @@ export class Diagram {
 
   head(name, x) {
     const isClient = x < this.firstNode;
-    const head = html("b", { class: isClient && "client", title: name }, (isClient && !this.run.hasCaptions) || this.isNarrow ? this.shortName(name) : name);
+    const head = html("b", { class: isClient && "client", title: name }, (isClient || this.isNarrow) && !this.isOutlined ? this.shortName(name) : name);
     head.style.left = `${x}px`;
     return head;
   }
@@ -298,8 +299,8 @@ export class Diagram {
     this.shapes.push({ top, bottom, create, kind });
   }
 
-  addLanes(clients, nodes) {
-    for (const name of this.run.hasCaptions ? [...clients, ...nodes] : clients) {
+  addLanes(lines, nodes) {
+    for (const name of lines) {
       const x = this.lanes.get(name);
       this.add(0, this.scale.height, () => svg("path", { class: "lane", d: `M${x} 0V${this.scale.y(this.end)}` }));
     }
@@ -311,7 +312,7 @@ export class Diagram {
         if (!isStarting) this.addBand(id, withoutOldRole(one, lane[at - 1]), lane[at + 1]?.t ?? this.end);
       }
     }
-    const faults = this.recording.faults.filter((fault) => fault.from <= this.end && (fault.to ?? this.end) >= this.run.from);
+    const faults = this.recording.faults.filter((fault) => fault.from <= this.end && (fault.to ?? this.end) >= this.from);
     const isolated = faults.flatMap((fault) => nodes.map((id) => ({ id, fault, sides: cutSides(fault, id, nodes.length) })));
     for (const { id, fault, sides } of isolated) {
       const [x, top, bottom] = [this.lanes.get(id), this.scale.y(fault.from), this.scale.y(fault.to ?? this.end)];
@@ -320,10 +321,10 @@ export class Diagram {
   }
 
   addBand(id, { t, condition, term }, to) {
-    if (to < this.run.from || t > this.end) return;
+    if (to < this.from || t > this.end) return;
     const [x, top, bottom] = [this.lanes.get(id), this.scale.y(t), this.scale.y(to)];
     const half = { leader: 7, follower: 2, candidate: 4, paused: 4, down: 4, killed: 1 }[shapeOf(condition)];
-    const says = `${id}: ${conditionText(condition)}${condition === "leader" || condition === "follower" ? store.inTerm(term) : ""} (${duration(this.recording.time.between(t, to))})`;
+    const says = `${id}: ${conditionText(condition)}${condition === "leader" || condition === "follower" ? store.inTerm(term) : ""} (${duration(this.recording.time.between(t, Math.min(to, this.recording.last)))})`;
     this.add(top, bottom, () =>
       svg("rect", { class: `band ${shapeOf(condition)}`, x: x - half, y: top, width: 2 * half, height: Math.max(1, bottom - top), "data-says": says }),
     );
@@ -333,16 +334,6 @@ export class Diagram {
     const box = { x: AXIS_WIDTH, y: top, width: this.width - AXIS_WIDTH, height: BAR_HEIGHT };
     const place = { x: (AXIS_WIDTH + this.width) / 2, y: top + BAR_HEIGHT / 2 + 4 };
     this.add(top, top + BAR_HEIGHT, () => svg("g", { class: "fold" }, svg("rect", box), svg("text", place, text)));
-  }
-
-  addLoop(loop) {
-    const { top, bottom, passed } = this.scale.frameOf(loop);
-    const label = say("loop for {time}", { time: duration(passed) });
-    const left = AXIS_WIDTH - 4;
-
-    const frame = { x: left, y: top, width: this.width - left - 1, height: bottom - top };
-    const tab = { class: "tab", x: left, y: top, width: label.length * LETTER + 16, height: LOOP_LABEL_HEIGHT };
-    this.add(top, bottom, () => svg("g", { class: "loop" }, svg("rect", frame), svg("rect", tab), svg("text", { x: left + 6, y: top + 12 }, label)));
   }
 
   addEnd() {
@@ -368,61 +359,40 @@ export class Diagram {
     });
   }
 
-  /** Returns where a label stands. A caption ends at the tip of its arrow, because no two arrows end at one height. */
-  placeLabel(label, { left, end, y1, y2, x, isInFlight }) {
-    const half = (label.length * LETTER) / 2;
-    if (!this.run.hasCaptions) return { x: (left + end) / 2, y: this.room.place((left + end) / 2 - half, (y1 + y2) / 2 - 4, label) };
-
-    const side = Math.sign(end - left);
-    const wanted = isInFlight ? left + side * (half + 4) : x - side * (half + 16);
-    const middle = Math.max(AXIS_WIDTH + half, Math.min(this.width - half, wanted));
-    const y = (isInFlight ? y1 : y2) - 5;
-    return { x: middle, y: this.room.place(middle - half, y, label) ?? y };
-  }
-
-  /** Captions come after all arrows, so that no line strikes through them. */
-  addCaption({ x, y, label, kind, tone, says }) {
+  /** Labels come after all arrows, so that no line strikes through them. */
+  addLabel({ x, y, label, kind, says }) {
     const width = label.length * LETTER + 6;
     const ground = { x: x - width / 2, y: y - 10, width, height: 13 };
-    this.add(y - 12, y + 4, () => svg("g", { class: `message ${kind} ${tone}`, "data-says": says }, svg("rect", ground), svg("text", { x, y }, label)), kind);
+    this.add(y - 12, y + 4, () => svg("g", { class: `message ${kind}`, "data-says": says }, svg("rect", ground), svg("text", { x, y }, label)), kind);
   }
 
-  /** Returns the caption that is still to be added, if there is one. */
-  addMessage(message) {
-    const { from, to, kind, sent, sentUs, arrives, text } = message;
+  /** Returns the label that is still to be added, if there is room for one. */
+  addMessage({ from, to, kind, sent, sentUs, arrives, fate, text, label }) {
     const [x1, x2, y1] = [this.lanes.get(from), this.lanes.get(to), this.scale.y(sent)];
     if (x1 === undefined || x2 === undefined) return null;
-    const isInFlight = this.run.hasCaptions && arrives > this.end;
-    const fate = isInFlight ? "waiting" : message.fate;
-    const tone = message.missed ? "stale" : "";
-    const ending = countText(message) + (message.missed ? ` ⚠ ${say("stale read")}` : "");
-    const label = message.label && shortened(message.label, CAPTION_LETTERS) + ending;
     const y2 = this.scale.y(Math.min(arrives, this.end));
     const side = Math.sign(x2 - x1);
     const [left, end] = [x1 + side * 8, x2 - side * 9];
-    const isLost = fate === "lost" || (this.run.hasCaptions && fate === "unheard");
-    const part = isLost || isInFlight ? (this.run.hasCaptions ? Math.max(0.85, 1 - LOST_GAP / Math.abs(end - left)) : 0.55) : 1;
-    const [x, y] = [left + (end - left) * part, this.run.hasCaptions ? y2 : y1 + (y2 - y1) * part];
-    const place = label ? this.placeLabel(label, { left, end, y1, y2, x, isInFlight }) : null;
-    const why = { lost: say("dropped"), unheard: say("the receiver was dead"), unanswered: say("timed out"), waiting: say("in flight") }[fate] ?? "";
-    const says = `${this.recording.timeText(sent, sentUs)} ${text}${ending}${why && ` — ${why}`}`;
-    message.says = says;
+    const part = fate === "lost" ? 0.55 : 1;
+    const [x, y] = [left + (end - left) * part, y1 + (y2 - y1) * part];
+    const why = { lost: say("dropped"), unheard: say("the receiver was not running"), unanswered: say("timed out") }[fate] ?? "";
+    const stop = { kind, y: y1, says: `${this.recording.timeText(sent, sentUs)} ${text}${why && ` — ${why}`}` };
+    this.stops.push(stop);
     const angle = (Math.atan2(y - y1, x - left) * 180) / Math.PI;
     this.add(
       Math.min(y1, y2) - 8,
       Math.max(y1, y2) + 8,
       () => {
         const line = `M${left} ${y1}L${x} ${y}`;
-        const tip = isLost ? "M-5 -5L5 5M5 -5L-5 5" : "M0 0L-9 -4V4Z";
-        const parts = [svg("path", { class: "hit", d: line }), svg("path", { d: line }), svg("path", { class: "tip", d: tip, transform: `translate(${x} ${y}) rotate(${isLost ? 0 : angle})` })];
-        if (place?.y && !this.run.hasCaptions) parts.push(svg("text", place, label));
-        const isPale = this.selected.length > 0 && !this.selected.includes(from) && !this.selected.includes(to);
-        const emphasis = this.chosen === message ? "chosen" : isPale ? "pale" : "";
-        return svg("g", { class: `message ${kind} ${isLost ? "lost" : fate} ${tone} ${emphasis}`, "data-says": says }, ...parts);
+        const tip = fate === "lost" ? "M-5 -5L5 5M5 -5L-5 5" : "M0 0L-9 -4V4Z";
+        const parts = [svg("path", { class: "hit", d: line }), svg("path", { d: line }), svg("path", { class: "tip", d: tip, transform: `translate(${x} ${y}) rotate(${fate === "lost" ? 0 : angle})` })];
+        return svg("g", { class: `message ${kind} ${fate} ${this.emphasis(stop, from, to)}`, "data-says": stop.says }, ...parts);
       },
       kind,
     );
-    return place?.y && this.run.hasCaptions ? { ...place, label, kind, tone, says } : null;
+    const middle = (left + end) / 2;
+    const place = label && this.room.place(middle - (label.length * LETTER) / 2, (y1 + y2) / 2 - 4, label);
+    return place ? { x: middle, y: place, label, kind, says: stop.says } : null;
   }
 
   addOperations(operations) {
@@ -447,7 +417,7 @@ export class Diagram {
 
   addStory(sentences) {
     const rows = sentences.map(({ t, nowUs, event, text }, number) => {
-      const row = html("li", { class: event }, html("button", { type: "button", title: say("Show this moment"), click: () => this.choose(t) }, html("time", { class: this.run.hasCaptions && "hidden" }, this.recording.timeText(t, nowUs)), " ", text));
+      const row = html("li", { class: event }, html("button", { type: "button", title: say("Show this moment"), click: () => this.choose(t) }, html("time", {}, this.recording.timeText(t, nowUs)), " ", text));
       row.style.top = `${this.scale.sentences[number] - 11}px`;
       return row;
     });
@@ -479,8 +449,7 @@ export class Diagram {
 
   toggle(kind) {
     if (!this.hidden.delete(kind)) this.hidden.add(kind);
-    this.chosen = null;
-    if (this.run.hasCaptions) this.build(this.prepare(this.recording.period(this.run.from, this.run.to)));
+    this.build(this.source);
     this.fill(false, true);
   }
 
@@ -507,12 +476,12 @@ export class Diagram {
     const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
     if (!step || event.target !== this.area) return;
     event.preventDefault();
-    const shown = this.run.messages.filter((one) => !this.hidden.has(one.kind));
-    const at = this.chosen ? shown.indexOf(this.chosen) + step : firstWhere(shown, (one) => one.sent >= this.t);
+    const shown = this.stops.filter((one) => !this.hidden.has(one.kind));
+    const at = this.chosen ? shown.indexOf(this.chosen) + step : firstWhere(shown, (one) => one.y >= (this.nowAt ?? 0));
     this.chosen = shown[Math.max(0, Math.min(shown.length - 1, at))] ?? null;
     if (!this.chosen) return;
     this.tell(this.chosen.says);
-    const y = this.scale.y(this.chosen.sent);
+    const { y } = this.chosen;
     if (y < this.area.scrollTop + 40 || y > this.area.scrollTop + this.area.clientHeight - 60) this.area.scrollTop = y - this.area.clientHeight * 0.4;
     this.fill(false, true);
   }

@@ -1,5 +1,5 @@
 // @ts-check
-// Makes an SVG file of the space-time diagram that looks the same outside the page.
+// Makes an SVG file of the diagram that looks the same outside the page.
 //
 // The file cannot rely on the page's style, so each shape gets its computed style as attributes. The names of the lanes and
 // the sentences are HTML in the page. They become SVG text, line by line, at the places where the browser has put them.
@@ -7,12 +7,14 @@
 import { svg } from "../base/dom.js";
 
 /** @import { Diagram } from "./diagram.js" */
+/** @import { Outline } from "./diagram_outline.js" */
 
 const SHAPE_STYLES = ["fill", "stroke", "stroke-width", "stroke-dasharray", "stroke-linejoin", "opacity"];
 const FONT_STYLES = ["font-family", "font-size", "font-weight"];
 const TEXT_STYLES = [...SHAPE_STYLES, ...FONT_STYLES, "text-anchor", "paint-order"];
 
 const EXPORT_MARGIN = 12;
+const OUTLINE_WIDTH = 1200;
 
 /** @param {Element} element @param {string[]} names */
 function stylesOf(element, names) {
@@ -104,18 +106,18 @@ function svgOfShown(diagram) {
   return new XMLSerializer().serializeToString(file).replace(/[\p{Cc}\ufffe\uffff]/gu, "\ufffd");
 }
 
-/** The file has the whole run, whatever the page shows or highlights. @param {Diagram} diagram @returns {string} */
-export function svgFile(diagram) {
-  const { area, run, selected, chosen } = diagram;
+/** The file ignores what the page highlights. @param {Diagram} diagram @param {Outline | null} outline @returns {string} */
+export function svgFile(diagram, outline) {
+  const { area, source, selected } = diagram;
   const { scrollTop } = area;
 
   try {
-    Object.assign(diagram, { selected: [], chosen: null });
-    diagram.buildWhole();
+    diagram.selected = [];
+    diagram.build(outline ?? source, outline ? OUTLINE_WIDTH : undefined);
     return svgOfShown(diagram);
   } finally {
-    Object.assign(diagram, { selected, chosen });
-    diagram.build(run);
+    diagram.selected = selected;
+    diagram.build(source);
     area.scrollTop = scrollTop;
     diagram.fill();
   }

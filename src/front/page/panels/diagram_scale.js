@@ -1,5 +1,5 @@
 // @ts-check
-// Gives each moment of the space-time diagram its height. Heights keep the order of events, but not the scale of time: a
+// Gives each moment of a trace its height. Heights keep the order of events, but not the scale of time: a
 // busy millisecond is tall, and a quiet time becomes a bar that says what it contains. While time is stopped, only
 // virtual time counts.
 
@@ -9,13 +9,10 @@ import { say } from "../base/words.js";
 
 /** @import { Recording } from "../recording/recording.js" */
 /** @import { Message, Operation } from "../recording/traffic.js" */
-/** @import { Loop } from "./diagram_loops.js" */
 
 /**
- * What needs room at a moment: the `lines` of each sentence, the texts of `calls`, and the `least` distance to the moment
- * before. `now` is the time of the cluster. An arrival in running time has the time when its message was `sent`.
- * @typedef {{lines: number[], calls: number, now: number, least: number, isStepped: boolean, sent?: number,
- *   endsLoop?: boolean}} Moment
+ * What needs room at a moment: the `lines` of each sentence, and the texts of `calls`. `now` is the time of the cluster.
+ * @typedef {{lines: number[], calls: number, now: number}} Moment
  * @typedef {{t: number, now: number, y: number}} Stop
  */
 
@@ -24,26 +21,16 @@ const HOP = 30;
 const LEAST_STEP = 2;
 const MOST_STEP = 44;
 
-/** The least distance between the ends of two arrows with captions. */
-const CAPTION_STEP = 17;
-
-/** In running time, a shorter span than this only tells how busy the machine was. It gets no room between captions. */
-const JITTER = 10_000;
-
-/** Quiet time becomes a bar after this many usual delays. Between captions, and in a loop, it must also be this long. */
+/** Quiet time becomes a bar after this many usual delays. */
 const MAX_QUIET_DELAYS = 12;
-const MIN_QUIET = { captions: 120_000, loop: 1_000_000 };
 
 /** The height of a bar, and the room above and below it. */
 export const BAR_HEIGHT = 20;
 const BAR_MARGIN = 10;
 
-/** The height of the label of a loop, and the room below its frame. */
-export const LOOP_LABEL_HEIGHT = 16;
-const LOOP_GAP = 6;
-
-/** A frame begins and ends this far from its repeats. Timestamps are whole numbers, so it takes in nothing else. */
-const LOOP_MARGIN = 0.25;
+/** The width of the time axis, and of a letter. */
+export const AXIS_WIDTH = 92;
+export const LETTER = 6.6;
 
 export const MANY_MESSAGES = 20_000;
 
@@ -85,8 +72,7 @@ function momentsOf(run, { verdict, time }, storyWidth) {
 
   /** @param {number} t @param {number} [nowUs] */
   const at = (t, nowUs) => {
-    const isStepped = nowUs !== undefined;
-    const moment = moments.get(t) ?? { lines: [], calls: 0, now: time.of(t, nowUs), least: LEAST_STEP, isStepped };
+    const moment = moments.get(t) ?? { lines: [], calls: 0, now: time.of(t, nowUs) };
 
     moments.set(t, moment);
     return moment;
@@ -94,8 +80,8 @@ function momentsOf(run, { verdict, time }, storyWidth) {
 
   const lineLength = Math.floor(storyWidth / STORY_LETTER) - UNUSED_LETTERS;
   for (const { t, nowUs, event, text } of run.story) {
-    // The broken promise is in bold letters. With captions, only the axis shows the time.
-    const letters = text.length + (run.hasCaptions ? 2 : 10);
+    // The broken promise is in bold letters.
+    const letters = text.length + 10;
     at(t, nowUs).lines.push(Math.ceil(letters / (event === "broken" ? lineLength - 5 : lineLength)));
   }
   for (const { invoked, ended } of drawnOperations(run)) {
@@ -103,32 +89,14 @@ function momentsOf(run, { verdict, time }, storyWidth) {
     if (ended !== null) at(Math.min(ended, run.to));
   }
   for (const { sent, sentUs, arrives, arrivesUs } of run.messages) {
-    const departure = at(sent, sentUs);
-    const last = arrives <= run.to ? at(arrives, arrivesUs) : departure;
-    if (run.hasCaptions) last.least = CAPTION_STEP;
-    if (run.hasCaptions && !last.isStepped && arrives > sent && arrives - sent < JITTER) last.sent = sent;
-  }
-  for (const { from, to, fromUs, toUs } of run.loops ?? []) {
-    at(from - LOOP_MARGIN, fromUs).least = BAR_MARGIN;
-    at(from, fromUs).least += LOOP_LABEL_HEIGHT;
-    at(to + LOOP_MARGIN, toUs).endsLoop = true;
+    at(sent, sentUs);
+    if (arrives <= run.to) at(arrives, arrivesUs);
   }
   for (const mark of run.marks) at(mark.at);
   if (verdict?.at) at(verdict.at);
-  if (!moments.has(run.to + LOOP_MARGIN)) at(run.to);
+  at(run.to);
 
   return [...moments].sort(([one], [other]) => one - other);
-}
-
-/** Makes an arrow level if nothing happens while it is in flight, so that its caption does not cover it. @param {[number, Moment][]} moments */
-function levelArrows(moments) {
-  for (const [at, [t, departure]] of moments.entries()) {
-    const arrival = moments[at + 1]?.[1];
-    if (arrival?.sent !== t) continue;
-
-    departure.least += arrival.least;
-    arrival.least = 0;
-  }
 }
 
 export class TimeScale {
@@ -146,19 +114,16 @@ export class TimeScale {
     this.completeFrom = Math.max(recording.completeFrom, recording.idleFrom);
     this.delay = Math.max(recording.header.startedAt > 0 ? LIVE_DELAY : 1, usualDelay(run.messages));
 
-    const moments = momentsOf(run, recording, storyWidth);
-    levelArrows(moments);
-    this.place(moments);
+    this.place(momentsOf(run, recording, storyWidth));
   }
 
   /** @param {[number, Moment][]} moments */
   place(moments) {
     let [y, textEnd, callEnd] = [20, 0, 0];
 
-    for (const [t, moment] of moments) {
-      const { lines, calls, now } = moment;
+    for (const [t, { lines, calls, now }] of moments) {
       const before = this.stops.at(-1);
-      if (before) y += this.distance(before, t, moment);
+      if (before) y += this.distance(before, t, now);
 
       if (lines.length > 0) textEnd = y = Math.max(y, textEnd);
       for (const count of lines) {
@@ -171,38 +136,28 @@ export class TimeScale {
         callEnd = y + calls * CALL_HEIGHT;
       }
       this.stops.push({ t, now, y });
-      if (moment.endsLoop) y += LOOP_GAP;
     }
     this.height = Math.max(y + 40, textEnd + 20);
   }
 
-  /** Returns the distance between two neighbouring moments, and adds a bar if much time has passed. @param {Stop} before @param {number} t @param {Moment} moment */
-  distance(before, t, { now, least, isStepped, endsLoop }) {
-    // The label of the loop says how long it goes on.
-    if (endsLoop) return BAR_MARGIN;
-
+  /** Returns the distance between two neighbouring moments, and adds a bar if much time has passed. @param {Stop} before @param {number} t @param {number} now */
+  distance(before, t, now) {
     const passed = now - before.now;
-    const { hasCaptions, loops = [] } = this.run;
-    const isInLoop = loops.some((/** @type {Loop} */ { from, to }) => from <= before.t && t <= to);
-    const minQuiet = isInLoop ? MIN_QUIET.loop : hasCaptions ? MIN_QUIET.captions : 0;
+    if (passed <= MAX_QUIET_DELAYS * this.delay)
+      return Math.max(LEAST_STEP, Math.min(MOST_STEP, (passed / this.delay) * HOP));
 
-    if (passed > Math.max(minQuiet, MAX_QUIET_DELAYS * this.delay)) {
-      this.bars.push({ top: before.y + BAR_MARGIN, text: this.barText(before.t, t, passed, isInLoop) });
-      return BAR_MARGIN + BAR_HEIGHT + Math.max(BAR_MARGIN, least + LEAST_STEP);
-    }
-    if (!hasCaptions || isStepped) return Math.max(least, Math.min(MOST_STEP, (passed / this.delay) * HOP));
-
-    return passed < JITTER ? least : Math.max(least, CAPTION_STEP);
+    this.bars.push({ top: before.y + BAR_MARGIN, text: this.barText(before.t, t, passed) });
+    return BAR_HEIGHT + 2 * BAR_MARGIN;
   }
 
-  /** Claims only what the recording shows. @param {number} from @param {number} to @param {number} passed @param {boolean} isInLoop */
-  barText(from, to, passed, isInLoop) {
-    const { heartbeats, undrawn = [] } = this.run;
+  /** Claims only what the recording shows. @param {number} from @param {number} to @param {number} passed */
+  barText(from, to, passed) {
+    const { heartbeats } = this.run;
     const count = (/** @type {number[]} */ times) =>
       firstWhere(times, (t) => t >= to) - firstWhere(times, (t) => t > from);
 
     const time = duration(passed);
-    if (isInLoop || count(undrawn) > 0 || from < this.completeFrom) return say("{time} later", { time });
+    if (from < this.completeFrom) return say("{time} later", { time });
 
     const [sent, lost] = [count(heartbeats.sent), count(heartbeats.lost)];
     const values = { time, sent: NUMBERS.format(sent), lost: NUMBERS.format(lost) };
@@ -210,14 +165,6 @@ export class TimeScale {
     if (sent === 0) return say("{time} in which nothing happens", values);
     if (lost === 0) return say("{time}: only heartbeats and their answers ({sent})", values);
     return say("{time}: only heartbeats and their answers ({sent}, of which {lost} did not arrive)", values);
-  }
-
-  /** Returns the top and the bottom of a loop's frame, and the time that it lasts. @param {Loop} loop */
-  frameOf({ from, to }) {
-    const [first, last] = [from - LOOP_MARGIN, to + LOOP_MARGIN].map(
-      (t) => this.stops[firstWhere(this.stops, (stop) => stop.t >= t)],
-    );
-    return { top: first.y, bottom: last.y, passed: last.now - first.now };
   }
 
   /** @param {number} t */
