@@ -6,7 +6,7 @@ use cluster::internals::model::recording::{EntryView, Operation, Record, State};
 use cluster::internals::model::wire::control::NodeState;
 use serde_json::{Value, json};
 
-use crate::support::{Home, cluster_in};
+use crate::support::{Home, Up, cluster_in};
 use crate::webdriver::Page;
 
 /// How many moments are compared in each of the nine modes.
@@ -22,7 +22,7 @@ const shown = [];
 const look = () => {
   if (slider.ariaValueNow === String(moments[shown.length] / 1000)) {
     const nodes = all(document, "#ring [role=button] title").map((title) => title.textContent);
-    const indexes = all(document, "#logs thead th").slice(1).map((head) => Number(head.textContent));
+    const indexes = all(document, "#logs thead th").slice(1).map((head) => Number(head.textContent.split("–").at(-1)));
     const logs = all(document, "#logs tbody tr").map((row) => all(row, "td").map((cell) => cell.title));
     shown.push({ nodes, indexes, logs });
     if (shown.length === moments.length) return done(shown);
@@ -33,6 +33,32 @@ const look = () => {
 location.hash = `at=${moments[0]}`;
 look();
 "##;
+
+#[test]
+fn line_leads_to_the_moment_after_it_and_home_to_empty_nodes() {
+    let up = Up::seeded(&["--raft"], 7);
+    up.play(&["time step"; 9].join("; "));
+
+    let page = Page::open(&up.says(&["open", "--print"]));
+    page.await_text("follows node-3");
+    page.script("document.querySelector('#events .leader .row').click()");
+    page.await_text("node-3 leads term 1 — time is stopped — in the past, at +454 ms");
+
+    let picture = "const line = box(all('#events .leader')[0]), list = box(byId('events'));
+        const messages = all('#queued button').map((one) => one.textContent);
+        return messages.length === 2 && messages.every((one) => one.includes('heartbeat'))
+          && list.top <= line.top && line.bottom <= list.bottom + 1";
+    crate::layout::measure(&page, "the line, and only heartbeats in flight", picture);
+
+    page.script("timeline.canvas.dispatchEvent(new KeyboardEvent('keydown', { key: 'Home' }))");
+    page.await_text("No leader — time is stopped — in the past, at +0 ms");
+    page.await_one("button", "node-3, term 0");
+
+    // Going back begins another run, which has none of these positions.
+    up.play("time back");
+    page.until("the present", "return viewpoint.moment === null", &[]);
+    page.close();
+}
 
 #[test]
 fn lowest_id_runs_are_shown_as_recorded() {

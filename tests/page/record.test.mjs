@@ -65,7 +65,7 @@ function rulesOfBoth(replication) {
     [/^(\S+) follows (\S+) in term (\d+)/, "^$2 leads term $3"],
     [/^(\S+) is undone/, "^$1: "],
     [/(hold-\d+) keeps/, "^$1: "],
-    [/(node-\d) went down/, "^$1 was killed"],
+    [/(?:message \d+|lost).*(node-\d) was killed/, "^$1 was killed"],
     [/a fault of this link drops it/, "^\\w+-\\d+: "],
     [/^(\S+) was revived/, "^$1 was killed"],
     [/^(?<node>\S+) (?:put|-->> client OK:) (\w) = "?(v\d+)"?(?: ✓|$)/, ACKNOWLEDGED[replication]],

@@ -43,7 +43,7 @@ class Run extends Script {
 
   /** A second observer, which tells whether a command has changed something. */
   async state() {
-    const { canGoBack, canGoForward, ...time } = await this.get("time");
+    const { canGoBack, canGoForward, undoneActions, discardedActions, ...time } = await this.get("time");
     const { faults } = await this.get("faults");
     return JSON.stringify([time, await this.get("entries"), faults.map(({ what }) => what)]);
   }

@@ -117,7 +117,7 @@ describe("with stopped time", { concurrency: 3 }, () => {
     assert.equal(scene.state.views.get("node-3").note, "discarded 2");
     assert.equal(missingWrites(scene.state)[0].value, "2");
     inOrder(recording.events, "discards x = 2, which its leader node-2 does not have");
-    inOrder(checkedReplay(cluster), "node-1 is killed", "node-3 discards x = 2", "only dead nodes have it: node-1");
+    inOrder(checkedReplay(cluster), "node-1 is killed", "node-3 discards x = 2", "no running node has it, only node-1");
   });
 
   it("the replay of figure 8 goes on until the entry is overwritten", async (test) => {

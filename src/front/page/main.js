@@ -12,7 +12,7 @@ import { ClientForm } from "./panels/client_form.js";
 import { Connection } from "./panels/connection.js";
 import { Controls, reportFailure } from "./panels/controls.js";
 import { Diagram } from "./panels/diagram.js";
-import { DiagramTools, fetchMermaid } from "./panels/diagram_tools.js";
+import { DiagramTools, Outlines } from "./panels/diagram_tools.js";
 import { EventList } from "./panels/events.js";
 import { PageHeader } from "./panels/header.js";
 import { LoadButton } from "./panels/load.js";
@@ -52,8 +52,9 @@ const eventList = new EventList(recording, show);
 const messageList = new MessageList();
 const logs = new Logs(byId("logs"));
 const nodeData = new NodeData(byId("node-data"), recording);
-const diagram = new Diagram(byId("messages"), recording, show);
-const diagramTools = new DiagramTools(diagram, mermaidText);
+const outlines = new Outlines(recording);
+const diagram = new Diagram(byId("messages"), recording, outlines, show);
+const diagramTools = new DiagramTools(diagram, async () => answeredCard()?.recorded ?? outlines.upTo(viewpoint.moment));
 const losses = new Losses(recording, show);
 const controls = saved ? null : new Controls(recording, showPresent);
 const clientForm = saved ? null : new ClientForm(byId("data"), viewpoint, showPresent);
@@ -151,12 +152,6 @@ function answeredCard() {
   return playback.phase === "decided" && playback.card?.recorded ? playback.card : null;
 }
 
-function mermaidText() {
-  if (lesson.isShown) return answeredCard()?.recorded?.mermaid ?? "";
-
-  return saved ? JSON.parse(byId("mermaid").textContent) : fetchMermaid(viewpoint.moment);
-}
-
 /** A saved page, a past moment and a user's own nodes show the diagram without a click. @param {number} t */
 function drawDiagram(t) {
   const { moment, selected } = viewpoint;
@@ -184,7 +179,7 @@ function drawTexts(state, t) {
   summary?.draw(state);
   eventList.draw(t, Boolean(saved) || moment !== null || showsAllControls());
   messageList.draw(state, timeActions());
-  losses.draw(state, t);
+  losses.draw(state, t, connection?.isOpen ?? false);
   timeBar.draw();
 
   byId("logs").hidden = !store.isBuiltIn;
@@ -253,6 +248,7 @@ function frame(time) {
   requestAnimationFrame(frame);
   if (!recording.header || recording.segments.length === 0) return;
   if (drawnChoice === "") followAddress();
+  viewpoint.followRun();
 
   playback.advance(connection?.received ?? Infinity);
   scene = replay.isOpen ? replay.advance(time) : null;
@@ -262,7 +258,7 @@ function frame(time) {
 
   const { entries } = recording.latest;
   viewpoint.selected = viewpoint.selected.filter((id) => entries.has(id));
-  const t = viewpoint.moment ?? playback.stillAt ?? present();
+  const t = scene?.t ?? recording.momentAt(viewpoint.moment ?? playback.stillAt ?? present());
 
   // Many nodes take long to draw, and must leave the browser time for clicks.
   const slowdown = Math.max(1, entries.size / 25);
@@ -284,7 +280,7 @@ function followAddress(hash = location.hash) {
 
   timeline.fit(present(), saved ? Infinity : undefined);
   if (span) timeline.zoom(span / timeline.span);
-  if (at !== null) show(at);
+  if (at !== null) viewpoint.goTo(at);
   viewpoint.selected = nodes;
 }
 
@@ -333,7 +329,6 @@ function openSavedLesson() {
   saved.remove();
 
   lesson.follow(savedLesson);
-  savedLesson.turnTo(readAddress(location.hash).card);
 }
 
 /** @param {Connection} connection @param {Controls} controls */
@@ -348,7 +343,7 @@ async function openLive(connection, controls) {
   expandOnClick("show-timeline", "with-timeline");
   new LoadButton(byId("load"), controls).follow(connection);
 
-  takeToken().then(() => {
+  takeToken(location.hash).then(() => {
     shareToken(() => lesson.isShown);
     lesson.follow(new LiveLesson());
   });
@@ -357,9 +352,9 @@ async function openLive(connection, controls) {
   setText(byId("leaders"), labelled(refusal.message, refusal.hint));
 }
 
-/** Takes the token out of the address, also if the user pastes it into an open page. */
-function takeToken() {
-  return adoptToken().catch(reportFailure);
+/** Takes the token out of the address, also if the user pastes it into an open page. @param {string} hash */
+function takeToken(hash) {
+  return adoptToken(hash).catch(reportFailure);
 }
 
 /** Lets a button open and close a part of the page. @param {string} id @param {string} bodyClass */
@@ -378,7 +373,7 @@ addEventListener("keydown", (event) => {
 
 // A frame may have written the old moment into the address since the change.
 addEventListener("hashchange", (event) => {
-  if (!saved) takeToken();
+  if (!saved) takeToken(new URL(event.newURL).hash);
   followAddress(new URL(event.newURL).hash);
 });
 

@@ -58,7 +58,7 @@ function lossCounts({ lost, missing }) {
   if (lost > 0) counts.push(`✗ ${plural(lost, say("acknowledged write lost"), say("acknowledged writes lost"))}`);
   if (missing > 0)
     counts.push(
-      plural(missing, say("acknowledged write only on dead nodes"), say("acknowledged writes only on dead nodes")),
+      plural(missing, say("acknowledged write on no running node"), say("acknowledged writes on no running node")),
     );
 
   return counts.join(" · ");

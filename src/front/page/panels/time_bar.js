@@ -46,7 +46,7 @@ export class TimeBar {
     const action = {
       ArrowLeft: () => this.jump(-1),
       ArrowRight: () => this.jump(1),
-      Home: () => viewpoint.show(this.recording.first),
+      Home: () => viewpoint.goTo(this.recording.first),
       End: () => viewpoint.show(null),
       Escape: () => viewpoint.show(null),
       "+": () => viewpoint.timeline.zoom(0.5),
@@ -63,11 +63,11 @@ export class TimeBar {
     const { viewpoint, recording } = this;
     const t = viewpoint.moment ?? viewpoint.present();
     const kind = byId("kind").value;
-    const times = timesOf(recording, kind);
+    const times = timesOf(recording, kind).map((one) => recording.momentOf(one));
     const found = direction > 0 ? times.find((one) => one > t) : times.findLast((one) => one < t);
 
     viewpoint.endReplay();
-    if (found !== undefined) viewpoint.moment = Math.max(found, recording.first);
+    if (found !== undefined) viewpoint.moment = found;
     else if (direction < 0) report(say("the recording has no earlier {kind}", { kind: say(kind) }));
     else if (kind === "event") viewpoint.show(null);
     else report(say("the recording has no later {kind}", { kind: say(kind) }));

@@ -197,7 +197,7 @@ export class Timeline {
       const x = this.xOf(t);
       pen.fillStyle = colours.rule;
       pen.fillRect(x, AXIS - 2, 1, this.height);
-      if (x < this.width - 40) this.text(recording.momentText(t, step < 1e6 ? 3 : 0), x, 7, colours.soft, undefined, "center");
+      if (x < this.width - 40 && t >= recording.first - step / 2) this.text(recording.momentText(t, step < 1e6 ? 3 : 0), x, 7, colours.soft, undefined, "center");
     }
   }
 

@@ -15,21 +15,36 @@ export class Viewpoint {
   selected = [];
   /** The moment and the visible time to which the page returns after a replay. */
   beforeReplay = { moment: /** @type {number | null} */ (null), span: 0, end: 0 };
+  /** The start of the run that the page has drawn last. @type {number | undefined} */
+  run;
   replay = new Replay(() => this.endReplay());
 
   /** @param {Recording} recording @param {() => number} present */
   constructor(recording, present) {
     this.recording = recording;
     this.present = present;
-    this.timeline = new Timeline(byId("timeline"), recording, (t) => this.show(t));
+    this.timeline = new Timeline(byId("timeline"), recording, (t) => this.goTo(t));
   }
 
-  /** Shows a past moment. After the present comes the live view again. @param {number | null} t */
+  /** Shows the first moment that has what happened at `t`; the present without one. @param {number | null} t */
   show(t) {
+    this.goTo(t === null ? Infinity : this.recording.momentOf(t));
+  }
+
+  /** Shows the moment at a place of the timeline. After the present comes the live view again. @param {number} t */
+  goTo(t) {
     this.endReplay();
 
-    const isPresent = t === null || t >= this.present() - this.timeline.span / 500;
-    this.moment = isPresent ? null : Math.max(t, this.recording.first);
+    const isPresent = t >= this.present() - this.timeline.span / 500;
+    this.moment = isPresent ? null : this.recording.momentAt(t);
+  }
+
+  /** A moment belongs to one run, so the next run begins in the present. */
+  followRun() {
+    const { startedAt } = this.recording.header;
+
+    if (startedAt !== (this.run ?? startedAt)) this.show(null);
+    this.run = startedAt;
   }
 
   /** To select the same nodes again takes them out of the selection. @param {string[]} ids @param {boolean} isAdded */

@@ -1,8 +1,8 @@
 // @ts-check
 // Converts between the real time of the records and the time of the cluster, which a user can stop.
 //
-// While the time does not run, a mark follows each change. So what a node does belongs to the next mark, and any other
-// moment to the last one.
+// While the time does not run, each moment of the recording is a mark. What a node does belongs to the next mark, and any
+// other time to the last one.
 
 import { firstWhere } from "../base/lists.js";
 

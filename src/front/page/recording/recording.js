@@ -5,6 +5,7 @@ import { firstWhere } from "../base/lists.js";
 import { ClusterTime } from "./cluster_time.js";
 import { discardEvent, findDiscard } from "./discards.js";
 import { store, Store } from "./store.js";
+import { SLACK } from "./times.js";
 
 /** @import { TimeState } from "./cluster_time.js" */
 /** @import { Discard } from "./discards.js" */
@@ -175,12 +176,13 @@ export class Recording {
   steps = [];
   /** The violations of safety properties, in order. They outlast their records. @type {Violation[]} */
   violations = [];
-  /** The time of the last record in which a node has changed. */
+  /** The times of the last record in which a node has changed, and of the last one with a fact. */
   lastChange = 0;
+  lastFact = 0;
+  /** The time of the first record that lists the nodes. @type {number | undefined} */
+  listed;
   /** The operations that have not ended, by their beginning. @type {Map<number, Operation>} */
   requests = new Map();
-  /** When a delayed response has reached its client, by the beginning of its operation; null if it is lost. @type {Map<number, number | null>} */
-  lateResponses = new Map();
   /** Idle messages from before `idleFrom` are gone, and other messages or operations from before `completeFrom`. */
   idleFrom = 0;
   completeFrom = 0;
@@ -207,7 +209,7 @@ export class Recording {
   /** How many of the first messages and of the first operations are in order. */
   sorted = new WeakMap();
   clients = new Set();
-  /** The last result of `period`. @type {any} */
+  /** The last result of `around`. @type {any} */
   part = { key: "" };
   /** The messages that are not idle, as of this size of `run`. @type {{size: number, messages: Message[]}} */
   news = { size: 0, messages: [] };
@@ -314,8 +316,8 @@ export class Recording {
     if (run.clients.length !== this.clients.size) run.clients = [...this.clients].sort((one, other) => one.localeCompare(other, "en", { numeric: true }));
   }
 
-  /** Returns what the diagram shows: all of a finished run, otherwise what happened around a moment. */
-  around(t) {
+  /** Returns the period of the diagram: all of a finished run, otherwise that around a moment. Only news changes its `version`. */
+  windowAround(t) {
     const { run, verdict } = this;
     if (this.news.size !== run.size) this.news = { size: run.size, messages: run.messages.filter((one) => !one.isIdle) };
 
@@ -323,18 +325,17 @@ export class Recording {
     const middle = Math.floor(firstWhere(all, (one) => one[time] >= t) / AROUND) * AROUND;
     const [first, end] = verdict ? [0, all.length] : [Math.max(0, middle - AROUND), middle + 2 * AROUND];
     const from = first === 0 ? 0 : all[first][time];
-    if (end < all.length) return this.period(from, all[end][time] - 1);
+    if (end < all.length) return { from, to: all[end][time] - 1, version: all[end][time] };
 
-    // Idle messages only make the last fold longer, which needs no new drawing each time.
-    const to = Math.max(this.header.now, this.last);
     const counts = [all, run.operations, this.events, this.steps, this.violations, this.waiting].map((items) => items.length);
-    return this.period(from, to, `${counts} ${this.requests.size} ${Math.floor(this.time.reached(to) / 1e6)}`);
+    return { from, to: Math.max(this.header.now, this.last), version: `${counts} ${this.requests.size} ${this.lastFact}` };
   }
 
-  /** Returns what the diagram shows of a period. The last result serves again if it has the same `version`. @param {number | string} version */
-  period(from, to, version = to) {
+  /** Returns the trace of that period. The last result serves again until there is news. */
+  around(t) {
+    const { from, to, version } = this.windowAround(t);
     const { run, verdict } = this;
-    const key = `${from} ${version}`;
+    const key = `${from} ${version} ${Math.floor(this.time.reached(to) / 1e6)}`;
     if (this.part.key === key) return this.part;
     const during = (items, name) => items.slice(firstWhere(items, (one) => one[name] >= from), firstWhere(items, (one) => one[name] > to));
     const events = during(this.events, "t").map((one) => ({ ...one, text: `${one.node ?? ""} ${one.text}`.trim() }));
@@ -423,7 +424,10 @@ export class Recording {
   /** Adds a record to what the timeline draws. */
   index(record) {
     const { t } = record;
-    this.indexTime(record);
+    if (this.latest.cluster.nodes.length > 0) this.listed ??= t;
+
+    // A full state may repeat the old time in the middle of a step.
+    if (record.time && (!record.state || this.time.runsAt(t))) this.time.mark(t, record.time);
     if (record.event) this.indexEvent(t, record.event);
     if (record.cluster || record.state) this.indexFaults(t);
     if (record.waiting || record.state) this.waiting = record.waiting ?? [];
@@ -431,7 +435,6 @@ export class Recording {
     if (record.step) this.steps.push({ ...record.step, t, event: "step outcome", node: undefined });
     if (record.view && Object.keys(record.view.changes).length > 0) this.lastChange = t;
     if (record.violations) this.indexViolations(record);
-    if (record.lateResponse) this.lateResponses.set(record.lateResponse.invoked, record.lateResponse.arrives);
     for (const request of record.requests ?? []) this.requests.set(request.invoked, request);
     if (record.writes) this.writes.push({ t, ...record.writes });
     if (record.leftOut?.messages || record.leftOut?.operations) this.leftOut.push({ t, ...record.leftOut });
@@ -439,14 +442,9 @@ export class Recording {
     for (const id of changed) this.indexNode(t, id);
   }
 
-  /** A full state may repeat the old time in the middle of a step. A new fault comes between two steps. */
-  indexTime({ t, time, state, event }) {
-    if (time && (!state || this.time.runsAt(t))) this.time.mark(t, time);
-    else if (event?.event === "fault-set" && this.latest.time) this.time.mark(t, this.latest.time);
-  }
-
   /** @param {number} t @param {{node: string, facts: any[]}} record */
   indexFacts(t, { node, facts }) {
+    this.lastFact = t;
     for (const fact of facts) {
       const { at, nowUs, text, refusal } = fact;
       if (text) this.steps.push({ t, at, nowUs, event: "step", node, text, refusal, fact });
@@ -505,6 +503,28 @@ export class Recording {
       const cuts = kind !== "links" || (cut && !only?.length) ? links : [];
       this.faults.push({ name, what, struck, cuts, from: t, to: null });
     }
+  }
+
+  /**
+   * Returns the position that the page shows for `t`. While time does not run, that is the last moment that the cluster
+   * has recorded (`model/recording/time.rs`).
+   * @param {number} t
+   */
+  momentAt(t) {
+    const start = Math.max(this.first, this.listed ?? 0);
+    const mark = this.time.marks[this.time.position(t)];
+
+    return Math.max(start, mark.runs ? t : mark.t);
+  }
+
+  /** Returns the first position that shows what has happened at `t`. @param {number} t */
+  momentOf(t) {
+    if (!this.time.runsAt(t)) return this.momentAt(this.time.marks.find((mark) => mark.t >= t)?.t ?? t);
+
+    // The records of one instant have consecutive positions.
+    let position = t;
+    for (const record of this.recordsBetween(t, t + SLACK)) if (record.t === position + 1) position += 1;
+    return this.momentAt(position);
   }
 
   /** Returns the state at `t`. Moving on from the last moment applies only the records between them. @returns {State} */

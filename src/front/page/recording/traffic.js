@@ -17,7 +17,7 @@
  * @typedef {{text: string, outcome: string, invoked: number, ended: number | null, node?: string, askedNode?: string,
  *   client?: string, call: string, key: string, value?: string, values?: string[], condition?: string,
  *   level?: string, status?: number, version?: EntryId, entry?: EntryId, isLoad?: boolean, request?: string,
- *   response?: string, invokedUs?: number, endedUs?: number}} Operation
+ *   response?: string, invokedUs?: number, endedUs?: number, missed?: {call: string, value?: string}}} Operation
  * @typedef {Omit<Operation, "ended" | "text"> & {ended: number, hasAnswer: boolean}} ClientRequest
  */
 

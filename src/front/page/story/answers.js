@@ -2,7 +2,6 @@
 // What a client learns from an answer, and the sentence that explains it.
 
 import { say } from "../base/words.js";
-import { StaleReads } from "../recording/stale.js";
 import { abridged, noEffectText, plainValue, requestText, sentences, writeText } from "./texts.js";
 
 /** @import { Recording } from "../recording/recording.js" */
@@ -31,7 +30,7 @@ export function resultOf({ key, value, values, version }) {
 export function answerOf(recording, request) {
   const { node, call, outcome, hasAnswer } = request;
 
-  if (outcome === "done" && call === "get") return readAnswer(recording, request);
+  if (outcome === "done" && call === "get") return readAnswer(request);
   if (outcome === "done") return { answer: "OK", tone: "yes", text: acknowledgementText(recording, node) };
   // The gateway of an engine refuses a request in the place of a dead node.
   const isDead = !recording.store.hasValues && recording.spell(node, request.ended)?.condition === "killed";
@@ -45,9 +44,9 @@ export function answerOf(recording, request) {
   return { answer, tone: "no", text };
 }
 
-/** @param {Recording} recording @param {ClientRequest & {node: string}} read */
-function readAnswer(recording, read) {
-  const { node, status } = read;
+/** @param {ClientRequest & {node: string}} read */
+function readAnswer(read) {
+  const { node, key, status } = read;
   const { values } = resultOf(read);
 
   // The values of an engine may be secret, so its recording has no field for them.
@@ -58,9 +57,9 @@ function readAnswer(recording, read) {
   const found = say("{node} returns {value}.", { node, value: answer });
   const text = values.length > 0 ? found : say("{node} responds that it has no such key.", { node });
 
-  const missed = new StaleReads(recording).missedWrite(read);
-  if (!missed) return { answer, tone: "yes", text };
+  if (!read.missed) return { answer, tone: "yes", text };
 
+  const missed = { ...read.missed, key };
   const write = missed.call === "delete" || missed.value !== undefined ? writeText(missed) : requestText(missed);
   const reason = say("This is a stale read: {write} was already acknowledged.", { write });
   return { answer, tone: "stale", text: sentences(text, reason) };

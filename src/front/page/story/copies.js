@@ -219,7 +219,7 @@ export class Copies {
     const flights = waiting.flatMap((copy) => story.finish(copy.message));
     const effects = waiting.map((copy) => this.deliver(copy));
     const reached = flights.filter((one) => one.fate === "arrived").map((one) => one.to);
-    const text = reached.length > 0 ? say("The delayed replication message from {from} reaches {nodes}.", { from, nodes: names(reached) }) : "";
+    const text = reached.length > 0 ? say("The replication message from {from} reaches {nodes}.", { from, nodes: names(reached) }) : "";
     story.add(arrives, sentences(text, lateFailures(flights), ...effects), flights);
   }
 
@@ -266,7 +266,7 @@ export class Copies {
   }
 
   /** @param {Message} message @param {PendingWrite[]} writes @param {Flight[]} flights */
-  countConfirmation({ from: node, to: leader, arrives, fate, term }, writes, flights) {
+  countConfirmation({ from: node, to: leader, arrives, fate, term, stored }, writes, flights) {
     const { story, picture } = this;
     if (fate !== "arrived") return story.add(arrives, lateFailures(flights), flights);
     if (picture.state.condition(leader) !== "leader") return;
@@ -274,48 +274,22 @@ export class Copies {
     const { index, entry, holders } = writes[writes.length - 1];
     for (const write of writes) write.holders.add(node);
 
-    const count = story.nodeCount;
-    const hasMajority = 2 * holders.size > count;
-    const applied = story.history.afterApplying(leader, index, entry)?.view;
-    const commits = hasMajority && picture.view(leader).commit < index && applied?.term === (term || picture.view(leader).term);
-    if (commits) picture.commit(leader, index);
+    const isCause = (/** @type {any} */ one) => one.leader === leader && one.term === term && one.by === node && one.index <= (stored ?? 0);
+    const committed = Math.min(index, story.history.commits.findLast(isCause)?.index ?? 0);
+    const commits = committed >= writes[0].index && committed > picture.view(leader).commit;
+    if (commits) picture.commit(leader, committed);
 
+    const count = story.nodeCount;
     // A synchronous write waits for the last confirmation, so no fold may hide that one.
     const topic = story.mode.replication === "sync" && holders.size === count ? undefined : "confirmation";
     const confirmed = say("{node} confirms entry {index}: {leader} knows that {held} of {count} nodes hold it.", { node, leader, index: confirmedIndex(index, entry), held: holders.size, count });
     story.add(arrives, sentences(confirmed, commits ? say("That is a quorum, so {leader} commits it.", { leader }) : "", commits ? effectText(story, leader, index) : ""), flights, aboutEntries(writes.map((write) => write.entry), topic));
 
-    for (const { request, holders } of writes) {
-      const hasEnough = story.mode.replication === "sync" ? holders.size === count : commits;
-      if (hasEnough && request && isAnsweredAfterApplying(request)) this.acknowledge(request, arrives);
+    // With `quorum`, the OK needs nothing more, so it comes before the other confirmations.
+    if (!commits || story.mode.replication !== "quorum") return;
+    for (const { request } of writes.filter((write) => write.index <= committed)) {
+      if (request && isAnsweredAfterApplying(request)) tellAnswer(story, request, arrives);
     }
-  }
-
-  /**
-   * Without Raft elections, `sync` answers only after a second round, in which the followers may apply the write.
-   * @param {NonNullable<PendingWrite["request"]>} request
-   * @param {number} confirmed When the leader had enough confirmations.
-   */
-  acknowledge(request, confirmed) {
-    const { story } = this;
-    const hasSecondRound = story.mode.replication === "sync" && story.mode.election !== "raft";
-    if (!hasSecondRound) return tellAnswer(story, request, confirmed);
-
-    const ended = Math.max(confirmed, request.ended);
-    story.plan(Math.min(ended, story.until), () => {
-      if (!request.isAnswered) this.tellSecondRound(request.node, ended);
-      tellAnswer(story, request, ended);
-    });
-  }
-
-  /** @param {string} leader @param {number} t */
-  tellSecondRound(leader, t) {
-    const { story } = this;
-    const responses = story.messages.filter((one) => one.to === leader && one.fate === "arrived" && one.sent <= t);
-    const latest = firstOfEach(responses.reverse(), (one) => one.from);
-    const flights = latest.map((one) => flightOf(one, messageLabel(one), "yes"));
-
-    story.add(t, say("In a second round, every follower confirms that it still follows {leader}.", { leader }), flights);
   }
 
   /** Tells the followers that learn of a commit. @param {Message} first @param {number} commit */

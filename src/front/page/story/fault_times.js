@@ -98,7 +98,8 @@ function effectsOfKill({ messages, recording }, { node, t }) {
   const unanswered = unknown.filter((one) => one.status === undefined);
   const times = [...unheard.map((one) => one.arrives), ...unanswered.map((one) => one.ended ?? t)];
 
-  const since = Math.max(t - VIEW_DELAY, recording.spell(node, t - 1)?.t ?? 0);
+  const running = recording.lanes.get(node)?.findLast((one) => one.t < t && one.condition !== "killed");
+  const since = Math.max(t - VIEW_DELAY, running?.t ?? 0);
   return times.filter((time) => time > since);
 }
 
@@ -146,7 +147,8 @@ export function healedPart(recording, event) {
   if (!span) return undefined;
 
   const isIt = (/** @type {Fault} */ fault) => fault.name === name;
-  const before = recording.at(Math.max(span.from, t - VIEW_DELAY)).cluster.faults.find(isIt);
+  const earlier = Math.max(span.from, timeOfReport(recording, event) - VIEW_DELAY);
+  const before = recording.at(earlier).cluster.faults.find(isIt);
   const next = recording.recordsBetween(t, t + VIEW_DELAY).find(({ cluster }) => cluster) ?? recording.at(t);
   const after = next.cluster.faults.find(isIt);
   if (!before || !after) return undefined;

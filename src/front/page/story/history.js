@@ -19,6 +19,8 @@ export class NodeHistory {
   clusters = [];
   /** @type {VoteFact[]} */
   votes = [];
+  /** The commit index of a leader has reached `index`, because of a response of `by`. @type {{leader: string, term: number, index: number, by: string}[]} */
+  commits = [];
 
   /** @param {Recording} recording @param {number} from @param {number} until */
   constructor(recording, from, until) {
@@ -35,7 +37,10 @@ export class NodeHistory {
 
       if (!view || t > until) continue;
       state.apply(record);
-      this.add(view.node, t, /** @type {View} */ (state.views.get(view.node)));
+
+      const changed = /** @type {View} */ (state.views.get(view.node));
+      this.add(view.node, t, changed);
+      for (const commit of view.commits ?? []) this.commits.push({ ...commit, leader: view.node, term: changed.term });
     }
   }
 

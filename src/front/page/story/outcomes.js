@@ -30,7 +30,7 @@ export function discardNote(write) {
 /** @param {Story} story @param {LoggedWrite} write */
 function tellMissing(story, write) {
   const values = { write: writeText(write), nodes: names(holdersOf(story.picture.state, write)) };
-  const text = say("{write} was acknowledged, and now only dead nodes have it: {nodes}. It may be lost.", values);
+  const text = say("{write} was acknowledged, and now no running node has it, only {nodes}. It may be lost.", values);
 
   story.add(story.until, text);
 }

@@ -261,5 +261,9 @@ function beginningOfElection(recording, winner, won) {
   const stood = lane.find((one) => one.condition === "candidate" && one.t >= followed && one.t <= won)?.t ?? won;
 
   const cause = causes.findLast((one) => one.node === last?.node) ?? causes.findLast((one) => one.t < stood);
-  return cause ? Math.min(cause.t, stood - SLACK) - 1 : since;
+  if (!cause) return since;
+
+  // The state that shows a fault is recorded before its event.
+  const shown = recording.recordsBetween(cause.t - VIEW_DELAY, cause.t).findLast(({ cluster }) => cluster)?.t;
+  return Math.min(cause.at ?? cause.t, shown ?? cause.t, stood - SLACK) - 1;
 }

@@ -9,6 +9,7 @@ import { discardsOf, missingWrites } from "../recording/discards.js";
 import { lostWrites } from "../recording/lost.js";
 import { AFTERMATH } from "../recording/times.js";
 import { isRead, isWrite, requestOf } from "../recording/traffic.js";
+import { asInLog } from "../recording/values.js";
 import { answerOf } from "./answers.js";
 import { Copies } from "./copies.js";
 import { hasLinkFaults, strikeEarlierLosses } from "./faults.js";
@@ -132,7 +133,7 @@ function lastOperations({ operations }, t, most) {
   return found;
 }
 
-/** The nodes show the key that was last used, or else the first one that they hold. @param {Recording} recording @param {number} t @returns {Focus} */
+/** The nodes show the key that was last used or lost, or else the first one that they hold. @param {Recording} recording @param {number} t @returns {Focus} */
 export function focusAt(recording, t) {
   const { store, proposed } = recording;
   const [last] = lastOperations(recording, t, 1);
@@ -140,7 +141,12 @@ export function focusAt(recording, t) {
 
   // An operation is recorded only when it has ended, but a write that waits is in a log already.
   const isWaiting = proposed && proposed.at <= t && proposed.at > (last?.invoked ?? 0);
-  const key = isWaiting ? proposed.key : (last ?? stored[0])?.key;
+  const used = isWaiting ? proposed.key : (last ?? stored[0])?.key;
+  const usedAt = isWaiting ? proposed.at : (last?.invoked ?? 0);
+
+  const lostSince = lostWrites(recording, t).filter(({ event }) => event.t >= usedAt);
+  const lostKeys = lostSince.map((write) => asInLog(write.key));
+  const key = lostKeys.includes(used) ? used : (lostKeys.at(-1) ?? used);
 
   return { keys: store.hasValues && key !== undefined ? [key] : [], showsLogs: store.isBuiltIn };
 }

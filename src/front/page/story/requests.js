@@ -5,7 +5,6 @@ import { say } from "../base/words.js";
 import { isHeartbeat } from "../recording/traffic.js";
 import { noEffectAt } from "../recording/values.js";
 import { answerOf, refusedEffect } from "./answers.js";
-import { BROADCAST } from "./copies.js";
 import { holds } from "./history.js";
 import { messageLabel } from "./message_labels.js";
 import { findEntry, numberedEntries, showsResult } from "./periods.js";
@@ -32,11 +31,20 @@ export function planRequest(story, request) {
 
   story.planBarrier(request.invoked, () => tellRequest(story, request));
   if (request.call === "get") planReadChecks(story, request);
+  else if (isAnsweredAfterApplying(request)) story.plan(ended, () => tellSecondRound(story, request, ended));
 
-  // The confirmation that an acknowledgement has waited for may be recorded after it, and then tells the answer.
-  const answer = () => tellAnswer(story, request, ended);
-  const isAcknowledged = request.call !== "get" && isAnsweredAfterApplying(request);
-  story.plan(ended, isAcknowledged ? () => story.plan(Math.min(story.time.together(ended, BROADCAST), Math.max(ended, story.nextBarrier(ended) - 1)), answer) : answer);
+  story.plan(ended, () => tellAnswer(story, request, ended));
+}
+
+/** Without Raft elections, `sync` answers only after a second round. @param {Story} story @param {ToldRequest} request @param {number} t */
+function tellSecondRound(story, { node: leader, invoked, isAnswered }, t) {
+  const { replication, election } = story.mode;
+  if (isAnswered || replication !== "sync" || election === "raft") return;
+
+  const responses = story.messages.filter((one) => one.to === leader && one.fate === "arrived" && one.sent > invoked && one.sent <= t);
+  const flights = firstOfEach(responses.reverse(), (one) => one.from).map((one) => flightOf(one, messageLabel(one), "yes"));
+
+  if (flights.length > 0) story.add(t, say("In a second round, every follower confirms that it still follows {leader}.", { leader }), flights);
 }
 
 /** @param {Story} story @param {ToldRequest} request */

@@ -220,7 +220,7 @@ function tellLateBallot(story, { wins }, requests) {
   const [{ from: node, arrives }] = requests;
   const flights = requests.flatMap((one) => story.finish(one));
 
-  story.add(arrives, say("The delayed request from {node} reaches {nodes}.", { node, nodes: names(requests.map((one) => one.to)) }), flights, { topic: "vote", wins });
+  story.add(arrives, say("The request from {node} reaches {nodes}.", { node, nodes: names(requests.map((one) => one.to)) }), flights, { topic: "vote", wins });
 }
 
 /** @param {Story} story @param {Round} round @param {Message} answer */

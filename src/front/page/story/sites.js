@@ -85,13 +85,13 @@ export class SiteCopies {
     return this.news(message).length > 0 && !this.attempts.has(this.attemptOf(message));
   }
 
-  /** Returns a message with those that carry the same writes to other nodes. @param {Message} first */
+  /** Returns a message with those that bring the same news to other nodes. @param {Message} first */
   broadcastOf(first) {
     const end = Math.min(first.sent + BROADCAST, this.story.nextBarrier(first.sent));
-    const hasSameWrites = (/** @type {Message} */ one) => JSON.stringify(one.writes) === JSON.stringify(first.writes);
+    const hasSameNews = (/** @type {Message} */ one) => JSON.stringify(this.news(one)) === JSON.stringify(this.news(first));
 
     const later = this.story.messages.filter((one) => one.from === first.from && one.sent >= first.sent && one.sent <= end);
-    const siblings = later.filter((one) => hasSameWrites(one) && this.isUntold(one));
+    const siblings = later.filter((one) => hasSameNews(one) && this.isUntold(one));
     return firstOfEach(siblings, (one) => one.to);
   }
 
@@ -136,7 +136,7 @@ export class SiteCopies {
     const flights = this.story.finish(message);
     if (this.news(message).length === 0) return;
 
-    const text = message.fate === "arrived" ? say("The delayed replication message from {from} reaches {nodes}.", { from: message.from, nodes: message.to }) : lateFailures(flights);
+    const text = message.fate === "arrived" ? say("The replication message from {from} reaches {nodes}.", { from: message.from, nodes: message.to }) : lateFailures(flights);
 
     this.story.add(message.arrives, sentences(text, ...this.deliver(message)), flights);
   }

@@ -76,7 +76,7 @@ export function failures(messages) {
 /** Like `failures`, for messages that left in an earlier step. @param {Flight[]} flights */
 export function lateFailures(flights) {
   const unheard = flights.filter(({ fate }) => fate === "unheard");
-  const texts = unheard.map(({ from, to, label }) => say("The message from {from} ({label}) does not arrive, because {to} went down.", { from, to, label }));
+  const texts = unheard.map(({ from, to, label }) => say("The message from {from} ({label}) does not arrive, because {to} was not running.", { from, to, label }));
 
   return sentences(...texts, failures(flights.filter((flight) => !unheard.includes(flight))));
 }
