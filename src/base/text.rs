@@ -1,5 +1,7 @@
 //! Text for people: escapes what could act on a terminal, and formats numbers and lists.
 
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
 use anstyle::{AnsiColor, Style};
 
 use crate::base::wrap::wrap;
@@ -156,8 +158,20 @@ pub(crate) fn join_names(names: &[String]) -> String {
     }
 }
 
+/// Formats `moment` as RFC 3339 in UTC, with milliseconds.
+pub(crate) fn rfc3339(moment: SystemTime) -> String {
+    humantime::format_rfc3339_millis(clamp_to_printable(moment)).to_string()
+}
+
+/// Returns the moment between 1970 and 9999 that is nearest to `moment`. `humantime` panics outside of these years, and
+/// the wall clock of a machine without a battery may show any time.
+pub(crate) fn clamp_to_printable(moment: SystemTime) -> SystemTime {
+    const LAST: Duration = Duration::from_secs(253_402_300_799);
+    moment.clamp(UNIX_EPOCH, UNIX_EPOCH + LAST)
+}
+
 /// Formats a duration without spaces, as flags need it: `1m30s`.
-pub(crate) fn format_duration(time: std::time::Duration) -> String {
+pub(crate) fn format_duration(time: Duration) -> String {
     humantime::format_duration(time)
         .to_string()
         .replace(' ', "")

@@ -58,6 +58,12 @@ impl World {
         replica.previous_view = None;
     }
 
+    /// Destroys the disk of a killed node. Its next start replaces the disk.
+    pub(super) fn wipe_disk(&mut self, node_index: NodeIndex) {
+        self.replica_mut(node_index).disk.is_damaged = true;
+        self.trace(node_index, || TraceEventKind::DiskWiped);
+    }
+
     /// Gives a dead node an empty disk, which tells it that it has lost an earlier one.
     fn replace_disk(&mut self, node_index: NodeIndex) -> DurableState {
         let disk_id = self.lose_disk(node_index);

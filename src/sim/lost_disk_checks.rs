@@ -87,7 +87,7 @@ impl World {
 
     fn restart_without_disk(&mut self, node: NodeIndex) {
         self.cut_power(node);
-        self.replica_mut(node).disk.is_damaged = true;
+        self.wipe_disk(node);
         self.restart(node);
     }
 

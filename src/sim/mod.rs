@@ -47,6 +47,7 @@
 //! - An empty disk that is not marked as lost occurs only after the faults, at one follower.
 //! - The messages of the course chapter's own programs are not simulated: bare heartbeats and whole maps.
 
+mod active_faults;
 mod aimed_faults;
 mod clients;
 mod compound_faults;
@@ -60,6 +61,7 @@ mod heal;
 mod invariants;
 mod lifecycle;
 mod liveness_checks;
+pub(crate) mod losses;
 mod lost_disk_checks;
 mod manual_requests;
 mod missing_rules;

@@ -3,6 +3,7 @@
 //! A `RunRecorder` receives each event of the run's trace, and adds what it means to a [`Recording`]: the view of a
 //! node after each of its turns, a message when it arrives or is lost, and the state of the cluster when a node or a
 //! fault changes. Of the facts that a node notes, only its refused votes are recorded, so that the page can tell why.
+//! The lost writes come from [`SimulatedLosses`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use crate::base::rules::Rule;
 use crate::base::sync::Mutex;
 use crate::base::types::{NodeId, Time};
 use crate::base::value::Key;
-use crate::model::faults::{self, Fault, fault_text};
+use crate::model::losses::recent::AcknowledgedWrite;
 use crate::model::plan::{NodeIndex, Plan, node_id};
 use crate::model::recording::fields::TimedFact;
 use crate::model::recording::{
@@ -22,13 +23,14 @@ use crate::model::recording::{
     TimedEvent,
 };
 use crate::model::wire::control::{ClusterInfo, ModeInfo, NodeAddress, NodeState};
-use crate::model::wire::faults::ActiveFault;
+use crate::model::wire::lost::{CauseSummary, ExplainedLoss};
 use crate::model::wire::messages::DeliveryStatus;
 use crate::replica::protocol::notes::Note;
 use crate::replica::protocol::{Message, Node};
+use crate::sim::losses::{CountedEvent, SimulatedLosses};
 use crate::sim::network::MessageId;
 use crate::sim::runner::run_world;
-use crate::sim::trace::{Arrival, FOR_EVER, TraceEvent, TraceEventKind};
+use crate::sim::trace::{Arrival, TraceEvent, TraceEventKind};
 use crate::sim::verdict::STEPS;
 use crate::sim::world::World;
 
@@ -37,10 +39,15 @@ const LIMIT: usize = 128 << 20;
 
 /// Samples `node` with its `view`, and takes the notes of its turn.
 pub(super) fn take_sample(node: &mut Node, view: NodeView, now: Time) -> NodeSample {
-    let refused_votes = node.take_notes().into_iter().filter_map(refused_vote);
+    let notes = node.take_notes();
+    let commits = Vec::from_iter(notes.iter().filter_map(Note::commit));
+
+    let refused_votes = notes.into_iter().filter_map(refused_vote);
     let facts = refused_votes.map(|vote| TimedFact::simulated(now, vote));
 
-    NodeSample::new(view, node.store(), facts.collect())
+    let mut sample = NodeSample::new(view, node.store(), facts.collect());
+    sample.commits = commits;
+    sample
 }
 
 fn refused_vote(note: Note) -> Option<Fact> {
@@ -119,12 +126,10 @@ pub(crate) struct RunRecorder {
     recording: Recording,
     words: fn(&Event) -> String,
     states: BTreeMap<NodeIndex, NodeState>,
-    /// The active faults with their numbers, oldest first.
-    faults: Vec<(u32, ActiveFault)>,
-    /// How many faults of each kind there were, for their names.
-    counts: BTreeMap<&'static str, u32>,
-    /// How many applied writes the nodes have discarded.
+    losses: SimulatedLosses,
+    /// The count and the causes of the losses that the recording has so far.
     lost: u64,
+    causes: Vec<CauseSummary>,
     has_messages: bool,
     in_flight: BTreeMap<MessageId, InFlight>,
     /// The number of the last event.
@@ -143,9 +148,9 @@ impl RunRecorder {
             recording,
             words,
             states: nodes.map(|node| (node, NodeState::Up)).collect(),
-            faults: Vec::new(),
-            counts: BTreeMap::new(),
+            losses: SimulatedLosses::new(plan),
             lost: 0,
+            causes: Vec::new(),
             has_messages: true,
             in_flight: BTreeMap::new(),
             seq: 0,
@@ -160,6 +165,30 @@ impl RunRecorder {
 
     /// Records the next event of the run.
     pub(crate) fn take(&mut self, event: TraceEvent) {
+        self.losses.take(&event);
+
+        // The view of a node ends its turn. A loss must not come before the log that shows it.
+        let is_within_turn = matches!(
+            event.what,
+            TraceEventKind::Persisted(_)
+                | TraceEventKind::Reported(_)
+                | TraceEventKind::Sent { .. }
+                | TraceEventKind::Replied { .. }
+        );
+
+        self.record_event(event);
+        if !is_within_turn {
+            self.record_losses();
+        }
+    }
+
+    /// Adds a write that no client of the plan has made.
+    pub(crate) fn acknowledge(&mut self, at: Time, write: AcknowledgedWrite) {
+        self.losses.acknowledge(at, write);
+        self.record_losses();
+    }
+
+    fn record_event(&mut self, event: TraceEvent) {
         let TraceEvent { at, node, what } = event;
         let at = Time::after_nanos(at);
         self.end = at;
@@ -169,7 +198,9 @@ impl RunRecorder {
                 self.recording.add_sample(at, &node_id(node), *sample);
             }
             TraceEventKind::Invoked { key, .. } => self.use_key(at, &key),
-            TraceEventKind::DiskLost => self.recording.clear_data(at, &node_id(node)),
+            TraceEventKind::DiskWiped | TraceEventKind::DiskLost => {
+                self.recording.clear_data(at, &node_id(node))
+            }
 
             TraceEventKind::Sent {
                 to,
@@ -207,25 +238,16 @@ impl RunRecorder {
                 {
                     self.recording.clear_data(at, &node_id(node));
                 }
-                self.add_event(at, node, Event::Killed);
+                self.add_event(at, node_id(node), Event::Killed, &[]);
                 self.set_state(at, node, NodeState::Killed);
             }
 
-            TraceEventKind::FaultInjected { number, fault } => {
-                self.inject(number, node, &fault);
-                self.record_cluster(at);
-            }
-            TraceEventKind::FaultHealed { number } => {
-                self.faults.retain(|(other, _)| *other != number);
-                self.record_cluster(at);
-            }
-            TraceEventKind::Healed { quorum } => {
-                // While only a quorum is healed, the permanent faults stay.
-                self.faults
-                    .retain(|(number, _)| !quorum.is_empty() && *number >= FOR_EVER);
-                self.record_cluster(at);
-            }
+            TraceEventKind::FaultInjected { .. }
+            | TraceEventKind::FaultHealed { .. }
+            | TraceEventKind::Healed { .. } => self.record_cluster(at),
 
+            // What one node discards is not lost while another one holds it.
+            TraceEventKind::Reported(Event::Lost(_)) => {}
             // Views show replicated entries, and there are many such events.
             TraceEventKind::Reported(Event::Replicated { .. }) => {}
             TraceEventKind::Reported(event) => self.report(at, node, event),
@@ -295,54 +317,40 @@ impl RunRecorder {
 
     /// Records an event that a node reports.
     fn report(&mut self, at: Time, node: NodeIndex, event: Event) {
-        if let Event::Lost(loss) = &event {
-            self.lost += loss.count;
-            self.record_cluster(at);
-        }
-
-        self.add_event(at, node, event);
+        self.add_event(at, node_id(node), event, &[]);
         self.record_cluster(at);
     }
 
-    fn add_event(&mut self, at: Time, node: NodeIndex, event: Event) {
+    /// Records the writes that were lost or found since the last call.
+    fn record_losses(&mut self) {
+        let events = self.losses.take_events();
+        if events.is_empty() {
+            return;
+        }
+
+        // A page that jumps to a loss must show it as counted.
+        let lost = self.losses.explain();
+        self.lost = lost.count;
+        self.causes = lost.recorded_causes();
+        self.record_cluster(self.end);
+
+        for CountedEvent { node, event, .. } in events {
+            let explained = match &event {
+                Event::Lost(loss) => lost.recorded_writes(loss),
+                _ => Vec::new(),
+            };
+            self.add_event(self.end, node, event, &explained);
+        }
+    }
+
+    fn add_event(&mut self, at: Time, node: NodeId, event: Event, explained: &[ExplainedLoss]) {
         self.seq += 1;
         let text = (self.words)(&event);
         let timed = TimedEvent {
             seq: self.seq,
-            ..TimedEvent::new(Some(node_id(node)), event)
+            ..TimedEvent::new(Some(node), event)
         };
-        self.recording.add_event(at, &timed, text, &[]);
-    }
-
-    /// Lists a fault that lasts as active, under a name such as `partition-2`.
-    fn inject(&mut self, number: u32, node: NodeIndex, fault: &Fault) {
-        if !fault.lasts() {
-            return;
-        }
-
-        let nodes: Vec<NodeId> = self.states.keys().map(|node| node_id(*node)).collect();
-        let mut links = Vec::new();
-        if fault.affects_links()
-            && let Ok(blocks) = fault.blocks(&nodes)
-        {
-            links.extend(faults::list_links(&blocks));
-        }
-        let affected = if links.is_empty() {
-            vec![node_id(node)]
-        } else {
-            faults::endpoints(&links)
-        };
-
-        let prefix = fault_text::name_prefix(fault);
-        let count = self.counts.entry(prefix).or_default();
-        *count += 1;
-        let name = format!("{prefix}-{count}");
-
-        let active = ActiveFault {
-            expect: String::new(),
-            ..ActiveFault::new(name, fault, affected, links, &nodes)
-        };
-        self.faults.push((number, active));
+        self.recording.add_event(at, &timed, text, explained);
     }
 
     /// Records the state of the cluster, if it has changed.
@@ -359,9 +367,10 @@ impl RunRecorder {
         };
         ClusterView {
             nodes: self.states.iter().map(entry).collect(),
-            faults: self.faults.iter().map(|(_, fault)| fault.clone()).collect(),
+            faults: self.losses.faults().cloned().collect(),
             lost: self.lost,
-            ..ClusterView::default()
+            missing: self.losses.missing(),
+            causes: self.causes.clone(),
         }
     }
 }

@@ -7,7 +7,6 @@ use std::task::Poll;
 use std::time::Duration;
 
 use crate::base::rng::mix;
-use crate::base::types::EntryId;
 use crate::base::value::{Key, Value};
 use crate::model::faults::Topic;
 use crate::model::faults::{Delivery, DeliveryRules, DiskDamage, Fault, LinkFault};
@@ -153,15 +152,6 @@ impl Stepper {
         Some(replica.find(key).map(|found| found.value.clone()))
     }
 
-    /// Whether the disk of any node holds this entry.
-    pub(crate) fn is_held(&self, entry: &EntryId) -> bool {
-        let holds = |node_index: NodeIndex| {
-            let disk = &self.world.replica(node_index).disk;
-            !disk.is_damaged && disk.holds(entry)
-        };
-        self.present_nodes().into_iter().any(holds)
-    }
-
     fn new_fault_number(&mut self) -> u32 {
         self.last_fault += 1;
         self.last_fault
@@ -216,7 +206,7 @@ impl Stepper {
         let loses_power = matches!(damage, DiskDamage::LoseUnsynced | DiskDamage::TearTail);
         self.world.kill(node_index, loses_power);
         if damage == DiskDamage::Wipe {
-            self.world.replica_mut(node_index).disk.is_damaged = true;
+            self.world.wipe_disk(node_index);
         }
     }
 

@@ -49,6 +49,10 @@ pub enum TraceEventKind {
         /// Whether the node lost power.
         power: bool,
     },
+    /// The disk of a killed node was destroyed. The node finds that out when it starts.
+    DiskWiped,
+    /// A node has left the cluster, with its disk.
+    Removed,
     /// A node's disk was unreadable and was replaced by an empty one.
     DiskLost,
     /// A node's disk failed to sync.

@@ -22,6 +22,8 @@ pub(crate) fn is_in_summary(event: &TraceEvent) -> bool {
         TraceEventKind::Sent { .. }
         | TraceEventKind::Arrived { .. }
         | TraceEventKind::Viewed(_)
+        | TraceEventKind::DiskWiped
+        | TraceEventKind::Removed
         | TraceEventKind::Persisted(_) => false,
         TraceEventKind::Requested { .. } | TraceEventKind::Replied { .. } => false,
         TraceEventKind::Reported(report) => !matches!(
@@ -67,6 +69,8 @@ pub(crate) fn describe(event: &TraceEvent) -> String {
         TraceEventKind::Started => format!("{id} starts on its disk"),
         TraceEventKind::Died { power: true } => format!("{id} loses power"),
         TraceEventKind::Died { power: false } => format!("{id} is killed"),
+        TraceEventKind::DiskWiped => format!("  the disk of {id} is wiped"),
+        TraceEventKind::Removed => format!("  {id} is removed"),
         TraceEventKind::DiskLost => {
             format!("{id} finds its disk unreadable, and gets an empty one")
         }

@@ -414,10 +414,11 @@ fn what_is_lost(lang: Lang, loss: &Loss) -> String {
     let count = loss.count;
     let keys = keys_of(lang, &loss.writes, count);
     let s = lang.plural_ending(count);
+    let grouped = format_number(count);
 
     say!(
         lang,
-        "LOST {count} acknowledged write{s}: {keys}",
+        "LOST {grouped} acknowledged write{s}: {keys}",
         "a PERDU {count} écriture{s} confirmée{s} : {keys}"
     )
 }
@@ -496,13 +497,13 @@ pub(crate) fn lost_keys<'a>(
     let rest = count.saturating_sub(keys.iter().map(|(_, writes)| writes).sum());
     let named = keys.iter().map(|(key, writes)| match writes {
         1 => key.as_str().to_owned(),
-        n => format!("{} ({n})", key.as_str()),
+        n => format!("{} ({})", key.as_str(), format_number(*n)),
     });
     let mut named: Vec<String> = named.collect();
     if named.is_empty() {
         return "unknown keys".to_owned();
     }
-    named.extend((rest > 0).then(|| format!("… ({rest})")));
+    named.extend((rest > 0).then(|| format!("… ({})", format_number(rest))));
     named.join(", ")
 }
 

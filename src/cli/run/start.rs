@@ -14,8 +14,8 @@ use crate::cli::shared::{CliError, GlobalArgs, kept_data, out, target, up_option
 use crate::client::registry::ClusterName;
 use crate::client::registry::checksums::{self, Differences};
 use crate::client::registry::stopped::{self, Ports, StartOptions, State, StoppedCluster};
-use crate::hosts::cluster::acknowledged::SavedTracker;
 use crate::hosts::tasks::layout::ClusterLayout;
+use crate::model::losses::acknowledged::SavedTracker;
 use crate::os::desktop_files;
 use crate::replica::disk::meta;
 

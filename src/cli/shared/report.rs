@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::base::event::event_text::{Lang, say};
 use crate::base::rules::MissingRules;
-use crate::base::text::format_count;
+use crate::base::text::{format_count, format_number};
 use crate::base::types::NodeId;
 use crate::check::Explanation;
 use crate::check::history::Operation;
@@ -80,8 +80,11 @@ pub(crate) fn write_facts(measures: &Measures, losses: &Losses) -> [String; 3] {
             "acknowledged write",
             "acknowledged writes",
         ),
-        format!("{} lost", losses.lost.len()),
-        format!("{} with unknown outcome", measures.ambiguous),
+        format!("{} lost", format_number(losses.lost.len() as u64)),
+        format!(
+            "{} with unknown outcome",
+            format_number(measures.ambiguous as u64)
+        ),
     ]
 }
 

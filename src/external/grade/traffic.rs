@@ -6,9 +6,8 @@ use std::ops::Range;
 use std::time::SystemTime;
 
 use crate::base::event::event_text::{Lang, say};
-use crate::base::text::{cut, join};
+use crate::base::text::{cut, join, rfc3339};
 use crate::base::types::NodeId;
-use crate::hosts::cluster::clock::rfc3339;
 use crate::model::wire::store::HttpMessage;
 use crate::trials::scenario::failure::Concern;
 

@@ -20,13 +20,14 @@ use futures_util::{StreamExt, stream};
 use tokio::time::{sleep, timeout};
 
 use crate::base::event::{Event, KEYS_NAMED, Loss, LostWrite};
+use crate::base::text::rfc3339;
 use crate::base::types::{EntryId, NodeId};
 use crate::base::value::Key;
 use crate::external::monitor::ledger::{Comparison, Write, digest};
 use crate::external::monitor::roles::{LeaderPeriod, Roles};
 use crate::external::monitor::{PROBE_INTERVAL, PROBE_TIMEOUT, Shared, State, is_dead};
-use crate::hosts::cluster::clock::rfc3339;
-use crate::hosts::cluster::loss_causes::{MAX_EXPLAINED, push_latest, summarize};
+use crate::model::losses::explained::{MAX_EXPLAINED, summarize};
+use crate::model::losses::push_latest;
 use crate::model::wire::control::{LostTotals, MissingWrites};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::lost::{Cause, ExplainedLoss, LostWrites, UncheckedWrites};

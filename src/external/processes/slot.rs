@@ -7,10 +7,10 @@ use tokio::sync::{Mutex, MutexGuard};
 
 use crate::base::event::Event;
 use crate::base::sync::Mutex as SyncMutex;
+use crate::base::text::rfc3339;
 use crate::base::types::NodeId;
 use crate::external::processes::failure::NodeFailure;
 use crate::external::processes::node::NodeProcesses;
-use crate::hosts::cluster::clock::rfc3339;
 use crate::hosts::cluster::core::ClusterCore;
 use crate::model::host::{Caller, DesiredState, HostError};
 use crate::os::process::OutputLog;

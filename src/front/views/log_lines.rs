@@ -8,10 +8,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use crate::base::event::Event;
 use crate::base::event::event_text::{Lang, say};
 use crate::base::event::fact::{Fact, SomeNodes, WriteStage};
-use crate::base::text::clean;
+use crate::base::text::{clean, rfc3339};
 use crate::base::types::{Election, NodeId};
 use crate::front::views::lines::{event_line, label, time_of_day};
-use crate::hosts::cluster::clock::rfc3339;
 use crate::model::wire::control::{ClusterInfo, EventRecord};
 use crate::model::wire::log::{
     FEW_NODES, FactRecord, LogItem, LogPage, LoggedEvent, LoggedViolation, SAME_TIME,

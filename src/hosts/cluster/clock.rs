@@ -8,6 +8,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::base::sync::Mutex;
+use crate::base::text::clamp_to_printable;
 use crate::base::types::Time;
 use crate::hosts::cluster::time::ClusterTime;
 use crate::model::faults::{UNBREAKABLE, clock};
@@ -122,18 +123,6 @@ impl Clock {
     }
 }
 
-/// Formats `moment` as RFC 3339 in UTC, with milliseconds.
-pub(crate) fn rfc3339(moment: SystemTime) -> String {
-    humantime::format_rfc3339_millis(clamp_to_printable(moment)).to_string()
-}
-
-/// Returns the moment between 1970 and 9999 that is nearest to `moment`. `humantime` panics outside of these years, and
-/// the wall clock of a machine without a battery may show any time.
-pub(super) fn clamp_to_printable(moment: SystemTime) -> SystemTime {
-    const LAST: Duration = Duration::from_secs(253_402_300_799);
-    moment.clamp(UNIX_EPOCH, UNIX_EPOCH + LAST)
-}
-
 fn nanos(time: Duration) -> u64 {
     time.as_nanos().min(u64::MAX.into()) as u64
 }
@@ -146,6 +135,7 @@ pub(crate) fn timestamp() -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::text::rfc3339;
 
     #[test]
     fn time_of_an_unset_wall_clock_can_be_formatted() {

@@ -3,13 +3,12 @@
 //! A [`ClusterCore`](core::ClusterCore) holds the active [`faults`], the log of [`events`], the links ([`net`]) and the
 //! triggers that wait for [`requests`] or [`terms`]. Messages wait in [`holds`], or for their [`time`].
 //! It carries out faults of links itself, and passes those of nodes to its
-//! [`NodeHost`](host::NodeHost). [`acknowledged`] and [`loss_causes`] find and explain lost writes.
+//! [`NodeHost`](host::NodeHost).
 //! [`descriptors`] decides how many connections clients and nodes get. The [`journal`] has the inputs of a repeatable
 //! run, and [`actions`] adds those that change nodes. [`unrepeatable`] says why a run has none.
 //! Before a request reaches a route, it passes [`access`] and the [`replay_gate`].
 
 pub(crate) mod access;
-pub(crate) mod acknowledged;
 pub(crate) mod actions;
 pub(crate) mod boot;
 mod carried;
@@ -23,7 +22,6 @@ pub(crate) mod holds;
 pub(crate) mod host;
 pub(crate) mod journal;
 pub(crate) mod keeping;
-pub(crate) mod loss_causes;
 pub(crate) mod net;
 pub(crate) mod observer;
 pub(crate) mod origin;

@@ -4,19 +4,18 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::base::event::{Event, KEYS_NAMED, Loss, LostWrite};
+use crate::base::text::rfc3339;
 use crate::base::types::NodeId;
 use crate::base::value::Value;
-use crate::hosts::cluster::clock::rfc3339;
 use crate::hosts::cluster::events::EventLog;
 use crate::hosts::sites::node_id;
+use crate::model::losses::explained::MAX_EXPLAINED;
 use crate::model::wire::control::LostTotals;
 use crate::model::wire::lost::{Cause, CauseSummary, Discard, ExplainedLoss, LostWrites};
 use crate::replica::multi_leader::{
     Ledger, LostVersion, Outcome, Reason, Registers, Save, Version,
 };
 
-/// Older losses are only counted.
-const MAX_EXPLAINED: usize = 10_000;
 /// So many characters of a value are shown.
 const SHOWN: usize = 80;
 
@@ -134,12 +133,15 @@ impl Losses {
                     name: "skew".to_owned(),
                     what,
                     node: writer,
+                    successor: None,
                 };
                 (Some(leader), cause, summary, because)
             }
             Reason::Wiped => {
                 let cause = Cause::DiskWiped {
                     nodes: vec![node.clone()],
+                    removed: Vec::new(),
+                    leader: None,
                 };
                 (None, cause.clone(), cause.to_string(), cause.to_string())
             }

@@ -427,6 +427,7 @@ impl Cluster {
             SlotState::Gone => None,
         };
         drop(disk);
+        self.core.events.record_removal(id);
         self.report_lost_disk(id, None);
     }
 

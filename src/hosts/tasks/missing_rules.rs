@@ -1,15 +1,13 @@
 //! What differs in a cluster that lacks a rule of Raft (`up --without`), outside the protocol: a dead node forgets what
-//! is not persistent, the cluster keeps no data for a later run, and a lost write has another remedy.
+//! is not persistent, and the cluster keeps no data for a later run.
 
 use std::io;
 
 use crate::base::rules::Rule;
-use crate::base::text::join_names;
-use crate::base::types::{Election, Mode, NodeId};
+use crate::base::types::NodeId;
 use crate::hosts::tasks::cluster::Cluster;
 use crate::hosts::tasks::disks::WorkingDiskGuard;
 use crate::model::host::HostError;
-use crate::model::wire::lost::{Cause, LostWrites};
 use crate::replica::disk::Disk;
 
 impl Cluster {
@@ -40,42 +38,5 @@ impl Cluster {
 
         let why = format!("a cluster with --without {missing_rules} stores nothing");
         Err(HostError::Unsupported(why))
-    }
-
-    /// Explains the lost writes of a cluster that lacks a rule, of one key if `key` is given.
-    pub(super) fn explain_unsafe_losses(&self, key: Option<&str>) -> LostWrites {
-        // Such a cluster loses writes as `bully` does, and Raft with all its rules would have kept them.
-        let mode = Mode {
-            election: Election::Bully,
-            ..self.mode()
-        };
-        let mut lost = self.core.events.explain_losses(key, mode);
-
-        if self
-            .options()
-            .raft
-            .missing_rules
-            .contains(Rule::PersistentLog)
-        {
-            for write in &mut lost.writes {
-                name_forgotten_logs(&write.cause, &mut write.because);
-            }
-            for summary in &mut lost.causes {
-                name_forgotten_logs(&summary.cause, &mut summary.because);
-            }
-        }
-
-        lost
-    }
-}
-
-/// A log that a kill erases counts as a wiped disk, with the same effect.
-fn name_forgotten_logs(cause: &Cause, because: &mut String) {
-    if let Cause::DiskWiped { nodes } = cause {
-        let names: Vec<String> = nodes.iter().map(NodeId::to_string).collect();
-        let names = join_names(&names);
-
-        *because =
-            format!("only {names} held it, and no log survives a restart without persistent-log");
     }
 }

@@ -19,7 +19,6 @@ use crate::base::rng::Rng;
 use crate::base::task;
 use crate::base::types::{ClusterId, DiskId, Election, Index, NodeId, Time, sooner};
 use crate::hosts::cluster::events::EventLog;
-use crate::hosts::cluster::loss_causes::AcknowledgedWrite;
 use crate::hosts::tasks::crash::PanicGuard;
 use crate::hosts::tasks::disk_writer::{DiskRetry, DiskWriter};
 use crate::hosts::tasks::group_commit::WriteGroup;
@@ -31,6 +30,7 @@ use crate::hosts::tasks::task_input::{ClientWrite, PeerReply, TaskInput, reject}
 use crate::hosts::tasks::time::NodeOutlook;
 use crate::hosts::tasks::transport::Transport;
 use crate::hosts::tasks::view::{ReadView, SharedView};
+use crate::model::losses::recent::AcknowledgedWrite;
 use crate::model::recording::WriteCounters;
 use crate::replica::disk::DiskError;
 use crate::replica::driver::{self, Effects, Host};
@@ -258,7 +258,7 @@ impl NodeTask {
         self.observers.after_stop(&self.node);
         self.transport.abort();
         self.pending
-            .report_failure("the node went down", &self.node, self.context.net.time());
+            .report_failure("the node was killed", &self.node, self.context.net.time());
     }
 
     fn answer_step(&mut self) {

@@ -9,9 +9,9 @@ use tokio::sync::oneshot;
 
 use crate::base::types::NodeId;
 use crate::base::value::Key;
-use crate::hosts::cluster::loss_causes::AcknowledgedWrite;
 use crate::hosts::cluster::time::{ClusterTime, WaitingRequest};
 use crate::model::host::{Caller, HostError};
+use crate::model::losses::recent::AcknowledgedWrite;
 use crate::model::recording::OpenOperation;
 use crate::model::wire::time::EventSubject;
 use crate::model::wire::waiting::{CallSummary, ReadAnswer, RequestSummary, WriteAnswer};

@@ -9,11 +9,11 @@ use crate::base::event::Event;
 use crate::base::server::Connections;
 use crate::base::types::{Config, NodeId};
 use crate::hosts::cluster::access::AccessControl;
-use crate::hosts::cluster::acknowledged::AcknowledgedEntries;
 use crate::hosts::cluster::clock::Clock;
 use crate::hosts::cluster::net::Network;
 use crate::hosts::cluster::observer::StepObserver;
 use crate::hosts::tasks::pause::NodePause;
+use crate::model::losses::acknowledged::AcknowledgedEntries;
 use crate::model::recording::Recorder;
 use crate::replica::disk::Disk;
 

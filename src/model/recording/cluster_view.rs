@@ -17,9 +17,9 @@ pub struct ClusterView {
     pub faults: Vec<ActiveFault>,
     /// How many acknowledged writes no node holds any more.
     pub lost: u64,
-    /// How many acknowledged writes only dead nodes hold.
+    /// How many acknowledged writes only nodes that are not running hold.
     pub missing: u64,
-    /// The most frequent causes of lost writes. A simulated run tells them in its story instead.
+    /// The most frequent causes of lost writes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub causes: Vec<CauseSummary>,
 }

@@ -5,6 +5,7 @@
 
 use crate::base::event::Event;
 use crate::base::event::event_text::Lang;
+use crate::base::text::join;
 use crate::base::types::NodeId;
 use crate::model::faults::description::describe;
 use crate::model::recording::{ClusterView, TimedEvent};
@@ -42,7 +43,7 @@ impl French {
             write.because = self.cause(&write.cause);
         }
         if let Event::Lost(loss) = event {
-            loss.because = explained.first().map(|write| write.because.clone());
+            loss.because = explained.last().map(|write| write.because.clone());
         }
     }
 
@@ -54,13 +55,38 @@ impl French {
             Cause::NotCopied { leader } if self.has_several_leaders => {
                 format!("une écriture concurrente sur {leader} avait un horodatage plus récent")
             }
+            Cause::Fault {
+                name,
+                node,
+                successor: Some(leader),
+                ..
+            } => format!(
+                "{node} a confirmé les écritures alors que {leader} était déjà leader (panne {name})"
+            ),
             Cause::Fault { name, node, .. } => format!(
                 "la panne {name} a empêché les écritures de {node} d'atteindre le leader suivant"
             ),
             Cause::LeaderStopped { node } => {
-                format!("{node} s'est arrêté avant qu'un autre nœud ait copié ses écritures")
+                format!("{node} a été tué avant qu'un autre nœud ait copié ses écritures")
             }
-            Cause::DiskWiped { nodes } => wiped(nodes),
+            Cause::FollowersKilled { node, followers } => format!(
+                "les écritures de {node} n'ont pas atteint les nœuds tués ({})",
+                join(followers, ", ")
+            ),
+            Cause::DiskWiped {
+                nodes,
+                removed,
+                leader,
+            } => lost_disks(nodes, removed, leader.as_ref()),
+            Cause::MissingRule { rule, .. } => {
+                format!("il manque au cluster la règle {rule}, qui aurait conservé les écritures")
+            }
+            Cause::SplitBrain { node, leader } => {
+                format!("{node} a confirmé les écritures alors que {leader} était déjà leader")
+            }
+            Cause::Unknown { leader } => format!(
+                "cause inconnue : rien dans l'enregistrement n'explique pourquoi {leader} n'avait pas les écritures"
+            ),
             Cause::StaleLeader { leader } => format!(
                 "{leader} est devenu leader sans des écritures que d'autres nœuds avaient, et ils ont copié son journal"
             ),
@@ -71,14 +97,23 @@ impl French {
     }
 }
 
-fn wiped(nodes: &[NodeId]) -> String {
-    if let [node] = nodes {
-        return format!("le disque de {node}, qui seul avait les écritures, a été effacé");
+fn lost_disks(wiped: &[NodeId], removed: &[NodeId], leader: Option<&NodeId>) -> String {
+    let mut clauses = Vec::new();
+    match wiped {
+        [] => {}
+        [node] => clauses.push(format!("le disque de {node} a été effacé")),
+        _ => clauses.push(format!(
+            "les disques de {} ont été effacés",
+            join(wiped, ", ")
+        )),
     }
 
-    let names: Vec<&str> = nodes.iter().map(NodeId::as_str).collect();
-    let names = names.join(", ");
-    format!("les disques de {names}, qui seuls avaient les écritures, ont été effacés")
+    clauses.extend(removed.iter().map(|node| format!("{node} a été retiré")));
+    clauses.push(match leader {
+        Some(leader) => format!("{leader} est devenu leader sans les écritures"),
+        None => "aucun autre nœud n'avait les écritures".to_owned(),
+    });
+    clauses.join(" ; ")
 }
 
 #[cfg(test)]

@@ -69,7 +69,7 @@ impl World {
 
         self.cut_power(node);
         if damage == DiskDamage::Wipe && self.may_lose_another_disk() {
-            self.replica_mut(node).disk.is_damaged = true;
+            self.wipe_disk(node);
         }
     }
 

@@ -122,6 +122,7 @@ impl World {
     pub(in crate::sim) fn retire(&mut self, node: NodeIndex) {
         self.replica_mut(node).is_removed = true;
         self.kill_process(node);
+        self.trace(node, || TraceEventKind::Removed);
     }
 }
 

@@ -6,6 +6,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use crate::base::event::Event;
+use crate::base::text::format_number;
 use crate::base::types::Replication;
 use crate::check::{Property, witness};
 use crate::model::plan::Expect;
@@ -302,7 +303,7 @@ fn describe_losses(run: &RecordedRun, lost: &[&RecordedOperation]) -> Option<Wit
     let write = describe_write(run, last);
     let mut description = format!("{write} was acknowledged{by} and is gone");
     if lost.len() > 1 {
-        description += &format!(", and so are {} more", lost.len() - 1);
+        description += &format!(", and so are {} more", format_number(lost.len() as u64 - 1));
     }
 
     Some(Witness {

@@ -9,6 +9,7 @@ use std::fmt;
 
 use serde::Serialize;
 
+use crate::base::text::format_number;
 use crate::base::types::NodeId;
 use crate::model::faults::Fault;
 use crate::model::plan::Micros;
@@ -253,7 +254,11 @@ impl fmt::Display for LossGroup {
 
         let seconds = |write: &LostWrite| write.acknowledged_ms / 1e3;
         let node = acknowledged_by.as_ref().map_or("a node", NodeId::as_str);
-        write!(f, "{} lost: {node} acknowledged", self.writes.len())?;
+        write!(
+            f,
+            "{} lost: {node} acknowledged",
+            format_number(self.writes.len() as u64)
+        )?;
         match &self.writes[..] {
             [] => {}
             [only] => write!(f, " it at {:.3} s", seconds(only))?,

@@ -1,17 +1,22 @@
 //! Finds acknowledged writes that were lost, as far as that can be observed.
 //!
 //! The history decides, with the check of `cluster check`: a write is lost if the final read of its key shows an
-//! older value. That misses writes that were replaced later. Our own nodes add evidence about those: they report what
-//! they discard, and each acknowledged write names its log entry, which must fit into the final log (`final_log`).
+//! older value. That misses writes that were replaced later. Our own clusters, live or simulated, count those too
+//! ([`losses`](crate::model::losses)). This module takes the writes of its run from that count, and checks it: each
+//! acknowledged write names its log entry, which must fit into the final log (`final_log`).
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
+
+use serde::Serialize;
 
 use crate::base::event::{EntryRange, Event, LostWrite};
 use crate::base::types::EntryId;
 use crate::check::history::Call;
 use crate::check::{Contradiction, Decision, History, Property, check_property};
 use crate::model::plan::Micros;
+use crate::model::wire::lost::{Cause, LostWrites};
 use crate::trials::chaos::final_log::{self, LoggedWrite};
 use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
 
@@ -21,6 +26,45 @@ pub(crate) struct Losses {
     pub lost: Vec<usize>,
     /// The lost writes that no node reported as lost.
     pub unreported: Vec<usize>,
+}
+
+/// How many writes of a run were lost for one cause.
+#[derive(Debug, Serialize)]
+pub(crate) struct CauseCount {
+    cause: Cause,
+    pub(crate) because: String,
+    pub(crate) count: usize,
+}
+
+/// Returns the causes of the run's lost writes, the most frequent one first. The cluster may have `explained` others.
+pub(super) fn count_causes(
+    run: &RecordedRun,
+    losses: &Losses,
+    explained: &LostWrites,
+) -> Vec<CauseCount> {
+    let mut lost = BTreeSet::new();
+    for write in losses.lost.iter().map(|index| &run.operations[*index]) {
+        let key = run.keys[write.key].as_str();
+        lost.extend(write.entry.as_ref().map(|entry| (key, entry)));
+    }
+
+    let mut counts: BTreeMap<&Cause, usize> = BTreeMap::new();
+    for write in &explained.writes {
+        if lost.contains(&(write.key.as_str(), &write.entry)) {
+            *counts.entry(&write.cause).or_default() += 1;
+        }
+    }
+
+    let mut causes = Vec::new();
+    for summary in &explained.causes {
+        causes.extend(counts.get(&summary.cause).map(|count| CauseCount {
+            cause: summary.cause.clone(),
+            because: summary.because.clone(),
+            count: *count,
+        }));
+    }
+    causes.sort_by_key(|cause| Reverse(cause.count));
+    causes
 }
 
 /// Finds the lost writes of the built-in store.

@@ -10,16 +10,16 @@
 //!    evaluate it, and [`verdict`] fills its record with the code that also judges scenarios. Its comment lists the
 //!    checks with their modules. `trial` joins these steps, and adds the exit code of a user's command.
 //!
-//! `loss_causes` and `witness` only describe what went wrong, and decide no verdict. `openings` and
-//! `duplicates` say when a violation may be an effect of our own faults. `replication` and `own_copies` probe a
-//! user's nodes after a run.
+//! `loss_causes`, which is for external stores, and `witness` only describe what went wrong, and decide no verdict.
+//! `openings` and `duplicates` say when a violation may be an effect of our own faults. `replication` and
+//! `own_copies` probe a user's nodes after a run.
 //!
 //! # Caveats
 //!
 //! - The same seed gives the same schedule, but a live cluster also depends on the machine.
-//! - The final reads show only the last write of each key. The host of our own nodes tracks each acknowledged write,
-//!   and reports an older one that is lost ([`Loss`](crate::base::event::Loss)); the simulator searches the final
-//!   log. Engines give no such evidence, so their clients also write keys only once.
+//! - The final reads show only the last write of each key. Our own clusters, live or simulated, track each
+//!   acknowledged write, and report an older one that is lost ([`Loss`](crate::base::event::Loss)).
+//!   Engines give no such evidence, so their clients also write keys only once.
 //! - The number of messages per operation includes messages that other users of the same cluster
 //!   caused.
 

@@ -11,7 +11,9 @@ use crate::check::history::{Call, Completion, JsonText};
 use crate::model::faults::fault_text;
 use crate::model::plan::history_check::FINAL_READER;
 use crate::model::plan::{Micros, NodeIndex, Plan, PlanStep, ReadConsistency, TimedStep, node_id};
+use crate::model::wire::lost::LostWrites;
 use crate::model::wire::messages::MessageCounts;
+use crate::sim::losses::SimulatedLosses;
 use crate::sim::trace::FOR_EVER;
 use crate::sim::{self, RunResult, TraceEvent, TraceEventKind, Violation};
 use crate::trials::harness::recorded_run::{
@@ -20,14 +22,15 @@ use crate::trials::harness::recorded_run::{
 use crate::trials::harness::recorder::OperationRecorder;
 use crate::trials::record::{Evidence, Finding};
 
-/// Plays `plan` in virtual time.
-pub(super) fn record(plan: &Arc<Plan>) -> (RecordedRun, RunResult) {
+/// Plays `plan` in virtual time. Also returns what a live cluster would say about its lost writes.
+pub(super) fn record(plan: &Arc<Plan>) -> (RecordedRun, LostWrites, RunResult) {
     let recorder = Arc::new(Mutex::new(SimulatedRecorder::new(plan)));
     let sink = recorder.clone();
     let outcome = sim::run(plan, Some(Box::new(move |event| sink.lock().record(event))));
 
     let recorder = std::mem::take(&mut *recorder.lock());
-    (recorder.into_run(&outcome.history), outcome)
+    let lost = recorder.losses.explain();
+    (recorder.into_run(&outcome.history), lost, outcome)
 }
 
 /// Returns the finding of the simulator's own checks.
@@ -53,7 +56,7 @@ fn record_reply(operation: &mut RecordedOperation, node: NodeId, entry: Option<E
     if operation.returned.is_none() {
         operation.asked = Some(node);
     }
-    if entry.is_some() && operation.call != Call::Read {
+    if entry.is_some() && operation.call != Call::Read && !operation.is_acknowledged() {
         operation.entry = entry;
     }
 }
@@ -69,6 +72,7 @@ fn planned_fault(timed: &TimedStep) -> Option<(u32, String)> {
 #[derive(Default)]
 struct SimulatedRecorder {
     recorder: OperationRecorder,
+    losses: SimulatedLosses,
     /// The index of each key, in the order of first use.
     keys: BTreeMap<String, usize>,
     /// The number of clients of the plan. Those with higher numbers perform the final reads.
@@ -93,6 +97,7 @@ impl SimulatedRecorder {
 
         SimulatedRecorder {
             recorder: OperationRecorder::new(run),
+            losses: SimulatedLosses::new(plan),
             clients: plan.clients,
             planned: plan.steps.iter().filter_map(planned_fault).collect(),
             ..SimulatedRecorder::default()
@@ -103,7 +108,8 @@ impl SimulatedRecorder {
         // The simulator counts nanoseconds.
         let at = trace_event.at / 1000;
         let run = &mut self.recorder.run;
-        run.events.extend(TimedEvent::from_trace(&trace_event));
+        run.events
+            .extend(TimedEvent::from_trace(&trace_event, &mut self.losses));
 
         match trace_event.what {
             TraceEventKind::Sent { message, .. } if !self.is_over => {

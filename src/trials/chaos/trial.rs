@@ -21,13 +21,14 @@ use crate::base::event::event_text::Lang;
 use crate::client::control::ControlClient;
 use crate::model::plan::{Plan, TimedStep};
 use crate::model::wire::data::Consistency;
+use crate::model::wire::lost::LostWrites;
 use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::subject::Subject;
 use crate::os::process::describe_exit;
 use crate::trials::chaos::command::{CommandEvidence, TrafficSamples};
 use crate::trials::chaos::duplicates::{self, Duplicates};
 use crate::trials::chaos::live::LiveRun;
-use crate::trials::chaos::losses::Losses;
+use crate::trials::chaos::losses::{CauseCount, Losses, count_causes};
 use crate::trials::chaos::measures::{Measures, measure};
 use crate::trials::chaos::openings::describe_doubt;
 use crate::trials::chaos::reach::store_after;
@@ -63,12 +64,16 @@ pub(crate) struct PlayedRun {
     command_status: Option<ExitStatus>,
     /// What the run could not observe of the user's command.
     gaps: Record,
+    /// What our own nodes say about their lost writes.
+    explained: LostWrites,
 }
 
 pub(crate) struct ChaosResult {
     pub(crate) run: RecordedRun,
     pub(crate) command_status: Option<ExitStatus>,
     pub(crate) losses: Losses,
+    /// Empty for an external store.
+    pub(crate) causes: Vec<CauseCount>,
     pub(crate) measures: Measures,
     pub(crate) record: Record,
     /// The verdict is unknown, because the failure may come from connections that opened during a cut.
@@ -120,6 +125,10 @@ impl PlannedRun {
             };
             played.gaps = evidence.collect(&mut played.run).await;
         }
+        if self.subject().is_in_process() {
+            // Without an answer, the report says that the causes are unknown.
+            played.explained = control.lost(None).await.unwrap_or_default();
+        }
         self.examine_store(control, &mut played.run).await;
         Ok(played)
     }
@@ -156,7 +165,7 @@ impl PlannedRun {
         Ok(PlayedRun {
             run: run.map_err(|error| PlayError(error.to_string()))?,
             command_status: command_status?,
-            gaps: Record::default(),
+            ..PlayedRun::default()
         })
     }
 
@@ -187,7 +196,7 @@ impl PlannedRun {
 
     /// Plays the plan in virtual time, and judges it.
     pub(crate) fn simulate(&self) -> ChaosResult {
-        let (mut run, outcome) = simulated::record(&self.plan);
+        let (mut run, explained, outcome) = simulated::record(&self.plan);
 
         let has_final_reads = run.operations.iter().any(|read| read.is_final);
         if outcome.violation.is_some() && !has_final_reads {
@@ -197,6 +206,7 @@ impl PlannedRun {
 
         let mut result = self.conclude(PlayedRun {
             run,
+            explained,
             ..PlayedRun::default()
         });
 
@@ -220,6 +230,7 @@ impl PlannedRun {
             run,
             command_status,
             gaps,
+            explained,
         } = played;
         let began = Instant::now();
         let judge = self.judge();
@@ -251,6 +262,7 @@ impl PlannedRun {
         self.doubt_duplicates(&run, &mut record);
         ChaosResult {
             judging: began.elapsed(),
+            causes: count_causes(&run, &losses, &explained),
             run,
             command_status,
             losses,

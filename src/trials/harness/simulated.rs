@@ -10,11 +10,13 @@ use crate::base::sync::Mutex;
 use crate::base::types::{EntryId, NodeId, Role, Time};
 use crate::base::value::{Key, Value};
 use crate::model::faults::{DiskDamage, Fault, fault_text, of_links};
+use crate::model::losses::recent::AcknowledgedWrite;
 use crate::model::plan::Plan;
 use crate::model::plan::{AdminOperation, Micros, NodeIndex, node_id, node_index, node_indexes};
 use crate::model::wire::data::Consistency;
 use crate::replica::kv::Condition;
 use crate::replica::protocol::{Node, Rejection, Reply, WriteOp};
+use crate::sim::losses::{CountedEvent, SimulatedLosses};
 use crate::sim::recording::RunRecorder;
 use crate::sim::stepper::{ManualRequest, ManualResponse, Stepper};
 use crate::sim::{TraceEvent, TraceEventKind};
@@ -40,12 +42,14 @@ const TURN_INTERVAL: Micros = 5_000;
 struct SimulationLog {
     events: Vec<TimedEvent>,
     operator_reply: Option<Reply>,
+    losses: SimulatedLosses,
     views: Option<RunRecorder>,
 }
 
 impl SimulationLog {
     fn record(&mut self, trace_event: TraceEvent) {
-        self.events.extend(TimedEvent::from_trace(&trace_event));
+        self.events
+            .extend(TimedEvent::from_trace(&trace_event, &mut self.losses));
         if let TraceEventKind::OperatorAnswered { reply } = &trace_event.what {
             self.operator_reply = Some(reply.clone());
         }
@@ -53,34 +57,42 @@ impl SimulationLog {
             views.take(trace_event);
         }
     }
+
+    fn acknowledge(&mut self, at: Time, write: AcknowledgedWrite) {
+        if let Some(views) = &mut self.views {
+            views.acknowledge(at, write.clone());
+        }
+
+        self.losses.acknowledge(at, write);
+        let counted = self.losses.take_events().into_iter();
+        self.events.extend(counted.map(TimedEvent::from_counted));
+    }
 }
 
 pub(crate) struct SimulatedDriver {
     stepper: RefCell<Stepper>,
     log: Arc<Mutex<SimulationLog>>,
-    /// The log entries of acknowledged writes.
-    acknowledged: RefCell<Vec<EntryId>>,
     timeout: Micros,
     missing_rules: MissingRules,
 }
 
 impl SimulatedDriver {
     pub(crate) fn new(plan: &Arc<Plan>) -> SimulatedDriver {
-        SimulatedDriver::with_log(plan, SimulationLog::default())
+        SimulatedDriver::with_views(plan, None)
     }
 
     /// Returns a driver that also records what people see in the nodes. `words` puts events into words.
     pub(crate) fn recorded(plan: &Arc<Plan>, words: fn(&Event) -> String) -> SimulatedDriver {
-        let views = Some(RunRecorder::new(plan, words));
+        SimulatedDriver::with_views(plan, Some(RunRecorder::new(plan, words)))
+    }
+
+    fn with_views(plan: &Arc<Plan>, views: Option<RunRecorder>) -> SimulatedDriver {
+        let is_recorded = views.is_some();
         let log = SimulationLog {
+            losses: SimulatedLosses::new(plan),
             views,
             ..SimulationLog::default()
         };
-        SimulatedDriver::with_log(plan, log)
-    }
-
-    fn with_log(plan: &Arc<Plan>, log: SimulationLog) -> SimulatedDriver {
-        let is_recorded = log.views.is_some();
         let log = Arc::new(Mutex::new(log));
         let sink = log.clone();
         let sink = Box::new(move |moment| sink.lock().record(moment));
@@ -93,7 +105,6 @@ impl SimulatedDriver {
         SimulatedDriver {
             stepper: RefCell::new(stepper),
             log,
-            acknowledged: RefCell::default(),
             timeout: plan.scale.write_timeout + 2_000_000,
             missing_rules: plan.raft_options.missing_rules,
         }
@@ -139,12 +150,27 @@ impl SimulatedDriver {
         match self.ask(index, key, request, meanwhile) {
             Some(response) => {
                 if let ManualResponse::Reply(Reply::Applied { version, .. }) = &response {
-                    self.acknowledged.borrow_mut().push(version.clone());
+                    self.acknowledge(key, operation, version);
                 }
                 to_operation_result(response, is_read)
             }
             None => OperationResult::Unknown("no answer came in time".to_owned()),
         }
+    }
+
+    fn acknowledge(&self, key: &Key, operation: &OperationKind, entry: &EntryId) {
+        let value = match operation {
+            OperationKind::Put(value, _) => Some(AcknowledgedWrite::preview(value)),
+            OperationKind::Delete | OperationKind::Read(_) => None,
+        };
+        let write = AcknowledgedWrite {
+            entry: entry.clone(),
+            key: key.clone(),
+            value,
+        };
+
+        let now = Time::after_nanos(self.now() * 1000);
+        self.log.lock().acknowledge(now, write);
     }
 
     fn ask(
@@ -276,10 +302,6 @@ impl ClusterDriver for SimulatedDriver {
 
     async fn observe(&self) -> Result<ClusterObservation, String> {
         let indexes = self.stepper().present_nodes();
-        let acknowledged = self.acknowledged.borrow();
-        let lost = acknowledged
-            .iter()
-            .filter(|entry| !self.stepper().is_held(entry));
         let is_candidate = |index: &NodeIndex| {
             self.stepper().node(*index).0.map(Node::role) == Some(Role::Candidate)
         };
@@ -290,7 +312,7 @@ impl ClusterDriver for SimulatedDriver {
                 .into_iter()
                 .map(|index| observe_node(&self.stepper(), index))
                 .collect(),
-            lost: lost.count() as u64,
+            lost: self.log.lock().losses.count(),
             ..ClusterObservation::default()
         })
     }
@@ -452,19 +474,38 @@ fn observe_node(stepper: &Stepper, index: NodeIndex) -> NodeObservation {
 }
 
 impl TimedEvent {
-    /// Returns what a live cluster would report about an event of the simulator.
-    pub(crate) fn from_trace(trace_event: &TraceEvent) -> Option<TimedEvent> {
+    /// Returns what a live cluster would report about an event of the simulator. `losses` must get all events this way.
+    pub(crate) fn from_trace(
+        trace_event: &TraceEvent,
+        losses: &mut SimulatedLosses,
+    ) -> Vec<TimedEvent> {
         let event = match &trace_event.what {
-            TraceEventKind::Reported(event) => event.clone(),
-            TraceEventKind::Died { .. } => Event::Killed,
-            TraceEventKind::Started if trace_event.at > 0 => Event::Revived,
-            TraceEventKind::DiskLost => Event::Wiped,
-            _ => return None,
+            // A live cluster reports only the losses that it has counted.
+            TraceEventKind::Reported(Event::Lost(_)) => None,
+            TraceEventKind::Reported(event) => Some(event.clone()),
+            TraceEventKind::Died { .. } => Some(Event::Killed),
+            TraceEventKind::Started if trace_event.at > 0 => Some(Event::Revived),
+            TraceEventKind::DiskLost => Some(Event::Wiped),
+            _ => None,
         };
-        Some(TimedEvent {
+        let own = event.map(|event| TimedEvent {
             at: trace_event.at / 1000,
             node: Some(node_id(trace_event.node)),
             event,
-        })
+        });
+
+        losses.take(trace_event);
+        let counted = losses.take_events().into_iter();
+        own.into_iter()
+            .chain(counted.map(TimedEvent::from_counted))
+            .collect()
+    }
+
+    fn from_counted(counted: CountedEvent) -> TimedEvent {
+        TimedEvent {
+            at: counted.at.elapsed_nanos() / 1000,
+            node: Some(counted.node),
+            event: counted.event,
+        }
     }
 }

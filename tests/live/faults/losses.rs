@@ -1,6 +1,6 @@
 //! `cluster lost` explains why acknowledged writes were lost.
 
-use crate::support::Up;
+use crate::support::{Up, assert_has, assert_has_all};
 
 #[test]
 fn lost_command_names_the_fault_the_leaders_and_the_values() {
@@ -20,7 +20,7 @@ fn lost_command_names_the_fault_the_leaders_and_the_values() {
         causes.starts_with("✗ 2 acknowledged writes are lost"),
         "{causes}"
     );
-    let because = "not replicated from node-1 before the failover (partition-1: ";
+    let because = "acknowledged by node-1 after node-2 had become leader (partition-1: ";
     assert!(causes.contains(&format!("2 writes: {because}")), "{causes}");
 
     let story = up.says(&["lost", "x"]);
@@ -54,6 +54,38 @@ fn write_on_a_wiped_disk_is_lost_because_of_the_disk() {
 
     let because = "1 write: the disk of node-1, which alone held the writes, was wiped";
     assert!(causes.contains(because), "{causes}");
+}
+
+#[test]
+fn wiped_disks_are_the_cause_although_a_removed_follower_held_the_write_too() {
+    let up = Up::steady(&["--raft"]);
+    up.play("put k v; wait equal; remove follower; kill all --wipe");
+
+    let story = up.says(&["lost", "k"]);
+    assert_has_all(&story, &["were wiped", "was removed", "no other node held"]);
+    assert!(!story.contains("prevented by"), "{story}");
+}
+
+#[test]
+fn killed_followers_are_the_cause_and_a_short_delay_is_not() {
+    let up = Up::stopped(&[]);
+    up.play("kill node-2 node-3; link all --delay 60ms; put k v; time step 5s; kill node-1");
+    up.play("revive node-2; time step --until leader; revive all; time step --until leader equal");
+
+    let story = up.says(&["lost", "k"]);
+    assert_has(&story, "to node-2 and node-3, which were killed");
+}
+
+#[test]
+fn missing_rule_is_the_cause_of_a_lost_commit() {
+    let up = Up::led_by_node_1(&["--raft", "--without=election-restriction"]);
+    up.play("isolate 3; put k v --no-wait; time step 50ms; kill 1; heal");
+    up.play("time expire 2; time drop --from node-2 --to node-3; time expire 3; time step 50ms");
+    up.play("revive 1; time step 500ms");
+
+    let story = up.says(&["lost", "k"]);
+    assert_has(&story, "without election-restriction, a voter ignores");
+    assert!(!story.contains("prevented by"), "{story}");
 }
 
 #[test]

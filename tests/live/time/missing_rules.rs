@@ -59,12 +59,9 @@ fn node_without_its_log_keeps_its_vote_and_takes_part_at_once() {
     let steps = up.play("time expire 3; time step 20ms");
     assert_has(&steps, "node-3 👑 leads term 2");
 
-    assert_has_all(
+    assert_has(
         &up.play("lost x"),
-        &[
-            "only node-1 and node-2 held it, and no log survives a restart",
-            "prevented by  cluster up --raft",
-        ],
+        "only node-1 and node-2 held it, and no log survives a restart",
     );
     assert_recovers(&up);
 }

@@ -9,6 +9,7 @@ use crate::cli::shared::client_command::exit_code;
 use crate::cli::shared::command_line::name_of;
 use crate::model::wire::data::Consistency;
 use crate::trials::chaos::loss_causes::LossGroup;
+use crate::trials::chaos::losses::CauseCount;
 use crate::trials::chaos::measures::Measures;
 use crate::trials::chaos::store_plan::LeftOut;
 use crate::trials::harness::recorded_run::RecordedFault;
@@ -49,6 +50,7 @@ pub(super) struct ChaosJson<'a> {
     not_checked: Json,
     faults_left_out: Vec<Json>,
     losses: Option<Vec<LossGroup>>,
+    loss_causes: &'a [CauseCount],
     example: Vec<String>,
     /// The command that repeats the run.
     again: String,
@@ -91,6 +93,7 @@ impl ChaosReport<'_> {
             not_checked: result.record.not_checked(),
             faults_left_out: planned.left_out.iter().map(left_out_json).collect(),
             losses: self.loss_groups(),
+            loss_causes: &result.causes,
             example: self.example(),
             again: self.repeat_command(),
         }

@@ -2,7 +2,7 @@
 //!
 //! The counts of lost writes and of leader changes are `None` if the run could not check them, and not 0.
 
-use crate::base::text::{format_count, join};
+use crate::base::text::{clean, format_count, format_number, join};
 use crate::cli::judge::chaos::report::ChaosReport;
 use crate::os::process::describe_exit;
 use crate::trials::chaos::loss_causes::{LossGroup, LostWrite, explain_losses};
@@ -17,6 +17,9 @@ const MAX_LISTED_OUTAGES: usize = 8;
 
 /// Text and page list so many lost writes of each cause. The JSON has all.
 const MAX_LISTED_WRITES: usize = 1000;
+
+/// Text and page list so many causes of the built-in store. The JSON has all.
+const MAX_LISTED_CAUSES: usize = 5;
 
 const WRITES_PER_LINE: usize = 8;
 
@@ -46,6 +49,7 @@ impl ChaosReport<'_> {
         }
 
         lines.push(self.operations_line());
+        lines.extend(self.cause_lines());
         lines.extend(self.unreported_line());
         lines.push(format!(
             "{}; {}",
@@ -104,6 +108,32 @@ impl ChaosReport<'_> {
         lines
     }
 
+    /// Returns the most frequent causes that our own nodes have found. The counts add up to that of the lost writes.
+    fn cause_lines(&self) -> Vec<String> {
+        if !self.planned.subject().is_in_process() {
+            return Vec::new();
+        }
+
+        let causes = &self.result.causes;
+        let (listed, others) = causes.split_at(causes.len().min(MAX_LISTED_CAUSES));
+        let mut rows = Vec::from_iter(
+            listed
+                .iter()
+                .map(|cause| (cause.count, cause.because.as_str())),
+        );
+
+        let unlisted = others.iter().map(|cause| cause.count).sum();
+        rows.push((unlisted, "other causes, which --json lists"));
+
+        let explained: usize = rows.iter().map(|(count, _)| count).sum();
+        let unexplained = self.result.losses.lost.len().saturating_sub(explained);
+        rows.push((unexplained, "the cluster has recorded no cause"));
+
+        rows.retain(|(count, _)| *count > 0);
+        let line = |(count, because)| format!("  {} lost: {}", number(count), clean(because));
+        rows.into_iter().map(line).collect()
+    }
+
     fn operations_line(&self) -> String {
         let measures = &self.result.measures;
         let operations = format_count(measures.operations, "operation", "operations");
@@ -118,19 +148,19 @@ impl ChaosReport<'_> {
             Some(_) => "at the end",
         };
         let lost = match self.lost_count() {
-            Some(lost) => format!("{lost} of them lost"),
+            Some(lost) => format!("{} of them lost", number(lost)),
             None => LOSSES_NOT_CHECKED.to_owned(),
         };
 
         let mut line = format!(
             "{operations}, and {final_reads} more {when}; \
             {writes} acknowledged; {lost}, {} with unknown outcome",
-            measures.ambiguous
+            number(measures.ambiguous)
         );
         if measures.skipped > 0 {
             line += &format!(
                 "; {} skipped, because their client was busy",
-                measures.skipped
+                number(measures.skipped)
             );
         }
         line
@@ -142,7 +172,8 @@ impl ChaosReport<'_> {
             return None;
         }
 
-        let reported = self.reported_count();
+        let reported = number(self.reported_count());
+        let unreported = number(unreported);
         Some(format!(
             "the cluster reported {reported} of the lost writes, and did not report {unreported}"
         ))
@@ -202,6 +233,10 @@ impl ChaosReport<'_> {
     }
 }
 
+fn number(count: usize) -> String {
+    format_number(count as u64)
+}
+
 fn list_writes(writes: &[LostWrite]) -> Vec<String> {
     let (listed, others) = writes.split_at(writes.len().min(MAX_LISTED_WRITES));
 
@@ -211,7 +246,10 @@ fn list_writes(writes: &[LostWrite]) -> Vec<String> {
         lines.push(format!("  {}", join(names, ", ")));
     }
     if !others.is_empty() {
-        lines.push(format!("  … and {} more, which --json lists", others.len()));
+        lines.push(format!(
+            "  … and {} more, which --json lists",
+            number(others.len())
+        ));
     }
     lines
 }
@@ -243,6 +281,7 @@ fn messages_line(measures: &Measures) -> Option<String> {
     Some(format!(
         "{per_operation:.1} messages for each operation: \
         the nodes exchanged {} messages, and {} heartbeats and their responses",
-        counts.others, counts.heartbeats
+        format_number(counts.others),
+        format_number(counts.heartbeats)
     ))
 }

@@ -2,9 +2,9 @@
 
 use std::time::SystemTime;
 
+use crate::base::text::rfc3339;
 use crate::cli::shared::{GlobalArgs, out};
 use crate::client::control::{ControlClient, ControlError};
-use crate::hosts::cluster::clock::rfc3339;
 use crate::model::wire::store::OutputLine;
 
 #[derive(Default)]

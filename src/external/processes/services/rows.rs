@@ -1,11 +1,10 @@
 //! Shows the table of services: as the rows of `/api/services`, and as warnings.
 
 use super::{ProblemKind, TrackedService};
-use crate::base::text::cut;
+use crate::base::text::{cut, rfc3339};
 use crate::base::types::NodeId;
 use crate::external::processes::host::ProcessHost;
 use crate::external::processes::node::Environment;
-use crate::hosts::cluster::clock::rfc3339;
 use crate::hosts::cluster::warnings::Warning;
 use crate::model::host::HostError;
 use crate::model::wire::services::{PublishedPort, ServiceRow, ServiceState};

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::event::Event;
+use crate::base::event::event_text::Lang;
 use crate::base::text::cut;
 use crate::base::types::NodeId;
 use crate::base::value::Key;
@@ -11,7 +12,6 @@ use crate::front::views::intervals::describe_call;
 use crate::front::views::story::operation_log::{FINAL_READER, OperationRecord, Operations};
 use crate::front::views::story::{Narration, Sentence, SentenceKind};
 use crate::model::plan::{Micros, ReadConsistency, node_id};
-use crate::sim::words;
 use crate::trials::chaos::clients::PROCESS_STRIDE;
 use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
 
@@ -91,7 +91,8 @@ fn sentences(run: &RecordedRun, marked: &BTreeSet<usize>) -> Vec<Sentence> {
         };
         if let Some(node) = &event.node {
             // A loss can list a hundred writes.
-            let text = cut(&words::node_event(node, &event.event), MAX_TEXT);
+            let text = format!("{node} {}", Lang::En.sentence(&event.event));
+            let text = cut(&text, MAX_TEXT);
             all.push((event.at, tone, format!("{text}.")));
         }
     }

@@ -12,9 +12,9 @@ use std::time::SystemTime;
 use crate::base::event::fact::Fact;
 use crate::base::event::{Event, LostWrite};
 use crate::base::memory::{arc_block, block, list_block};
+use crate::base::text::rfc3339;
 use crate::base::types::NodeId;
 use crate::base::value::Key;
-use crate::hosts::cluster::clock::rfc3339;
 use crate::hosts::cluster::events::Detail;
 use crate::model::recording::TimedEvent;
 use crate::model::wire::log::{

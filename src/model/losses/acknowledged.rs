@@ -2,7 +2,7 @@
 //! once no node holds it.
 //!
 //! A node that discards entries cannot detect this alone. It does not know which writes were acknowledged to clients,
-//! and another node, perhaps a dead one, may still hold the entries. So the process that runs the nodes tracks both.
+//! and another node, perhaps a killed one, may still hold the entries. So the process that runs the nodes tracks both.
 //! Most entries are acknowledged, so a few ranges of indexes for each leader term are enough.
 //!
 //! When a cluster with a data directory stops, it saves these ranges and where each log ends ([`SavedTracker`]). So its
@@ -11,19 +11,23 @@
 //!
 //! After a crash, the writes on a disk that cannot be read may be reported as lost.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::event::{EntryRange, KEYS_NAMED, Loss, LostWrite};
+use crate::base::event::{EntryRange, Event, KEYS_NAMED, Loss, LostWrite};
+use crate::base::rules::MissingRules;
 use crate::base::sync::Mutex;
 use crate::base::types::{EntryId, Incarnation, Index, Mode, NodeId, Replication, Term};
-use crate::hosts::cluster::loss_causes::{AcknowledgedWrite, LossCauses, RecentWrites};
-use crate::hosts::cluster::time::ClusterTime;
+use crate::model::losses::cause::Evidence;
+use crate::model::losses::explained::{MAX_EXPLAINED, explain, summarize};
+use crate::model::losses::history::ClusterHistory;
+use crate::model::losses::recent::{AcknowledgedWrite, RecentWrites};
+use crate::model::losses::{LossTime, push_latest};
 use crate::model::wire::control::{GoneEntries, LostTotals, MissingWrites};
-use crate::model::wire::lost::Cause;
+use crate::model::wire::lost::{ExplainedLoss, LostWrites};
 use crate::replica::protocol::log::{held_upto, is_in, last_common_index, ranges};
 use crate::replica::protocol::{LeaderEpoch, Node};
 
@@ -154,6 +158,16 @@ impl EntrySet {
     }
 }
 
+pub(crate) fn range_of(entry: &EntryId) -> EntryRange {
+    EntryRange {
+        term: entry.term,
+        leader: entry.leader.clone(),
+        incarnation: entry.incarnation,
+        first: entry.index,
+        last: entry.index,
+    }
+}
+
 fn origin(range: &EntryRange) -> (Term, NodeId, Incarnation) {
     (range.term, range.leader.clone(), range.incarnation)
 }
@@ -215,10 +229,6 @@ impl SavedTracker {
 }
 
 impl AcknowledgedEntries {
-    pub(super) fn follow_time(&self, time: &ClusterTime) {
-        self.0.lock().recent.time = time.clone();
-    }
-
     /// Records that this process runs all nodes, and gives their run a new id.
     pub(crate) fn begin_run(&self) {
         self.0.lock().run = Some(getrandom::u64().unwrap_or_default());
@@ -258,13 +268,25 @@ impl AcknowledgedEntries {
         }
     }
 
-    pub fn add(&self, writes: impl IntoIterator<Item = AcknowledgedWrite>) {
-        let now = SystemTime::now();
+    pub fn add(&self, writes: impl IntoIterator<Item = AcknowledgedWrite>, now: LossTime) {
         let mut state = self.0.lock();
         for write in writes {
             state.add(&write.entry);
             state.recent.add(write, now);
         }
+    }
+
+    /// Keeps the evidence of a write whose reply is in flight. It counts as acknowledged only after
+    /// [`confirm`](Self::confirm).
+    pub(crate) fn remember(&self, write: AcknowledgedWrite, now: LossTime) {
+        self.0.lock().recent.add(write, now);
+    }
+
+    /// Records that a client has received the reply for `entry`. Returns whether no node holds it any more.
+    pub(crate) fn confirm(&self, entry: &EntryId) -> bool {
+        let mut state = self.0.lock();
+        state.add(entry);
+        state.is_lost(entry)
     }
 
     /// `earlier`: the mode in which the disks were last used, if there are any.
@@ -399,13 +421,7 @@ impl AcknowledgedEntries {
 impl Tracker {
     fn add(&mut self, entry: &EntryId) {
         if !self.acknowledged.contains(entry) {
-            self.acknowledged.insert(&EntryRange {
-                term: entry.term,
-                leader: entry.leader.clone(),
-                incarnation: entry.incarnation,
-                first: entry.index,
-                last: entry.index,
-            });
+            self.acknowledged.insert(&range_of(entry));
         }
         while let Some(leader_term) = self.acknowledged.forget_excess() {
             self.known_terms.remove(&leader_term);
@@ -561,11 +577,33 @@ const MAX_COUNTED: usize = 100_000;
 #[derive(Debug, Default)]
 pub(crate) struct LossCounter {
     totals: LostTotals,
-    pub(super) causes: LossCauses,
+    pub(crate) history: ClusterHistory,
+    pub(crate) missing_rules: MissingRules,
+    /// The lost writes that can be explained, and when each was found to be lost.
+    explained: VecDeque<(ExplainedLoss, SystemTime)>,
     counted: BTreeSet<LostWrite>,
 }
 
 impl LossCounter {
+    /// Follows an event of `node`, or of the whole cluster.
+    pub(crate) fn observe(
+        &mut self,
+        node: Option<&NodeId>,
+        event: &Event,
+        acknowledged: &AcknowledgedEntries,
+        now: LossTime,
+    ) {
+        self.history.record_event(node, event, now);
+
+        let Some(id) = node else { return };
+        match event {
+            Event::Leader { term } => acknowledged.add_leader_term(*term, id),
+            Event::Listening { .. } => acknowledged.set_running(id, true),
+            Event::Killed | Event::Crashed { .. } => acknowledged.set_running(id, false),
+            _ => {}
+        }
+    }
+
     /// Reduces `loss`, which `node` reports as discarded, to the acknowledged writes that no node holds any more. Adds
     /// them to the total. Returns `None` if there are none. `was_applied`: whether the node had applied the entries.
     pub(crate) fn count(
@@ -574,12 +612,14 @@ impl LossCounter {
         loss: Loss,
         was_applied: bool,
         acknowledged: &AcknowledgedEntries,
+        now: LossTime,
     ) -> Option<Loss> {
         let mut state = acknowledged.0.lock();
         if let Some(node) = node {
-            let leader = loss.to.clone().or_else(|| self.causes.new_leader(node));
             for range in &loss.entries {
-                state.recent.record_discard(range, node, leader.as_ref());
+                state
+                    .recent
+                    .record_discard(range, node, loss.to.as_ref(), now);
             }
         }
         let is_known = |range: &&EntryRange| {
@@ -625,16 +665,7 @@ impl LossCounter {
                 });
             }
         }
-        let mut because: BTreeMap<String, usize> = BTreeMap::new();
-        for cause in writes
-            .iter()
-            .filter_map(|write| self.causes.explain(write, &state.recent))
-        {
-            // The event itself says that only this disk held the writes.
-            if !matches!(cause, Cause::DiskWiped { .. }) {
-                *because.entry(cause.to_string()).or_default() += 1;
-            }
-        }
+        let because = self.explain_writes(&writes, &state, now);
         self.totals.count += count;
         self.totals.writes.extend(writes.iter().cloned());
         let excess = self.totals.writes.len().saturating_sub(KEYS_NAMED);
@@ -651,22 +682,79 @@ impl LossCounter {
             writes,
             entries: taken.into_iter().filter_map(from_first_to_last).collect(),
             to: loss.to,
-            because: because
-                .into_iter()
-                .max_by_key(|(_, count)| *count)
-                .map(|(cause, _)| cause),
+            because,
         })
     }
 
-    /// Removes `entries`, which a node now holds, from the total. Returns those of them whose keys are known.
-    pub(crate) fn remove_found(&mut self, entries: &[EntryRange]) -> Vec<LostWrite> {
-        self.causes.remove_found(entries);
-        self.totals.count -= entries.iter().map(EntryRange::count).sum::<u64>();
-        let is_found = |write: &mut LostWrite| {
-            let entry = write.entry.as_ref();
-            entry.is_some_and(|entry| entries.iter().any(|range| range.contains(entry)))
+    /// Finds the causes of lost writes that were acknowledged lately. Returns the most frequent one, for the log.
+    fn explain_writes(
+        &mut self,
+        writes: &[LostWrite],
+        state: &Tracker,
+        now: LossTime,
+    ) -> Option<String> {
+        let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+
+        for entry in writes.iter().filter_map(|write| write.entry.as_ref()) {
+            let known = state.recent.get(entry);
+            let Some(write) = known.filter(|write| !write.discarded.is_empty()) else {
+                continue;
+            };
+
+            let explained = explain(&Evidence {
+                entry,
+                write,
+                history: &self.history,
+                mode: state.mode,
+                missing_rules: self.missing_rules,
+            });
+            if explained.cause.adds_to_event() {
+                *counts.entry(explained.cause.to_string()).or_default() += 1;
+            }
+            push_latest(&mut self.explained, (explained, now.wall), MAX_EXPLAINED);
+        }
+
+        let most_frequent = counts.into_iter().max_by_key(|(_, count)| *count);
+        most_frequent.map(|(cause, _)| cause)
+    }
+
+    /// Removes `entries`, which a node now holds, from the total. Returns the event that says so.
+    pub(crate) fn count_found(&mut self, entries: Vec<EntryRange>) -> Event {
+        let is_found = |entry: &EntryId| entries.iter().any(|range| range.contains(entry));
+        self.explained.retain(|(write, _)| !is_found(&write.entry));
+
+        let count = entries.iter().map(EntryRange::count).sum();
+        self.totals.count -= count;
+
+        let named = &mut self.totals.writes;
+        let writes = named.extract_if(.., |write| write.entry.as_ref().is_some_and(is_found));
+        let writes = writes.collect();
+
+        Event::Found {
+            count,
+            writes,
+            entries,
+        }
+    }
+
+    /// Returns the lost writes with their causes, of one key if `key` is given.
+    pub(crate) fn explain(
+        &self,
+        key: Option<&str>,
+        acknowledged: &AcknowledgedEntries,
+    ) -> LostWrites {
+        // No mode keeps a write without a majority of the disks. A cluster that runs Raft needs no such advice.
+        let has_raft = acknowledged.0.lock().mode.is_linearizable();
+        let prevention = |lost_at| {
+            (!has_raft && !self.history.is_majority_wiped_near(lost_at)).then_some("--raft")
         };
-        self.totals.writes.extract_if(.., is_found).collect()
+        let mut report = summarize(&self.explained, self.totals.count, key, prevention);
+
+        // The count of all keys includes the writes without a cause already.
+        if key.is_some() {
+            report.count += report.unexplained(&self.totals.writes, key).len() as u64;
+        }
+        report
     }
 
     fn is_new(&mut self, write: &LostWrite) -> bool {
@@ -681,7 +769,12 @@ impl LossCounter {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::types::Time;
     use crate::base::value::Key;
+
+    fn now() -> LossTime {
+        LossTime::simulated(Time::ZERO)
+    }
 
     fn entry(index: Index) -> EntryId {
         EntryId {
@@ -713,7 +806,7 @@ mod tests {
     #[test]
     fn acknowledged_entries_are_taken_once_in_any_order() {
         let acknowledged = AcknowledgedEntries::default();
-        acknowledged.add([1, 2, 5, 4, 9, 3, 7, 3].map(write));
+        acknowledged.add([1, 2, 5, 4, 9, 3, 7, 3].map(write), now());
         // The ranges are 1 to 5, 7, and 9.
         assert_eq!(acknowledged.0.lock().acknowledged.count, 3);
         let mut state = acknowledged.0.lock();
@@ -757,20 +850,20 @@ mod tests {
         acknowledged.add_leader_term(1, &NodeId::nth(1));
         record_log(&acknowledged, 1, 6);
         record_log(&acknowledged, 2, 5);
-        acknowledged.add([3, 4, 5, 6].map(write));
+        acknowledged.add([3, 4, 5, 6].map(write), now());
         // Node-1 dies. Node-2 follows a leader that has only three entries.
         let change = record_log(&acknowledged, 2, 3);
         assert_eq!(change.discarded, [range(4, 5)]);
         assert_eq!(
-            counter.count(None, discards(range(4, 5)), true, &acknowledged),
+            counter.count(None, discards(range(4, 5)), true, &acknowledged, now()),
             None
         );
         // Node-1 returns and discards them too, before it has applied them.
         record_log(&acknowledged, 1, 3);
-        let lost = counter.count(None, discards(range(4, 6)), false, &acknowledged);
+        let lost = counter.count(None, discards(range(4, 6)), false, &acknowledged, now());
         assert_eq!(lost.map(|lost| lost.count), Some(3));
         assert_eq!(
-            counter.count(None, discards(range(1, 6)), true, &acknowledged),
+            counter.count(None, discards(range(1, 6)), true, &acknowledged, now()),
             None
         );
         assert_eq!(counter.totals().count, 3);
@@ -781,12 +874,15 @@ mod tests {
         let (acknowledged, mut counter) = (AcknowledgedEntries::default(), LossCounter::default());
         acknowledged.add_leader_term(1, &NodeId::nth(1));
         record_log(&acknowledged, 1, 3);
-        acknowledged.add([1, 2, 3].map(write));
+        acknowledged.add([1, 2, 3].map(write), now());
         // Node-1 loses its disk while its messages are in flight. It cannot name the writes.
         let change = record_log(&acknowledged, 1, 0);
         let unnamed = Loss::unnamed(change.discarded);
-        let lost = counter.count(None, unnamed.clone(), true, &acknowledged);
-        assert_eq!(counter.count(None, unnamed, true, &acknowledged), None);
+        let lost = counter.count(None, unnamed.clone(), true, &acknowledged, now());
+        assert_eq!(
+            counter.count(None, unnamed, true, &acknowledged, now()),
+            None
+        );
         let keys = |writes: &[LostWrite]| -> Vec<String> {
             let keys = writes.iter().map(|write| write.key.as_str().to_owned());
             keys.collect()
@@ -795,14 +891,21 @@ mod tests {
         // Two of them arrive.
         let change = record_log(&acknowledged, 2, 2);
         assert_eq!(change.found, [range(1, 2)]);
-        assert_eq!(keys(&counter.remove_found(&change.found)), ["k1", "k2"]);
+        let found = counter.count_found(change.found);
+        assert!(matches!(found, Event::Found { writes, .. } if keys(&writes) == ["k1", "k2"]));
         let totals = counter.totals();
         assert_eq!((totals.count, keys(&totals.writes)), (1, vec!["k3".into()]));
         assert!(record_log(&acknowledged, 3, 2).found.is_empty());
         // They are lost again once both nodes discard them.
         record_log(&acknowledged, 2, 0);
         record_log(&acknowledged, 3, 0);
-        let lost = counter.count(None, Loss::unnamed(vec![range(1, 3)]), true, &acknowledged);
+        let lost = counter.count(
+            None,
+            Loss::unnamed(vec![range(1, 3)]),
+            true,
+            &acknowledged,
+            now(),
+        );
         assert_eq!(lost.map(|lost| lost.count), Some(2));
     }
 
@@ -814,7 +917,7 @@ mod tests {
             record_log(&acknowledged, node, last);
             acknowledged.set_running(&NodeId::nth(node), true);
         }
-        acknowledged.add([2, 4, 6].map(write));
+        acknowledged.add([2, 4, 6].map(write), now());
         assert_eq!(acknowledged.missing(), None);
         acknowledged.set_running(&NodeId::nth(1), false);
         let missing = acknowledged
@@ -864,11 +967,40 @@ mod tests {
     }
 
     #[test]
+    fn raft_is_advised_unless_the_cluster_has_it_or_most_disks_were_wiped() {
+        let advice = |mode, wiped: usize| {
+            let acknowledged = AcknowledgedEntries::default();
+            let mut counter = LossCounter::default();
+            acknowledged.set_mode(mode, None, 3);
+            acknowledged.add([write(1)], now());
+
+            let listening = Event::Listening { url: String::new() };
+            for (event, nodes) in [(listening, 3), (Event::Wiped, wiped)] {
+                for node in (1..=nodes).map(NodeId::nth) {
+                    counter.observe(Some(&node), &event, &acknowledged, now());
+                }
+            }
+
+            let loss = Loss::unnamed(vec![range(1, 1)]);
+            counter.count(Some(&NodeId::nth(1)), loss, true, &acknowledged, now());
+            counter
+                .explain(None, &acknowledged)
+                .writes
+                .remove(0)
+                .prevention
+        };
+
+        assert_eq!(advice(Mode::default(), 1).as_deref(), Some("--raft"));
+        assert_eq!(advice(Mode::default(), 2), None);
+        assert_eq!(advice(Mode::RAFT, 1), None);
+    }
+
+    #[test]
     fn oldest_leader_term_is_forgotten_when_memory_is_full() {
         let acknowledged = AcknowledgedEntries::default();
         let leader = NodeId::nth(1);
         acknowledged.add_leader_term(1, &leader);
-        acknowledged.add((0..=MAX_RANGES as Index).map(|n| write(2 * n + 1)));
+        acknowledged.add((0..=MAX_RANGES as Index).map(|n| write(2 * n + 1)), now());
         assert_eq!(acknowledged.0.lock().acknowledged.count, 0);
         assert!(!acknowledged.knows_leader_of(&entry(1)));
     }
