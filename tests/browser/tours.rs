@@ -38,7 +38,8 @@ fn lost_write_is_counted_and_explained() {
     page.await_text("demo-owner = \"Ann\" is lost");
     page.await_text("node-2 had demo-owner = \"Eve\"");
     page.await_text("not replicated from node-1 before the failover");
-    page.await_text("cluster lost demo-owner");
+    let offers_command = "return document.getElementById('lost-command').checkVisibility()";
+    assert_eq!(page.script(offers_command), false);
     page.close();
 }
 
@@ -61,7 +62,8 @@ fn write_that_a_split_brain_lost_stays_in_its_log_and_has_a_cure() {
     page.click("button", "Why?");
     page.await_text("demo-seat = \"Ann\" is lost");
     page.await_text("node-2 had demo-seat = \"Bob\"");
-    page.await_text("cluster up --raft");
+    page.await_text("starting the cluster with --raft");
+    page.await_text("cluster lost demo-seat");
     page.close();
 }
 

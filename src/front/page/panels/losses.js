@@ -1,4 +1,4 @@
-// Writes that are lost, or only on dead nodes: what the recording knows of each, and the answer to "Why?".
+// The answer to "Why?": the writes that are lost, or only on nodes that are not running.
 
 import { byId, html, setText } from "../base/dom.js";
 import { plural } from "../base/format.js";
@@ -6,7 +6,8 @@ import { labelled, say } from "../base/words.js";
 import { discardsOf, holdersOf, missingWrites } from "../recording/discards.js";
 import { lostWrites } from "../recording/lost.js";
 import { store } from "../recording/store.js";
-import { heldAt } from "../recording/values.js";
+import { asInLog, heldAt } from "../recording/values.js";
+import { focusAt } from "../story/present.js";
 import { names, writeText } from "../story/texts.js";
 import { commandLine } from "./controls.js";
 
@@ -14,7 +15,7 @@ import { commandLine } from "./controls.js";
 /** @import { LostWrite } from "../recording/lost.js" */
 /** @import { Cause, Recording, State } from "../recording/recording.js" */
 
-/** How many of them "Why?" tells. */
+/** How many writes "Why?" shows without a further click. */
 const MAX_STORIES = 3;
 
 /** Says what the key held in place of a lost write; nothing if the recording does not show it. @param {Recording} recording @param {LostWrite} write */
@@ -43,7 +44,7 @@ function discardText({ node, leader }) {
 }
 
 function missingAdvice() {
-  return html("li", {}, say("A write that only dead nodes have may be lost if another node is the leader when they restart."));
+  return html("li", {}, say("Such a write may be lost if another node is the leader when its nodes restart."));
 }
 
 /** Draws the answer to "Why?". */
@@ -56,28 +57,59 @@ export class Losses {
     this.choose = choose;
   }
 
-  /** @param {State} state @param {number} t */
-  draw(state, t) {
+  /** @param {State} state @param {number} t @param {boolean} isRunning Whether the cluster would answer a command. */
+  draw(state, t, isRunning) {
     const { lost, missing, causes = [] } = state.cluster;
     const endangered = missingWrites(state).slice(-MAX_STORIES).map((write) => ({ ...write, holders: holdersOf(state, write) }));
+    const writes = lost > 0 ? this.latest(t) : [];
 
-    // The recording explains the first writes of each loss.
-    const latest = lostWrites(this.recording, t).sort((one, other) => other.event.t - one.event.t).slice(0, MAX_STORIES);
-    const key = JSON.stringify([lost, missing, endangered, causes, latest.map((one) => [one.event.t, one.key])]);
+    const key = JSON.stringify([lost, missing, endangered, isRunning, writes.map((one) => [one.event.t, one.key])]);
     if (key === this.key) return;
     this.key = key;
 
-    byId("why").hidden = !missing && (lost === 0 || causes.length + latest.length === 0);
+    const stories = writes.map((write) => this.story(write));
+    const others = stories.splice(MAX_STORIES);
+    const more = html("summary", {}, say("More lost writes"));
+    if (others.length > 0) stories.push(html("li", {}, html("details", {}, more, html("ul", {}, ...others))));
+    if (missing > 0) stories.push(...endangered.map((write) => this.missingStory(write, t)), missingAdvice());
+
+    byId("why").hidden = lost === 0 && !missing;
     setText(byId("why-title"), lost > 0 ? say("Why the writes were lost") : say("Why the writes may be lost"));
-    byId("latest-losses").replaceChildren(...latest.map((write) => this.story(write)));
-    if (missing > 0) byId("latest-losses").append(...endangered.map((write) => this.missingStory(write, t)), missingAdvice());
-    byId("causes").replaceChildren(...(lost > latest.length ? this.causes(lost, causes) : []));
-    setText(byId("lost-command"), commandLine(this.recording.header.cluster.name, "lost", [latest[0]?.key ?? endangered[0]?.key ?? "KEY"]));
+    byId("latest-losses").replaceChildren(...stories);
+    byId("causes").replaceChildren(...(lost > Math.min(writes.length, MAX_STORIES) ? this.causes(lost, causes) : []));
+
+    // Without a key, the command tells of all losses.
+    const operands = lost === 1 && writes.length === 1 ? [[writes[0].key]] : [];
+    setText(byId("lost-command"), commandLine(this.recording.header.cluster.name, "lost", ...operands));
+    byId("lost-command").parentElement.hidden = !isRunning;
+  }
+
+  /** Returns the lost writes, newest first. The one of the key in the picture comes before all others. @param {number} t */
+  latest(t) {
+    const writes = lostWrites(this.recording, t).reverse();
+    const { keys } = focusAt(this.recording, t);
+    const shown = writes.findIndex((write) => keys.includes(asInLog(write.key)));
+
+    return shown > 0 ? [writes[shown], ...writes.toSpliced(shown, 1)] : writes;
   }
 
   /** @param {string} time In RFC 3339. */
+  timeOf(time) {
+    return (Date.parse(time) - this.recording.header.startedAt) * 1000;
+  }
+
+  /** @param {string} time */
   clock(time, digits = 3) {
-    return this.recording.clock((Date.parse(time) - this.recording.header.startedAt) * 1000, digits);
+    return this.recording.clock(this.timeOf(time), digits);
+  }
+
+  /** @param {number} t */
+  showButton(t) {
+    const click = () => {
+      byId("why-lost").hidePopover();
+      this.choose(t);
+    };
+    return html("button", { type: "button", click }, say("Show this moment"));
   }
 
   /** Groups the lost writes by cause, as `cluster lost` does. @param {number} lost @param {Cause[]} causes */
@@ -85,13 +117,16 @@ export class Losses {
     const rows = causes.map(({ count, because, first, last }) => {
       const [from, to] = [first, last].map((time) => this.clock(time, 0));
       const period = from === to ? from : say("{from} to {to}", { from, to });
-      return html("li", {}, html("b", {}, plural(count, say("write"), say("writes"))), `, ${labelled(period, because)}`);
+      const event = this.recording.losses.find((one) => one.t >= this.timeOf(last));
+      const button = event ? this.showButton(event.t) : "";
+
+      return html("li", {}, html("b", {}, plural(count, say("write"), say("writes"))), `, ${labelled(period, because)} `, button);
     });
     const rest = causes.reduce((left, { count }) => left - count, lost);
     return rest > 0 ? [...rows, html("li", {}, say("{writes} for other or unknown causes", { writes: plural(rest, say("write"), say("writes")) }))] : rows;
   }
 
-  /** Tells why only dead nodes have a write. @param {LoggedWrite & {holders: string[]}} write @param {number} t */
+  /** Tells why no running node has a write. @param {LoggedWrite & {holders: string[]}} write @param {number} t */
   missingStory(write, t) {
     const { leader: writer, index, term, holders } = write;
     const discards = discardsOf(this.recording, write, t);
@@ -120,13 +155,9 @@ export class Losses {
       ...discards,
       [say("in its place"), replacement(this.recording, write)],
       [say("because"), explained?.because ?? event.because],
-      [say("prevented by"), explained?.prevention && html("code", {}, `cluster up ${explained.prevention}`)],
+      [say("prevented by"), explained?.prevention && say("starting the cluster with {options}", { options: explained.prevention })],
     ];
     const terms = lines.filter(([, text]) => text).flatMap(([label, text]) => [html("dt", {}, label), html("dd", {}, text)]);
-    const click = () => {
-      byId("why-lost").hidePopover();
-      this.choose(event.t);
-    };
-    return html("li", {}, html("h3", {}, `✗ ${lossTitle(key, value)}`), html("dl", {}, ...terms), html("button", { type: "button", click }, say("Show this moment")));
+    return html("li", {}, html("h3", {}, `✗ ${lossTitle(key, value)}`), html("dl", {}, ...terms), this.showButton(event.t));
   }
 }
