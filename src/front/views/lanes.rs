@@ -26,9 +26,8 @@ pub(crate) struct Lanes<'a> {
     pub stuck: Option<usize>,
     /// Whether labels include the key, because the drawing shows several keys.
     pub names_keys: bool,
-    /// Whether this drawing shows only the operations of an explanation. Its bars have no ids: links lead to the full
-    /// drawing below.
-    pub is_summary: bool,
+    /// Whether the links of the page's explanation lead to the marked operations of this drawing.
+    pub is_link_target: bool,
 }
 
 /// Escapes text for HTML, in attributes or elsewhere.
@@ -183,7 +182,7 @@ impl Lanes<'_> {
             }
             _ => String::new(),
         };
-        let id = match mark.filter(|_| !self.is_summary) {
+        let id = match mark.filter(|_| self.is_link_target) {
             Some(at) => format!(" id=m{}", at + 1),
             None => String::new(),
         };
@@ -197,7 +196,7 @@ impl Lanes<'_> {
         format!(
             "<i{id} class=\"{class}\"{order} style=left:{begin:.3}%;width:{:.3}% title=\"{}\">{badge}<span>{}</span></i>",
             end - begin,
-            escape(&self.title(operation, mark, position)),
+            self.title(operation, mark, position),
             escape(&label),
         )
     }
@@ -221,21 +220,26 @@ impl Lanes<'_> {
         format!("<ol>\n{items}</ol>\n")
     }
 
+    /// Returns the details of an operation, escaped for an attribute.
     fn title(&self, operation: &Operation, mark: Option<usize>, position: Option<usize>) -> String {
         let mark = mark.map_or(String::new(), |at| format!("#{} ", at + 1));
         let until = completion(operation)
             .unwrap_or("never answered: it may take effect at any later time, or never".to_owned());
-        let position = position.map_or(String::new(), |position| {
-            format!("\nposition in the order: {}", position + 1)
-        });
-        format!(
-            "{mark}client {}{}: {}\ninvoked at event {}{}\n{until}{position}",
-            operation.process,
-            self.key(operation),
-            describe_operation(operation),
-            operation.invoked,
-            format_time(operation.invoked_at),
-        )
+
+        let (client, key) = (&operation.process, self.key(operation));
+        let invoked_at = format_time(operation.invoked_at);
+        let mut lines = vec![
+            format!(
+                "{mark}client {client}{key}: {}",
+                describe_operation(operation)
+            ),
+            format!("invoked at event {}{invoked_at}", operation.invoked),
+            until,
+        ];
+        lines.extend(position.map(|position| format!("position in the order: {}", position + 1)));
+
+        let escaped = Vec::from_iter(lines.iter().map(|line| escape(line)));
+        escaped.join("&#10;")
     }
 
     fn key(&self, operation: &Operation) -> String {

@@ -60,6 +60,26 @@ fn a_violation_shows_the_longest_order_and_marks_the_contradictory_operations() 
 }
 
 #[test]
+fn details_of_an_operation_have_a_line_for_each_fact() {
+    let page = page_of(STALE, &[]);
+
+    assert!(page.contains("client 2, key x: read → 1&#10;invoked at event "));
+    assert!(!page.contains(r"\ninvoked"));
+}
+
+#[test]
+fn each_key_that_is_not_linearizable_marks_its_own_operations() {
+    let other_key = STALE.replace("\"x\"", "\"y\"").replace(":3,", ":4,");
+    let page = page_of(&format!("{STALE}\n{other_key}"), &[]);
+
+    let (_, second_key) = page.split_once("<details id=s1 ").expect("two sections");
+    assert!(second_key.contains("not linearizable either; red: "));
+    assert_eq!(count(second_key, "<em>#"), 3);
+    assert_eq!(count(&page, " id=m1 "), 1);
+    assert_eq!(count(second_key, " id=m1 "), 0);
+}
+
+#[test]
 fn the_page_fetches_nothing_and_is_readable_without_scripts() {
     let page = page_of(STALE, &[]);
     let lower = page.to_lowercase();

@@ -1,11 +1,12 @@
 //! Draws a checked history as a page.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use super::report::CheckReport;
+use super::report::{CheckReport, operations_in};
 use crate::base::text::format_count;
 use crate::check::linearizable::linearizable_among;
-use crate::check::{Decision, Explanation, Property};
+use crate::check::short_cases::short_case;
+use crate::check::{Decision, Explanation, History, Property, explain};
 use crate::cli::shared::report::{explanation_text, to_sentence};
 use crate::front::views::intervals;
 use crate::front::views::lanes::Lanes;
@@ -115,12 +116,12 @@ fn explanation_lanes<'a>(report: &'a CheckReport) -> Option<Lanes<'a>> {
         marked: explanation.operations.clone(),
         stuck: None,
         names_keys: report.key.is_none(),
-        is_summary: true,
+        is_link_target: false,
     };
     Some(match &report.explanation {
         Some(explanation) => few(explanation),
         None => Lanes {
-            is_summary: true,
+            is_link_target: false,
             ..unordered_lanes(report, report.operations.clone())
         },
     })
@@ -159,7 +160,7 @@ fn unordered_lanes<'a>(report: &'a CheckReport, operations: Vec<usize>) -> Lanes
         is_in_time: false,
         stuck: None,
         names_keys: false,
-        is_summary: false,
+        is_link_target: true,
     }
 }
 
@@ -184,16 +185,21 @@ fn combined_section<'a>(report: &'a CheckReport, verdict: Verdict) -> Section<'a
     }
 }
 
-/// Draws a section for each key, first those with marked operations.
+/// How long the page may search for the contradictory operations of all further keys, which the verdict does not need.
+const FURTHER_KEYS_TIME: Duration = Duration::from_secs(3);
+
+/// Draws a section for each key: first that of the explanation, and then the others with marked operations.
 fn sections<'a>(report: &'a CheckReport, verdict: Verdict, deadline: Instant) -> Vec<Section<'a>> {
     let mut keys: Vec<Vec<usize>> = vec![Vec::new(); report.history.keys.len()];
     for (number, operation) in report.history.operations.iter().enumerate() {
         keys[operation.key].push(number);
     }
     let keys = keys.into_iter().enumerate();
-    let section = |(key, numbers)| key_section(report, verdict, key, numbers, deadline);
+    let mut time_left = FURTHER_KEYS_TIME;
+    let section =
+        |(key, numbers)| key_section(report, verdict, key, numbers, deadline, &mut time_left);
     let mut sections: Vec<Section> = keys.map(section).collect();
-    sections.sort_by_key(|section| section.lanes.marked.is_empty());
+    sections.sort_by_key(|section| (!section.is_linked(), section.lanes.marked.is_empty()));
     sections
 }
 
@@ -203,6 +209,7 @@ fn key_section<'a>(
     key: usize,
     numbers: Vec<usize>,
     deadline: Instant,
+    time_left: &mut Duration,
 ) -> Section<'a> {
     let name = match report.history.keys[key].as_str() {
         "" => "The only key".to_owned(),
@@ -216,6 +223,19 @@ fn key_section<'a>(
         Property::Linearizable => match draw_order(report, key, &mut lanes, deadline) {
             // An order alone is no pass.
             (Verdict::Passed, note) if verdict == Verdict::Unknown => (verdict, note),
+            (Verdict::Failed, note) => {
+                lanes.marked = contradiction_in_time(report.history, key, deadline, time_left);
+                lanes.is_link_target = false;
+
+                if lanes.marked.is_empty() {
+                    (Verdict::Failed, note)
+                } else {
+                    (
+                        Verdict::Failed,
+                        "; not linearizable either; red: operations that fit into no order",
+                    )
+                }
+            }
             drawn => drawn,
         },
         _ if is_shown => (
@@ -231,6 +251,26 @@ fn key_section<'a>(
         note: format!("{count}{note}{}", keep_nearby(&mut lanes)),
         lanes,
     }
+}
+
+/// Returns a few operations on `key` that fit into no order; none if the time has run out.
+fn contradiction_in_time(
+    history: &History,
+    key: usize,
+    deadline: Instant,
+    time_left: &mut Duration,
+) -> Vec<usize> {
+    if time_left.is_zero() {
+        return Vec::new();
+    }
+
+    let began = Instant::now();
+    let explanation = short_case(history, key)
+        .map(|case| case.explanation(history))
+        .or_else(|| explain(history, key, deadline.min(began + *time_left)));
+    *time_left = time_left.saturating_sub(began.elapsed());
+
+    explanation.map_or_default(|explanation| operations_in(history, &explanation))
 }
 
 /// Draws the longest order that was found for the key with the violation.
@@ -262,7 +302,10 @@ fn draw_order(
                 "; linearizable: the line shows an order that explains all results",
             )
         }
-        Decision::Violated(_) => (Verdict::Failed, "; not linearizable either"),
+        Decision::Violated(_) => (
+            Verdict::Failed,
+            "; not linearizable either; no time was left to mark its operations",
+        ),
         Decision::Undecided { .. } => (Verdict::Unknown, "; not checked in time"),
     }
 }

@@ -285,13 +285,8 @@ impl<'a> CheckReport<'a> {
         self.shown().all(|other| other.key == key).then_some(key)
     }
 
-    /// The explanation may cover only a part of the history. Events have the same numbers in both.
     fn set_explanation(&mut self, explanation: Explanation) {
-        let all = &self.history.operations;
-        let events = explanation.operations.iter();
-        let events = events.map(|n| explanation.history.operations[*n].invoked);
-        let number = |event| all.partition_point(|operation| operation.invoked < event);
-        self.operations = events.map(number).collect();
+        self.operations = operations_in(self.history, &explanation);
         (self.explanation, self.why) = (Some(explanation), None);
     }
 
@@ -432,3 +427,14 @@ fn out_of_time(budget: Duration) -> String {
 }
 
 const UNEXPLAINED: &str = "a short explanation needs more time: --budget 10m";
+
+/// Returns the numbers that the operations of `explanation` have in `history`. The explanation may cover only a part of
+/// the history. Events have the same numbers in both.
+pub(super) fn operations_in(history: &History, explanation: &Explanation) -> Vec<usize> {
+    let all = &history.operations;
+    let events = explanation.operations.iter();
+    let events = events.map(|n| explanation.history.operations[*n].invoked);
+    let number = |event| all.partition_point(|operation| operation.invoked < event);
+
+    events.map(number).collect()
+}

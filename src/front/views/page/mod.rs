@@ -73,12 +73,12 @@ impl Page<'_> {
         )
     }
 
-    /// Returns the sections to draw: as many as fit into [`MAX_DRAWN`], and all that contain highlighted operations.
+    /// Returns the sections to draw: as many as fit into [`MAX_DRAWN`], and all to which the explanation links.
     fn drawn_sections(&self) -> Vec<usize> {
         let mut operations = 0;
         let mut is_drawn = |section: &Section| {
             operations += section.lanes.operations.len();
-            operations <= MAX_DRAWN || !section.lanes.marked.is_empty()
+            operations <= MAX_DRAWN || section.is_linked()
         };
         let all = self.sections.iter().enumerate();
         all.filter(|(_, section)| is_drawn(section))
@@ -86,13 +86,10 @@ impl Page<'_> {
             .collect()
     }
 
-    /// Returns the section that is open at first: one with highlighted operations, if there is one.
+    /// Returns the section that is open at first: one to which the explanation links, if there is one.
     fn open_section(&self) -> usize {
-        let marked = self
-            .sections
-            .iter()
-            .position(|section| !section.lanes.marked.is_empty());
-        marked.unwrap_or(0)
+        let linked = self.sections.iter().position(Section::is_linked);
+        linked.unwrap_or(0)
     }
 
     fn nav(&self, drawn: &[usize]) -> String {
@@ -112,6 +109,11 @@ impl Page<'_> {
 }
 
 impl Section<'_> {
+    /// Returns whether the section has operations of the page's explanation.
+    pub(crate) fn is_linked(&self) -> bool {
+        self.lanes.is_link_target && !self.lanes.marked.is_empty()
+    }
+
     fn html(&self, at: usize, is_open: bool) -> String {
         format!(
             "<details id=s{at} class={}{}>\n<summary><h2>{}</h2><p>{}</p></summary>\n{}</details>\n",
