@@ -92,6 +92,15 @@ describe("a lesson", () => {
     assert.match(card.conclusion.join(" "), /every node returns it/);
   });
 
+  it("shows each request of a card before its experiment", async (test) => {
+    const requestsIn = (commands) => commands.flatMap((one) => one?.match(/^cluster (put|get) [^&]*/)?.[0] ?? []);
+
+    for (const { commands, results, title } of await cardsOf(test, "consistency")) {
+      const done = results.filter(({ kind }) => kind === "deed").map(({ command }) => command);
+      assert.deepEqual(requestsIn(commands), requestsIn(done), title);
+    }
+  });
+
   it("counts its cards through all parts", async (test) => {
     const cards = await cardsOf(test, "log");
 

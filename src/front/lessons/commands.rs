@@ -65,6 +65,11 @@ pub(super) fn time_step(span: Micros) -> CommandLine {
     CommandLine::new("time").args(&format!("step {millis}ms"))
 }
 
+/// Returns the step after a request whose answer has not come yet.
+pub(super) fn next_step() -> CommandLine {
+    time(&TimeAction::Step(None))
+}
+
 /// Returns the name that a command needs for the cluster of `host`; none if no other cluster runs.
 pub(crate) fn name_among_others(host: &dyn NodeHost) -> Option<String> {
     let name = host.info().name;
@@ -110,7 +115,7 @@ pub(super) fn operation(operation: &ExpectedOperation, node: &str) -> Option<Com
     };
     let command = match operation.node.as_str() {
         "leader" => command,
-        // In another run, the node that replied may be dead.
+        // In another run, the node that replied may not be running.
         "random" => command.option(flag, "random"),
         _ => command.option(flag, node),
     };
@@ -155,7 +160,7 @@ pub(super) fn output(operation: &ExpectedOperation, reply: &Reply, took: Micros)
         }
         (OperationResult::NotLeader(_), _) => format!("not written: {node} does not lead"),
         (OperationResult::Unreachable, _) => {
-            format!("{node} is dead, its port refuses connections")
+            format!("{node} is not running: its port refuses connections")
         }
         (OperationResult::Refused(why) | OperationResult::Rejected(why), Call::Read(_)) => {
             format!("{node}: {why}")

@@ -151,6 +151,13 @@ impl Outcome {
         read != latest && is_earlier && !may_be_newer
     }
 
+    /// Notes who leads which term at the end of an experiment. Elections may go on while the student reads its card.
+    pub(super) fn note_leaders(&mut self, observed: &ClusterObservation) {
+        self.last_term = observed.term();
+        self.leaders = Vec::from_iter(observed.leaders().iter().map(|node| node.id.clone()));
+        self.leaders.sort();
+    }
+
     /// Notes how the part has ended. `observed` counts the lost writes from the start of the part.
     pub(super) async fn finish(
         &mut self,
@@ -158,10 +165,6 @@ impl Outcome {
         host: &dyn NodeHost,
         common_log: Option<&NodeLog>,
     ) {
-        self.last_term = observed.term();
-        self.leaders = Vec::from_iter(observed.leaders().iter().map(|node| node.id.clone()));
-        self.leaders.sort();
-
         self.note_losses(observed.lost, host);
 
         for (position, write) in self.writes.iter().enumerate() {

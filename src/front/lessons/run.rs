@@ -30,6 +30,7 @@ use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::node_log::NodeLog;
 use crate::trials::scenario::failure::Mismatch;
 use crate::trials::scenario::question::Question;
+use crate::trials::scenario::time::TimeAction;
 use crate::trials::scenario::{Action, PlayedStep, Reply, Stepper, connect};
 
 /// Once a run has left its script, a step may wait for something that never comes. It then waits this long at most …
@@ -78,7 +79,10 @@ impl<'a> Run<'a> {
             seed,
         )
         .await?;
-        let term = stepper.observe().await?.term();
+
+        let observed = stepper.observe().await?;
+        let mut outcome = Outcome::new(staged.mode.clone(), part.sites.is_some(), observed.term());
+        outcome.note_leaders(&observed);
 
         Ok(Run {
             group,
@@ -87,7 +91,7 @@ impl<'a> Run<'a> {
             stepper,
             changes: StudentChanges::watch(staged.host.clone(), &part.scenario),
             time: LessonTime::of(staged.host.clone()),
-            outcome: Outcome::new(staged.mode.clone(), part.sites.is_some(), term),
+            outcome,
             staged,
             card: Card::default(),
             place: None,
@@ -139,9 +143,11 @@ impl<'a> Run<'a> {
         if self.card.has_action {
             self.card.prediction = self.group.audience.await_action(&self.card).await?;
         }
+
+        // The picture before the experiment must not show the lesson's own stop.
+        self.card.began = self.now();
         self.take_time(self.pace_of_experiment()).await?;
 
-        self.card.began = self.now();
         self.last_reply = None;
         self.requests = Requests::default();
 
@@ -189,6 +195,9 @@ impl<'a> Run<'a> {
     async fn play_conclusion(&mut self, position: usize) -> Result<(), Interruption> {
         self.take_time(self.stepper.written_pace()).await?;
         self.play_step(position, ResultKind::Deed).await?;
+        if self.part.scenario.steps[position].waits_first() {
+            self.outcome.note_leaders(&self.stepper.observe().await?);
+        }
         self.leave_time().await?;
 
         if self.mismatch.is_none() {
@@ -277,17 +286,30 @@ impl<'a> Run<'a> {
 
     async fn prepare_button(&mut self, steps: &CardSteps) -> Result<(), Interruption> {
         let observed = self.stepper.observe().await?;
+        let mut is_stopped = self.shows_stopped_time();
 
         for position in steps.experiment.clone() {
-            if is_deed(&self.part.scenario, position) {
-                let command = self.command_of(position, &observed);
-                let would_block = self.would_block(&self.part.scenario.steps[position].action);
-
-                // How far the time must move is known only afterwards.
-                self.card.commands.extend(command.filter(|_| !would_block));
-                self.card.has_action = true;
+            if !is_deed(&self.part.scenario, position) {
+                continue;
             }
+
+            let action = self.stepper.named_action(position, &observed);
+            if let Action::Time(TimeAction::Pace(pace)) = &action {
+                is_stopped = *pace == TimePace::Stopped;
+            }
+
+            // How far the time must move is known only afterwards.
+            let command = commands::action(&action).map(|command| {
+                if is_stopped && self.needs_messages(&action) {
+                    self.typed_with_step(command, commands::next_step())
+                } else {
+                    self.typed(command)
+                }
+            });
+            self.card.commands.extend(command);
+            self.card.has_action = true;
         }
+
         self.card.has_action |= self.card.question.is_some();
         Ok(())
     }
@@ -318,6 +340,13 @@ impl<'a> Run<'a> {
         command.in_cluster(name.as_deref()).to_string()
     }
 
+    /// Returns a request that would wait for a time that does not move, and the `step` that moves it.
+    fn typed_with_step(&self, request: CommandLine, step: CommandLine) -> String {
+        let request = self.typed(request.flag("no-wait", true));
+
+        format!("{request} && {}", self.typed(step))
+    }
+
     fn cluster_name(&self) -> Option<String> {
         let is_here = self.group.audience.is_here();
 
@@ -329,13 +358,9 @@ impl<'a> Run<'a> {
         self.stepper.written_pace() == TimePace::Stopped
     }
 
-    /// Returns whether a typed `action` would wait for a time that does not move.
-    fn would_block(&self, action: &Action) -> bool {
-        let Action::Operation(operation) = action else {
-            return false;
-        };
-
-        self.shows_stopped_time() && self.stepper.needs_messages(&operation.call)
+    /// Returns whether `action` is a request that a node answers only after messages of other nodes.
+    fn needs_messages(&self, action: &Action) -> bool {
+        matches!(action, Action::Operation(operation) if self.stepper.needs_messages(&operation.call))
     }
 
     /// Shows that the lesson has moved the stopped time by `span`.
@@ -461,13 +486,11 @@ impl<'a> Run<'a> {
             self.outcome.add_operation(operation, &reply.result);
 
             let command = commands::operation(operation, &reply.node).map(|command| {
-                if !self.would_block(action) || played.took == 0 {
-                    return self.typed(command);
+                if self.shows_stopped_time() && self.needs_messages(action) && played.took > 0 {
+                    self.typed_with_step(command, commands::time_step(played.took))
+                } else {
+                    self.typed(command)
                 }
-
-                let request = self.typed(command.flag("no-wait", true));
-                let step = self.typed(commands::time_step(played.took));
-                format!("{request} && {step}")
             });
             let output = commands::output(operation, reply, played.took);
             return self.add_result(kind, command, output, played.took).await;
@@ -529,6 +552,9 @@ impl<'a> Run<'a> {
 
         let requests = std::mem::take(&mut self.requests);
         self.card.recorded = period::end(&*self.staged.host, self.card.began, requests).await;
+        if !steps.experiment.is_empty() {
+            self.outcome.note_leaders(&self.stepper.observe().await?);
+        }
         self.leave_time().await?;
 
         // The conclusion explains the written result, and would be false after another one.

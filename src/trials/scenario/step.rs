@@ -228,6 +228,11 @@ impl Step {
         self.keys.iter().map(|written| written.key)
     }
 
+    /// Returns whether the step waits for a time or a condition before its action.
+    pub(crate) fn waits_first(&self) -> bool {
+        self.at.or(self.wait).is_some() || self.after.is_some() || self.awaits.is_some()
+    }
+
     pub(super) fn has(&self, key: StepKey) -> bool {
         self.keys().any(|written| written == key)
     }
