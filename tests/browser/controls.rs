@@ -3,9 +3,10 @@
 use serde_json::json;
 
 use crate::layout::measure;
-use crate::own_request::send;
+use crate::own_request::{await_answer, send};
 use crate::still;
-use crate::webdriver::{ENTER, SHIFT_ENTER};
+use crate::support::Up;
+use crate::webdriver::{ENTER, Page, SHIFT_ENTER};
 
 const MAX_CONTROLS: usize = 19;
 
@@ -106,5 +107,91 @@ fn labels_stay_at_their_own_lines() {
     let is_clear = "return all('.fault-label text').length === 2
         && !overlap(box(all('.fault-label rect')[0]), box(all('#ring line.follows')[0]));";
     measure(&page, "the label away from the healthy link", is_clear);
+    page.close();
+}
+
+#[test]
+fn enter_sends_the_request_that_the_form_shows() {
+    let (up, page) = still(&["--nodes", "3"]);
+    up.says(&["put", "xy", "kept"]);
+    page.click("button", "Get");
+    await_answer(&page, "no value");
+
+    page.press("textbox", "key", "y");
+    page.await_text("cluster get xy");
+    page.type_keys(&[ENTER]);
+    await_answer(&page, "kept");
+
+    page.press("textbox", "value", "s");
+    page.await_text("cluster put xy apples");
+    page.type_keys(&[ENTER]);
+    await_answer(&page, "OK");
+    page.close();
+}
+
+#[test]
+fn first_control_of_a_link_delays_only_replication() {
+    let up = Up::stopped(&[]);
+    let page = Page::open(&up.says(&["open", "--print"]));
+    page.press("button", "node-1, term 1", ENTER);
+    page.press("button", "node-2, term 1", SHIFT_ENTER);
+
+    let is_first = "return name(all('#choices .do')[0]) === 'Delay replication'";
+    measure(&page, "the first control", is_first);
+    page.click("button", "Delay replication");
+    page.until(
+        "the fault",
+        "return recording.latest.cluster.faults[0]",
+        &[],
+    );
+
+    up.play("put x new; time step 4s");
+    assert_eq!(up.play("get x --from 3"), "new");
+    up.run(&["get", "x", "--from", "2"]).assert().failure();
+    up.play("time step 2s");
+    assert_eq!(up.play("get x --from 2"), "new");
+    page.close();
+}
+
+#[test]
+fn controls_that_cannot_work_say_why_and_show_no_command() {
+    let up = Up::led_by_node_1(&["--raft"]);
+    up.play("time step 100ms");
+    let page = Page::open(&up.says(&["open", "--print"]));
+    page.await_one("heading", "node-1 leads term 1");
+    let lacks = |command: &str| {
+        let script = format!("return !document.body.innerText.includes('{command}')");
+        page.until(command, &script, &[]);
+    };
+
+    page.click("button", "More controls");
+    page.click("button", "Start the load");
+    page.await_text("the load needs running time; first type: cluster time run");
+
+    page.press("button", "node-2, term 1", ENTER);
+    page.click("button", "Make it leader");
+    page.await_text("Make it leader: a transfer needs running time");
+    lacks("cluster transfer");
+
+    page.click("button", "Back");
+    up.play("kill leader");
+    page.await_one("heading", "No leader");
+    page.click("button", "Kill the leader");
+    page.await_text("Kill the leader: there is no leader");
+    lacks("cluster kill leader");
+    lacks("cluster put");
+    page.close_despite("Failed to load resource");
+}
+
+#[test]
+fn headline_keeps_its_one_line_after_a_loss() {
+    let up = Up::stopped(&[]);
+    up.play("isolate 1; put x 1 --to 1; time step 20s; heal; time step 20s");
+    let page = Page::open(&up.says(&["open", "--print"]));
+    page.resize(1280, 720);
+    page.await_text("1 acknowledged write lost");
+
+    let is_one_line = "return box(byId('headline')).height < 40";
+    measure(&page, "one line", is_one_line);
     page.close();
 }

@@ -10,7 +10,7 @@ use crate::diagrams::CATCH;
 use crate::layout::measure;
 use crate::own_request::await_answer;
 use crate::support::{BINARY, Home, Up, assert_has, clean, cluster_in};
-use crate::webdriver::{ESCAPE, Page};
+use crate::webdriver::{ENTER, ESCAPE, Page};
 use crate::{accessibility, still};
 
 /// While the cluster goes back, it closes its ports and refuses requests.
@@ -103,10 +103,12 @@ fn counterexample_is_walked_through_changed_and_downloaded() {
     );
     await_present(&page, 3, 0);
     page.await_text("the answer to a ping");
+    page.await_text("discarded 2 undone actions");
 
     page.script(CATCH);
     page.click("button", "Download script");
     let script = page.until("the script", "return window.downloaded", &[]);
+    page.await_text("cluster down; sh lab.sh");
     page.close_despite(REBOOT);
 
     let other = Home::new();
@@ -137,6 +139,69 @@ fn keys_do_nothing_in_a_field_or_with_a_modifier() {
 
     page.type_keys(&["s"]);
     await_present(&page, 3, 0);
+    page.close();
+}
+
+#[test]
+fn key_steps_after_a_put_with_enter_and_in_a_list_box() {
+    let up = Up::stopped(&[]);
+    let page = open_stopped(&up.says(&["open", "--print"]));
+    await_present(&page, 2, 0);
+
+    page.press("textbox", "value", ENTER);
+    await_present(&page, 3, 0);
+    page.type_keys(&["s"]);
+    await_present(&page, 4, 0);
+
+    page.press("combobox", "A click fires a timer", "s");
+    await_present(&page, 5, 0);
+    page.close();
+}
+
+#[test]
+fn step_asks_before_it_discards_undone_actions() {
+    let up = Up::stopped(&[]);
+    up.play("put x 1; put x 2; time back 2");
+    let page = open_stopped(&up.says(&["open", "--print"]));
+    await_present(&page, 2, 2);
+
+    page.click("button", "Step");
+    page.await_text("Discard 2 undone actions?");
+    page.click("button", "Cancel");
+    page.click("button", "Forward");
+    await_present(&page, 3, 1);
+
+    page.click("button", "Step");
+    page.click("button", "Discard and step");
+    await_present(&page, 4, 0);
+    page.await_text("discarded 1 undone action");
+    page.close();
+}
+
+#[test]
+fn step_ends_while_the_copies_of_a_write_are_in_flight() {
+    let up = Up::seeded(&["--raft", "--nodes", "5"], 7);
+    up.play("time step --until leader");
+    let page = open_stopped(&up.says(&["open", "--print"]));
+    page.await_text(" leads term ");
+
+    // The leader sends the write only once its followers have confirmed its no-op.
+    page.click("button", "Put");
+    await_present(&page, 2, 0);
+
+    let copies = "return [...byId('queued').children].filter((row) => row.textContent.includes('apple')).length";
+    for action in 3.. {
+        if page.script(copies) == 4 {
+            break;
+        }
+        assert!(action < 7, "no step has ended with the four copies");
+
+        page.click("button", "Step");
+        await_present(&page, action, 0);
+        let now = up.says(&["time", "--json"]);
+        let is_drawn = "return recording.latest.time.nowUs === JSON.parse(arguments[0]).nowUs && messageList.causes[0]?.nowUs === recording.latest.time.nowUs";
+        page.until("the end of the step", is_drawn, &[&now]);
+    }
     page.close();
 }
 

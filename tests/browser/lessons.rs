@@ -5,6 +5,7 @@ use std::path::Path;
 use serde_json::json;
 
 use crate::accessibility;
+use crate::layout::measure;
 use crate::student::{
     Seen, card_text, go_on, is_not_too_wide, needs_no_scrolling, predict, work_through,
 };
@@ -111,6 +112,12 @@ fn exercise_3_loses_a_write_without_votes_and_leads_to_an_own_node() {
     let is_loss = |row: &&String| row.starts_with("Acknowledged, then lost | balance");
     let loss = seen.rows.iter().find(is_loss).expect("a lost write");
     assert!(loss.ends_with("| none"), "{loss}");
+    // The split vote goes on while the student reads its card.
+    assert!(
+        seen.rows
+            .iter()
+            .any(|row| row.starts_with("New terms | 3 (term 1 → 4)"))
+    );
     seen.has_text("cluster init");
     seen.has_text("--level votes");
 }
@@ -158,6 +165,8 @@ fn menu_and_lesson_work_by_keyboard_and_outlive_a_reload() {
     page.await_text("step 1 of");
     page.press("button", "Skip to the result", ENTER);
     page.await_text("✗ You predicted: No: it waits for that follower");
+    page.await_text("What happened: Yes, although one replica lacks it");
+    page.reload();
     page.await_text("What happened: Yes, although one replica lacks it");
     accessibility::check(&page);
 
@@ -272,4 +281,43 @@ fn text_of_a_teacher_stays_text_and_the_mode_decides_the_answer() {
         assert!(card.contains("What happened: no {choice}"), "{card}");
         close(page);
     }
+}
+
+#[test]
+fn experiment_says_that_its_cluster_has_ended() {
+    let (up, page) = open_lesson(&["stale-read"]);
+    predict(&page, "Yes");
+    go_on(&page);
+    page.await_text("What does the follower return?");
+
+    let history = "return performance.getEntriesByType('resource').some(({ name }) => name.endsWith('/api/history'))";
+    assert_eq!(page.script(history), false);
+
+    drop(up);
+    page.click("radio", "apple");
+    page.click("button", "Run the experiment");
+    page.await_text("The cluster is not responding. If it has ended");
+    close(page);
+}
+
+#[test]
+fn small_phone_shows_the_right_answer_and_the_terms_also_after_a_reload() {
+    let home = Home::new();
+    let page = on_projector(&format!("{}#card=5", save(home.path(), &["stale-read"])));
+    page.resize(360, 640);
+
+    page.await_text("What does the follower return?");
+    let headline = page.script("return byId('headline').textContent");
+    assert!(!headline.to_string().contains("stopped"), "{headline}");
+
+    predict(&page, "kiwi");
+    page.reload();
+    page.await_text("✗ You predicted: kiwi");
+
+    let covered = "const [answer] = all('#lesson .right b');
+        const labels = all('#ring .token rect').map(box);
+        const hidden = all('#ring .term').filter((term) => labels.some((label) => overlap(label, box(term))));
+        return labels.length > 0 && [answer.contains(document.elementFromPoint(middle(answer).x, middle(answer).y)), hidden.length];";
+    assert_eq!(measure(&page, "the answer", covered), json!([true, 0]));
+    page.close();
 }

@@ -25,7 +25,7 @@ if (operations.length < 60) return false;
 recording.order();
 for (const [at, one] of operations.entries()) one.invoked = operations[0].invoked + at;
 
-return byId('folded').innerText.startsWith('60 operations since ');
+return byId('folded').innerText.startsWith('Not listed: 60 operations since ');
 ";
 
 /// Adds the events of followers that time out one after the other, which need more rows than the list can show.
@@ -57,7 +57,7 @@ fn button_starts_and_stops_the_load_and_needs_the_token() {
     let visitor = Page::open(&control_url(&up));
     visitor.click("button", "More controls");
     visitor.click("button", "Stop the load");
-    visitor.await_text("this page is read-only");
+    visitor.await_text("this page cannot inject faults, or control the time or the load");
 
     page.click("button", "Stop the load");
     page.await_one("status", "the load has stopped");
@@ -68,6 +68,28 @@ fn button_starts_and_stops_the_load_and_needs_the_token() {
     let page = saved(&up, |text| text);
     page.await_one("heading", "Saved recording");
     assert_eq!(page.script("return byId('load') === null"), true);
+    page.close();
+}
+
+#[test]
+fn operations_without_a_row_are_counted_and_listed_on_request() {
+    let (up, page) = still(&["--nodes", "3"]);
+    for key in 0..20 {
+        ask(&up.url(1), "PUT", &format!("/key/k{key}"), b"1");
+    }
+
+    // With such pauses, they are no series.
+    let spread = "const { operations } = recording;
+        for (const [at, one] of operations.entries()) one.invoked = operations[0].invoked - 3e6 * at;
+        operations.reverse();";
+    let has_all = "return recording.operations.length === 20";
+    page.until("20 operations", has_all, &[]);
+    page.script(spread);
+    page.await_text("Not listed: 5 operations since ");
+
+    page.click("button", "List them");
+    let rows = "return all('#events .operation').length === 20";
+    measure(&page, "a row for each", rows);
     page.close();
 }
 

@@ -36,7 +36,7 @@ const bare = (text) => (text ?? "").replace(/\s/g, "");
 const sources = (one) => [one, ...(one.labels ?? [])].flatMap(({ ariaLabel, title, textContent }) => [ariaLabel, title, textContent]);
 const mayHaveName = (one) => one.hasAttribute("aria-labelledby") || sources(one).some((text) => bare(text).includes(bare(name)));
 const isFound = (one) => one.computedRole === role && (one.computedName || one.textContent).startsWith(name);
-const found = [...document.querySelectorAll("button, select, h1, h2, [role]")].filter(mayHaveName).filter(isFound);
+const found = [...document.querySelectorAll("button, input, select, h1, h2, [role]")].filter(mayHaveName).filter(isFound);
 const shown = found.length > 1 ? found.filter((one) => one.checkVisibility()) : found;
 return shown.length === 1 ? shown[0] : null;
 "#;

@@ -88,7 +88,8 @@ pub(super) async fn redeem_ticket(State(shared): Shared, ticket: String) -> Resp
         return json(StatusCode::OK, &Session { token });
     }
     let message = "this ticket was used already, or is too old".to_owned();
-    unauthorized(message, "open the page again: cluster open")
+    let open = shared.host.core().command("open");
+    unauthorized(message, &format!("open the page again: {open}"))
 }
 
 /// Returns a 401, which must name a scheme (RFC 9110, §15.5.2).

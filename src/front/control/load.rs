@@ -18,6 +18,7 @@ use crate::front::control::response::{error_response, json};
 use crate::front::control::status::query_status;
 use crate::front::control::{ControlState, Shared};
 use crate::model::wire::load::{LoadRequest, LoadState};
+use crate::model::wire::time::TimePace;
 use crate::trials::load::{Destination, Rate, Traffic};
 
 /// The traffic learns of added and removed nodes this often.
@@ -33,7 +34,9 @@ pub(super) async fn state(State(shared): Shared) -> Response {
 }
 
 pub(super) async fn switch(State(shared): Shared, Json(request): Json<LoadRequest>) -> Response {
-    if let Some(why) = refusal(&shared).filter(|_| request.running) {
+    if request.running
+        && let Some(why) = refusal(&shared).or(refusal_of_pace(&shared).await)
+    {
         return error_response(StatusCode::CONFLICT, ErrorCode::Refused, why, None);
     }
 
@@ -56,6 +59,14 @@ fn refusal(shared: &ControlState) -> Option<String> {
 
     let refusal = store.subject().operation_refusal().map(str::to_owned);
     store.explain_unknown_api().or(refusal)
+}
+
+/// The traffic sends nothing unless time runs. One that has begun waits for that.
+async fn refusal_of_pace(shared: &ControlState) -> Option<String> {
+    let pace = shared.host.time_state().await.ok()?.pace;
+    let run = shared.host.core().command("time").arg("run");
+
+    (pace != TimePace::Running).then(|| format!("the load needs running time; first type: {run}"))
 }
 
 /// Sends the traffic whenever it is wanted.

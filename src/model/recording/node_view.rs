@@ -11,7 +11,10 @@ use crate::model::recording::node_data::{StoreChanges, StoreView};
 use crate::replica::kv::Command;
 use crate::replica::protocol::{Entry, Node};
 
-/// How many of the latest log entries a view contains.
+/// A view contains a log up to this index in full: one of `up --logs`, or one that a person has written by hand.
+const WHOLE_LOG: Index = 128;
+
+/// How many of the latest entries it contains of a longer log. Under load, all of them are new in each view.
 const TAIL: u64 = 20;
 
 /// The longest recorded part of a key or value, in characters.
@@ -73,7 +76,7 @@ impl NodeView {
     pub fn of(node: &Node) -> NodeView {
         let followers = node.followers().into_iter();
 
-        let before_tail = node.log().last_index().saturating_sub(TAIL);
+        let before_tail = index_before_tail(node.log().last_index());
         let in_tail = node
             .entries_without_effect()
             .filter(|(index, _)| *index > before_tail);
@@ -135,10 +138,15 @@ impl NodeView {
     }
 }
 
+/// Returns the last index that the view of a log lacks, however little of it a snapshot has replaced.
+fn index_before_tail(last: Index) -> Index {
+    if last <= WHOLE_LOG { 0 } else { last - TAIL }
+}
+
 impl LogTail {
     fn of(node: &Node) -> LogTail {
         let log = node.log();
-        let first = (log.last_index().saturating_sub(TAIL)).max(log.compacted_index()) + 1;
+        let first = index_before_tail(log.last_index()).max(log.compacted_index()) + 1;
         let entries = (first..=log.last_index()).filter_map(|index| log.entry(index).cloned());
         LogTail {
             first,

@@ -9,6 +9,11 @@ import { cardSteps, focusOf } from "../story/stories.js";
 /** @import { Focus, ReplayStep, Scene } from "../story/story.js" */
 /** @import { Card, LessonState } from "./sources.js" */
 
+/** Returns the student's answer if the card had shown its result before a reload. @param {Card} card @returns {{prediction: number | null} | null} */
+export function earlierAnswer({ progress, began }) {
+  return history.state?.card === `${progress} ${began}` ? history.state : null;
+}
+
 export class CardPlayback {
   /** @type {Card | null} */
   card = null;
@@ -51,6 +56,7 @@ export class CardPlayback {
 
     if (this.steps) this.viewpoint.endReplay();
     if (!hasBegun) this.clicked = 0;
+    if (!hasBegun) history.replaceState(null, "");
     [this.key, this.steps, this.isHeld] = [key, null, hasBegun];
     this.phase = hasBegun ? "running" : "before";
   }
@@ -91,7 +97,11 @@ export class CardPlayback {
 
   /** A student who has closed the replay wants the result, too. */
   noteDecision() {
-    if (this.phase === "playing" && (!this.replay.isOpen || this.replay.hasDecided)) this.phase = "decided";
+    if (this.phase !== "playing" || (this.replay.isOpen && !this.replay.hasDecided)) return;
+
+    const { progress, began, prediction } = /** @type {Card} */ (this.card);
+    history.replaceState({ card: `${progress} ${began}`, prediction }, "");
+    this.phase = "decided";
   }
 
   /** @param {Card} card */
@@ -99,6 +109,7 @@ export class CardPlayback {
     [this.phase, this.isHeld] = ["playing", false];
     this.steps = cardSteps(this.recording, card);
     this.play();
+    if (earlierAnswer(card)) this.skip();
   }
 
   /** Plays the steps from their beginning. */

@@ -3,6 +3,7 @@
 
 import { byId, commandText, html, setText, withWholeNames } from "../base/dom.js";
 import { labelled, say } from "../base/words.js";
+import { report } from "../panels/controls.js";
 
 /** @import { CardPlayback } from "./card_playback.js" */
 /** @import { Card, LessonRequest, LessonState, LiveLesson, SavedLesson, StepResult } from "./sources.js" */
@@ -26,6 +27,8 @@ export class LessonPanel {
   focused = "";
   /** Says what the lesson waits for. It stays in the page, so that a screen reader announces its changes. */
   status = html("p", { class: "waiting", role: "status" });
+  /** Says why a click has had no effect. */
+  failure = html("p", { class: "bad", role: "alert" });
   content = html("div");
 
   /** @param {HTMLElement} element @param {CardPlayback} playback @param {() => void} showPresent */
@@ -33,7 +36,7 @@ export class LessonPanel {
     this.playback = playback;
     this.element = element;
     this.showPresent = showPresent;
-    element.append(this.content, this.status);
+    element.append(this.content, this.status, this.failure);
   }
 
   /** @param {LiveLesson | SavedLesson} source */
@@ -41,6 +44,7 @@ export class LessonPanel {
     this.source = source;
     source.start((state) => {
       this.state = state;
+      setText(this.failure, "");
       this.playback.follow(state);
       this.draw(state);
     });
@@ -56,12 +60,20 @@ export class LessonPanel {
   }
 
   /** @param {LessonRequest} request */
-  send(request) {
+  async send(request) {
     this.hasActed = true;
     this.isWaiting = true;
     this.showPresent();
     if (request.do === "act") this.playback.hold();
-    this.source?.send(request);
+
+    const failure = await this.source?.send(request);
+    if (!failure) return;
+
+    this.isWaiting = false;
+    this.playback.release();
+    setText(this.failure, failure);
+    this.failure.scrollIntoView({ block: "nearest" });
+    if (!this.isShown) report(failure, true);
   }
 
   skip() {
@@ -300,6 +312,6 @@ function lessonTable({ columns, rows }) {
 
   const table = html("table", {}, html("thead", {}, head), html("tbody", {}, ...rows.map(row)));
 
-  // A table that is too wide for a phone scrolls, because its words must not break.
+  // A table that is too wide scrolls. On a phone, the label of each row stands above its cells instead.
   return [html("div", { class: "comparison", tabindex: 0, role: "group", "aria-label": say("The results") }, table)];
 }

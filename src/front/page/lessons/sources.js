@@ -1,7 +1,10 @@
 // Where a lesson comes from: the control server, or a saved file. Both give the panel the same state, and take the same requests.
 
-import { authorization, earlierRun, mayChange, post, TOKEN } from "../panels/access.js";
+import { say } from "../base/words.js";
+import { authorization, earlierRun, mayChange, post, Refusal, TOKEN } from "../panels/access.js";
+import { readAddress } from "../panels/address.js";
 import { report } from "../panels/controls.js";
+import { earlierAnswer } from "./card_playback.js";
 
 /** @import { Recording } from "../recording/recording.js" */
 
@@ -13,7 +16,7 @@ import { report } from "../panels/controls.js";
  *   prediction: number | null, results: StepResult[], answer: {right: number | null, reasons: string[]} | null,
  *   surprise: string[], offersAgain: boolean, conclusion: string[], table: {columns: string[], rows: string[][]} | null,
  *   next: string | null, rule: string | null, keys: string[], progress: string | null,
- *   recorded: {ended: number, mermaid: string} | null}} Card
+ *   recorded: {ended: number, mermaid: string, outline: import("../panels/diagram_outline.js").Outline} | null}} Card
  * @typedef {{menu: {name: string, title: string}[], isClassroom: boolean, title: string | null, card: Card | null,
  *   awaits: "cluster" | "action" | "next", failure: string | null}} LessonState
  * @typedef {{do: "begin" | "act" | "next" | "again" | "leave", lesson?: string, card?: number, prediction?: number | null}} LessonRequest
@@ -59,10 +62,17 @@ export class LiveLesson {
     return response.json();
   }
 
-  /** @param {LessonRequest} request */
-  send(request) {
+  /** Returns why the request has failed, if it has. @param {LessonRequest} request @returns {Promise<string>} */
+  async send(request) {
     this.isBusy = true;
-    this.receive(post("/api/lesson", request));
+    const answer = post("/api/lesson", request);
+    this.receive(answer);
+
+    const silence = say("The cluster is not responding. If it has ended, start the lessons again with: cluster exercise --open");
+    return answer.then(
+      () => "",
+      (error) => (error instanceof Refusal ? [error.message, error.hint].filter(Boolean).join(" — ") : silence),
+    );
   }
 
   /** @param {Promise<LessonState>} answer */
@@ -109,7 +119,14 @@ export class SavedLesson {
   /** @param {(state: LessonState) => void} changed */
   start(changed) {
     this.changed = changed;
-    this.enter(0);
+
+    const { card } = readAddress(location.hash);
+    const position = this.lesson.cards[card] ? card : 0;
+    const earlier = earlierAnswer(this.lesson.cards[position]);
+
+    this.enter(position);
+    if (earlier) this.act(earlier.prediction);
+    history.replaceState(earlier, "");
   }
 
   /** Returns how far the student has seen the recording. */

@@ -3,6 +3,7 @@
 import { byId } from "../base/dom.js";
 import { say, sayReason } from "../base/words.js";
 import { store } from "../recording/store.js";
+import { ownCommand } from "./controls.js";
 
 export const TOKEN = "cluster-token";
 
@@ -46,12 +47,17 @@ function outcomeUnknown(why) {
 
 /** Returns the error for a token that the server no longer accepts. */
 export function earlierRun() {
-  return new Refusal(say("this page belongs to an earlier run of the cluster; open it again: cluster open"));
+  return new Refusal(say("this page belongs to an earlier run of the cluster; open it again: {command}", { command: ownCommand("open") }));
 }
 
-/** Takes the secret out of the address, where it would be seen on a projector and stay in the browser's history. */
-export async function adoptToken() {
-  const given = new URLSearchParams(location.hash.slice(1));
+/** Returns the error for what a page without the token cannot do. @param {string} message */
+function withoutToken(message) {
+  return new Refusal(message, say("for that, open it with: {command}", { command: ownCommand("open") }));
+}
+
+/** Takes the secret out of the address, where it would be seen on a projector and stay in the browser's history. @param {string} hash */
+export async function adoptToken(hash) {
+  const given = new URLSearchParams(hash.slice(1));
   const [token, ticket] = [given.get("token"), given.get("ticket")];
   given.delete("token");
   given.delete("ticket");
@@ -108,9 +114,7 @@ export async function get(path) {
 
 /** Posts to the control server. @param {string} path @param {object} [body] @param {string} [action] */
 export async function post(path, body, action) {
-  if (!mayChange()) {
-    throw new Refusal(say("this page is read-only"), say("to change the cluster from here, open it with: cluster open"));
-  }
+  if (!mayChange()) throw withoutToken(say("this page cannot inject faults, or control the time or the load"));
   const headers = { ...authorization(), ...(action && { "x-cluster-action": action }) };
   const response = await fetch(path, { method: "POST", headers, body: body && JSON.stringify(body) }).catch(() => null);
   const answer = await response?.json().catch(() => null);
@@ -127,15 +131,15 @@ export async function post(path, body, action) {
 export async function ask(node, method, key, query, content, timeRuns) {
   // Browsers take these for directories, even if they are encoded.
   if (key === "." || key === "..") throw new Refusal(say("{key} cannot be a key: in a URL it means a directory", { key }));
-  if (!store.isBuiltIn && !mayChange()) throw new Refusal(say("this page is read-only; to send requests, open it with: cluster open"));
+  if (!store.isBuiltIn && !mayChange()) throw withoutToken(say("this page cannot send requests"));
   // A node that listens on every address is reached where this page is.
   const url = !store.isBuiltIn ? `/api/nodes/${encodeURIComponent(node.id)}` : node.url.replace("//0.0.0.0:", `//${location.hostname}:`);
   const path = `${url}/key/${encodeURIComponent(key)}${query}`;
   const isWrite = method !== "GET";
-  // A browser does not tell a refused connection from a broken one. So no write is sent to a node that is dead.
+  // A browser does not tell a refused connection from a broken one. So no write is sent to a node that is not running.
   if (isWrite && store.isBuiltIn && ["killed", "down"].includes(node.state)) {
     await exchange(`${url}/status?keys=no`, "GET").catch(() => {
-      throw new Refusal(say("not written: {id} is dead", node));
+      throw new Refusal(say("not written: {id} is not running", node));
     });
   }
   const answer = await exchange(path, method, content, timeRuns).catch((error) => {

@@ -3,9 +3,10 @@
 // Only a run whose time has been stopped can be repeatable. In any other, the page asks only to say why it is not.
 
 import { byId, commandText, download, html, onClick, set, setText } from "../base/dom.js";
+import { plural } from "../base/format.js";
 import { say } from "../base/words.js";
 import { get } from "./access.js";
-import { report, reportFailure } from "./controls.js";
+import { ownCommand, report, reportFailure } from "./controls.js";
 
 /** @import { Recording } from "../recording/recording.js" */
 
@@ -35,8 +36,21 @@ export function noWayBackText({ reason }) {
     "too-long": say("this run has too many actions"),
   };
   const why = reasons[reason] ?? say("this run is not repeatable");
+  const down = ownCommand("down");
 
-  return say("You cannot go back, because {why}. For a run in which you can, type “cluster down”, then:", { why });
+  return say("You cannot go back, because {why}. For a run in which you can, type “{down}”, then:", { why, down });
+}
+
+/** @param {number} count */
+export function undoneText(count) {
+  return plural(count, say("undone action"), say("undone actions"));
+}
+
+/** Returns how many undone actions a new one has replaced. Neither going back nor forward changes the list. @param {RunHistory} before @param {RunHistory} now */
+function countDiscarded(before, now) {
+  const [earlier, later] = [before, now].map(({ actions }) => JSON.stringify(actions.map((one) => one.commands)));
+
+  return earlier !== later ? before.actions.length - before.present : 0;
 }
 
 export class ActionHistory {
@@ -65,21 +79,26 @@ export class ActionHistory {
     return this.known !== null && (this.known.hasTimeRun || this.known.present > 0);
   }
 
-  get canGoForward() {
-    return this.known !== null && !this.known.hasTimeRun && this.known.present < this.known.actions.length;
+  /** How many actions "Forward" can do again. */
+  get undone() {
+    return this.known && !this.known.hasTimeRun ? this.known.actions.length - this.known.present : 0;
   }
 
   async downloadScript() {
     const { script } = await get("/api/script");
 
     download("lab.sh", "text/x-shellscript", script);
-    report(say("to repeat this run, type: {command}", { command: "sh lab.sh" }));
+
+    // The script starts a cluster, so it must take the place of this one.
+    const { name } = this.recording.header.cluster;
+    const command = `${ownCommand("down")}; ${name === "default" ? "" : `CLUSTER_NAME=${name} `}sh lab.sh`;
+    report(say("to repeat this run, type: {command}", { command }));
   }
 
   /** Keeps what it knows if the cluster does not answer, as while it goes back. */
   async refresh() {
     try {
-      this.known = await get("/api/history");
+      this.learn(await get("/api/history"));
       this.refusal = null;
       this.wasKnown = true;
     } catch (/** @type {any} */ error) {
@@ -91,6 +110,15 @@ export class ActionHistory {
     }
   }
 
+  /** Says what the latest action has discarded, wherever the user has done it. @param {RunHistory} known */
+  learn(known) {
+    if (JSON.stringify(known) === JSON.stringify(this.known)) return;
+
+    const count = this.known && this.wasKnown ? countDiscarded(this.known, known) : 0;
+    setText(byId("discarded"), count > 0 ? say("discarded {actions}", { actions: undoneText(count) }) : "");
+    this.known = known;
+  }
+
   /** Asks again if the recording shows a change. While time runs, only a fault or a new member can end the history. @param {boolean} showsAll */
   async follow(showsAll) {
     const { header, latest, last, time } = this.recording;
@@ -100,7 +128,10 @@ export class ActionHistory {
     const hasStopped = time.marks.some((mark) => !mark.runs);
 
     if (this.asked.run !== header.startedAt) this.beginRun(header.startedAt, hasStopped);
-    if (!(hasStopped || showsAll) || this.refusal || this.isAsking || state === this.asked.state) return;
+
+    // A lesson stops the time for each experiment, and shows no actions.
+    const isWanted = (hasStopped || showsAll) && !document.body.classList.contains("in-lesson");
+    if (!isWanted || this.refusal || this.isAsking || state === this.asked.state) return;
 
     this.asked.state = state;
     this.isAsking = true;

@@ -22,5 +22,5 @@ export function writeAddress({ at, span, nodes, card = 0 }) {
   if (span !== null) parts.set("span", String(Math.round(span)));
   for (const node of nodes) parts.append("node", node);
   const hash = parts.size > 0 ? `#${parts}` : "";
-  if (hash !== location.hash) history.replaceState(null, "", hash || location.pathname + location.search);
+  if (hash !== location.hash) history.replaceState(history.state, "", hash || location.pathname + location.search);
 }

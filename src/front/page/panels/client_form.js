@@ -12,7 +12,7 @@ import { requestOf } from "../recording/traffic.js";
 import { answerOf } from "../story/answers.js";
 import { bareValue } from "../story/texts.js";
 import { ACCEPTED, ask, fieldsOf, outcomeOf, Refusal } from "./access.js";
-import { commandLine, copy, report, reportFailure } from "./controls.js";
+import { copy, ownCommand, report, reportFailure } from "./controls.js";
 import { OwnRequest } from "./own_request.js";
 
 /** @import { NodeEntry, State } from "../recording/recording.js" */
@@ -22,6 +22,9 @@ import { OwnRequest } from "./own_request.js";
 
 /** The default values are words, because nodes, terms and entries are small numbers. */
 const FRUITS = ["apple", "pear", "kiwi", "mango", "plum", "lime", "fig", "melon"];
+
+/** The fields that only one call has. @type {Record<string, string | undefined>} */
+const FIELD_CALLS = { value: "put", consistency: "get" };
 
 /** Counts a number up, and goes through the fruits: after `melon` comes `apple2`. Other texts stay. @param {string} text */
 function nextValue(text) {
@@ -123,24 +126,22 @@ function newIdempotencyKey() {
   return `page-${number.toString(36)}`;
 }
 
-/** Any other request is answered at once. With `--no-wait`, the next step would only report that. @param {FormRequest} request */
-function canWait({ call, level }) {
-  return call === "get" ? level === "linearizable" : store.hasCommits;
-}
-
 export class ClientForm {
   /** The user's last requests, in order. @type {OwnRequest[]} */
   requests = [];
   /** The requests whose responses only the recording will have. @type {Map<OwnRequest, FormRequest>} */
   accepted = new Map();
-  /** The call whose command the form shows. */
+  /** The button whose command the form shows. Enter presses it. */
   call = "put";
+  /** The same while the user points at no button. */
+  chosenCall = "put";
   key = "";
   /** The write of unknown outcome that "Retry" sends again. @type {FormRequest | null} */
   unsure = null;
 
   /** @param {HTMLFormElement} form @param {Viewpoint} viewpoint @param {() => void} showPresent */
   constructor(form, viewpoint, showPresent) {
+    this.form = form;
     this.fields = /** @type {any} */ (form.elements);
     this.viewpoint = viewpoint;
     this.recording = viewpoint.recording;
@@ -149,13 +150,29 @@ export class ClientForm {
       event.preventDefault();
       form.classList.add("used");
       showPresent();
-      this.submit(event.submitter?.getAttribute("value") ?? "put");
+      this.submit(event.submitter?.getAttribute("value") ?? this.call);
+
+      // A field would take the key that steps.
+      if (this.recording.latest.time) event.submitter?.focus();
     });
 
-    form.addEventListener("input", () => this.showCommand());
+    // A browser would press the first button.
+    form.addEventListener("keydown", (event) => {
+      if (event.key !== "Enter" || event.isComposing || !(event.target instanceof HTMLInputElement)) return;
+
+      event.preventDefault();
+      form.requestSubmit(form.querySelector(`button[value=${this.call}]`));
+    });
+
+    form.addEventListener("input", ({ target }) => {
+      const edited = this.chosenCall === "retry" ? "put" : this.chosenCall;
+      this.choose(FIELD_CALLS[/** @type {HTMLInputElement} */ (target).name] ?? edited);
+    });
     for (const button of form.querySelectorAll("button")) {
       const preview = () => this.showCommand(button.value);
-      if (button.value) set(button, { focus: preview, pointerenter: preview });
+      const endPreview = () => this.showCommand(this.chosenCall);
+      if (button.value)
+        set(button, { focus: preview, pointerenter: preview, blur: endPreview, pointerleave: endPreview });
     }
     onClick("copy-request", () => copy(byId("data-command").textContent));
   }
@@ -170,7 +187,13 @@ export class ClientForm {
   offerRetry(write) {
     this.unsure = write;
     byId("retry").hidden = !write;
-    this.showCommand(!write && this.call === "retry" ? "put" : this.call);
+    this.choose(!write && this.chosenCall === "retry" ? "put" : this.chosenCall);
+  }
+
+  /** @param {string} button */
+  choose(button) {
+    this.chosenCall = button;
+    this.showCommand(button);
   }
 
   /** Chooses a node, and a key unless the user has sent one. @param {string} node @param {string | undefined} key */
@@ -185,8 +208,11 @@ export class ClientForm {
     if (this.requests.some(({ run }) => run !== header.startedAt)) this.forget();
     for (const [own, request] of this.accepted) this.takeRecordedResponse(own, request);
 
+    // Without a leader, the command would fail.
+    this.form.classList.toggle("no-target", !this.fields.node.value && latest.leaders().length === 0);
+
     const ids = latest.cluster.nodes.map((node) => node.id);
-    const key = `${ids} ${store.reads} ${store.hasRoles}`;
+    const key = `${header.cluster.name} ${ids} ${store.reads} ${store.hasRoles} ${latest.time?.pace}`;
     if (key === this.key) return;
     this.key = key;
 
@@ -210,8 +236,16 @@ export class ClientForm {
     if (node.value) words.push(call === "get" ? "--from" : "--to", node.value);
     if (call === "get" && consistency.value !== "local") words.push("--consistency", consistency.value);
     if (repeated?.idempotencyKey) words.push("--idempotency-key", repeated.idempotencyKey);
+    if (this.waitsForStep({ call, level: consistency.value })) words.push("--no-wait");
 
-    setText(byId("data-command"), commandLine(this.recording.header?.cluster.name, ...words));
+    setText(byId("data-command"), ownCommand(...words));
+  }
+
+  /** Any other request is answered at once. With `--no-wait`, the next step would only report that. @param {{call: string, level?: string}} request */
+  waitsForStep({ call, level }) {
+    const canWait = call === "get" ? level === "linearizable" : store.hasCommits;
+
+    return canWait && this.recording.latest.time?.pace === "stopped";
   }
 
   /** @param {string} button @returns {FormRequest} */
@@ -227,7 +261,7 @@ export class ClientForm {
   /** @param {string} button */
   submit(button) {
     const { latest } = this.recording;
-    this.showCommand(button);
+    this.choose(button);
 
     const request = this.requestFor(button);
     const target = latest.entries.get(this.fields.node.value || latest.leaders()[0]);
@@ -274,7 +308,7 @@ export class ClientForm {
         call.toUpperCase(),
         key,
         level ? `?consistency=${level}` : "",
-        { body: value, idempotencyKey, noWait: this.recording.latest.time?.pace === "stopped" && canWait(request) },
+        { body: value, idempotencyKey, noWait: this.waitsForStep(request) },
         timeRuns,
       );
       if (response.status === ACCEPTED) {

@@ -34,7 +34,16 @@ export function commandLine(cluster, ...words) {
   return ["cluster", ...ordered].map(quoted).join(" ");
 }
 
-const USUAL_DELAY_MS = 200;
+/** The name of the cluster that the page shows. */
+let shownCluster = "";
+
+/** Returns a command for the cluster that the page shows. @param {...(string | string[])} words */
+export function ownCommand(...words) {
+  return commandLine(shownCluster, ...words);
+}
+
+/** A person needs seconds to see replication lag. Heartbeats that late would cause one election after the other. */
+const USUAL_DELAYS_MS = { replication: 5000, all: 200 };
 
 const REPAIR = ["heal", THEN, "revive", "all"];
 
@@ -48,7 +57,7 @@ function possibleRepairs({ cluster: { nodes, faults } }) {
   return { canHeal: faults.length > 0 || nodes.some(({ state }) => state === "paused"), canRevive: nodes.some(needsRevival) };
 }
 
-/** Revives the nodes that are dead now. They may have been alive when the page drew the button. @param {Recording} recording */
+/** Revives the nodes that are not running now. They may have run when the page drew the button. @param {Recording} recording */
 async function reviveAll(recording, action = newAction()) {
   for (const { id } of recording.latest.cluster.nodes.filter(needsRevival)) {
     await post(`/api/nodes/${encodeURIComponent(id)}/revive`, undefined, action);
@@ -56,8 +65,10 @@ async function reviveAll(recording, action = newAction()) {
 }
 
 /**
- * The label, the words of the command, the request, and whether the user chooses its delay.
- * @typedef {[string, string[], () => Promise<any>, boolean?]} Choice
+ * The label, the words of the command, and the request. `delay` is the field in which the user chooses its delay, and
+ * `obstacle` says why it cannot work now.
+ * @typedef {[string, string[], () => Promise<any>, {delay?: HTMLInputElement, obstacle?: string | false}?]} Choice
+ * @typedef {Record<keyof typeof USUAL_DELAYS_MS, HTMLInputElement>} DelayFields
  */
 
 /** @param {object} body */
@@ -65,18 +76,33 @@ function injectFault(body) {
   return post("/api/faults", { ...body, by: "live page" });
 }
 
+/** It begins empty, because a browser suggests only the delays that match its text. @param {number} placeholder */
+function delayField(placeholder) {
+  return html("input", { type: "number", min: 1, placeholder, list: "delays", "aria-label": say("Delay in ms") });
+}
+
+/** @param {string} label @param {string[]} words @param {object} fault @param {HTMLInputElement} delay @returns {Choice} */
+function delayChoice(label, words, fault, delay) {
+  const delayMs = Number(delay.value || delay.placeholder);
+
+  return [label, [...words, "--delay", `${delayMs}ms`], () => injectFault({ ...fault, delayMs }), { delay }];
+}
+
 /** Returns what can be done while no node is selected. @param {Recording} recording @param {boolean} showsAll */
 function clusterChoices(recording, showsAll) {
+  const { size } = recording.latest.entries;
+  const obstacle = recording.latest.leaders().length === 0 && say("there is no leader");
+
   /** @type {Choice[]} */
   const all = [
-    [say("Kill the leader"), ["kill", "leader"], () => injectFault({ kind: "kill", nodes: ["leader"] })],
-    [say("Isolate the leader"), ["isolate", "leader"], () => injectFault({ kind: "isolate", nodes: ["leader"] })],
+    [say("Kill the leader"), ["kill", "leader"], () => injectFault({ kind: "kill", nodes: ["leader"] }), { obstacle }],
+    [say("Isolate the leader"), ["isolate", "leader"], () => injectFault({ kind: "isolate", nodes: ["leader"] }), { obstacle }],
   ];
 
   if (store.sites.length > 1) {
     const groups = store.sites.flatMap((site) => ["/", site.join()]).slice(1);
     all.push([say("Partition the sites"), ["partition", ...groups], () => injectFault({ kind: "partition", groups: store.sites })]);
-  } else if (showsAll || !store.hasRoles) {
+  } else if (size >= 3 && (showsAll || !store.hasRoles)) {
     all.push([say("Split in half"), ["partition", "--random"], () => injectFault({ kind: "split" })]);
   }
 
@@ -128,17 +154,17 @@ function holdChoices(state, nodes) {
 /**
  * Returns what can be done.
  * @param {Recording} recording
+ * @param {DelayFields} delays
  * @returns {Choice[]}
  */
-function choices(recording, selected, election, delayMs, showsAll) {
+function choices(recording, selected, election, delays, showsAll) {
   const state = recording.latest;
   const node = (id, verb) => post(`/api/nodes/${encodeURIComponent(id)}/${verb}`);
   if (selected.length === 0) return clusterChoices(recording, showsAll);
   if (selected.length === 1) {
     const [id] = selected;
     const condition = state.condition(id);
-    const isDead = condition === "killed" || condition === "down";
-    if (isDead) {
+    if (needsRevival({ state: condition })) {
       return [
         [say("Revive"), ["revive", id], () => node(id, "revive")],
         [say("Wipe its disk"), ["kill", id, "--wipe"], () => node(id, "kill?disk=wipe")],
@@ -157,7 +183,7 @@ function choices(recording, selected, election, delayMs, showsAll) {
     if (store.hasServers) {
       all.push(
         [say("Refuse connections"), ["client", id, "--outage"], () => injectFault({ kind: "client", nodes: [id], outage: true })],
-        [say("Delay"), ["client", id, "--delay", `${delayMs}ms`], () => injectFault({ kind: "client", nodes: [id], delayMs }), true],
+        delayChoice(say("Delay"), ["client", id], { kind: "client", nodes: [id] }, delays.all),
         [say("Heal all faults"), ["heal"], () => post("/api/heal", {})],
       );
     }
@@ -165,7 +191,8 @@ function choices(recording, selected, election, delayMs, showsAll) {
       all.push([say("Fire its timer"), ["time", "expire", id], () => post("/api/time", { do: "expire", node: id })]);
     }
     if (store.canTransfer(election) && condition === "follower") {
-      all.push([say("Make it leader"), ["transfer", id], () => post(`/api/transfer?to=${encodeURIComponent(id)}`)]);
+      const obstacle = state.time !== null && say("a transfer needs running time");
+      all.push([say("Make it leader"), ["transfer", id], () => post(`/api/transfer?to=${encodeURIComponent(id)}`), { obstacle }]);
     }
     return all;
   }
@@ -184,7 +211,7 @@ function choices(recording, selected, election, delayMs, showsAll) {
     [say("Cut the link"), ["cut", a, b], () => injectFault({ ...link, cut: true })],
     oneWayCut(a, b, state),
     oneWayCut(b, a, state),
-    [say("Delay"), ["link", a, b, "--delay", `${delayMs}ms`], () => injectFault({ ...link, delayMs }), true],
+    delayChoice(say("Delay all"), ["link", a, b], link, delays.all),
     otherHolds.length > 0
       ? release(say("Release the link"), otherHolds)
       : [say("Hold the link"), ["link", a, b, "--hold"], () => injectFault({ ...link, hold: "all" })],
@@ -194,6 +221,8 @@ function choices(recording, selected, election, delayMs, showsAll) {
     [say("50% packet loss"), ["link", a, b, "--loss", "50%"], () => injectFault({ ...link, loss: 50 })],
     [say("Heal the link"), ["heal", a, b], () => post("/api/heal", { between: [a, b] })],
   ];
+  const lag = delayChoice(say("Delay replication"), ["link", a, b, "--only", "replicate"], { ...link, only: ["replicate"] }, delays.replication);
+  if (store.isBuiltIn) all.unshift(lag);
   if (others.length > 0) all.push(partition, ...holdChoices(state, selected));
   return all;
 }
@@ -241,15 +270,15 @@ export async function copy(text) {
   report(say("copied: {text}", { text }));
 }
 
-/** @param {string} cluster @param {string[]} words */
-function copyableCommand(cluster, words) {
-  const command = commandLine(cluster, ...words);
+/** @param {string[]} words */
+function copyableCommand(words) {
+  const command = ownCommand(...words);
   const button = html("button", { type: "button", title: say("Copy this command"), "aria-label": say("Copy: {command}", { command }), click: () => copy(command) }, "❐");
 
   return html("span", { class: "copyable" }, commandText(command, { class: "command" }), button);
 }
 
-/** The windows in which many controls have no room for their commands. The second one lacks it only while the messages are listed. */
+/** The windows in which many controls have no room for their commands. The second one lacks it only while the messages are listed, and for a link. */
 const NARROW_PANEL = matchMedia("(width < 1200px) and (height < 950px)");
 const LOW_PANEL = matchMedia("(width >= 861px) and (height < 950px)");
 
@@ -260,8 +289,7 @@ export class Controls {
   title = byId("selection");
   key = "";
   clicked = "";
-  /** It begins empty, because a browser suggests only the delays that match its text. */
-  delay = html("input", { type: "number", min: 1, placeholder: USUAL_DELAY_MS, list: "delays", "aria-label": say("Delay in ms") });
+  delays = { replication: delayField(USUAL_DELAYS_MS.replication), all: delayField(USUAL_DELAYS_MS.all) };
 
   /** @param {Recording} recording @param {() => void} showPresent */
   constructor(recording, showPresent) {
@@ -292,56 +320,58 @@ export class Controls {
   /** Shows what can be done to the selected nodes. @param {string[]} selected @param {boolean} showsAll Also what is rarely of use now. */
   draw(selected, showsAll) {
     const info = this.recording.header.cluster;
+    shownCluster = info.name;
+
     const { canHeal, canRevive } = possibleRepairs(this.recording.latest);
     const needsBoth = canHeal && canRevive && !store.isAttached;
-    set(byId("afresh"), { title: commandLine(info.name, ...REPAIR), hidden: !needsBoth && "" });
+    set(byId("afresh"), { title: ownCommand(...REPAIR), hidden: !needsBoth && "" });
     byId("unselect").hidden = selected.length === 0;
     byId("how-to-select").hidden = selected.length > 1 || store.isAttached;
     document.body.classList.toggle("selecting", selected.length > 0);
 
-    const current = () => choices(this.recording, selected, info.mode.election, Number(this.delay.value || USUAL_DELAY_MS), showsAll).filter(([, words]) => store.allows(words));
+    const lacksLinks = (words) => this.recording.latest.entries.size < 2 && ["isolate", "link"].includes(words[0]);
+    const current = () => choices(this.recording, selected, info.mode.election, this.delays, showsAll).filter(([, words]) => store.allows(words) && !lacksLinks(words));
     const all = current();
-    const lacksRoom = NARROW_PANEL.matches || (LOW_PANEL.matches && this.recording.latest.time !== null);
+    const lacksRoom = NARROW_PANEL.matches || (LOW_PANEL.matches && (this.recording.latest.time !== null || selected.length === 2));
     this.parent.classList.toggle("packed", lacksRoom && all.length > MAX_UNPACKED);
 
     const title = selected.length === 0 ? say("The cluster") : selected.join(selected.length === 2 ? " ↔ " : ", ");
 
     // The rows stay while the user types a delay.
-    const key = JSON.stringify([title, all.map(([label, words, , hasDelay]) => [label, hasDelay || words])]);
+    const key = JSON.stringify([info.name, title, all.map(([label, words, , { delay, obstacle } = {}]) => [label, obstacle, !delay && words])]);
     if (key === this.key) return;
     this.key = key;
     setText(this.title, title);
     const focused = [...this.parent.children].findIndex((row) => row.contains(document.activeElement));
-    const rows = all.map((one, at) => (one[3] ? this.delayRow(() => current()[at], info) : this.row(one, info)));
+    const rows = all.map((one, at) => (one[3]?.delay ? this.delayRow(() => current()[at], one[3].delay) : this.row(one)));
     const notes = store.isAttached ? [html("li", { class: "note" }, say("Faults cannot be injected into an attached cluster, because its nodes are managed externally."))] : [];
     this.parent.replaceChildren(...rows, ...notes);
     if (focused >= 0) rows[Math.min(focused, rows.length - 1)]?.querySelector("button").focus();
   }
 
-  /** @param {() => Choice} choice Returns the choice with the delay that the field has now. */
-  delayRow(choice, info) {
+  /** @param {() => Choice} choice Returns the choice with the delay that the field has now. @param {HTMLInputElement} delay */
+  delayRow(choice, delay) {
     const [label, words] = choice();
-    const click = () => this.delay.reportValidity() && this.perform(label, choice()[2]);
+    const click = () => delay.reportValidity() && this.perform(label, choice()[2]);
     const button = html("button", { type: "button", class: "do", click }, label);
 
-    const input = () => row.lastChild.replaceWith(copyableCommand(info.name, choice()[1]));
-    const row = html("li", { input }, html("span", { class: "delay" }, button, this.delay, "ms"), copyableCommand(info.name, words));
+    const input = () => row.lastChild.replaceWith(copyableCommand(choice()[1]));
+    const row = html("li", { input }, html("span", { class: "delay" }, button, delay, "ms"), copyableCommand(words));
     return row;
   }
 
   /** @param {Choice} choice */
-  row([label, words, request], info) {
+  row([label, words, request, { obstacle } = {}]) {
     // The second half of a double click would hit the button that has replaced this one: "Revive" after "Kill".
     const click = (event) => {
       if (event.detail > 1 && label !== this.clicked) return;
       this.clicked = label;
-      this.perform(label, request);
+
+      if (obstacle) report(labelled(label, obstacle), true);
+      else this.perform(label, request);
     };
-    return html(
-      "li",
-      {},
-      html("button", { type: "button", class: "do", click }, label),
-      copyableCommand(info.name, words),
-    );
+
+    const button = html("button", { type: "button", class: "do", "aria-disabled": obstacle && "true", click }, label);
+    return html("li", {}, button, obstacle ? html("small", { class: "copyable" }, obstacle) : copyableCommand(words));
   }
 }

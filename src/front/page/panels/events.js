@@ -1,17 +1,21 @@
 // @ts-check
 // Draws the list "What happened". While time does not run, its clock counts virtual time from the stop.
 
-import { byId, html, set, setText, withWholeNames } from "../base/dom.js";
+import { byId, html, onClick, set, setText, withWholeNames } from "../base/dom.js";
 import { say } from "../base/words.js";
 import { isStepped, timestampOf } from "../recording/happenings.js";
 import { listedEvents } from "./event_rows.js";
-import { foldedText } from "./operations.js";
+import { unlistedText } from "./operations.js";
 
 /** @import { Recording } from "../recording/recording.js" */
 /** @import { EventRow } from "./event_rows.js" */
 
 export class EventList {
   key = "";
+  /** Whether the user has asked for the operations that the list would only count. */
+  listsAll = false;
+  /** The timestamp of the row that the user has just chosen. @type {number | null} */
+  clicked = null;
   /** The elements of the list by their content. @type {Map<string, HTMLElement>} */
   elements = new Map();
 
@@ -19,21 +23,30 @@ export class EventList {
   constructor(recording, choose) {
     this.recording = recording;
     this.choose = choose;
+    onClick("show-folded", () => (this.listsAll = !this.listsAll));
   }
 
   /** @param {number} t @param {boolean} hasButtons Whether each row is a stop for the Tab key. A click works in any case. */
   draw(t, hasButtons) {
     const { recording } = this;
-    const { rows, folded } = listedEvents(recording, t);
-    setText(byId("folded"), foldedText(folded, recording));
+    const { rows, unlisted } = listedEvents(recording, t, this.listsAll);
+
+    byId("folded").hidden = unlisted.length === 0 && !this.listsAll;
+    setText(byId("folded-count"), unlistedText(unlisted, recording));
+    setText(byId("show-folded"), this.listsAll ? say("List fewer") : say("List them"));
 
     const { stop } = recording.time;
-    const key = `${rows.map((row) => timestampOf(row) + row.count)} ${folded.since} ${stop?.t} ${hasButtons}`;
+    const key = `${rows.map((row) => timestampOf(row) + row.count)} ${rows.some((row) => row.isPinned)} ${stop?.t} ${hasButtons}`;
     if (key === this.key) return;
     this.key = key;
 
     set(byId("events"), { "aria-live": stop && "polite", class: (stop || rows.some(isStepped)) && "stepped" });
     this.list(rows, hasButtons);
+
+    // The later rows have gone, so the clicked one has moved.
+    const clicked = rows.findIndex((row) => timestampOf(row) === this.clicked);
+    byId("events").children[clicked]?.scrollIntoView({ block: "nearest" });
+    this.clicked = null;
   }
 
   /**
@@ -64,7 +77,12 @@ export class EventList {
   }
 
   /** @param {EventRow} row @param {string} time @param {boolean} isButton */
-  element({ t, event, node = "", text, count, others, isPinned }, time, isButton) {
+  element({ t, at, event, node = "", text, count, others, isPinned }, time, isButton) {
+    const click = () => {
+      this.clicked = at ?? t;
+      this.choose(t);
+    };
+
     const repeated = count > 1 ? ` (${say("{count} times", { count })})` : "";
     const subject =
       others.length > 0
@@ -75,7 +93,7 @@ export class EventList {
 
     const content = html(
       isButton ? "button" : "div",
-      { class: "row", title: say("Show this moment"), click: () => this.choose(t) },
+      { class: "row", title: say("Show this moment"), click },
       html("time", {}, time),
       sentence,
     );

@@ -1,8 +1,7 @@
 // The operations of clients in "What happened". They must not push faults, elections and losses out of sight. So a long
-// series of them is only counted, in one line above the list. The diagram of messages has each of them.
+// series of them, and the earlier ones of many, are only counted above the list, until the user asks for them.
 
-import { NUMBERS } from "../base/format.js";
-import { firstWhere } from "../base/lists.js";
+import { NUMBERS, plural } from "../base/format.js";
 import { say } from "../base/words.js";
 import { store } from "../recording/store.js";
 import { plainValue, requestText } from "../story/texts.js";
@@ -12,8 +11,8 @@ import { plainValue, requestText } from "../story/texts.js";
 /** The list has at most this many operations. A longer series is only counted. */
 const MAX_OPERATIONS = 15;
 
-/** The same for those of steps, which are never counted: a script types them faster than a series ends. */
-const MAX_STEPPED_OPERATIONS = 500;
+/** The same once the user has asked for all, and for those of steps: a script types them faster than a series ends. */
+const MAX_ASKED_OPERATIONS = 500;
 
 /** A pause of this many microseconds ends a series. */
 const SERIES_PAUSE = 2e6;
@@ -28,45 +27,36 @@ export function listedText(operation) {
 }
 
 /**
- * Parts the operations up to `t` into those that get a row, and those that are only counted.
- * @param {any[]} all In the order of their beginnings.
- * @param {number} t
+ * Chooses the operations that get a row. Also returns whether the cluster has had a long series of them.
+ * @param {any[]} begun In the order of their beginnings.
+ * @param {boolean} listsAll Whether the user has asked for those that are only counted.
  */
-export function foldOperations(all, t) {
-  const begun = all.slice(0, firstWhere(all, (one) => one.invoked > t));
+export function chooseOperations(begun, listsAll) {
   const stepped = begun.filter((one) => one.invokedUs !== undefined);
   const operations = begun.filter((one) => one.invokedUs === undefined);
 
-  const end = operations.length;
   const single = [];
-  const folded = { since: Infinity, done: 0, refused: 0, unknown: 0 };
-
   let first = 0;
-  for (let next = 1; next <= end; next++) {
-    if (next < end && operations[next].invoked - operations[next - 1].invoked < SERIES_PAUSE) continue;
+  for (let next = 1; next <= operations.length; next++) {
+    if (operations[next]?.invoked - operations[next - 1].invoked < SERIES_PAUSE) continue;
 
-    const series = operations.slice(first, next);
+    if (next - first <= MAX_OPERATIONS) single.push(...operations.slice(first, next));
     first = next;
-    if (series.length <= MAX_OPERATIONS) {
-      single.push(...series);
-      continue;
-    }
-    folded.since = Math.min(folded.since, series[0].invoked);
-    for (const { outcome } of series) folded[outcome] += 1;
   }
-  return { single: [...single.slice(-MAX_OPERATIONS), ...stepped.slice(-MAX_STEPPED_OPERATIONS)], folded };
+
+  const latest = listsAll ? operations.slice(-MAX_ASKED_OPERATIONS) : single.slice(-MAX_OPERATIONS);
+  return { chosen: [...latest, ...stepped.slice(-MAX_ASKED_OPERATIONS)], isLoaded: single.length < operations.length };
 }
 
-/**
- * Returns the line for the operations that are only counted; it is empty if there are none.
- * @param {ReturnType<typeof foldOperations>["folded"]} folded
- * @param {Recording} recording
- */
-export function foldedText({ since, done, refused, unknown }, recording) {
-  const total = done + refused + unknown;
-  if (total === 0) return "";
+/** Returns the line for the operations without a row; it is empty if there are none. @param {any[]} unlisted @param {Recording} recording */
+export function unlistedText(unlisted, recording) {
+  if (unlisted.length === 0) return "";
 
-  const parts = [say("{count} operations since {time}", { count: NUMBERS.format(total), time: recording.clock(since, 0) })];
+  const count = (outcome) => unlisted.filter((one) => one.outcome === outcome).length;
+  const [refused, unknown] = [count("refused"), count("unknown")];
+  const operations = plural(unlisted.length, say("operation"), say("operations"));
+
+  const parts = [say("Not listed: {operations} since {time}", { operations, time: recording.clock(unlisted[0].invoked, 0) })];
   if (refused > 0) parts.push(say("{count} refused", { count: NUMBERS.format(refused) }));
   if (unknown > 0) parts.push(say("{count} unknown", { count: NUMBERS.format(unknown) }));
   return parts.join(", ");

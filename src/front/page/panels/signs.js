@@ -17,7 +17,7 @@ export function signs() {
     [node("leader old"), say("old leader: another node has a higher term")],
     [node("candidate"), say("candidate, or a node that only asks for pre-votes")],
     [node("follower"), say("follower; the arc shows its remaining election timeout")],
-    [node("killed"), say("dead; without the cross, paused or silent")],
+    [node("killed"), say("killed, or down after a crash; without the cross, paused or silent")],
     [line("follows", svg("path", { class: "tip", d: "M26 0l-11 -6v12Z" })), say("from a leader to its follower")],
     [line("cut", svg("path", { class: "mark", d: "M-6 -6L6 6M6 -6L-6 6" })), say("cut link; a cross at one end: only that node receives nothing")],
     [line("slow"), say("link with latency or packet loss")],
@@ -25,7 +25,7 @@ export function signs() {
     [message("ask", "", "?"), say("request; a green response accepts, a red one refuses")],
     [message("stale", "", "⚠"), say("stale read: older than an acknowledged write")],
     [message("ask", "lost", "✗"), say("lost message")],
-    [message("ask", "waiting", "◷"), say("delayed message")],
+    [message("ask", "waiting", "◷"), say("message that is still in flight")],
     ...(store.isBuiltIn ? [[message("ask", "", "7"), say("message 7 while time is stopped; it is hollow if a hold keeps it")]] : []),
   ];
   const stages = [
@@ -37,14 +37,15 @@ export function signs() {
     [sample("void", "t1"), say("no effect: the entry did not change any value")],
     [sample("stored other", "≠ t1"), say("not in the leader's log")],
     [sample("stored matched", "t1"), say("the leader knows that this log matches up to here")],
-    [sample("old"), say("entries compacted into a snapshot")],
+    [sample("old"), say("entries that are in a snapshot, or not recorded")],
+    [sample("stored", "1"), say("a narrow cell has only the term; point at it for the rest")],
     [html("s", { class: "sample gone" }, "x 1"), say("acknowledged, then lost")],
   ];
   const timeline = [
     [sample("leads"), say("the node is the leader")],
     [sample("stands"), say("it is a candidate")],
     [sample("follows"), say("it is a follower")],
-    [sample("absent"), say("it is dead, paused or silent")],
+    [sample("absent"), say("it is killed, down, paused or silent")],
     [sample("faulty"), say("a fault affects it")],
     [sample("answered", "■"), say("a client's operation succeeded; bars count the writes")],
     [sample("unanswered", "■"), say("it was refused, or its outcome is unknown")],

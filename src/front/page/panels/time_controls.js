@@ -7,12 +7,18 @@ import { say, sayReason } from "../base/words.js";
 import { queueOf } from "../recording/cluster_time.js";
 import { store } from "../recording/store.js";
 import { post } from "./access.js";
-import { ActionHistory, noWayBackText } from "./action_history.js";
-import { commandLine, report, reportFailure } from "./controls.js";
+import { ActionHistory, noWayBackText, undoneText } from "./action_history.js";
+import { ownCommand, report, reportFailure } from "./controls.js";
 
 /** @import { Recording } from "../recording/recording.js" */
 
 const SHORT_STEP_MS = 10;
+
+/** The page's step also ends when entries are sent, so that the user can drop them. */
+const STEP_WORDS = ["step", "--stop-at-entries"];
+
+/** Where the user types letters. */
+const TEXT_FIELDS = "input:not([type]), #kind, dialog";
 
 const PACE_BUTTONS = { stopped: "time-stop", slow: "time-slow", running: "time-run" };
 
@@ -35,13 +41,31 @@ function listedCommands(commands) {
   return commands.length <= 2 ? commands.join("; ") : say("{count} commands", { count: commands.length });
 }
 
-/** Asks whether to return from running time to an action. @param {number} number @returns {Promise<boolean>} */
-function confirmDiscard(number) {
+/** Asks whether to return from running time to an action. @param {number} number */
+function confirmGoingBack(number) {
+  return confirmDiscard(
+    number === 0 ? say("Go back to the start?") : say("Go back to the moment after action {number}?", { number }),
+    say("Time has run since then. Going back discards all later writes, and “Forward” cannot bring them back."),
+    say("Discard and go back"),
+  );
+}
+
+/** @param {number} undone */
+function confirmStep(undone) {
+  return confirmDiscard(
+    say("Discard {actions}?", { actions: undoneText(undone) }),
+    say("A step is a new action, and replaces all that is undone. To continue the earlier run, use “Forward”."),
+    say("Discard and step"),
+  );
+}
+
+/** @param {string} question @param {string} consequence @param {string} label @returns {Promise<boolean>} */
+function confirmDiscard(question, consequence, label) {
   const dialog = byId("discard");
-  const question =
-    number === 0 ? say("Go back to the start?") : say("Go back to the moment after action {number}?", { number });
 
   setText(byId("discard-title"), question);
+  setText(byId("discard-text"), consequence);
+  setText(byId("discard-yes"), label);
   dialog.returnValue = "";
   dialog.showModal();
 
@@ -54,7 +78,7 @@ function confirmDiscard(number) {
 function pressButtonOfKey(event) {
   const id = KEY_BUTTONS[event.key];
   const hasModifier = event.ctrlKey || event.metaKey || event.altKey || event.shiftKey;
-  const isElsewhere = /** @type {Element} */ (event.target).closest("input, select, textarea, dialog");
+  const isElsewhere = /** @type {Element} */ (event.target).closest(TEXT_FIELDS);
   if (!id || hasModifier || event.repeat || isElsewhere || !byId("pace").checkVisibility()) return;
 
   event.preventDefault();
@@ -74,8 +98,8 @@ export class TimeControls {
     this.showPresent = showPresent;
     this.history = new ActionHistory(recording, (number) => this.inTurn(() => this.goTo(number)));
 
-    for (const verb of ["stop", "step", "slow", "run"])
-      this.connect(`time-${verb}`, [verb], () => this.send({ do: verb }));
+    for (const verb of ["stop", "slow", "run"]) this.connect(`time-${verb}`, [verb], () => this.send({ do: verb }));
+    this.connect("time-step", STEP_WORDS, () => this.send({ do: "step", stopsAtEntries: true }));
     this.connect("time-short", ["step", `${SHORT_STEP_MS}ms`], () =>
       this.send({ do: "step", forUs: SHORT_STEP_MS * 1000 }),
     );
@@ -113,7 +137,7 @@ export class TimeControls {
 
   async goForward() {
     await this.history.refresh();
-    return this.history.canGoForward ? this.redo({}) : report(say("there is no undone action"));
+    return this.history.undone > 0 ? this.redo({}) : report(say("there is no undone action"));
   }
 
   /** Goes to the moment after an action. @param {number} number */
@@ -122,7 +146,7 @@ export class TimeControls {
     const { known } = this.history;
     if (!known) return;
 
-    if (known.hasTimeRun && !(await confirmDiscard(number))) return;
+    if (known.hasTimeRun && !(await confirmGoingBack(number))) return;
     if (known.hasTimeRun || number < known.present) await this.undo({ to: number });
     else if (number > known.present) await this.redo({ actions: number - known.present });
   }
@@ -151,7 +175,7 @@ export class TimeControls {
 
   /** @param {...string} words */
   command(...words) {
-    return commandLine(this.recording.header.cluster.name, "time", ...words);
+    return ownCommand("time", ...words);
   }
 
   /** What a click does to a message. @returns {"drop" | "deliver"} */
@@ -178,11 +202,16 @@ export class TimeControls {
     this.send({ do: "expire", node });
   }
 
-  /** @param {{do: string, message?: number, node?: string, forUs?: number}} request @param {string} [done] Confirms the click. */
+  /** @param {{do: string, message?: number, node?: string, forUs?: number, stopsAtEntries?: boolean}} request @param {string} [done] Confirms the click. */
   send(request, done) {
     this.inTurn(async () => {
+      // "Step" stands beside "Forward".
+      const { undone } = this.history;
+      if (request.do === "step" && undone > 0 && !(await confirmStep(undone))) return;
+
       report("");
       const answer = await post("/api/time", request);
+      if (undone > 0) await this.history.refresh();
 
       report(done ?? stepRemark(answer));
       byId("events").scrollTop = 0;
@@ -194,14 +223,14 @@ export class TimeControls {
    * clicks "Forward" again and again, and replace the undone actions.
    */
   offerButtons() {
-    const { known, canGoBack, canGoForward } = this.history;
+    const { known, canGoBack, undone } = this.history;
     const isWalking = known !== null && !known.hasTimeRun;
 
     byId("time-stop").hidden = isWalking;
     byId("time-back").hidden = known === null;
     byId("time-forward").hidden = !isWalking;
     set(byId("time-back"), { "aria-disabled": !canGoBack && "true" });
-    set(byId("time-forward"), { "aria-disabled": !canGoForward && "true" });
+    set(byId("time-forward"), { "aria-disabled": undone === 0 && "true" });
   }
 
   /** Moves the focus from a button that has just disappeared to the first one. @param {Element | null} focused */
@@ -211,12 +240,15 @@ export class TimeControls {
     byId(byId("time-stop").hidden ? "time-step" : "time-stop").focus();
   }
 
-  /** Returns the words of the command beside the buttons. */
-  shownWords() {
-    const { known } = this.history;
-    const words = this.previewed ?? [this.recording.latest.time ? "step" : "stop"];
+  /** Returns the command beside the buttons. One that would fail gives way to the usual one. */
+  shownCommand() {
+    const { known, canGoBack, undone } = this.history;
+    const usual = this.recording.latest.time ? STEP_WORDS : ["stop"];
+    const [verb] = this.previewed ?? usual;
+    const wouldFail = (verb === "back" && !canGoBack) || (verb === "forward" && undone === 0);
 
-    return words[0] === "back" && known?.hasTimeRun ? [...words, "--to", String(known.present)] : words;
+    if (verb === "back" && known?.hasTimeRun) return this.command(verb, "--to", String(known.present));
+    return this.command(...(wouldFail ? usual : (this.previewed ?? usual)));
   }
 
   /** @param {boolean} showsAll Whether the user has asked for more controls. */
@@ -234,6 +266,6 @@ export class TimeControls {
     for (const [pace, id] of Object.entries(PACE_BUTTONS)) {
       set(byId(id), { "aria-pressed": String(pace === (time?.pace ?? "running")) });
     }
-    setText(byId("time-command"), this.command(...this.shownWords()));
+    setText(byId("time-command"), this.shownCommand());
   }
 }

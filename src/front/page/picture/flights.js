@@ -23,7 +23,8 @@ const ARROW_HEAD = 15;
 /** The room for the cross or the clock before a label. */
 const TOKEN_SIGN = 22;
 
-const TOKEN_SIZE = 18;
+/** The font size of a label. On a phone, the boxes leave little room. */
+const TOKEN_SIZES = { usual: 18, narrow: 15 };
 
 export const MAX_TOKEN_LETTERS = 26;
 
@@ -53,7 +54,7 @@ function createToken({ from, tone, fate }, label, size) {
     return { token: svg("g", {}, dot, ...(sign ? [svg("path", { class: "sign", d: sign })] : [])), extent: { width: 14, height: 14 } };
   }
 
-  const note = { lost: say("from {node}: dropped", { node: from }), waiting: say("delayed") }[fate] ?? "";
+  const note = { lost: size === TOKEN_SIZES.narrow ? say("dropped") : say("from {node}: dropped", { node: from }), waiting: say("in flight") }[fate] ?? "";
   // The room between the nodes and the client holds only one line.
   const text = tone === "stale" ? `${label} ⚠ ${say("stale")}` : label;
   const indent = sign ? TOKEN_SIGN : 0;
@@ -107,6 +108,12 @@ function otherLinks(flight, places) {
   return others.flatMap((id) => wayBetween(places, flight.from, id)?.boxes() ?? []);
 }
 
+/** On another node, the answer to a client would seem to come from there. @param {Flight} flight @param {Places} places */
+function otherNodes({ from, to }, { centres, plate }) {
+  const others = [...centres].filter(([id]) => id !== from && id !== to);
+  return others.map(([, centre]) => ({ ...boxAround(centre, plate), weight: 10 }));
+}
+
 /** Returns whether a token on an arrow would leave too little of it to show its direction. @param {Way} way @param {Extent} extent */
 function hidesArrow(way, extent) {
   return way.length - 2 * way.exit(extent) < 2 * ARROW_HEAD;
@@ -123,6 +130,7 @@ export class Flights {
   movers = [];
   /** The nodes without a note. Messages of the client use that room, to stay on their arrows. @type {string[]} */
   blankNotes = [];
+  isNarrow = false;
 
   /** @param {Flight[]} flights @param {number} progress @param {Places} places @param {Labels} room What the nodes and the faults have taken. */
   draw(flights, progress, places, room) {
@@ -149,7 +157,7 @@ export class Flights {
     const isOfClient = [flight.from, flight.to].includes(CLIENT);
     // Labels of many messages would cover each other.
     const isCrowded = places.centres.size > MAX_CAPTIONED && this.flights.length > 3 && !isOfClient;
-    const { token, extent } = createToken(flight, isCrowded ? "" : shortened(flight.label ?? "", MAX_TOKEN_LETTERS), TOKEN_SIZE);
+    const { token, extent } = createToken(flight, isCrowded ? "" : shortened(flight.label ?? "", MAX_TOKEN_LETTERS), this.isNarrow ? TOKEN_SIZES.narrow : TOKEN_SIZES.usual);
 
     const route = routeOf(flight, this.flights, places, extent);
     if (!route) return [];
@@ -159,7 +167,7 @@ export class Flights {
     const wanted = staysOnLink(flight) ? middle : Math.max(way.length / 2, way.length - ARROW_HEAD - 8 - way.exit(extent));
     const arrowParts = isOfClient && hidesArrow(way, extent) ? way.boxes() : [];
     const tip = boxAround(way.point(way.length - ARROW_HEAD / 2), { width: ARROW_HEAD, height: ARROW_HEAD });
-    const rest = labels.place(way, wanted, extent, [tip, ...arrowParts, ...otherLinks(flight, places)], isOfClient ? this.blankNotes : []);
+    const rest = labels.place(way, wanted, extent, [tip, ...arrowParts, ...otherLinks(flight, places), ...(isOfClient ? otherNodes(flight, places) : [])], isOfClient ? this.blankNotes : []);
     const start = isMoving(flight) ? way.point(first) : rest;
 
     const trail = svg("line", { class: "trail" });

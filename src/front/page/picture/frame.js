@@ -45,12 +45,17 @@ const MESSAGE_ROOM = { width: 200, height: 110 };
  * @typedef {Extent & {zoom: number, plate: Plate}} Frame
  */
 
+/** With siblings, version vectors decide a conflict, and the timestamps mean nothing. */
+export function showsTimestamps() {
+  return store.hasSites && !store.info.promise.siblings;
+}
+
 /** Returns the boxes to try, the largest first. @param {string[]} ids @param {Focus} focus @param {boolean} isNarrow */
 function plateSteps(ids, focus, isNarrow) {
   const longest = Math.max(NAME_ROOM.usual, ...ids.map((id) => textWidth(id, NAME_SIZE)));
   const extra = Math.ceil(Math.min(longest, NAME_ROOM.most)) - NAME_ROOM.usual;
   const keys = Math.min(focus.keys.length, MAX_PLATE_KEYS);
-  const height = PLATE_HEAD + keys * (PLATE_VALUE + (store.hasSites ? PLATE_STAMP : 0)) + 4;
+  const height = PLATE_HEAD + keys * (PLATE_VALUE + (showsTimestamps() ? PLATE_STAMP : 0)) + 4;
   const isRoomy = ids.length <= 3 && !isNarrow;
 
   /** @type {Plate} */

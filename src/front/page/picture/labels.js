@@ -12,6 +12,9 @@ const FONT_FAMILY = getComputedStyle(document.body).fontFamily;
 /** The distances between the places that a label tries: along its line, and beside it. */
 const SHIFTS = { along: 8, beside: 12, most: 16 };
 
+/** What lies outside the drawing cannot be read at all. */
+const OUTSIDE_WEIGHT = 20;
+
 /** An arrow for each eighth of a turn. */
 const ARROWS = "→↘↓↙←↖↑↗";
 
@@ -145,6 +148,6 @@ export class Labels {
   /** Returns how much of a box covers something, or lies outside the drawing. @param {Box} box @param {Box[]} obstacles */
   covered(box, obstacles) {
     const outside = box.width * box.height - sharedArea(box, this.bounds);
-    return obstacles.reduce((sum, other) => sum + sharedArea(box, other), 2 * outside);
+    return obstacles.reduce((sum, other) => sum + sharedArea(box, other) * (other.weight ?? 1), OUTSIDE_WEIGHT * outside);
   }
 }

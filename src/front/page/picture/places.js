@@ -5,7 +5,7 @@
 import { store } from "../recording/store.js";
 import { CLIENT } from "../story/story.js";
 import { clientBox } from "./client.js";
-import { CLIENT_STRIP } from "./frame.js";
+import { CLIENT_STRIP, PLATE_HEAD } from "./frame.js";
 import { boxAround, Way } from "./labels.js";
 
 /** @import { Extent, Frame, Plate } from "./frame.js" */
@@ -21,6 +21,9 @@ const TOP_MARGIN = 20;
 
 const TIMER = { width: 96, height: 22 };
 
+/** A label that finds no free place should rather cover anything else than the name, role and term of a node. */
+const HEAD_WEIGHT = 10;
+
 /** The height of the label of a site. */
 const SITE_LABEL = 26;
 
@@ -29,7 +32,7 @@ const LEAST_SPREAD = 0.8;
 
 /**
  * @typedef {[number, number]} Point
- * @typedef {{x: number, y: number, width: number, height: number, noteOf?: string}} Box
+ * @typedef {{x: number, y: number, width: number, height: number, noteOf?: string, weight?: number}} Box
  * @typedef {[Point, Point]} Border
  * @typedef {{plate: Plate, centres: Map<string, Point>, timers: Map<string, Box>, borders: Border[], sites: Box[], client: Box}} Places
  */
@@ -262,9 +265,11 @@ export function places(groups, parts, frame) {
 /** Returns what the nodes cover, and the room for their notes. @param {Places} places @returns {Box[]} */
 export function nodeBoxes({ centres, plate }) {
   const note = { width: plate.width, height: plate.below };
+  const head = { height: PLATE_HEAD, weight: HEAD_WEIGHT };
 
   return [...centres].flatMap(([id, [x, y]]) => [
     boxAround([x, y], plate),
+    ...(plate.kind === "full" ? [{ ...boxAround([x, y], plate), ...head }] : []),
     { ...boxAround([x, y + (plate.height + plate.below) / 2], note), noteOf: id },
   ]);
 }

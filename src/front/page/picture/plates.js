@@ -7,7 +7,7 @@ import { entryAt, lastIndex } from "../recording/recording.js";
 import { store } from "../recording/store.js";
 import { heldAt, noEffectAt } from "../recording/values.js";
 import { bareValue, distinctPart, noEffectText } from "../story/texts.js";
-import { CLIENT_STRIP } from "./frame.js";
+import { CLIENT_STRIP, showsTimestamps } from "./frame.js";
 import { textWidth } from "./labels.js";
 
 /** @import { Entry, State, View } from "../recording/recording.js" */
@@ -108,7 +108,7 @@ export function plateContent({ state, struck }, id, { keys }, plate) {
       key,
       values: held?.values.map(bareValue) ?? null,
       rivals: [...new Set(everywhere.flatMap((one) => one.values))].map(bareValue),
-      stamps: stampsText(held?.stamps ?? [], everywhere),
+      stamps: showsTimestamps() ? stampsText(held?.stamps ?? [], everywhere) : "",
       struck: dropped.map((one) => (one.value ? bareValue(one.value) : say("delete"))),
     };
   });
@@ -140,14 +140,14 @@ export function plateTexts({ rows, entries }) {
 }
 
 /** The counter of a timestamp matters only within one millisecond. @param {Stamp[]} stamps @param {Held[]} everywhere */
-function stampsText(stamps, everywhere) {
-  const all = everywhere.flatMap((held) => held.stamps ?? []);
-  const isTie =
-    stamps.length === 1 && all.some(({ ms, counter }) => ms === stamps[0].ms && counter !== stamps[0].counter);
-  const times = stamps.map(({ ms }) => STAMP_TIMES.format(ms));
+function stampsText([stamp], everywhere) {
+  if (!stamp) return "";
 
-  if (isTie) return `${times[0]} + ${stamps[0].counter}`;
-  return times.length === 1 ? say("timestamp {time}", { time: times[0] }) : times.join(" | ");
+  const all = everywhere.flatMap((held) => held.stamps ?? []);
+  const isTie = all.some(({ ms, counter }) => ms === stamp.ms && counter !== stamp.counter);
+  const time = STAMP_TIMES.format(stamp.ms);
+
+  return isTie ? `${time} + ${stamp.counter}` : say("timestamp {time}", { time });
 }
 
 /** Cuts a text to a width, and keeps the part in which it differs from its rivals. @param {string} text @param {string[]} rivals @param {number} width */
@@ -199,7 +199,8 @@ function plateEntry(entry, rivals, rows) {
 
 /** @param {PlateContent} content @param {number} width Of the texts in a row. @returns {HTMLElement[]} */
 export function plateElements({ rows, entries, compacted }, width) {
-  const stamp = (/** @type {PlateRow} */ row) => (store.hasSites ? [html("div", { class: "stamp" }, row.stamps)] : []);
+  const stamp = (/** @type {PlateRow} */ row) =>
+    showsTimestamps() ? [html("div", { class: "stamp" }, row.stamps)] : [];
   const values = rows.flatMap((row) => [plateRow(row, width), ...stamp(row)]);
   if (entries.length === 0) return values;
 

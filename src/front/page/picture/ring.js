@@ -7,7 +7,7 @@ import { linkFault, partsOf } from "../recording/links.js";
 import { store } from "../recording/store.js";
 import { clientFigure, ExchangeList } from "./client.js";
 import { Flights } from "./flights.js";
-import { CLIENT_STRIP, frameOf, NARROW_DRAWING } from "./frame.js";
+import { CLIENT_STRIP, frameOf, NARROW_DRAWING, showsTimestamps } from "./frame.js";
 import { boxAround, distinctEnd, Labels, sharedArea, textWidth, Way } from "./labels.js";
 import { NodeBox } from "./node_box.js";
 import { degrees, groupsOf, MAX_CAPTIONED, nodeBoxes, places, wayBetween } from "./places.js";
@@ -131,6 +131,7 @@ export class Ring {
 
     this.drawLinks(state, ids, selected, Boolean(scene.time));
     this.exchanges.draw(scene.exchanges, ids.length > 4 || this.size.width < NARROW_DRAWING ? 2 : 3, scene.time?.pace === "stopped");
+    this.flights.isNarrow = this.size.width < NARROW_DRAWING;
     this.flights.blankNotes = ids.filter((id) => !this.drawn.get(id)?.detail.textContent);
     this.timeLayer.draw(scene.time, this.places, this.room);
 
@@ -143,7 +144,7 @@ export class Ring {
   /** Places the nodes anew if they, the size, the focus or the partition have changed. @param {string[]} ids @param {Fault[]} faults @param {Focus} focus */
   arrange(ids, faults, focus) {
     const { width, height } = this.size;
-    const key = `${ids} ${width} ${height} ${focus.keys} ${focus.showsLogs} ${store.sites} ${store.hasCommits}`;
+    const key = `${ids} ${width} ${height} ${focus.keys} ${focus.showsLogs} ${store.sites} ${store.hasCommits} ${showsTimestamps()}`;
     const isNew = this.ids !== key;
     if (!isNew && faults === this.linkFaults) return;
     const parts = faults.length > 0 ? partsOf(ids, faults) : [ids];

@@ -1,0 +1,71 @@
+//! The table of logs shows all that the recording has of each log.
+
+use serde_json::json;
+
+use crate::layout::measure;
+use crate::support::{Up, ask};
+use crate::webdriver::Page;
+use crate::{accessibility, still};
+
+const FIGURE_7: &str = "1114455666/111445566/1114/11144556666/111445566677/1114444/11122233333";
+
+/// Returns the terms of the cells that are in sight, as `--logs` takes them.
+const TERMS_IN_SIGHT: &str = "
+const isInSight = (cell) => isInside(box(cell), box(byId('logs')));
+const terms = (row) => [...row.querySelectorAll('.entry small')].filter(isInSight).map(name).join('');
+return all('#logs tbody tr').map(terms).join('/');
+";
+
+fn open_logs(logs: &str) -> (Up, Page) {
+    let up = Up::seeded(&["--raft", "--logs", logs], 1);
+    let page = Page::open(&up.says(&["open", "--print"]));
+
+    page.resize(1366, 768);
+    page.click("button", "Keys and logs");
+    (up, page)
+}
+
+#[test]
+fn logs_of_figure_7_fit_on_a_laptop() {
+    let (_up, page) = open_logs(FIGURE_7);
+
+    measure(
+        &page,
+        "the logs",
+        "return all('#logs tbody tr').length === 7",
+    );
+    assert_eq!(measure(&page, "the terms", TERMS_IN_SIGHT), FIGURE_7);
+    accessibility::check(&page);
+    page.close();
+}
+
+#[test]
+fn longest_given_log_has_every_entry_and_shows_that_it_scrolls() {
+    let (_up, page) = open_logs(&format!("{}/11/-", "1".repeat(100)));
+
+    measure(
+        &page,
+        "each entry",
+        "return all('#logs .entry').length === 102",
+    );
+    page.await_text("◂ index ▸");
+
+    page.script("byId('logs').scrollLeft = 0");
+    let terms = measure(&page, "the terms", TERMS_IN_SIGHT);
+    assert!(terms.as_str().expect("text").ends_with("1/11/"), "{terms}");
+    page.close();
+}
+
+#[test]
+fn long_log_has_one_column_for_the_entries_that_are_not_recorded() {
+    let (up, page) = still(&["--nodes", "1"]);
+    for _ in 0..130 {
+        ask(&up.url(1), "PUT", "/key/x", b"1");
+    }
+    page.click("button", "Keys and logs");
+
+    let heads = "const heads = all('#logs thead div').map(name);
+        return heads.at(-1) === '130' && heads.slice(0, 2);";
+    assert_eq!(measure(&page, "the heads", heads), json!(["1–110", "111"]));
+    page.close();
+}
