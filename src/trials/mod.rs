@@ -9,6 +9,7 @@
 //! | `scenario` | plays faults and expectations from a file |
 //! | `chaos` | injects random faults under load, and judges the history |
 //! | `load` | sends steady traffic and counts its answers, without a verdict |
+//! | `serial_writes` | tells a client with one write at a time whether its read is stale |
 //! | `harness` | runs a cluster through one interface, live or simulated, and records what happens |
 //! | `record` | holds what a run of any checker has shown, and decides its verdict |
 
@@ -19,3 +20,4 @@ pub(crate) mod hunt;
 pub(crate) mod load;
 pub(crate) mod record;
 pub(crate) mod scenario;
+pub(crate) mod serial_writes;

@@ -16,6 +16,7 @@ use crate::trials::harness::cluster_driver::OperationResult;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::node_log::NodeLog;
 use crate::trials::scenario::{Call, ExpectedOperation};
+use crate::trials::serial_writes::SerialWrites;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -130,7 +131,6 @@ impl Outcome {
             .map(|write| &write.change)
     }
 
-    /// A read is stale if it shows the key as it was before the latest acknowledged write.
     fn add_read(&mut self, read: KeyValue) {
         if self.is_stale(&read) {
             self.stale_reads.push(read);
@@ -138,17 +138,14 @@ impl Outcome {
     }
 
     fn is_stale(&self, read: &KeyValue) -> bool {
-        let acknowledged = self.writes(WriteOutcome::Done);
-        let mut writes = acknowledged.filter(|write| write.key == read.key);
-        let Some(latest) = writes.next_back() else {
-            return false;
-        };
+        let mut writes = SerialWrites::default();
+        for Write { change, outcome } in &self.writes {
+            if change.key == read.key {
+                writes.add(change.value.as_ref().map(Value::as_str), *outcome);
+            }
+        }
 
-        let is_earlier = read.value.is_none() || writes.any(|write| write == read);
-        let may_be_newer = self
-            .writes(WriteOutcome::Unknown)
-            .any(|write| write == read);
-        read != latest && is_earlier && !may_be_newer
+        writes.is_stale(read.value.as_ref().map(Value::as_str))
     }
 
     /// Notes who leads which term at the end of an experiment. Elections may go on while the student reads its card.

@@ -15,6 +15,7 @@ use crate::trials::harness::cluster_driver::{
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::settle::{SETTLE_TIMEOUT, settle};
 use crate::trials::scenario::Setup;
+use crate::trials::serial_writes::SerialWrites;
 
 const POLL_INTERVAL: Micros = 5_000;
 
@@ -95,10 +96,12 @@ impl<D: ClusterDriver> Trial<D> {
         let others = observed.nodes.iter().map(|node| &node.id);
         let followers: Vec<&NodeId> = others.filter(|id| **id != leader).collect();
         let key = Key::new("read-at-once");
+        let mut writes = SerialWrites::default();
         for n in 0..READS {
             let value = Value::string(&n.to_string());
             let write = OperationKind::Put(value.clone(), None);
             let result = self.driver.execute(&leader, &key, &write).await;
+            writes.add(Some(value.as_str()), result.outcome());
             if !matches!(result, OperationResult::Applied(_)) {
                 continue;
             }
@@ -109,7 +112,7 @@ impl<D: ClusterDriver> Trial<D> {
                     OperationResult::NotFound => None,
                     _ => return None,
                 };
-                Some(read_value != Some(&value))
+                Some(writes.is_stale(read_value.map(Value::as_str)))
             };
             let copy = OperationKind::Read(Consistency::Local);
             if let Some(stale) = is_stale(&self.driver.execute(follower, &key, &copy).await) {

@@ -9,6 +9,8 @@ use std::sync::Arc;
 use crate::base::sync::Mutex;
 use crate::base::value::Key;
 use crate::model::wire::data::load_key_prefix;
+use crate::model::wire::outcome::Outcome;
+use crate::trials::serial_writes::SerialWrites;
 
 /// There are more keys only if more writes are in flight.
 const FEWEST_KEYS: usize = 5;
@@ -55,8 +57,21 @@ impl Writes {
     pub(super) fn is_stale(&self, value: u64, expected: u64) -> bool {
         let may_be_forgotten = value > 0 && self.forgotten.is_some_and(|last| value <= last);
         let may_be_late = may_be_forgotten || self.unknown.contains(&value);
+        let outcome = if may_be_late {
+            Outcome::Unknown
+        } else {
+            Outcome::Done
+        };
 
-        value < expected && !may_be_late
+        // A load keeps no history, and only two of its writes matter. A higher value is that of a later write.
+        let text = |value: u64| (value > 0).then(|| value.to_string());
+        let mut writes = SerialWrites::default();
+        if (1..expected).contains(&value) {
+            writes.add(text(value).as_deref(), outcome);
+        }
+        writes.add(text(expected).as_deref(), Outcome::Done);
+
+        writes.is_stale(text(value).as_deref())
     }
 }
 

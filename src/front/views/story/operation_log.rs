@@ -7,6 +7,7 @@ use crate::base::value::Key;
 use crate::check::history::{self, Call, Completion, History, JsonText};
 use crate::front::views::story::names::{node, nodes};
 use crate::model::plan::{NodeIndex, ReadConsistency};
+use crate::model::stale_read::{self, Content, Coverage};
 
 /// The client of the operations that check the cluster at the end of a recorded run.
 pub(super) const FINAL_READER: u16 = u16::MAX;
@@ -121,25 +122,47 @@ impl Operations {
         (history, numbers)
     }
 
-    /// Returns the last write that was acknowledged before `record` was invoked, if the value `seen` is certainly
-    /// older.
+    /// Returns the acknowledged write that the read `record` has missed, if the value `seen` is stale.
     pub(super) fn missed(&self, record: &OperationRecord, seen: &str) -> Option<&OperationRecord> {
-        let same = self.by_key.get(&record.key)?.iter();
-        let same = same.filter_map(|number| self.all.get(number));
-        let is_known = |other: &&OperationRecord| {
-            other.acknowledged.is_some() && other.ended.is_some_and(|w| w < record.invoked)
+        let numbers = self.by_key.get(&record.key)?.iter();
+        let mut same_key = numbers.filter_map(|number| self.all.get(number));
+        let writes = Vec::from_iter(same_key.clone().filter_map(as_write));
+
+        let read = stale_read::Read {
+            content: content(Some(seen).filter(|seen| *seen != "null")),
+            invoked: position(record.invoked),
+            ended: record.ended.map_or(u64::MAX, position),
+            version: None,
         };
-        let last = same
-            .clone()
-            .filter(is_known)
-            .max_by_key(|other| other.ended)?;
-        let was_deleted = same.clone().any(|other| other.call == Call::Delete);
-        let is_older = match same.clone().find(|other| other.writes() == Some(seen)) {
-            Some(write) => write.ended.is_some_and(|ended| ended < last.invoked),
-            None => seen == "null" && !was_deleted,
-        };
-        is_older.then_some(last)
+        let missed = read.missed(&writes, Coverage::AllWrites)?;
+
+        same_key.find(|other| position(other.invoked) == missed.invoked)
     }
+}
+
+/// Returns `None` unless the operation may have changed its key.
+fn as_write(record: &OperationRecord) -> Option<stale_read::Write> {
+    let is_write = record.writes().is_some() || record.call == Call::Delete;
+    let has_no_effect = record.is_void() || record.end == Some(Completion::Fail);
+
+    (is_write && !has_no_effect).then(|| stale_read::Write {
+        content: content(record.writes()),
+        invoked: position(record.invoked),
+        acknowledged: record.acknowledged.and(record.ended).map(position),
+        entry: None,
+        version: None,
+    })
+}
+
+fn content(value: Option<&str>) -> Content {
+    match value {
+        Some(value) => Content::Value(Some(value.to_owned())),
+        None => Content::Absent,
+    }
+}
+
+fn position((position, _): When) -> u64 {
+    position as u64
 }
 
 fn index_of(keys: &mut Vec<String>, key: &Key) -> usize {
