@@ -182,6 +182,7 @@ pub fn main() -> ExitCode {
     if cli.command.makes_changes() {
         out::defer_errors();
     }
+    crate::client::action::continue_from_environment();
     if cli.command.may_send_several_inputs() {
         crate::client::action::begin();
     }
@@ -471,10 +472,14 @@ fn run(cli: &Cli) -> Result<(), CliError> {
     }
 
     if cli.command.needs_cluster() && cli.command.peers().is_empty() {
-        replay_wait::await_end(global, cli.command.involvement())?;
+        let command = || dispatch(&cli.command, global);
+        return replay_wait::run_after_replay(global, cli.command.involvement(), command);
     }
+    dispatch(&cli.command, global)
+}
 
-    match &cli.command {
+fn dispatch(command: &Command, global: &GlobalArgs) -> Result<(), CliError> {
+    match command {
         Command::Up(up) if up.detach && !detach::is_in_background() => {
             block_on(Box::pin(detach::run(up, global)))
         }

@@ -6,12 +6,21 @@ use std::sync::OnceLock;
 
 use reqwest::header::HeaderMap;
 
-use crate::model::wire::replay::{ACTION_HEADER, REPLAYS_HEADER};
+use crate::model::wire::replay::{ACTION_HEADER, ACTION_VARIABLE, REPLAYS_HEADER};
 
 static ACTION_ID: OnceLock<NonZeroU64> = OnceLock::new();
 static REPLAYS: OnceLock<u64> = OnceLock::new();
 
-/// Makes one action of all that this process sends from now on.
+/// Takes the action that a saved script has named for several of its commands.
+pub(crate) fn continue_from_environment() {
+    let text = std::env::var(ACTION_VARIABLE).unwrap_or_default();
+
+    if let Ok(id) = text.parse() {
+        ACTION_ID.get_or_init(|| id);
+    }
+}
+
+/// Makes one action of all that this process sends from now on, unless it has an action already.
 pub(crate) fn begin() {
     if let Some(id) = getrandom::u64().ok().and_then(NonZeroU64::new) {
         ACTION_ID.get_or_init(|| id);

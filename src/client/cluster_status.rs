@@ -136,15 +136,8 @@ pub fn summarize(
     let leader = leader_term
         .as_ref()
         .map(|leader_term| leader_term.leader.clone());
-    let last_index = |id: &NodeId| {
-        let row = rows.iter().find(|row| row.id == *id)?;
-        Some(row.detail()?.last_index)
-    };
-    if let Some(end) = leader.as_ref().and_then(last_index) {
-        for row in &mut rows {
-            let detail = row.detail();
-            row.lag = detail.map(|detail| end.saturating_sub(detail.last_index));
-        }
+    if let Some(leader) = &leader {
+        add_lags(&mut rows, leader);
     }
     let mut status = ClusterStatus {
         version: STATUS_VERSION,
@@ -164,6 +157,17 @@ pub fn summarize(
         .and(shell::unless_default(&status.info.name));
     status.warnings = warnings_of(&status, store, cluster);
     status
+}
+
+fn add_lags(rows: &mut [NodeRow], leader: &NodeId) {
+    let leader = rows.iter().find(|row| row.id == *leader);
+    let Some(leader) = leader.and_then(NodeRow::detail).cloned() else {
+        return;
+    };
+
+    for row in rows {
+        row.lag = row.detail().and_then(|detail| detail.lag_behind(&leader));
+    }
 }
 
 fn leaders(rows: &[NodeRow]) -> Vec<LeaderTerm> {
@@ -484,19 +488,29 @@ fn warnings(status: &ClusterStatus, cluster: Option<&str>) -> Vec<String> {
         };
         warnings.push(format!("{} {cause}: {consequence}", row.id));
     }
+    warnings.extend(lost_disks_warning(status, cluster));
+    warnings
+}
+
+/// Returns a warning if so many voters have lost their disks that no majority can vote.
+pub(crate) fn lost_disks_warning(status: &ClusterStatus, cluster: Option<&str>) -> Option<String> {
+    let voters: Vec<&NodeRow> = status.voters().collect();
     let has_data = |row: &&&NodeRow| {
         let detail = row.detail();
         detail.is_some_and(|detail| !detail.recovering && detail.disk.is_none())
     };
-    if needs_votes && 2 * voters.iter().filter(has_data).count() <= total {
-        // The nodes of `--peers` run by themselves, and the other commands do not reach them. Those that are down have
-        // only an address, so they are not found among the members.
-        warnings.extend(match status.info.pid {
-            Some(_) => force_voter_hint(&voters, false, cluster),
-            None => force_voter_hint(&rows.iter().collect::<Vec<_>>(), true, None),
-        });
+
+    let needs_votes = mode(&status.info).is_none_or(|mode| mode.election == Election::Raft);
+    if !needs_votes || 2 * voters.iter().filter(has_data).count() > voters.len() {
+        return None;
     }
-    warnings
+
+    // The nodes of `--peers` run by themselves, and the other commands do not reach them. Those that do not run have
+    // only an address, so they are not found among the members.
+    match status.info.pid {
+        Some(_) => force_voter_hint(&voters, false, cluster),
+        None => force_voter_hint(&Vec::from_iter(&status.nodes), true, None),
+    }
 }
 
 /// Returns a warning if the nodes have the data of different clusters.
@@ -600,7 +614,7 @@ impl Remedy {
     pub(crate) fn advice(self) -> (&'static str, CommandLine) {
         match self {
             Remedy::Revive => (
-                "start the dead nodes again",
+                "start the killed nodes again",
                 CommandLine::new("revive").arg("all"),
             ),
             Remedy::Resume => (
@@ -670,6 +684,7 @@ mod tests {
     use super::*;
     use crate::base::types::{EntryId, Role};
     use crate::model::wire::data::{MemberState, NodeDetail, NodeStatus};
+    use crate::replica::protocol::log::LeaderEpoch;
 
     const RAFT: Mode = Mode::RAFT;
 
@@ -725,6 +740,7 @@ mod tests {
             heard_ago_ms: None,
             blocked_ms: None,
             program: String::new(),
+            epochs: Vec::new(),
         };
         NodeRow {
             state: NodeState::Up,
@@ -739,6 +755,46 @@ mod tests {
             }),
             ..dead(n)
         }
+    }
+
+    /// Returns a log that ends at `last`. Each epoch is its first index, its term and its leader.
+    fn log(epochs: &[(u64, u64, usize)], last: u64) -> NodeDetail {
+        let epoch = |&(first, term, leader): &(u64, u64, usize)| LeaderEpoch {
+            first,
+            term,
+            leader: NodeId::nth(leader),
+            incarnation: 1,
+        };
+
+        NodeDetail {
+            epochs: epochs.iter().map(epoch).collect(),
+            ..up(1, 3, last).detail().expect("an answer").clone()
+        }
+    }
+
+    #[test]
+    fn lag_counts_the_entries_of_the_leader_that_a_node_lacks() {
+        let leader = log(&[(1, 1, 1), (4, 3, 2)], 6);
+        let lag = |epochs, last| log(epochs, last).lag_behind(&leader);
+
+        assert_eq!(leader.lag_behind(&leader), Some(0));
+        assert_eq!(lag(&[], 0), Some(6));
+        assert_eq!(lag(&[(1, 1, 1)], 2), Some(4));
+
+        // Entries of a deposed leader, of an unknown term, and of a second leader of term 1.
+        assert_eq!(lag(&[(1, 1, 1)], 9), Some(3));
+        assert_eq!(lag(&[(1, 1, 1), (3, 2, 3)], 6), Some(4));
+        assert_eq!(lag(&[(1, 1, 3)], 6), Some(6));
+    }
+
+    #[test]
+    fn lag_is_unknown_if_the_logs_part_before_the_listed_epochs() {
+        let leader = log(&[(500, 200, 2)], 600);
+        let lag = |epochs, last| log(epochs, last).lag_behind(&leader);
+
+        assert_eq!(lag(&[(1, 1, 1)], 2), None);
+        assert_eq!(lag(&[(500, 200, 2)], 590), Some(10));
+        assert_eq!(lag(&[], 0), Some(600));
     }
 
     fn status(mode: Mode, rows: Vec<NodeRow>) -> ClusterStatus {

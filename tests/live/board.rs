@@ -345,3 +345,29 @@ fn key_goes_back_and_the_board_follows() {
     up.play("kill 2");
     terminal.shows("was killed");
 }
+
+#[test]
+fn key_says_how_many_undone_actions_it_discards() {
+    let up = Up::stopped(&[]);
+    up.play("time step 1ms; time step 1ms; time back 2");
+    let mut terminal = Terminal::watch(up.home.path());
+    terminal.shows("▶");
+
+    terminal.types("x");
+    terminal.shows("discarded 2 undone actions; node-1 killed");
+}
+
+#[test]
+fn lag_is_that_of_status() {
+    let up = Up::stopped(&[]);
+    up.play("isolate 1; put a 1 --to 1; put b 1 --to 1; put c 1 --to 1");
+    up.play("time step --until 2=leader; put d 1 --to 2");
+    let terminal = Terminal::watch(up.home.path());
+
+    // The term, the log and the lag of node-1.
+    await_that(format_args!("the lag on this screen:\n{terminal}"), || {
+        let contents = terminal.contents();
+        let words = Vec::from_iter(contents.split_whitespace());
+        words.join(" ").contains("OLD LEADER 1 3 1 ")
+    });
+}

@@ -733,3 +733,17 @@ fn cluster_writes_its_removed_state_file_again() {
 
     assert_eq!(user.says("down"), "cluster default is down");
 }
+
+#[test]
+fn stop_names_the_faults_that_end() {
+    let user = User::with_cluster("");
+    user.says("link all --only replicate --delay 100ms");
+
+    user.run("stop")
+        .success()
+        .stderr(contains("`start` does not inject them again: delay-1"));
+    user.says("start");
+    assert_eq!(user.says("faults"), "no fault is active");
+
+    user.run("stop").success().stderr(contains("faults").not());
+}

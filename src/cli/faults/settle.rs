@@ -15,7 +15,7 @@ use crate::trials::harness::condition;
 const NO_MINORITY_LEADER: &str = "no node leads without a majority";
 
 /// Waits until all running nodes follow one leader that stays; with `equal`, also until they have the same data. If the
-/// running nodes are no majority and the mode needs one, waits until none of them leads. Returns the leader.
+/// nodes that can vote are no majority and the mode needs one, waits until none of them leads. Returns the leader.
 pub(crate) async fn wait_until_settled(
     running: &RunningCluster,
     global: &GlobalArgs,
@@ -53,6 +53,14 @@ pub(crate) async fn wait_until_settled(
 
         let leader = leader.map(|leader| (&leader.id, leader.term));
         out::print(&describe_settled(&status, leader, Visible::of(store)))?;
+
+        if leader.is_none()
+            && store.is_built_in()
+            && let Some(warning) =
+                cluster_status::lost_disks_warning(&status, global.cluster_name())
+        {
+            out::note(global, &format!("note: {warning}"));
+        }
     }
     Ok(leader.map(|leader| leader.id.clone()))
 }
@@ -71,6 +79,9 @@ fn describe_settled(
         None if !visible.roles || status.leader.is_some() => {
             format!("{up} of {total} nodes are up")
         }
+        None if 2 * up > *total => {
+            format!("no leader: {up} of {total} nodes are up, but too few of them can vote")
+        }
         None => format!("no leader: only {up} of {total} nodes are up, which is no majority"),
     }
 }
@@ -85,6 +96,15 @@ fn unmet_condition(status: &ClusterStatus, equal: bool) -> Option<&'static str> 
     let has_majority = 2 * status.up > status.total;
     if cluster_status::needs_majority_to_lead(status) && !has_majority {
         return status.leader.is_some().then_some(NO_MINORITY_LEADER);
+    }
+
+    // A node that has lost its disk votes again only after a leader has brought it up to date.
+    let are_all_observed = status
+        .nodes
+        .iter()
+        .all(|row| row.state != NodeState::Silent);
+    if status.leader.is_none() && are_all_observed && !cluster_status::has_enough_voters(status) {
+        return None;
     }
 
     let observed = ClusterObservation::from(status);

@@ -63,6 +63,9 @@ enum TimeCommand {
         #[arg(long, value_name = "CONDITION", num_args = 1.., value_delimiter = ',', conflicts_with = "span")]
         #[arg(add = ArgValueCandidates::new(candidates::conditions))]
         until: Vec<Condition>,
+        /// Also stop when a node sends entries or a snapshot, so that you can drop them, as Step on the live page does
+        #[arg(long, conflicts_with_all = ["span", "until"])]
+        stop_at_entries: bool,
     },
     History(history::HistoryArgs),
     Back(BackArgs),
@@ -135,7 +138,12 @@ pub(crate) async fn time(args: &TimeArgs, global: &GlobalArgs) -> Result<(), Cli
         Some(TimeCommand::Stop) => TimeRequest::Stop,
         Some(TimeCommand::Slow) => TimeRequest::Slow,
         Some(TimeCommand::Run) => TimeRequest::Run,
-        Some(TimeCommand::Step { span, until }) => TimeRequest::Step {
+        Some(TimeCommand::Step {
+            span,
+            until,
+            stop_at_entries,
+        }) => TimeRequest::Step {
+            stops_at_entries: *stop_at_entries,
             until: until.iter().map(Condition::as_typed).collect(),
             detail,
             for_us: span.map(|span| span.as_micros().try_into().unwrap_or(u64::MAX)),

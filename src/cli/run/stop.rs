@@ -84,6 +84,7 @@ pub(crate) async fn run(
 
     // If the cluster does not answer, `keep` reports that.
     let other_store = OtherStore::observe(&running).await.unwrap_or_default();
+    let faults = active_faults(&running).await;
     let earlier = kept_data::record_of(&running.state, Some(&options))?;
     let (mut record, at_risk) = keep(&running, options, earlier.as_ref()).await?;
 
@@ -109,8 +110,28 @@ pub(crate) async fn run(
         };
         describe_data(data, &files, doubt.as_ref(), global);
     }
+    if !faults.is_empty() {
+        let names = faults.join(", ");
+        out::note(
+            global,
+            &format!("its faults have ended, and `start` does not inject them again: {names}"),
+        );
+    }
     out::note(global, &next_steps(&record));
     Ok(())
+}
+
+/// Returns the names of the faults, and of the triggers that wait. If the cluster does not answer, [`keep`] reports that.
+async fn active_faults(running: &RunningCluster) -> Vec<String> {
+    let faults = running.control.faults().await.unwrap_or_default();
+    let mut names = Vec::from_iter(faults.into_iter().map(|fault| fault.name));
+
+    for trigger in running.control.triggers().await.unwrap_or_default() {
+        if trigger.fired.is_none() && !names.contains(&trigger.name) {
+            names.push(trigger.name);
+        }
+    }
+    names
 }
 
 /// Fails if the cluster lacks a rule of Raft. If it does not answer, [`keep`] reports that.

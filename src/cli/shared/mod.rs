@@ -32,6 +32,7 @@ pub(super) mod target;
 pub(super) mod temporary_cluster;
 pub(super) mod time_watch;
 pub(super) mod typed_command;
+pub(super) mod undone_actions;
 pub(super) mod up_args;
 pub(super) mod up_option;
 

@@ -10,8 +10,10 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::base::debug_log::OrLog;
 use crate::base::error_code::ErrorCode;
 use crate::cli::shared::runtime::block_on;
+use crate::cli::shared::undone_actions::UndoneActions;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::client::action;
 use crate::client::control::ControlClient;
@@ -34,21 +36,59 @@ pub(crate) enum Involvement {
     Joins,
 }
 
-/// The command itself reports a cluster that is missing or does not answer.
-pub(crate) fn await_end(global: &GlobalArgs, involvement: Involvement) -> Result<(), CliError> {
+/// Runs `command` after the end of a replay, and then says if it has discarded undone actions. The command itself reports
+/// a cluster that is missing or does not answer.
+pub(crate) fn run_after_replay(
+    global: &GlobalArgs,
+    involvement: Involvement,
+    command: impl FnOnce() -> Result<(), CliError>,
+) -> Result<(), CliError> {
     let Some(state) = replaying_cluster(global) else {
-        return Ok(());
+        return command();
     };
 
-    block_on(Box::pin(await_end_at(state, global, involvement)))
+    let mut undone = None;
+    block_on(Box::pin(async {
+        let control = target::connect(state.clone())?.control;
+        let has_joined = await_end(&control, global, involvement).await?;
+
+        if has_joined {
+            undone = UndoneActions::find(&control).await;
+        }
+        Ok(())
+    }))?;
+
+    // A command that fails may still have been an action.
+    let result = command();
+    if let Some(undone) = undone {
+        let noted = block_on(Box::pin(note_discarded(undone, state, global)));
+        noted
+            .map_err(CliError::into_message)
+            .or_log("count the discarded actions");
+    }
+    result
 }
 
-/// Like [`await_end`], for a command that decides only later whether it uses the running cluster.
-pub(crate) async fn join_run(global: &GlobalArgs) -> Result<(), CliError> {
-    match replaying_cluster(global) {
-        Some(state) => await_end_at(state, global, Involvement::Joins).await,
-        None => Ok(()),
+async fn note_discarded(
+    undone: UndoneActions,
+    state: StateFile,
+    global: &GlobalArgs,
+) -> Result<(), CliError> {
+    let control = target::connect(state)?.control;
+
+    if let Some(discarded) = undone.describe_discarded(&control).await {
+        out::note(global, &format!("note: {discarded}"));
     }
+    Ok(())
+}
+
+/// Waits for the end of a replay, for a command that decides only later whether it uses the running cluster.
+pub(crate) async fn join_run(global: &GlobalArgs) -> Result<(), CliError> {
+    if let Some(state) = replaying_cluster(global) {
+        let control = target::connect(state)?.control;
+        await_end(&control, global, Involvement::Joins).await?;
+    }
+    Ok(())
 }
 
 /// Whether the run that this command has joined was replaced.
@@ -68,21 +108,22 @@ fn replaying_cluster(global: &GlobalArgs) -> Option<StateFile> {
     state.filter(registry::may_replay)
 }
 
-async fn await_end_at(
-    state: StateFile,
+/// Returns whether the command has joined the run.
+async fn await_end(
+    control: &ControlClient,
     global: &GlobalArgs,
     involvement: Involvement,
-) -> Result<(), CliError> {
-    let control = target::connect(state)?.control;
+) -> Result<bool, CliError> {
     let deadline = Instant::now() + MAX_WAIT_FOR_REPLAY;
     let mut has_said_why = false;
 
-    while let Some(info) = present_info(&control).await {
+    while let Some(info) = present_info(control).await {
         let Some(direction) = info.replaying else {
-            if involvement == Involvement::Joins {
+            let joins = involvement == Involvement::Joins;
+            if joins {
                 action::join_run(info.replays.unwrap_or_default());
             }
-            break;
+            return Ok(joins);
         };
 
         if !has_said_why {
@@ -95,7 +136,7 @@ async fn await_end_at(
         }
         sleep(POLL_INTERVAL).await;
     }
-    Ok(())
+    Ok(false)
 }
 
 pub(crate) async fn present_replay(control: &ControlClient) -> Option<ReplayDirection> {

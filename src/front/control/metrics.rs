@@ -92,7 +92,7 @@ pub(super) async fn serve(State(shared): Shared) -> Response {
     );
     of_nodes(
         "node_lag_entries",
-        "How many entries the node is behind the leader.",
+        "How many of the leader's entries the node lacks.",
         true,
         |row| row.lag,
     );

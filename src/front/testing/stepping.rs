@@ -160,6 +160,7 @@ impl TestCluster {
             .change_time(TimeRequest::Step {
                 for_us,
                 until,
+                stops_at_entries: false,
                 detail,
             })
             .await?;

@@ -47,6 +47,10 @@ pub(crate) fn step_sentences(
     events.iter().for_each(|event| text.add_event(event));
 
     let lang = style.lang();
+    let sent = report.sent.iter();
+    let sent = Vec::from_iter(sent.map(|message| departure_text(message, text.is_verbose, lang)));
+    text.add(report.passed_us, sent);
+
     let ending = [
         omitted_events(report.omitted_events, lang),
         last_words(report, lang),
@@ -170,6 +174,19 @@ fn steps_down(change: &TimedChange, node: &NodeId) -> bool {
     own.any(|item| matches!(event_of(item), Some(Event::SteppedDown { .. })))
 }
 
+fn departure_text(message: &TravellingMessage, is_verbose: bool, lang: Lang) -> String {
+    let TravellingMessage {
+        number, from, to, ..
+    } = message;
+    let content = message.content(is_verbose);
+
+    say!(
+        lang,
+        "{from} sends {content} to {to} (message {number})",
+        "{from} envoie {content} à {to} (message {number})"
+    )
+}
+
 fn omitted_events(count: usize, lang: Lang) -> Option<String> {
     (count > 0).then(|| {
         say!(
@@ -205,7 +222,7 @@ fn last_words(report: &TimeReport, lang: Lang) -> Option<String> {
             "the log has the other changes ({omitted})",
             "le journal a les autres changements ({omitted})"
         ),
-        _ if ends_with_event => return None,
+        _ if ends_with_event || !report.sent.is_empty() => return None,
         None => say!(lang, "no node has changed", "aucun nœud n'a changé"),
         Some(last) if last.after_us < report.passed_us => say!(
             lang,

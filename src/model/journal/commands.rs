@@ -88,7 +88,9 @@ fn time(request: &TimeRequest) -> CommandLine {
         TimeRequest::Abandon { request } => time.arg("drop").options(request.options()),
         TimeRequest::Expire { node, .. } => time.arg("expire").operand(node),
     };
-    command.flag("verbose", request.detail() == Some(StepDetail::Verbose))
+    command
+        .flag("stop-at-entries", request.stops_at_entries())
+        .flag("verbose", request.detail() == Some(StepDetail::Verbose))
 }
 
 fn with_message(command: CommandLine, message: &MessageChoice) -> CommandLine {

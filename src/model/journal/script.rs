@@ -1,8 +1,19 @@
 //! Writes a run as a POSIX shell script of ordinary commands, one on each line.
+//!
+//! The script repeats the same actions, so they get the same numbers. An action with several inputs, such as `kill 1 2`,
+//! has several lines, which a variable joins:
+//!
+//! ```sh
+//! export CLUSTER_ACTION=4
+//! cluster kill node-1
+//! cluster kill node-2
+//! unset CLUSTER_ACTION
+//! ```
 
 use crate::base::shell::{CommandLine, NEWLINE, NEWLINE_DEFINITION};
+use crate::model::journal::timeline::{begins_action, split_into_actions};
 use crate::model::journal::{Effect, Entry, Input};
-use crate::model::wire::time::{MAX_STEP, TimeRequest};
+use crate::model::wire::replay::ACTION_VARIABLE;
 
 /// Follows a write or a step that has failed. If it succeeds instead, the run differs.
 const MUST_FAIL: &str = " && stop_if_it_succeeds";
@@ -12,6 +23,7 @@ const MUST_FAIL_DEFINITION: &str = "stop_if_it_succeeds() { echo \"$0: the last 
 #[derive(Default)]
 pub(crate) struct Script {
     body: String,
+    actions: usize,
     has_failure: bool,
     ends_with_failure: bool,
 }
@@ -27,8 +39,29 @@ impl Script {
 
     /// The caller has made sure that there is no [`unwritable_request`].
     pub(crate) fn add_entries(&mut self, entries: &[Entry]) {
-        for entry in with_merged_steps(entries) {
-            self.add_line(&entry.input.command(), ending(&entry));
+        for action in split_into_actions(entries) {
+            self.add_action(action);
+        }
+    }
+
+    fn add_action(&mut self, entries: &[Entry]) {
+        self.actions += usize::from(begins_action(&entries[0]));
+
+        let continues = |entry: &Entry| entry.effect == Effect::ContinuesAction;
+        let Some(last_change) = entries.iter().rposition(continues) else {
+            return self.add_inputs(entries);
+        };
+        let (joined, later_reads) = entries.split_at(last_change + 1);
+
+        self.add_line(&format!("export {ACTION_VARIABLE}={}", self.actions), "");
+        self.add_inputs(joined);
+        self.add_line(&format!("unset {ACTION_VARIABLE}"), "");
+        self.add_inputs(later_reads);
+    }
+
+    fn add_inputs(&mut self, entries: &[Entry]) {
+        for entry in entries {
+            self.add_line(&entry.input.command(), ending(entry));
         }
     }
 
@@ -107,30 +140,4 @@ fn obstacle_of(entry: &Entry) -> Option<String> {
     };
 
     injection.resolved.field_beyond_command().map(str::to_owned)
-}
-
-/// Makes one step of consecutive steps that have durations.
-fn with_merged_steps(entries: &[Entry]) -> Vec<Entry> {
-    let mut merged: Vec<Entry> = Vec::new();
-
-    for entry in entries {
-        if let Some(Input::Time(earlier)) = merged.last_mut().map(|last| &mut last.input)
-            && let Input::Time(later) = &entry.input
-            && let Some(both) = merge_steps(earlier, later)
-        {
-            *earlier = both;
-        } else {
-            merged.push(entry.clone());
-        }
-    }
-    merged
-}
-
-fn merge_steps(earlier: &TimeRequest, later: &TimeRequest) -> Option<TimeRequest> {
-    let span = earlier.span_us()? + later.span_us()?;
-    let detail = later
-        .detail()
-        .filter(|detail| earlier.detail() == Some(*detail))?;
-
-    (u128::from(span) <= MAX_STEP.as_micros()).then(|| TimeRequest::step_for(span, detail))
 }

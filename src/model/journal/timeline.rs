@@ -48,9 +48,7 @@ impl Timeline {
 
     /// Returns the entries of each action, whether it is done or undone.
     pub(crate) fn actions(&self) -> impl Iterator<Item = &[Entry]> {
-        let after_start = &self.entries[self.end_of_action(0)..];
-
-        after_start.chunk_by(|_, next| !begins_action(next))
+        split_into_actions(&self.entries[self.end_of_action(0)..])
     }
 
     /// Returns how many entries lie before the action that follows the action `number`.
@@ -61,8 +59,11 @@ impl Timeline {
         starts.nth(number).unwrap_or(self.entries.len())
     }
 
-    pub(crate) fn add(&mut self, entry: Entry) {
+    /// Returns how many undone actions the entry has replaced.
+    pub(crate) fn add(&mut self, entry: Entry) -> usize {
+        let mut discarded = 0;
         if entry.effect != Effect::None {
+            discarded = self.undone_actions();
             for replaced in self.entries.drain(self.done..) {
                 self.bytes -= replaced.input.size();
             }
@@ -71,6 +72,7 @@ impl Timeline {
         self.bytes += entry.input.size();
         self.entries.insert(self.done, entry);
         self.done += 1;
+        discarded
     }
 
     /// Makes all entries undone.
@@ -85,7 +87,12 @@ impl Timeline {
     }
 }
 
-fn begins_action(entry: &Entry) -> bool {
+/// The first part is no action if `entries` begin with reads.
+pub(super) fn split_into_actions(entries: &[Entry]) -> impl Iterator<Item = &[Entry]> {
+    entries.chunk_by(|_, next| !begins_action(next))
+}
+
+pub(super) fn begins_action(entry: &Entry) -> bool {
     entry.effect == Effect::BeginsAction
 }
 

@@ -291,7 +291,7 @@ pub struct NodeRow {
     /// Why the node cannot start and what to do; set if its disk cannot be read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cannot_start: Option<String>,
-    /// How many log entries the node is behind the leader; null without a leader or an answer.
+    /// How many of the leader's entries the node lacks; null without a leader or an answer, or if their `epochs` do not tell.
     pub lag: Option<u64>,
     /// The answer to `GET /status?keys=no`; null if none came.
     pub answer: Option<NodeStatus>,
@@ -334,7 +334,7 @@ pub struct LostTotals {
     pub count: u64,
     /// The latest lost writes, at most 100.
     pub writes: Vec<LostWrite>,
-    /// Acknowledged writes that only dead nodes hold.
+    /// Acknowledged writes whose only holders are not running.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing: Option<MissingWrites>,
     /// Log entries that only lost disks held. They may include acknowledged writes.
@@ -354,14 +354,14 @@ pub struct GoneEntries {
     pub nodes: Vec<NodeId>,
 }
 
-/// Acknowledged writes that only dead nodes hold. If such a node leads again, it replicates them. If it follows a
+/// Acknowledged writes whose only holders are not running. If such a node leads again, it replicates them. If it follows a
 /// leader without them, it discards them, and they are lost.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct MissingWrites {
     /// The number of these writes.
     pub count: u64,
-    /// The dead nodes that hold them.
+    /// The nodes that hold them.
     pub nodes: Vec<NodeId>,
 }
 

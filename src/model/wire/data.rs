@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::types::{ClusterId, EntryId, Index, LeaderTerm, NodeId, Role, Term};
 use crate::base::value::{Key, Value};
+use crate::replica::protocol::log::{LeaderEpoch, last_common_index};
 
 /// Marks requests of tools that only observe the cluster. Faults between clients and nodes do not affect them.
 /// The log, the recording and a saved script omit their reads, except linearizable ones, which send messages.
@@ -39,6 +40,9 @@ pub(crate) const ENTRY_HEADER: &str = "x-cluster-entry";
 
 /// How many members a node lists in its status at most, to keep the answer small.
 pub(crate) const MAX_LISTED_MEMBERS: usize = 100;
+
+/// The same for the epochs of its log.
+pub(crate) const MAX_LISTED_EPOCHS: usize = 100;
 
 /// `GET /status`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -115,6 +119,30 @@ pub struct NodeDetail {
     pub blocked_ms: Option<u64>,
     /// The version of the program.
     pub program: String,
+    /// Which leader wrote which part of the log: the latest 100 parts, oldest first.
+    #[serde(default)]
+    pub epochs: Vec<LeaderEpoch>,
+}
+
+impl NodeDetail {
+    /// Returns the lag: how many entries of `leader` this node lacks. Another entry at the same index does not count as a
+    /// copy. Returns `None` if the logs part before the listed epochs.
+    pub(crate) fn lag_behind(&self, leader: &NodeDetail) -> Option<u64> {
+        let shared = last_common_index(
+            &self.epochs,
+            self.last_index,
+            &leader.epochs,
+            leader.last_index,
+        );
+
+        let is_one_empty = self.last_index == 0 || leader.last_index == 0;
+        let are_both_listed = self.lists_all_epochs() && leader.lists_all_epochs();
+        (shared > 0 || is_one_empty || are_both_listed).then(|| leader.last_index - shared)
+    }
+
+    fn lists_all_epochs(&self) -> bool {
+        self.epochs.first().is_some_and(|epoch| epoch.first == 1)
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -127,7 +155,7 @@ pub struct MemberState {
     pub voter: bool,
     /// The highest index known to be on the member's disk; null if unknown, and on nodes that do not lead.
     pub match_index: Option<Index>,
-    /// How many entries the member lacks; null on nodes that do not lead.
+    /// How many entries lie after `matchIndex`, so that the leader cannot count on them; null if that is null.
     pub missing: Option<u64>,
     /// Whether the leader is sending it a snapshot.
     pub snapshot: bool,

@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 /// Requests in a row that have the same number in this header belong to one command or click, and are undone together.
 pub(crate) const ACTION_HEADER: &str = "x-cluster-action";
 
+/// Commands send the positive number in this environment variable as their [`ACTION_HEADER`].
+pub(crate) const ACTION_VARIABLE: &str = "CLUSTER_ACTION";
+
 /// How often the cluster had gone back in time when the client began. A later run refuses such a request.
 pub(crate) const REPLAYS_HEADER: &str = "x-cluster-replays";
 

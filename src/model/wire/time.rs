@@ -68,6 +68,12 @@ pub struct TimeState {
     pub(crate) can_go_back: bool,
     /// Whether the run is repeatable, and has an undone action that `POST /api/time/forward` can redo.
     pub(crate) can_go_forward: bool,
+    /// How many undone actions `POST /api/time/forward` can redo. A new action discards them.
+    #[serde(default)]
+    pub(crate) undone_actions: usize,
+    /// How many undone actions were discarded since the run last went back.
+    #[serde(default)]
+    pub(crate) discarded_actions: usize,
     /// Only in `GET /api/time`: all violations of safety properties so far; missing if none was seen. Only a repeatable
     /// run is checked.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -180,6 +186,9 @@ pub(crate) enum TimeRequest {
         /// In place of `forUs`: conditions of `GET /api/wait`. The step ends once all hold, or after 100 election timeouts.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         until: Vec<String>,
+        /// Without `forUs` and `until`: the step also ends when a node sends entries or a snapshot.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        stops_at_entries: bool,
         /// Which messages the step reports.
         #[serde(default, skip_serializing_if = "StepDetail::is_usual")]
         detail: StepDetail,
@@ -229,14 +238,7 @@ impl TimeRequest {
         TimeRequest::Step {
             for_us,
             until: Vec::new(),
-            detail,
-        }
-    }
-
-    pub(crate) fn step_for(span_us: u64, detail: StepDetail) -> TimeRequest {
-        TimeRequest::Step {
-            for_us: Some(span_us),
-            until: Vec::new(),
+            stops_at_entries: false,
             detail,
         }
     }
@@ -251,6 +253,16 @@ impl TimeRequest {
 
     pub(crate) fn has_conditions(&self) -> bool {
         matches!(self, TimeRequest::Step { until, .. } if !until.is_empty())
+    }
+
+    pub(crate) fn stops_at_entries(&self) -> bool {
+        matches!(
+            self,
+            TimeRequest::Step {
+                stops_at_entries: true,
+                ..
+            }
+        )
     }
 
     pub(crate) fn expire(node: NodeId) -> TimeRequest {
@@ -346,6 +358,9 @@ pub(crate) struct TimeReport {
     pub(crate) violations: Vec<StepViolation>,
     /// The number of further such events. A step reports 500 messages.
     pub(crate) omitted_events: usize,
+    /// Only with `stopsAtEntries`: up to 200 messages with entries or a snapshot, whose sending has ended the step.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) sent: Vec<TravellingMessage>,
     /// The first message that the request has dropped.
     pub(crate) dropped: Option<TravellingMessage>,
     /// The further messages that it has dropped.

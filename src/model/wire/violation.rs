@@ -40,6 +40,9 @@ pub(crate) enum Evidence {
     LeaderCompleteness {
         /// The last write that it lacks, or else the last entry.
         committed: FirstCommit,
+        /// Only if the leader has another entry with that index and term: the node whose election has created that one.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        other_election: Option<NodeId>,
     },
     /// Two different entries were applied at one index.
     StateMachineSafety {
@@ -47,6 +50,9 @@ pub(crate) enum Evidence {
         applied: NamedEntry,
         /// The entry that was applied at that index before.
         committed: FirstCommit,
+        /// Only if both entries have the same term: the node whose election has created the earlier one.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        other_election: Option<NodeId>,
     },
 }
 
@@ -93,8 +99,10 @@ impl SafetyViolation {
 
         match &mut evidence {
             Evidence::ElectionSafety { .. } => {}
-            Evidence::LeaderCompleteness { committed } => committed.entry.command = None,
-            Evidence::StateMachineSafety { applied, committed } => {
+            Evidence::LeaderCompleteness { committed, .. } => committed.entry.command = None,
+            Evidence::StateMachineSafety {
+                applied, committed, ..
+            } => {
                 applied.command = None;
                 committed.entry.command = None;
             }
@@ -117,18 +125,31 @@ impl SafetyViolation {
                 "violates Election Safety: it was elected in term {term}, and so was {other_leader}",
                 "viole la propriété Election Safety : il a été élu au terme {term}, tout comme {other_leader}"
             ),
-            Evidence::LeaderCompleteness { committed } => {
+            Evidence::LeaderCompleteness {
+                committed,
+                other_election,
+            } => {
                 let entry = committed.entry.name(lang);
                 let (committer, commit_term) = (&committed.node, committed.term);
+                let own = other_election
+                    .as_ref()
+                    .map(|winner| committed.entry.namesake(winner, lang));
+                let own = own.unwrap_or_default();
                 say!(
                     lang,
-                    "violates Leader Completeness: it was elected in term {term} without {entry}, which {committer} committed in term {commit_term}",
-                    "viole la propriété Leader Completeness : il a été élu au terme {term} sans {entry}, que {committer} a validée au terme {commit_term}"
+                    "violates Leader Completeness: it was elected in term {term} without {entry}, which {committer} committed in term {commit_term}{own}",
+                    "viole la propriété Leader Completeness : il a été élu au terme {term} sans {entry}, que {committer} a validée au terme {commit_term}{own}"
                 )
             }
-            Evidence::StateMachineSafety { applied, committed } => {
+            Evidence::StateMachineSafety {
+                applied,
+                committed,
+                other_election,
+            } => {
                 let entry = applied.name(lang);
-                let other = committed.entry.name_beside(applied, lang);
+                let other = committed
+                    .entry
+                    .name_with_election(other_election.as_ref(), lang);
                 let committer = &committed.node;
                 say!(
                     lang,
@@ -141,17 +162,25 @@ impl SafetyViolation {
 }
 
 impl NamedEntry {
-    /// Names this entry so that it differs from `other`. A term has two entries at one index only if it was won twice.
-    fn name_beside(&self, other: &NamedEntry, lang: Lang) -> String {
+    /// A term has two entries at one index only if it was won twice. Then only the `winner` tells them apart.
+    fn name_with_election(&self, winner: Option<&NodeId>, lang: Lang) -> String {
         let name = self.name(lang);
-        if self.term != other.term {
-            return name;
+
+        match winner {
+            Some(winner) => format!("{name} {}", other_election(winner, lang)),
+            None => name,
         }
+    }
+
+    /// Returns a clause about a leader that has another entry with this index and term.
+    fn namesake(&self, winner: &NodeId, lang: Lang) -> String {
+        let (index, term) = (self.index, self.term);
+        let origin = other_election(winner, lang);
 
         say!(
             lang,
-            "{name} from another election",
-            "{name} issue d'une autre élection"
+            "; its own entry {index} of term {term} is {origin}",
+            " ; sa propre entrée {index} du terme {term} est {origin}"
         )
     }
 
@@ -169,4 +198,12 @@ impl NamedEntry {
             None => position,
         }
     }
+}
+
+fn other_election(winner: &NodeId, lang: Lang) -> String {
+    say!(
+        lang,
+        "from another election, which {winner} won",
+        "issue d'une autre élection, que {winner} a gagnée"
+    )
 }

@@ -276,10 +276,13 @@ impl Log {
 
 /// The entries that one leader wrote in one term. They end where the next epoch begins, or with the log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LeaderEpoch {
     /// The index of the first entry.
     pub first: Index,
+    /// The term in which the leader wrote the entries.
     pub term: Term,
+    /// The leader that wrote the entries.
     pub leader: NodeId,
     /// The leader's incarnation.
     #[serde(rename = "boot")]

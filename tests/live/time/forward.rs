@@ -125,6 +125,32 @@ fn only_a_new_action_replaces_the_undone_ones() {
 }
 
 #[test]
+fn action_says_how_many_undone_ones_it_discards() {
+    let up = stopped(&[]);
+    let notes = |command: &str| {
+        let words = Vec::from_iter(command.split_whitespace());
+        let assertion = up.run(&words).assert().success();
+        String::from_utf8_lossy(&assertion.get_output().stderr).into_owned()
+    };
+
+    up.play("time step 1ms; time step 1ms; time step 1ms; time back 3");
+    assert_eq!(up.json(&["time", "--json"])["undoneActions"], 3);
+    assert_eq!(notes("get name"), "");
+    assert_eq!(notes("time forward"), "");
+    assert_has(&notes("put name Bob"), "discarded 2 undone actions");
+    assert_eq!(notes("time step 1ms"), "");
+
+    up.play("time back");
+    assert_eq!(notes("time forward"), "");
+    up.play("time back");
+    assert_has(&notes("kill 3"), "discarded 1 undone action\n");
+
+    // `time back --to` returns to them.
+    up.play("time back");
+    assert!(!notes("time run").contains("discarded"));
+}
+
+#[test]
 fn number_beyond_the_run_changes_nothing() {
     let up = seeded("", 1);
     up.play("kill 1; kill 2; kill 3; time back --to 1");

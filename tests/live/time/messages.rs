@@ -83,7 +83,7 @@ fn step_says_why_a_message_passes_a_fault_or_is_lost() {
     );
     let step = up.play("time step 10ms");
     assert_has(&step, "it was sent before the link was cut");
-    assert_has(&step, "node-3 went down");
+    assert_has(&step, "node-3 was killed");
 
     let step = up.play("put b 2; time step 100ms");
     assert_has(&step, "(b = 2) from node-1 to node-2 is lost");
@@ -174,7 +174,7 @@ fn entries_show_running_paused_and_dead_nodes() {
     let status = up.play("pause 2; kill 3; put a 1 --no-wait; status --entries");
 
     let words = Vec::from_iter(status.split_whitespace()).join(" ");
-    assert_has(&words, "index node-1 (leader) node-2 node-3 (dead)");
+    assert_has(&words, "index node-1 (leader) node-2 node-3 (killed)");
     assert_has(&words, "2 t1 first = 0 ✓ t1 first = 0 ✓ t1 first = 0");
     assert_has(&words, "3 t1 a = 1 - - nextIndex - 4 4 matchIndex - 2 2");
 }
@@ -236,6 +236,6 @@ fn step_goes_past_an_incident_to_an_arrival_or_an_election() {
 
     let up = led_by_node_1("");
     let step = up.play("put a 1; time step; kill 1; time step");
-    assert_has(&step, "node-1 went down");
+    assert_has(&step, "node-1 was killed");
     assert_has(&step, "starts an election");
 }

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::{Command, Output};
 use std::{env, fs};
 
-use super::{refusal, saved, state, stopped};
+use super::{messages, refusal, saved, state, stopped};
 use crate::support::{BINARY, Home, Up, ask_with, assert_has, clean, cluster_in, free_ports};
 
 pub(super) fn save(up: &Up) -> String {
@@ -89,6 +89,23 @@ fn assert_can_be_walked(home: &Home, printed: &str) {
 
     assert_eq!(says(home, &["time", "-v"]), end);
     assert_eq!(says(home, &["time", "history"]), history);
+}
+
+#[test]
+fn script_has_the_same_actions_with_the_same_numbers() {
+    let up = stopped(&["--raft"]);
+    up.play("time step 20ms; time step 20ms; kill 2 3; revive all; get name; restart 2");
+    up.play("time step 20ms; put a 1 --no-wait");
+
+    let first_two = messages(&up).into_iter().take(2);
+    let numbers = Vec::from_iter(first_two.map(|message| message["number"].to_string()));
+    up.play(&format!("time drop {}; time step 20ms", numbers.join(" ")));
+
+    let home = Home::new();
+    play(&home, &save(&up));
+
+    let history = says(&home, &["time", "history"]);
+    assert_eq!(history.trim_end(), up.play("time history"));
 }
 
 #[test]
@@ -245,7 +262,7 @@ fn script_runs_beside_its_original_under_another_name() {
     let up = stopped(&["--raft"]);
     up.play("put name Bob --no-wait; time drop --to 2; time step 4ms; time step 6ms");
     let script = save(&up);
-    assert_has(&script, "\ncluster time step 10ms\n");
+    assert_has(&script, "\ncluster time step 4ms\ncluster time step 6ms\n");
 
     let before = state(&up);
     assert!(run(&up.home, &script, Some("copy")).status.success());
@@ -347,7 +364,10 @@ fn counterexample_has_two_leaders_in_a_live_cluster() {
     assert_has(&String::from_utf8_lossy(&report.stdout), "found.sh");
 
     let script = script.expect("a script");
-    assert_has(&script, "# 3. node-1 is down: its port refuses node-2's");
+    assert_has(
+        &script,
+        "# 3. node-1 is not running: its port refuses node-2's",
+    );
     assert_has(&script, ": node-2 leads term 1");
 
     let printed = play(&home, &script);

@@ -3,7 +3,7 @@
 use predicates::str::contains;
 
 use super::{LONG_TIMERS, await_message, drop_message, messages, next_term, step_until, stopped};
-use crate::support::{Up, ask, assert_has, await_that};
+use crate::support::{Up, ask, ask_with, assert_has, await_that};
 
 #[test]
 fn step_passes_over_idle_heartbeats_and_says_so() {
@@ -152,4 +152,77 @@ fn several_leaders_refuse() {
         .assert()
         .failure()
         .stderr(contains("only the built-in store with one leader"));
+}
+
+#[test]
+fn step_that_stops_at_entries_lists_each_copy_before_it_arrives() {
+    let up = Up::led_by_node_1(&["--raft", "--nodes", "5"]);
+    let stores = "stores name";
+    up.play("put name Alice --no-wait");
+
+    // The new leader does not know the logs of its followers yet, so it has sent nothing.
+    assert!(!up.play("time").contains("Alice\")"));
+    let step = up.play("time step --stop-at-entries");
+    assert!(!step.contains(stores), "{step}");
+
+    let listed = up.play("time");
+    for node in 2..=5 {
+        assert_has(&step, &format!("to node-{node} (message "));
+        assert_has(&listed, &format!("node-1 → node-{node}: a copy of "));
+    }
+    assert_has(
+        &up.play("time history"),
+        "cluster time step --stop-at-entries",
+    );
+
+    // Entries that were in flight before the step do not end it.
+    assert_has(&up.play("time step --stop-at-entries"), stores);
+
+    assert_has(&up.play("time back 2; time forward"), &step);
+    assert_has(&up.play("time back; time step"), stores);
+}
+
+#[test]
+fn step_that_stops_at_entries_takes_no_other_goal() {
+    let up = stopped(&[]);
+    up.run(&["time", "step", "1s", "--stop-at-entries"])
+        .assert()
+        .code(2);
+
+    let body = br#"{"do":"step","stopsAtEntries":true,"forUs":1000}"#;
+    let state = up.state();
+    let control = state["control"].as_str().expect("a URL");
+    let token = state["token"].as_str().expect("a token");
+    let headers = format!("Authorization: Bearer {token}\r\nContent-Type: application/json\r\n");
+
+    let (status, _, error) = ask_with(control, "POST", "/api/time", &headers, body);
+    assert_eq!(status, 400);
+    assert_has(&error, "neither forUs nor until");
+}
+
+#[test]
+fn lag_of_a_deposed_leader_counts_the_entries_that_it_lacks() {
+    let up = Up::led_by_node_1(&["--raft"]);
+    up.play("time step 100ms; isolate 1");
+    up.play("put a 1 --to 1 --no-wait; put b 1 --to 1 --no-wait; put c 1 --to 1 --no-wait");
+    up.play("time step 2s; put d 1 --no-wait; time step 100ms");
+
+    // Its log is longer than the leader's, but has neither the new no-op nor d.
+    let status = up.json(&["status", "--json"]);
+    let lags = [0, 1, 2].map(|position| status["nodes"][position]["lag"].as_u64());
+    assert_eq!(lags, [Some(2), Some(0), Some(0)]);
+}
+
+#[test]
+fn wait_after_revive_ends_at_once_if_too_few_nodes_can_vote() {
+    let up = stopped(&["--raft"]);
+    up.play("kill all --wipe");
+
+    up.run(&["revive", "all", "--wait"])
+        .assert()
+        .success()
+        .stdout(contains(
+            "no leader: 3 of 3 nodes are up, but too few of them can vote",
+        ))
+        .stderr(contains("cluster revive node-1 --bootstrap"));
 }

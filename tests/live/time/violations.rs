@@ -290,6 +290,18 @@ fn entries_of_two_leaders_of_one_term_are_told_apart() {
 
     assert_has(
         &up.play("time step 1s; kill 1 --wipe; revive 1; time step 2s"),
-        "a different one, entry 1 of term 1 (no-op) from another election",
+        "a different one, entry 1 of term 1 (no-op) from another election, which node-1 won",
+    );
+}
+
+#[test]
+fn leader_with_another_entry_of_the_same_index_and_term_is_told_its_election() {
+    let up = seeded(&format!("{PAPER} --without persistent-vote"), 1);
+    up.play("cut 1 3; time expire 1; time step 20ms; restart 2; time expire 3; time step 220ms");
+
+    assert_has(
+        &up.play("kill 1; time expire 3; time step 20ms"),
+        "without entry 1 of term 1 (no-op), which node-1 committed in term 1; \
+        its own entry 1 of term 1 is from another election, which node-3 won",
     );
 }

@@ -19,6 +19,7 @@ use crate::cli::run::watch::screen::Screen;
 use crate::cli::run::watch::{RECONNECT_PAUSE, exercise, load};
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::RunningCluster;
+use crate::cli::shared::undone_actions::UndoneActions;
 use crate::cli::shared::{CliError, GlobalArgs, target};
 use crate::client::control::Start;
 use crate::client::registry;
@@ -27,7 +28,7 @@ use crate::front::views::history::forward_lines;
 use crate::front::views::time::pace_text;
 use crate::model::faults::{Direction, DiskDamage, Fault};
 use crate::model::recording::{Header, NodeEntry, Record};
-use crate::model::wire::control::NodeState;
+use crate::model::wire::control::{NodeRow, NodeState};
 use crate::model::wire::faults::{FaultRequest, HealRequest};
 use crate::model::wire::log::{LogPage, LogPosition};
 use crate::model::wire::replay::{BackRequest, ForwardRequest};
@@ -39,6 +40,9 @@ const FRAME: Duration = Duration::from_millis(100);
 
 /// The pause before the next look whether a slow terminal has received the last frame.
 const RETRY: Duration = Duration::from_millis(10);
+
+/// The shortest pause between two requests for the status.
+const ROWS_INTERVAL: Duration = Duration::from_millis(200);
 
 /// How long the result of a key stays.
 const NOTE_TIME: Duration = Duration::from_secs(8);
@@ -61,6 +65,8 @@ enum Input {
     /// Whether the load runs.
     Load(bool),
     Pace(TimePace),
+    /// The rows of `status`; none if the cluster has not answered.
+    Rows(Vec<NodeRow>),
     Key(KeyEvent),
     Resized,
     /// The answer to a key, in words.
@@ -163,6 +169,7 @@ impl LiveBoard<'_> {
             Input::Log(page) => self.board.add_log(&page),
             Input::Load(is_running) => self.board.set_load(is_running),
             Input::Pace(pace) => self.board.set_pace(pace, self.global.cluster_name()),
+            Input::Rows(rows) => self.board.set_rows(&rows),
             Input::Answer(answer) => {
                 self.set_note(Some(answer));
                 self.next_frame = Instant::now();
@@ -240,10 +247,18 @@ impl LiveBoard<'_> {
         self.set_note(Some(format!("{command} …")));
         let (running, inputs) = (self.running.clone(), self.inputs.clone());
         task::spawn(async move {
-            let answer = match action.perform(&running).await {
+            let undone = UndoneActions::find(&running.control).await;
+            let mut answer = match action.perform(&running).await {
                 Ok(done) => format!("{done}   ({command})"),
                 Err(error) => error.for_target(&global, &[]).line(),
             };
+
+            // The end of a long answer may not fit, so this comes first.
+            if let Some(undone) = undone
+                && let Some(discarded) = undone.describe_discarded(&running.control).await
+            {
+                answer = format!("{discarded}; {answer}");
+            }
             let _ = inputs.send(Input::Answer(answer)).await;
         });
     }
@@ -279,6 +294,7 @@ impl Action {
                 TimeRequest::Step {
                     for_us: None,
                     until: Vec::new(),
+                    stops_at_entries: false,
                     detail: StepDetail::Usual,
                 },
             ),
@@ -392,6 +408,23 @@ async fn follow_switches(running: &RunningCluster, inputs: &Sender<Input>) {
     }
 }
 
+/// Passes on the rows of `status`, until the board ends. The recording has too little of each log to tell its lag.
+async fn follow_rows(running: &RunningCluster, inputs: &Sender<Input>) {
+    loop {
+        let asked = Instant::now();
+        let status = running.control.status().await;
+        let took = asked.elapsed();
+
+        let rows = status.map(|status| status.nodes).unwrap_or_default();
+        if inputs.send(Input::Rows(rows)).await.is_err() {
+            return;
+        }
+
+        // The status of many nodes is expensive.
+        tokio::time::sleep(ROWS_INTERVAL.max(4 * took)).await;
+    }
+}
+
 /// Passes on the log. It returns if that fails.
 async fn follow_log(running: &RunningCluster, inputs: &Sender<Input>) -> Option<()> {
     let end = running.control.log_end().await.ok()?;
@@ -430,6 +463,7 @@ async fn follow(mut running: Arc<RunningCluster>, inputs: Sender<Input>) {
             }
             Ok((store, (header, mut records))) => {
                 started_at = header.started_at;
+                let shows_logs = store.subject().shows_logs();
                 let connected = Input::Connected(running.clone(), Box::new(header), store);
                 if inputs.send(connected).await.is_err() {
                     return;
@@ -447,6 +481,7 @@ async fn follow(mut running: Arc<RunningCluster>, inputs: Sender<Input>) {
                     () = recorded => {}
                     _ = follow_log(&running, &inputs) => {}
                     () = follow_switches(&running, &inputs) => {}
+                    () = follow_rows(&running, &inputs), if shows_logs => {}
                 }
                 if inputs.is_closed() {
                     return;

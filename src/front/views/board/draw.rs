@@ -61,7 +61,7 @@ const HELP: [&str; 20] = [
     "  ✗→ ✗←       messages pass in the other direction only",
     "  ~ node-2    slow or lossy link     ⚡ another fault",
     "",
-    "  log: last entry   lag: entries behind the leader",
+    "  log: last entry   lag: leader's entries that it lacks",
     "  latency: slowest write of the last second",
     "",
 ];
@@ -77,7 +77,7 @@ pub(super) fn board(board: &Board, buffer: &mut Buffer) {
     }
     headline(board, canvas.take_top(if is_tall { 3 } else { 1 }));
     if canvas.height() > 3 {
-        footer(board, canvas.take_bottom(1));
+        footer(board, &mut canvas);
     }
     if canvas.height() > 5 {
         summary(board, canvas.take_top(1));
@@ -211,7 +211,10 @@ fn summary(board: &Board, mut canvas: Canvas) {
     }
     if cluster.missing > 0 {
         let writes = format_count(cluster.missing, "write", "writes");
-        add(format!("! {writes} only on dead nodes"), BAD);
+        add(
+            format!("! {writes} only on nodes that are not running"),
+            BAD,
+        );
     }
     if board.is_load_running {
         add("● load runs".to_owned(), GOOD);
@@ -301,8 +304,11 @@ fn nodes(board: &Board, mut canvas: Canvas, height: usize) {
 /// Returns the columns that fit. The last ones are the least important.
 fn columns(board: &Board, shown: &[NodeEntry], width: usize) -> Vec<Column> {
     let view = |node: &NodeEntry| board.state.views.get(&node.id);
-    let leader = board.state.leaders().first().map(|(id, _)| *id);
-    let last = leader.map(|id| board.state.views[id].log.last_index());
+    let progress = |node: &NodeEntry| board.progress.get(&node.id);
+    let last_index = |node: &NodeEntry| match progress(node) {
+        Some(progress) => Some(progress.last_index),
+        None => Some(view(node)?.log.last_index()),
+    };
     let column = |header, is_number, cell: &dyn Fn(&NodeEntry) -> Option<String>| Column {
         header,
         is_number,
@@ -317,14 +323,8 @@ fn columns(board: &Board, shown: &[NodeEntry], width: usize) -> Vec<Column> {
         column("node", false, &|node| Some(clean(node.id.as_str()))),
         column(condition, false, &|node| Some(role(board, node).to_owned())),
         column("term", true, &|node| Some(view(node)?.term.to_string())),
-        column("log", true, &|node| {
-            Some(format_number(view(node)?.log.last_index()))
-        }),
-        column("lag", true, &|node| {
-            Some(format_number(
-                last?.saturating_sub(view(node)?.log.last_index()),
-            ))
-        }),
+        column("log", true, &|node| last_index(node).map(format_number)),
+        column("lag", true, &|node| progress(node)?.lag.map(format_number)),
         column("latency", true, &|node| {
             board.writes.latency(&node.id).map(format_latency)
         }),
@@ -558,14 +558,35 @@ fn event(row: &Row, since: Option<u64>, width: usize) -> Vec<Span<'static>> {
     ]
 }
 
-fn footer(board: &Board, mut canvas: Canvas) {
-    let spans = match &board.note {
-        Some(note) => vec![Span::styled(format!(" {note}"), BOLD)],
-        None if board.subject().has_operator() => vec![Span::styled(ATTACHED_KEYS, SOFT)],
-        None if board.pace_notice.is_some() => vec![Span::styled(STEPPING_KEYS, SOFT)],
-        None => vec![Span::styled(KEYS, SOFT)],
+/// Draws the keys, or a note in their place. A note may take a third of the rows, because advice stands at its end.
+fn footer(board: &Board, canvas: &mut Canvas) {
+    let keys = match &board.note {
+        Some(note) => return self::note(note, canvas),
+        None if board.subject().has_operator() => ATTACHED_KEYS,
+        None if board.pace_notice.is_some() => STEPPING_KEYS,
+        None => KEYS,
     };
-    canvas.write(0, spans);
+
+    canvas
+        .take_bottom(1)
+        .write(0, vec![Span::styled(keys, SOFT)]);
+}
+
+fn note(text: &str, canvas: &mut Canvas) {
+    let spans = vec![Span::raw(" "), Span::styled(text.to_owned(), BOLD)];
+    let mut rows = wrapped(spans, canvas.width());
+
+    // The rest continues the last row that fits, which then ends with an ellipsis.
+    let height = rows.len().min(canvas.height() / 3);
+    let rest = rows.split_off(height);
+    if let Some(last) = rows.last_mut() {
+        last.extend(rest.into_iter().flatten());
+    }
+
+    let mut bottom = canvas.take_bottom(height);
+    for (row, spans) in rows.into_iter().enumerate() {
+        bottom.write(row, spans);
+    }
 }
 
 fn help(buffer: &mut Buffer) {

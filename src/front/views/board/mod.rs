@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use ratatui_core::buffer::Buffer;
 
 use crate::base::text::clean;
-use crate::base::types::{NodeId, Role};
+use crate::base::types::{Index, NodeId, Role};
 use crate::front::views::board::log::Log;
 use crate::front::views::board::writes::Writes;
 use crate::front::views::faults::{LinkState, affected_links};
@@ -18,7 +18,7 @@ use crate::front::views::log_lines::{Line, LogStyle};
 use crate::front::views::pace::pace_notice;
 use crate::model::faults::Link;
 use crate::model::recording::{Content, Header, NodeEntry, Record, State};
-use crate::model::wire::control::NodeState;
+use crate::model::wire::control::{NodeRow, NodeState};
 use crate::model::wire::log::LogPage;
 use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::subject::Subject;
@@ -27,12 +27,21 @@ use crate::model::wire::visible::Visible;
 
 pub(crate) use canvas::without_colours;
 
+/// The log of a node in `status`. Both numbers come from there, so that they describe the same moment.
+#[derive(Debug)]
+struct LogProgress {
+    last_index: Index,
+    lag: Option<u64>,
+}
+
 /// Everything that the board shows.
 #[derive(Debug, Default)]
 pub(crate) struct Board {
     header: Option<Header>,
     store: StoreUnderTest,
     state: State,
+    /// Has the nodes that answer.
+    progress: BTreeMap<NodeId, LogProgress>,
     /// The links that faults affect.
     links: BTreeMap<Link, LinkState>,
     log: Log,
@@ -79,6 +88,18 @@ impl Board {
 
     pub(crate) fn set_pace(&mut self, pace: TimePace, cluster: Option<&str>) {
         self.pace_notice = pace_notice(pace, cluster);
+    }
+
+    pub(crate) fn set_rows(&mut self, rows: &[NodeRow]) {
+        let progress_of = |row: &NodeRow| {
+            let progress = LogProgress {
+                last_index: row.detail()?.last_index,
+                lag: row.lag,
+            };
+            Some((row.id.clone(), progress))
+        };
+
+        self.progress = rows.iter().filter_map(progress_of).collect();
     }
 
     fn subject(&self) -> Subject {

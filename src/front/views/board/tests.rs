@@ -77,7 +77,14 @@ fn rows(board: &Board, width: u16, height: u16) -> Vec<String> {
 
 #[test]
 fn words_tell_who_leads_who_is_dead_and_which_link_is_cut() {
-    let shown = rows(&board(5), 80, 24);
+    let mut board = board(5);
+    let progress = LogProgress {
+        last_index: 996,
+        lag: Some(7),
+    };
+    board.progress.insert(NodeId::nth(4), progress);
+
+    let shown = rows(&board, 80, 24);
     let text = shown.join("\n");
     let row = |start: &str| {
         let row = shown.iter().find(|row| row.contains(start));
@@ -96,8 +103,7 @@ fn words_tell_who_leads_who_is_dead_and_which_link_is_cut() {
         "{text}"
     );
     assert!(row("   node-3  follower").contains("✗ node-2"), "{text}");
-    // It has two entries less than the leader.
-    assert!(row("   node-4  follower").contains("  2  "), "{text}");
+    assert!(row("   node-4  follower").contains("996    7  "), "{text}");
     row("writes/s       500");
     row("00:16:41.000Z node-1 ✗ killed");
     row("q quit");
@@ -116,6 +122,30 @@ fn whole_reason_of_a_loss_is_shown_in_80_columns() {
     let shown = rows(&board, 80, 24).join(" ");
     let words: Vec<&str> = shown.split_whitespace().collect();
     assert!(words.join(" ").contains(text), "{shown}");
+}
+
+#[test]
+fn long_note_is_wrapped_so_that_its_advice_is_shown() {
+    let note = "the run of this cluster is not repeatable, because it began with running time; for a repeatable run, \
+                end the cluster with `down` and type: cluster up --detach --time stopped";
+    let mut board = board(3);
+    board.set_note(Some(note.to_owned()));
+
+    for width in [40, 80] {
+        let shown = rows(&board, width, 24).join(" ");
+        let words = Vec::from_iter(shown.split_whitespace());
+        assert!(words.join(" ").ends_with(note), "{shown}");
+    }
+}
+
+#[test]
+fn note_that_is_too_long_leaves_the_nodes_in_view_and_ends_with_an_ellipsis() {
+    let mut board = board(3);
+    board.set_note(Some("node-2 stores a value; ".repeat(200)));
+
+    let shown = rows(&board, 80, 24);
+    assert!(shown.concat().contains("node-3  follower"), "{shown:#?}");
+    assert!(shown[23].ends_with('…'), "{shown:#?}");
 }
 
 #[test]

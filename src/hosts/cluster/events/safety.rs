@@ -26,7 +26,7 @@ use crate::model::safety::{EntryKey, SafetyHistory};
 use crate::model::wire::violation::{Evidence, FirstCommit, NamedEntry, SafetyViolation};
 use crate::replica::kv::Command;
 use crate::replica::protocol::Node;
-use crate::replica::protocol::log::{LeaderEpoch, Log, is_in};
+use crate::replica::protocol::log::{LeaderEpoch, Log, id_in, is_in};
 
 /// A live cluster may have more nodes than a simulated one, so this history has the numbers in their names.
 type History = SafetyHistory<usize>;
@@ -63,6 +63,13 @@ struct Leader {
 impl Leader {
     fn holds(&self, id: &EntryId) -> bool {
         is_in(&self.epochs, self.last_index, id)
+    }
+
+    /// Returns the leader that wrote this log's own entry with the index and the term of `missing`, if it has one.
+    fn other_election(&self, missing: &NamedEntry) -> Option<NodeId> {
+        let own = id_in(&self.epochs, self.last_index, missing.index)?;
+
+        (own.term == missing.term).then_some(own.leader)
     }
 }
 
@@ -146,7 +153,10 @@ impl SafetyMonitor {
                 leader.is_reported = true;
 
                 let committed = entry_to_name(&self.commits, branch, leader, last);
-                let evidence = Evidence::LeaderCompleteness { committed };
+                let evidence = Evidence::LeaderCompleteness {
+                    other_election: leader.other_election(&committed.entry),
+                    committed,
+                };
                 let violation = SafetyViolation::new(id.clone(), leader.term, evidence, self.lang);
                 violations.push(violation);
             }
@@ -182,9 +192,11 @@ impl SafetyMonitor {
             self.branches[position].add_commit(key, node.term());
         }
 
+        let conflict = conflict?;
         let evidence = Evidence::StateMachineSafety {
             applied: self.commits[&first_new].first.entry.clone(),
-            committed: self.commits[&conflict?].first.clone(),
+            committed: self.commits[&conflict].first.clone(),
+            other_election: (conflict.term == first_new.term).then(|| conflict.id().leader),
         };
         Some(self.violation_by(node, evidence))
     }

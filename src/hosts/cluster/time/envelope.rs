@@ -13,7 +13,7 @@ use crate::model::recording::fields::MessageFields;
 use crate::model::recording::message_text::{as_raft_rpc, in_words};
 use crate::model::wire::messages::{DeliveryStatus, is_idle};
 use crate::model::wire::time::TravellingMessage;
-use crate::replica::protocol::Message;
+use crate::replica::protocol::{Body, Message};
 
 #[derive(Debug, Clone)]
 pub(crate) struct Envelope {
@@ -119,6 +119,17 @@ impl QueuedMessage {
     /// Whether it is scheduled, and more than a heartbeat.
     pub(crate) fn is_news(&self) -> bool {
         self.hold().is_none() && !self.envelope.is_idle()
+    }
+
+    /// Whether it is scheduled, and has entries or a part of a snapshot.
+    pub(crate) fn brings_entries(&self) -> bool {
+        let has_entries = match &self.envelope.message.body {
+            Body::Append { entries, .. } => !entries.is_empty(),
+            Body::InstallSnapshot(_) => true,
+            _ => false,
+        };
+
+        has_entries && self.hold().is_none()
     }
 
     /// Returns its remaining delay, if its blocker has been healed.

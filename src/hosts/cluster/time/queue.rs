@@ -34,6 +34,7 @@ pub(super) struct Queue {
     dispatched: BTreeMap<TicketId, Work>,
     tickets: u64,
     messages: u64,
+    last_number_with_entries: u64,
 }
 
 #[derive(Debug)]
@@ -332,6 +333,10 @@ impl ClusterTime {
             return ticket;
         }
 
+        if message.brings_entries() {
+            state.queue.last_number_with_entries = message.number;
+        }
+
         let waiter = Waiter {
             wake,
             due: (!is_held).then_some(message.deliver_at),
@@ -419,6 +424,11 @@ impl ClusterTime {
     /// Returns the number of the latest message.
     pub(crate) fn last_number(&self) -> u64 {
         self.0.state.lock().queue.messages
+    }
+
+    /// Returns the number of the latest message that was scheduled with entries.
+    pub(crate) fn last_number_with_entries(&self) -> u64 {
+        self.0.state.lock().queue.last_number_with_entries
     }
 
     /// Dispatches the first item, if it is due.

@@ -22,8 +22,8 @@ use crate::hosts::tasks::http::writes::{invalid_key_response, reject_unless_lead
 use crate::hosts::tasks::http::{Service, response, stopped_time};
 use crate::hosts::tasks::task_input::TaskInput;
 use crate::model::wire::data::{
-    Consistency, MAX_LISTED_MEMBERS, MemberState, NodeDetail, NodeStatus, OBSERVER_HEADER,
-    ReadResponse,
+    Consistency, MAX_LISTED_EPOCHS, MAX_LISTED_MEMBERS, MemberState, NodeDetail, NodeStatus,
+    OBSERVER_HEADER, ReadResponse,
 };
 use crate::model::wire::key::{self, InvalidKey};
 use crate::replica::protocol::{Reply, Status};
@@ -54,6 +54,7 @@ pub(super) fn status(service: &Service, request: &Request) -> Response {
     let keys = with_keys.then(|| view.store.keys().cloned().collect());
     let blocked_for = status.blocked_for;
     let members = members(&status);
+    let older_epochs = view.leader_epochs.len().saturating_sub(MAX_LISTED_EPOCHS);
     let body = NodeStatus {
         node_id: status.id,
         role: status.role,
@@ -79,6 +80,7 @@ pub(super) fn status(service: &Service, request: &Request) -> Response {
             heard_ago_ms: heard_ago.map(|ago| ago.as_millis() as u64),
             blocked_ms: blocked_for.map(|blocked| (blocked + since).as_millis() as u64),
             program: env!("CARGO_PKG_VERSION").to_owned(),
+            epochs: view.leader_epochs[older_epochs..].to_vec(),
         }),
     };
     response::json(StatusCode::OK, &body)
