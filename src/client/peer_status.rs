@@ -95,7 +95,7 @@ fn refusing_elsewhere(rows: &[NodeRow]) -> Option<String> {
         .iter()
         .find(|row| row.state == NodeState::Down && !is_default(&row.url))?;
     Some(format!(
-        "the node for {} is down or listens elsewhere: {HOST_ADVICE}",
+        "the node for {} is not running or listens elsewhere: {HOST_ADVICE}",
         row.url
     ))
 }

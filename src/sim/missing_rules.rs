@@ -51,7 +51,7 @@ impl World {
         disk.flush(&records);
 
         if let Some(forgotten) = describe_forgotten(&found, missing) {
-            let what = format!("{} dies, and forgets {forgotten}", node_id(node_index));
+            let what = format!("{} is killed, and forgets {forgotten}", node_id(node_index));
             self.fail(Invariant::Durability.name(), what);
         }
     }

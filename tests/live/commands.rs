@@ -212,7 +212,7 @@ fn write_to_a_chosen_follower_reports_its_refusal() {
 fn nodes_are_killed_by_name_and_by_role() {
     let up = Up::steady(&["--nodes", "5"]);
     assert_eq!(up.says(&["kill", "node-5"]), "node-5 killed");
-    assert_eq!(up.says(&["kill", "node-5"]), "node-5 was dead already");
+    assert_eq!(up.says(&["kill", "node-5"]), "node-5 was killed already");
     assert_eq!(up.json(&["kill", "node-5", "--json"])[0]["changed"], false);
     assert_eq!(
         up.says(&["kill", "leader", "--wait"]),

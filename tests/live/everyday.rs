@@ -74,7 +74,7 @@ fn refusal_of_a_follower_says_what_has_become_of_its_leader() {
     for (fault, fate) in [
         ("status", "; node-1 leads"),
         ("pause node-1", "; its last leader, node-1, is paused"),
-        ("kill node-1", "; its last leader, node-1, is dead"),
+        ("kill node-1", "; its last leader, node-1, was killed"),
     ] {
         up.play(fault);
         for line in lines {
@@ -83,7 +83,7 @@ fn refusal_of_a_follower_says_what_has_become_of_its_leader() {
     }
     assert_has(
         &notes(&up, "get k --consistency leader", 1),
-        "node-1, is dead",
+        "node-1, was killed",
     );
 }
 

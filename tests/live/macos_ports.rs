@@ -150,7 +150,7 @@ fn step_does_not_connect_to_a_killed_node() {
     let silent = other_program(port + 2);
     mac.run("time step 100ms")
         .success()
-        .stdout(contains("node-3 went down"));
+        .stdout(contains("node-3 was killed"));
 
     silent.set_nonblocking(true).unwrap();
     assert_eq!(silent.accept().unwrap_err().kind(), ErrorKind::WouldBlock);

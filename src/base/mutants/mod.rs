@@ -24,7 +24,7 @@ pub const VERSION: &str = match (cfg!(feature = "planted"), cfg!(feature = "unbr
     ),
     (false, true) => concat!(
         env!("CARGO_PKG_VERSION"),
-        " (unbreakable: no fault but death has an effect)"
+        " (unbreakable: no fault but a kill has an effect)"
     ),
     (false, false) => env!("CARGO_PKG_VERSION"),
 };

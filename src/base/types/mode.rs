@@ -105,7 +105,7 @@ impl Mode {
                 leader even if it is behind: acknowledged writes can be lost, and a partition can cause split brain"
             }
             (Election::LowestId, Replication::Sync) => {
-                "a write is acknowledged when every node has it, so a dead node blocks all \
+                "a write is acknowledged when every node has it, so a killed node blocks all \
                 writes; a partition can have two leaders, but neither acknowledges writes"
             }
             (Election::Bully, Replication::Async) => {
@@ -117,7 +117,7 @@ impl Mode {
                 live id becomes leader even if it is behind: acknowledged writes can be lost"
             }
             (Election::Bully, Replication::Sync) => {
-                "a write is acknowledged when every node has it, so a dead node blocks all writes"
+                "a write is acknowledged when every node has it, so a killed node blocks all writes"
             }
             (Election::Raft, Replication::Async) => {
                 "each term has at most one leader, but writes are acknowledged \
@@ -130,7 +130,7 @@ impl Mode {
             }
             (Election::Raft, Replication::Sync) => {
                 "reads are linearizable only with --consistency linearizable; \
-                a write is acknowledged when every node has it, so a dead node blocks all writes"
+                a write is acknowledged when every node has it, so a killed node blocks all writes"
             }
         }
     }

@@ -467,7 +467,7 @@ impl Writer<'_> {
                 failed(ErrorCode::NotLeader, why, leader)
             }
             Err(RequestError::ConnectionRefused) => {
-                let why = format!("{id} is dead, its port refuses connections");
+                let why = format!("{id} is not running: its port refuses connections");
                 failed(ErrorCode::Refused, why, None)
             }
             Err(RequestError::Unavailable(why)) => {

@@ -152,7 +152,8 @@ pub(super) async fn describe_named(leader: &str, global: &GlobalArgs, peers: &Pe
 
     let has_other_role = |answer: &NodeStatus| answer.role != Role::Leader;
     let fate = match row.state {
-        NodeState::Killed | NodeState::Down => "is dead",
+        NodeState::Killed => "was killed",
+        NodeState::Down => "is not running",
         NodeState::Paused => "is paused",
         NodeState::Up if row.answer.as_ref().is_some_and(has_other_role) => "no longer leads",
         NodeState::Up | NodeState::Silent => return format!("{leader} leads"),

@@ -471,7 +471,7 @@ fn request_failed(node: &NodeId, error: &RequestError, consistency: Consistency)
     match error {
         RequestError::ConnectionRefused => CliError::new(
             ErrorCode::Refused,
-            format!("{node} is dead, its port refuses connections"),
+            format!("{node} is not running: its port refuses connections"),
         )
         .suggest("to restart it", CommandLine::new("revive").operand(node)),
         RequestError::Unavailable(why) if consistency == Consistency::Local => {

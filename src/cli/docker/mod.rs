@@ -66,7 +66,7 @@ pub(super) enum Word {
     /// A cluster created with --port 0 reuses its previous ports if they are free, and prints any new ones.
     #[command(after_help = "Examples:
   cluster start node-1
-  cluster start                 all dead nodes, or the cluster that was stopped
+  cluster start                 all killed nodes, or the cluster that was stopped
   cluster start second          the stopped cluster named second")]
     Start(Nodes),
     /// Restart nodes

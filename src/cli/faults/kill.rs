@@ -38,7 +38,7 @@ pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
   cluster kill follower
   cluster kill all
   cluster kill node-2 --wipe           also erases its disk
-  cluster kill all --wipe              erases all disks, including those of dead nodes")]
+  cluster kill all --wipe              erases all disks, including those of killed nodes")]
 pub(crate) struct Kill {
     #[command(flatten)]
     nodes: Nodes,
@@ -353,7 +353,7 @@ impl<'a> NodeChanger<'a> {
         let node = &changed.node;
         if self.paused.contains(node) {
             let resume = CommandLine::for_cluster(self.global, "resume").operand(node);
-            return out::print(&format!("{node} is paused, not dead; type: {resume}"));
+            return out::print(&format!("{node} is paused, not killed; type: {resume}"));
         }
 
         out::print(&describe(changed, self.change, self.is_engine))
@@ -370,7 +370,7 @@ impl<'a> NodeChanger<'a> {
         }
 
         if done.is_empty() {
-            let state = if self.change.kills() { "up" } else { "dead" };
+            let state = if self.change.kills() { "up" } else { "killed" };
             out::print(&format!("no node is {state}"))?;
 
             if !self.paused.is_empty() {

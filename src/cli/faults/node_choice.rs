@@ -63,7 +63,7 @@ async fn check_targets(
     if !change.kills()
         && let Some(role) = targets.iter().find(is_role)
     {
-        let message = format!("dead nodes have no role, so none of them is the {role}");
+        let message = format!("killed nodes have no role, so none of them is the {role}");
         let revive_all = CommandLine::new("revive").arg("all");
         return Err(CliError::new(ErrorCode::NoSuchNode, message)
             .suggest("give the node's name, or", revive_all));
@@ -124,7 +124,7 @@ async fn resolve_roles(
         let message = if change.kills() {
             error.to_string()
         } else {
-            "no node is dead".to_owned()
+            "no node is killed".to_owned()
         };
         CliError::new(ErrorCode::NoSuchNode, message)
     })

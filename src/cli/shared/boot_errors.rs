@@ -82,7 +82,7 @@ impl From<RegistryError> for CliError {
                     String::new()
                 };
                 CliError::new(ErrorCode::NameTaken, message).hint(format!(
-                    "{end}{rename}\n  to revive the dead nodes of that one: {revive}"
+                    "{end}{rename}\n  to revive the killed nodes of that one: {revive}"
                 ))
             }
             RegistryError::Untrusted {

@@ -10,7 +10,7 @@ use crate::trials::scenario::check::Level;
 pub(crate) enum Demand {
     /// Writes reach the other nodes.
     Copies,
-    /// Writes outlive the death or the restart of the leader.
+    /// Writes outlive a kill or a restart of the leader.
     Survival,
 }
 
@@ -41,7 +41,7 @@ impl Demand {
             ),
             Demand::Survival => say!(
                 lang,
-                "no check showed that a write survives the death or the restart of the leader",
+                "no check showed that a write survives a kill or a restart of the leader",
                 "aucune vérification n'a montré qu'une écriture survit à l'arrêt ou au redémarrage du leader"
             ),
         }

@@ -415,14 +415,14 @@ fn summary(comparison: &Comparison, group: &[&Findings]) -> Vec<String> {
     );
 
     add(
-        "Writes continue when one node is dead with:",
+        "Writes continue when one node is killed with:",
         pairs_where(&|pair| pair.one_gone.writes > 0),
-        Some("No pair accepts writes when one node is dead."),
+        Some("No pair accepts writes when one node is killed."),
     );
     add(
-        "Writes continue when a majority is dead with:",
+        "Writes continue when a majority is killed with:",
         pairs_where(&|pair| pair.majority_gone.writes > 0),
-        Some("No pair accepts writes when a majority is dead."),
+        Some("No pair accepts writes when a majority is killed."),
     );
 
     // A live cluster runs each load once, and one run may show only how busy the machine was.
@@ -501,7 +501,7 @@ fn method(comparison: &Comparison, sites: &[SiteFindings]) -> Vec<String> {
             comparison.sum(|pair| pair.stale.strongest_reads)
         ),
         format!(
-            "Dead nodes: nodes are killed, the leader first, until one node and then a majority is dead. Each time, clients \
+            "Killed nodes: first the leader is killed, and then a majority. Each time, clients \
             try writes and the strongest reads on the remaining nodes. Local reads succeeded in {} of {} tries.",
             comparison.sum(|pair| pair.one_gone.copies + pair.majority_gone.copies),
             comparison.sum(|pair| pair.one_gone.copies_tried + pair.majority_gone.copies_tried)

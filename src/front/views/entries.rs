@@ -81,7 +81,7 @@ fn heading(log: &LogTail) -> String {
     let node = &log.node;
 
     if log.is_dead {
-        format!("{node} (dead)")
+        format!("{node} (killed)")
     } else if log.followers.is_empty() {
         node.to_string()
     } else {

@@ -104,7 +104,8 @@ pub(crate) fn link_matrix(status: &ClusterStatus) -> String {
     for (row, from) in status.nodes.iter().zip(&ids) {
         let name = match row.state {
             NodeState::Up => clean(from.as_str()),
-            NodeState::Killed | NodeState::Down => format!("{} (dead)", clean(from.as_str())),
+            NodeState::Killed => format!("{} (killed)", clean(from.as_str())),
+            NodeState::Down => format!("{} (down)", clean(from.as_str())),
             NodeState::Paused => format!("{} (paused)", clean(from.as_str())),
             NodeState::Silent => format!("{} (silent)", clean(from.as_str())),
         };

@@ -17,9 +17,9 @@ pub(crate) fn kill_text(node: &NodeId, damage: DiskDamage, has_changed: bool) ->
         (DiskDamage::Wipe, _) => format!("{node} killed, and its disk destroyed"),
         (_, true) => format!("{node} killed"),
         (DiskDamage::LoseUnsynced, false) => {
-            format!("{node} was dead already, and its disk lost what was not synced")
+            format!("{node} was killed already, and its disk lost what was not synced")
         }
-        (_, false) => format!("{node} was dead already"),
+        (_, false) => format!("{node} was killed already"),
     }
 }
 

@@ -110,7 +110,7 @@ impl ClusterCore {
 
     pub(crate) fn node_is_dead(&self, id: &NodeId) -> HostError {
         let revive = self.command("revive").operand(id);
-        HostError::Refused(format!("{id} is dead; first type: {revive}"))
+        HostError::Refused(format!("{id} is not running; first type: {revive}"))
     }
 
     pub(crate) fn seeds(&self) -> MutexGuard<'_, Rng> {

@@ -173,7 +173,7 @@ impl Cluster {
         *state = SlotState::Killed(disk, reserved);
 
         damaged.map_err(|error| system_error(id, "cannot damage its disk", error))?;
-        port_kept.map_err(|error| system_error(id, "is dead, and cannot keep its port", error))
+        port_kept.map_err(|error| system_error(id, "was killed, and cannot keep its port", error))
     }
 
     /// Waits for a crash of the node and then ends its remaining tasks, so that its port refuses and it can be revived.

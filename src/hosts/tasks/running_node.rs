@@ -148,7 +148,7 @@ async fn ask(
     match (sent, response.await) {
         (Ok(()), Ok(reply)) => reply,
         _ => Reply::Unknown {
-            reason: "the node stopped before it answered".to_owned(),
+            reason: "the node was killed before it answered".to_owned(),
         },
     }
 }

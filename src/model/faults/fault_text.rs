@@ -124,7 +124,7 @@ pub(crate) fn expected_effect(fault: &Fault) -> &'static str {
             and a leader that no client can reach stays leader"
         }
         Fault::Pause { .. } => {
-            "the others consider it dead; when it resumes it acts \
+            "to the others, it looks killed; when it resumes it acts \
             on stale state until it hears from the others"
         }
         Fault::ClockSkew { rate_ppm, .. } if *rate_ppm > 1_000_000 => {

@@ -104,8 +104,8 @@ pub(crate) fn reason_text(reason: &Reason, route: Route, lang: Lang) -> Option<S
         ),
         Reason::SentBeforeKill => say!(
             lang,
-            "it was sent before {from} died",
-            "envoyé avant la mort de {from}"
+            "it was sent before {from} was killed",
+            "envoyé avant que {from} soit tué"
         ),
         Reason::ConfirmsRead => say!(
             lang,
@@ -199,11 +199,11 @@ pub(crate) fn reason_text(reason: &Reason, route: Route, lang: Lang) -> Option<S
             "une panne de ce lien le supprime"
         ),
         Reason::DroppedByUser => say!(lang, "you dropped it", "vous l'avez supprimé"),
-        Reason::ReceiverDown => say!(lang, "{to} went down", "{to} est tombé"),
+        Reason::ReceiverDown => say!(lang, "{to} was killed", "{to} a été tué"),
         Reason::SenderDown => say!(
             lang,
-            "{from} went down before it had the bandwidth",
-            "{from} est tombé avant d'avoir la bande passante"
+            "{from} was killed before it had the bandwidth",
+            "{from} a été tué avant d'avoir la bande passante"
         ),
         Reason::ReceiverPaused => say!(
             lang,

@@ -67,7 +67,7 @@ pub(crate) struct EntryPage<E = Entry> {
     /// because of `time back`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) run: Option<String>,
-    /// The nodes, also dead ones, that hold acknowledged writes which this node lacks. Present only if the request has
+    /// The nodes, also killed ones, that hold acknowledged writes which this node lacks. Present only if the request has
     /// the header `X-Cluster-Compare`, and all nodes run in one process.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) lacks_writes_of: Option<Vec<NodeId>>,

@@ -8,7 +8,7 @@ use crate::base::types::{Index, NodeId, Term};
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct LogTails {
-    /// One log for each node, in order of their ids. A dead node whose disk cannot be read is missing.
+    /// One log for each node, in order of their ids. A killed node whose disk cannot be read is missing.
     pub(crate) logs: Vec<LogTail>,
 }
 
@@ -28,7 +28,7 @@ impl LogTails {
 pub(crate) struct LogTail {
     /// The id of the node.
     pub(crate) node: NodeId,
-    /// Whether the node is dead, so that this is the log on its disk.
+    /// Whether the node is not running, so that this is the log on its disk.
     pub(crate) is_dead: bool,
     /// The index of its last entry, even if a snapshot has replaced that entry.
     pub(crate) last_index: Index,

@@ -105,7 +105,7 @@ pub enum DeliveryStatus {
     /// Lost by the network.
     #[serde(rename = "lost")]
     Dropped,
-    /// The receiver was dead.
+    /// The receiver was not running.
     #[serde(rename = "unheard")]
     Unreachable,
     /// No response came in time; the sender does not know whether the message was delivered.

@@ -27,13 +27,13 @@ impl ClusterStatus {
     /// Returns the dead node that `role` means.
     pub(crate) fn resolve_dead(&self, role: &Target, seed: u64) -> Result<NodeId, TargetError> {
         if *role != Target::Random {
-            let why = format!("{role} does not select one dead node: write its name, or random");
+            let why = format!("{role} does not select one killed node: write its name, or random");
             return Err(TargetError::Invalid(why));
         }
         let node = self
             .resolver([NodeState::Killed, NodeState::Down], seed)
             .node(role);
-        node.map_err(|_| TargetError::NoMatch("no node is dead".to_owned()))
+        node.map_err(|_| TargetError::NoMatch("no node is killed".to_owned()))
     }
 
     /// Returns a resolver that draws from the nodes in `states`.

@@ -170,7 +170,7 @@ impl Node {
         }
 
         Some(format!(
-            "writes of {uncommitted} bytes wait for a majority of the nodes already (at most {limit}): see which nodes are down"
+            "writes of {uncommitted} bytes wait for a majority of the nodes already (at most {limit}): see which nodes are not running"
         ))
     }
 

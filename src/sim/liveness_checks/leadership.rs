@@ -166,13 +166,13 @@ impl World {
         let has_leader = self.wait_for_failover();
         self.demand(has_leader, || {
             let timeouts = failover_timeouts(self.plan.mode.election);
-            format!("{leader} dies, and no node leads for {timeouts} election timeouts")
+            format!("{leader} is killed, and no node leads for {timeouts} election timeouts")
         })?;
 
         // With `sync`, a write needs the dead nodes too.
         if self.plan.mode.replication != Replication::Sync {
             self.accepts_a_write()
-                .map_err(|why| format!("{leader} dies, and {why}"))?;
+                .map_err(|why| format!("{leader} is killed, and {why}"))?;
         }
 
         for victim in victims {

@@ -68,7 +68,7 @@ impl World {
         if !reply.is_some_and(|reply| self.is_truthful(reply, new, leader)) {
             let reply = reply.map_or("none".to_owned(), words::answer);
             return Err(format!(
-                "{} dies while it joins, and the operator's answer is wrong: {reply}",
+                "{} is killed while it joins, and the operator's answer is wrong: {reply}",
                 node_id(new)
             ));
         }

@@ -179,7 +179,7 @@ fn describe_move(state: &ClusterState, moved: Move, node: &str, tables: &StateTa
         ),
         Move::Lose(message) => format!("{} to {} is lost", describe(message), receiver(message)),
         Move::Refuse(message) => format!(
-            "{} is down: its port refuses {}",
+            "{} is not running: its port refuses {}",
             receiver(message),
             describe(message)
         ),

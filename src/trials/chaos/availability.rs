@@ -29,11 +29,11 @@ use crate::trials::record::{Claim, Evidence, Finding, Record, Witness};
 /// An outage may last for one write timeout and so many election timeouts.
 const ALLOWED_ELECTIONS: u64 = 10;
 
-const NONE_AWAY: &str = "no minority of the nodes was ever down or cut off";
+const NONE_AWAY: &str = "no minority of the nodes was ever killed or cut off";
 const NONE_SEEN_AWAY: &str =
-    "the faults do not show that a minority of the nodes was ever down or cut off";
+    "the faults do not show that a minority of the nodes was ever killed or cut off";
 const NO_WRITE_OF_MAJORITY: &str = "no write was acknowledged by a connected majority";
-const NO_WRITE_WHILE_AWAY: &str = "the connected majority acknowledged no write while a minority of the nodes was down or cut off";
+const NO_WRITE_WHILE_AWAY: &str = "the connected majority acknowledged no write while a minority of the nodes was not running or cut off";
 
 /// A run in the time of its nodes.
 struct TimedRun<'a> {
@@ -201,7 +201,7 @@ impl Judge<'_> {
         })?;
 
         Some(format!(
-            "from {:.3} s on a minority of the nodes was down or cut off for {:.1} s, \
+            "from {:.3} s on a minority of the nodes was not running or cut off for {:.1} s, \
             and sync, which waits for all nodes, acknowledged no write that was sent in that time",
             seconds(away.start),
             seconds(away.end - away.start)

@@ -204,7 +204,7 @@ impl Nemesis {
     /// Kills nodes, and returns the worst damage to one of their disks. Fails if it killed none of them.
     async fn kill(&self, nodes: &[NodeId], damage: DiskDamage) -> Result<DiskDamage, SkipReason> {
         let mut done = Vec::new();
-        let mut why_not = "the node is already dead".to_owned();
+        let mut why_not = "the node was killed already".to_owned();
 
         for node in nodes {
             match self.kill_node(node, damage).await {

@@ -207,7 +207,8 @@ impl ClusterObservation {
     pub(crate) fn why_no_leader(&self) -> Option<String> {
         let role = |node: &NodeObservation| {
             let role = match (node.state, &node.leader) {
-                (Liveness::Dead | Liveness::Crashed, _) => "is dead".to_owned(),
+                (Liveness::Dead, _) => "is killed".to_owned(),
+                (Liveness::Crashed, _) => "is down".to_owned(),
                 (Liveness::Unresponsive, _) => "is silent".to_owned(),
                 _ if node.is_leader => "leads".to_owned(),
                 _ if self.candidates.contains(&node.id) => "is a candidate".to_owned(),
@@ -255,7 +256,8 @@ impl ClusterObservation {
         };
         let describe_node = |node: &NodeObservation| {
             let state = match node.state {
-                Liveness::Dead | Liveness::Crashed => "dead".to_owned(),
+                Liveness::Dead => "killed".to_owned(),
+                Liveness::Crashed => "down".to_owned(),
                 Liveness::Unresponsive => "silent".to_owned(),
                 Liveness::Up if node.has_failed => "its disk failed".to_owned(),
                 Liveness::Up if node.is_leader => format!("leads{}", term(" term", node)),

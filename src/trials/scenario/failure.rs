@@ -237,7 +237,8 @@ fn follower_is_ahead(observed: &ClusterObservation, leader: &NodeObservation) ->
 fn describe_role(node: &NodeObservation, observed: &ClusterObservation, lang: Lang) -> String {
     let NodeObservation { id, term, .. } = node;
     match node.state {
-        Liveness::Dead | Liveness::Crashed => return say!(lang, "{id} is dead", "{id} est arrêté"),
+        Liveness::Dead => return say!(lang, "{id} is killed", "{id} a été tué"),
+        Liveness::Crashed => return say!(lang, "{id} is down", "{id} est en panne"),
         Liveness::Unresponsive => {
             return say!(lang, "{id} gives no status", "{id} ne donne pas son statut");
         }

@@ -90,7 +90,7 @@ fn invalid_command_is_refused_without_effect() {
     up.says(&["kill", "node-3"]);
     let refused = up.run(&["pause", "node-3"]).assert().code(1);
     let message = String::from_utf8_lossy(&refused.get_output().stderr).into_owned();
-    assert!(message.contains("node-3 is dead"), "{message}");
+    assert!(message.contains("node-3 is not running"), "{message}");
     up.says(&["pause", "node-2"]);
     let refused = up.run(&["pause", "node-2"]).assert().code(1);
     let message = String::from_utf8_lossy(&refused.get_output().stderr).into_owned();

@@ -166,7 +166,7 @@ fn pass_names_what_it_has_not_checked() {
     let not_covered = "not checked: line 6: the promise does not cover the polls";
     simulate("promise = 'linearizable'", &polled).assert(PASSED, &[not_covered]);
 
-    let none_away = "no minority of the nodes was ever down";
+    let none_away = "no minority of the nodes was ever killed";
     simulate("promise = 'available'", &[WRITE]).assert(PASSED, &[none_away]);
 }
 

@@ -25,7 +25,7 @@ use crate::model::wire::dump::{CATCH_UP_TIMEOUT, EntryPage};
 use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::time::TimePace;
 
-const CLOSE_GAP: &str = "heal the faults and revive the dead nodes first; or export each replica to a file of its own, \
+const CLOSE_GAP: &str = "heal the faults and revive the nodes that are not running first; or export each replica to a file of its own, \
     with --from NODE";
 
 pub(super) struct Source<'a> {

@@ -325,7 +325,7 @@ impl Report<'_> {
             let count = format_count(missing.count, "write is", "writes are");
             let nodes = join(&missing.nodes, ", ");
             clauses.push(format!(
-                "in the whole cluster, {count} only on dead nodes ({nodes}), and may still be lost"
+                "in the whole cluster, {count} only on nodes that are not running ({nodes}), and may still be lost"
             ));
         }
         if losses.count == 0 && losses.unchecked == 0 {

@@ -21,7 +21,7 @@ use crate::model::wire::faults::{
 /// List active faults and the commands that heal them
 ///
 /// One-time faults, such as a clock jump, a corrupt log tail or a killed node, are not listed. Use `cluster status` to
-/// see dead nodes, and `cluster logs` to see past events.
+/// see killed nodes, and `cluster logs` to see past events.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster faults

@@ -319,7 +319,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         }
 
         if descriptions.is_empty() {
-            return Ok("no node was dead".to_owned());
+            return Ok("no node was killed".to_owned());
         }
         Ok(descriptions.join("; "))
     }
