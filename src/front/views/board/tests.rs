@@ -103,7 +103,10 @@ fn words_tell_who_leads_who_is_dead_and_which_link_is_cut() {
         "{text}"
     );
     assert!(row("   node-3  follower").contains("✗ node-2"), "{text}");
-    assert!(row("   node-4  follower").contains("996      7  "), "{text}");
+    assert!(
+        row("   node-4  follower").contains("996      7  "),
+        "{text}"
+    );
     row("writes/s       500");
     row("00:16:41.000Z node-1 ✗ killed");
     row("q quit");
