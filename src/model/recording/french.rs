@@ -202,7 +202,7 @@ mod tests {
         for (lang, method, status, expected) in [
             (Lang::Fr, Method::GET, 404, "get k → rien"),
             (Lang::Fr, Method::PUT, 503, "put k ✗ refusé (503)"),
-            (Lang::En, Method::GET, 404, "read k → nothing"),
+            (Lang::En, Method::GET, 404, "get k → nothing"),
             (Lang::En, Method::PUT, 503, "put k ✗ refused (503)"),
         ] {
             let recorder = Recorder::new(1 << 20, |_| String::new()).in_language(lang);

@@ -22,7 +22,9 @@ const lostByEvent = new WeakMap();
 
 /** Returns whether a request made one of the writes that an event names. @param {Recording} recording @param {any} event @param {ClientRequest} request */
 export function namesWrite(recording, event, request) {
-  const isNamed = event.writes.some((write) => asInLog(write.key) === request.key && isSameId(write.entry, request.entry));
+  const isNamed = event.writes.some(
+    (/** @type {any} */ write) => asInLog(write.key) === request.key && isSameId(write.entry, request.entry),
+  );
   if (isNamed) return request.outcome === "done";
 
   return writesOf(recording, event).some(({ operation }) => operation?.invoked === request.invoked);
@@ -40,7 +42,9 @@ function operationOf({ header, operations }, write) {
 
     // Without entries, the leader and the time tell the writes of a key apart.
     const { node, entry, invoked } = requestOf(operation);
-    return entry && write.entry?.index ? isSameId(entry, write.entry) : node === write.entry?.leader && invoked <= acknowledged;
+    return entry && write.entry?.index
+      ? isSameId(entry, write.entry)
+      : node === write.entry?.leader && invoked <= acknowledged;
   });
 }
 
@@ -48,10 +52,20 @@ function operationOf({ header, operations }, write) {
 function lostWrite(recording, event, write) {
   const { key, value, entry: id, discarded = [] } = write;
   const explained = event.explained && write;
-  const entry = explained && id.index ? { ...id, op: value === null ? "delete" : "put", key, value: value ?? "" } : undefined;
-  const holders = [event.node, ...discarded.map((discard) => discard.node)];
+  const entry =
+    explained && id.index ? { ...id, op: value === null ? "delete" : "put", key, value: value ?? "" } : undefined;
+  const holders = [event.node, ...discarded.map((/** @type {{node: string}} */ discard) => discard.node)];
 
-  return { event, key, value, index: id?.index ?? 0, entry, holders, operation: operationOf(recording, write), explained };
+  return {
+    event,
+    key,
+    value,
+    index: id?.index ?? 0,
+    entry,
+    holders,
+    operation: operationOf(recording, write),
+    explained,
+  };
 }
 
 /** @param {Recording} recording @param {any} event @returns {LostWrite[]} */
@@ -60,7 +74,9 @@ function writesOf(recording, event) {
   if (known) return known;
 
   // A cluster cannot explain what it acknowledged before its start.
-  const writes = (event.explained ?? event.writes).map((write) => lostWrite(recording, event, write));
+  /** @type {any[]} */
+  const recorded = event.explained ?? event.writes;
+  const writes = recorded.map((write) => lostWrite(recording, event, write));
 
   // The operation of a write may be recorded after its loss.
   if (recording.last > event.t + AFTERMATH || writes.every((write) => write.operation)) lostByEvent.set(event, writes);
@@ -74,7 +90,11 @@ export function lostWrites(recording, t) {
   const losses = events.filter((one) => one.event === "lost").slice(-MAX_LOSSES);
 
   const isFound = (/** @type {LostWrite} */ { event, key, explained }) =>
-    finds.some((find) => find.t > event.t && find.writes.some((write) => write.key === key && isSameId(write.entry, explained?.entry)));
+    finds.some(
+      (find) =>
+        find.t > event.t &&
+        find.writes.some((/** @type {any} */ write) => write.key === key && isSameId(write.entry, explained?.entry)),
+    );
 
   return losses.flatMap((event) => writesOf(recording, event)).filter((write) => !isFound(write));
 }
