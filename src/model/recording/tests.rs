@@ -26,6 +26,7 @@ pub(crate) fn read(view: &NodeView) -> NodeView<EntryView> {
             node: &id,
             changes,
             facts: &[],
+            commits: &[],
         },
     );
     let mut state = State::default();
