@@ -137,7 +137,9 @@ fn figure_8_has_both_endings_without_a_terminal() {
         .await_text("undone: cluster time drop --from node-1 --to node-2");
 
     // (e)
-    lab.step(20);
+    lab.page.press("button", "+10 ms", ENTER);
+    lab.press("Discard and step");
+    lab.step(10);
     lab.let_node_5_campaign();
     lab.page.await_text("because the log of node-5 is behind");
     assert!(lab.second_entries().contains("\"apple\" ✓"));

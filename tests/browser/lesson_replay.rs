@@ -133,7 +133,7 @@ fn stale_read_stops_with_the_old_value_and_the_dropped_copy_in_view() {
         assert_eq!(drawn["values"], recorded["values"]);
 
         let read = items(&recorded["operations"]).last().expect("a read");
-        assert!(text(read).starts_with(r#"read demo-fruit → "apple""#));
+        assert!(text(read).starts_with(r#"get demo-fruit → "apple""#));
         assert_eq!(drawn["answers"], json!(["apple"]));
 
         let is_dropped = |token: &&Value| token["fate"] == "lost";

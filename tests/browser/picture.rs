@@ -149,6 +149,7 @@ fn picture_is_readable_on_a_projector_and_stays_beside_the_question_on_a_phone()
     assert_eq!(off_screen(&page, "#ring, #time, #story"), json!([]));
     accessibility::check(&page);
 
+    page.click("button", "Restart this part");
     page.reload();
     page.resize(390, 844);
     assert_eq!(off_screen(&page, "#ring, #lesson legend"), json!([]));

@@ -98,7 +98,7 @@ fn one_list_tells_each_event_once_and_explains_a_refused_pre_vote() {
 
     let rows = "const rows = all('#events li');
         const count = (text) => rows.filter((row) => name(row).includes(text)).length;
-        return [rows[0].className, name(rows[0].querySelector('time')), count('was killed'), count('hears no leader, and asks for pre-votes for term 2'), count('hears no leader in term 1')]";
+        return [rows[0].className, name(rows[0].querySelector('time')), count('✗ was killed'), count('hears no leader, and asks for pre-votes for term 2'), count('hears no leader in term 1')]";
     let expected = json!(["hint", "+30 ms", 1, 1, 0]);
     assert_eq!(measure(&page, "the rows", rows), expected);
     page.close();
