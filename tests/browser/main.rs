@@ -13,6 +13,8 @@ mod layout;
 mod lesson_replay;
 mod lessons;
 mod load;
+mod losses;
+mod logs;
 mod moments;
 mod node_data;
 mod own_request;
@@ -111,7 +113,7 @@ fn write_that_may_have_happened_is_not_called_refused() {
     };
     put("node-1", "outcome unknown: node-1 responded");
     put("node-2", "node-2 refused: Not the leader");
-    put("node-3", "not written: node-3 is dead");
+    put("node-3", "not written: node-3 is not running");
     // This is how a browser reports a reset connection.
     page.script("window.fetch = () => Promise.reject(new TypeError('Failed to fetch'));");
     put("node-1", "outcome unknown: the connection to node-1 failed");
@@ -204,7 +206,8 @@ fn page_without_the_token_says_how_to_get_it() {
     let page = Page::open(&control);
     page.await_one("heading", "node-1 leads term 1");
     page.click("button", "Kill the leader");
-    page.await_text("to change the cluster from here, open it with: cluster open");
+    page.await_text("this page cannot inject faults");
+    page.await_text("open it with: cluster open");
     page.close();
 }
 
@@ -228,6 +231,13 @@ fn page_connects_again_when_the_cluster_is_back() {
         "status",
         "this page belongs to an earlier run of the cluster",
     );
+
+    // A frame can rewrite the address before the page hears of the new one.
+    let address = up.says(&["open", "--print"]);
+    page.script(&format!(
+        "location.href = '{address}'; history.replaceState(null, '', '/');"
+    ));
+    page.until("the new token", "return mayChange()", &[]);
     page.close_despite("Failed to load resource");
 }
 
