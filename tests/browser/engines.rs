@@ -15,7 +15,7 @@ fn page_of_redis_writes_through_the_gateway_and_invents_nothing() {
     await_answer(&page, "OK");
     assert_eq!(up.says(&["get", "x"]), "apple");
     page.click("button", "Get");
-    page.await_text("read x → \"apple\"");
+    page.await_text("get x → \"apple\"");
     page.press("button", "node-1, LEADER, 1 key", ENTER);
     page.press("button", "node-2, FOLLOWER, 1 key", SHIFT_ENTER);
     page.await_one("button", "Cut the link");

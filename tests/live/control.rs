@@ -386,7 +386,7 @@ fn saved_page_has_each_operation_and_message() {
         // The write is entry 2 of term 1, and the stale read returns entry 1.
         assert!(
             has_operation("node-1", r#"put </script>="new" ✓, version 2@1:node-1"#)
-                && has_operation("node-3", r#"read </script> → "old", version 1@1:node-1"#),
+                && has_operation("node-3", r#"get </script> → "old", version 1@1:node-1"#),
             "{saved}"
         );
         let mut messages = records.iter().map(|record| &record["message"]);

@@ -130,7 +130,7 @@ fn siblings_are_in_the_copy_and_in_the_read() {
     });
 
     assert_eq!(ask(&up.url(2), "GET", "/key/cart", b"").0, 200);
-    let text = r#"read cart → {"siblings":["milk","eggs"]}"#;
+    let text = r#"get cart → {"siblings":["milk","eggs"]}"#;
     let is_the_read = |read: &Value| read["text"] == text && read["node"] == "node-2";
     assert!(records(&up, "operation").iter().any(is_the_read));
 }

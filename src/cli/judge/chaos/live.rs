@@ -283,7 +283,7 @@ fn describe_leftover_faults(global: &GlobalArgs) -> String {
 
     format!(
         "faults may still be active (to end them: {heal}), \
-        nodes may be dead ({revive}) or removed ({add})"
+        nodes may be killed ({revive}) or removed ({add})"
     )
 }
 

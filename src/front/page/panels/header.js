@@ -52,10 +52,12 @@ function headline(state, lacksViews) {
   return leaders.length === 1 ? `${leaders[0]} ${store.leads(state.term(leaders[0]))}` : leaderlessHeadline(state);
 }
 
-/** @param {Cluster} cluster */
-function lossCounts({ lost, missing }) {
+/** A verdict beside it counts the whole run. @param {Cluster} cluster @param {Cluster} latest */
+function lossCounts({ lost, missing }, latest) {
   const counts = [];
-  if (lost > 0) counts.push(`✗ ${plural(lost, say("acknowledged write lost"), say("acknowledged writes lost"))}`);
+  const writes = plural(lost, say("acknowledged write lost"), say("acknowledged writes lost"));
+
+  if (lost > 0) counts.push(`✗ ${lost < latest.lost ? say("{writes} so far", { writes }) : writes}`);
   if (missing > 0)
     counts.push(
       plural(missing, say("acknowledged write on no running node"), say("acknowledged writes on no running node")),
@@ -99,7 +101,7 @@ export class PageHeader {
 
     setText(byId("leaders"), text);
     setText(byId("when"), this.paceNote(state) + this.timeNote(t, isSlowMotion));
-    setText(byId("lost"), lossCounts(state.cluster));
+    setText(byId("lost"), lossCounts(state.cluster, recording.verdict ? recording.latest.cluster : state.cluster));
     setText(byId("promise"), promiseText(recording.header));
     byId("promise").classList.toggle("bad", Boolean(recording.header.withoutText));
     byId("headline").classList.toggle("bad", isBad);
