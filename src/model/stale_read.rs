@@ -41,14 +41,6 @@ pub(crate) struct Read {
     pub(crate) version: Option<EntryId>,
 }
 
-/// Whether the caller knows every write of the key.
-#[derive(Debug, Default, Clone, Copy, PartialEq)]
-pub(crate) enum Coverage {
-    #[default]
-    AllWrites,
-    SomeWrites,
-}
-
 impl Write {
     fn precedes(&self, moment: u64) -> bool {
         self.acknowledged.is_some_and(|at| at < moment)
@@ -60,20 +52,32 @@ impl Write {
 }
 
 impl Read {
-    /// Returns the latest acknowledged write that this read has missed. `writes` are those of its key, in the order in
-    /// which they began.
-    pub(crate) fn missed<'a>(&self, writes: &'a [Write], coverage: Coverage) -> Option<&'a Write> {
+    /// Returns the latest acknowledged write that this read has missed. `writes` are all those of its key, in the order
+    /// in which they began.
+    pub(crate) fn missed<'a>(&self, writes: &'a [Write]) -> Option<&'a Write> {
+        self.missed_among(writes, 0, |_| true)
+    }
+
+    /// The same if `writes` lacks some, which were over by `complete_from`. An acknowledgement counts only if it
+    /// `has_arrived` at its client.
+    pub(crate) fn missed_among<'a>(
+        &self,
+        writes: &'a [Write],
+        complete_from: u64,
+        has_arrived: impl Fn(&Write) -> bool,
+    ) -> Option<&'a Write> {
         let begun = writes.partition_point(|write| write.invoked < self.ended);
         let writes = &writes[..begun];
 
-        let is_due = |write: &&Write| write.precedes(self.invoked) && write.has_own_effect();
-        let latest = writes.iter().rfind(is_due)?;
+        let latest = writes.iter().rfind(|write| {
+            write.precedes(self.invoked) && write.has_own_effect() && has_arrived(write)
+        })?;
 
-        let is_stale = self.is_older_than(latest, writes, coverage);
+        let is_stale = self.is_older_than(latest, writes, complete_from);
         is_stale.then_some(latest)
     }
 
-    fn is_older_than(&self, latest: &Write, writes: &[Write], coverage: Coverage) -> bool {
+    fn is_older_than(&self, latest: &Write, writes: &[Write], complete_from: u64) -> bool {
         // No client can tell an older write of the same value from this one.
         if self.content == latest.content && self.content != Content::Value(None) {
             return false;
@@ -97,7 +101,7 @@ impl Read {
         let is_known = if self.version.is_some() {
             has_source
         } else {
-            coverage == Coverage::AllWrites && (has_source || self.content == Content::Absent)
+            complete_from <= latest.invoked && (has_source || self.content == Content::Absent)
         };
         is_known && sources.all(|source| source.precedes(latest.invoked))
     }
@@ -142,11 +146,12 @@ mod tests {
     fn read_is_stale_only_if_it_returns_something_older_than_an_acknowledged_write() {
         let [first, second, third] = [1, 2, 3].map(|index| entry(index, "node-1"));
         let of_rival = entry(2, "node-2");
-        let is_stale = |later: &[Write], read: &Read, coverage| {
+        let is_stale = |later: &[Write], read: &Read, complete_from| {
             let writes = [&[put(1, Some(2), &first)], later].concat();
-            read.missed(&writes, coverage).is_some()
+            read.missed_among(&writes, complete_from, |_| true)
+                .is_some()
         };
-        let stale = |later: &[Write], found| is_stale(later, &get(found), Coverage::AllWrites);
+        let stale = |later: &[Write], found| is_stale(later, &get(found), 0);
 
         assert!(stale(&[put(3, Some(4), &second)], Some(&first)));
         assert!(stale(&[put(3, Some(4), &of_rival)], Some(&first)));
@@ -175,7 +180,7 @@ mod tests {
         };
         assert!(stale(&[], None));
         assert!(!stale(&[open_delete], None));
-        assert!(!is_stale(&[], &get(None), Coverage::SomeWrites));
+        assert!(!is_stale(&[], &get(None), 9));
 
         let content = Content::Value(Some("1".to_owned()));
         let same_value = Write {
@@ -186,6 +191,6 @@ mod tests {
             content,
             ..get(Some(&first))
         };
-        assert!(!is_stale(&[same_value], &read, Coverage::AllWrites));
+        assert!(!is_stale(&[same_value], &read, 0));
     }
 }

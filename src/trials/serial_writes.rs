@@ -1,7 +1,7 @@
 //! Applies `model::stale_read` for a client that has one write of a key in flight at a time, and reads after it. Such a
 //! client needs no clock: the order of its writes is the time.
 
-use crate::model::stale_read::{Content, Coverage, Read, Write};
+use crate::model::stale_read::{Content, Read, Write};
 use crate::model::wire::outcome::Outcome;
 
 /// The writes of one key, in their order. A value of `None` stands for an absent key.
@@ -35,7 +35,7 @@ impl SerialWrites {
             version: None,
         };
 
-        read.missed(&self.0, Coverage::AllWrites).is_some()
+        read.missed(&self.0).is_some()
     }
 
     /// Each write takes two moments: its request, and its response.

@@ -13,8 +13,8 @@ mod layout;
 mod lesson_replay;
 mod lessons;
 mod load;
-mod losses;
 mod logs;
+mod losses;
 mod moments;
 mod node_data;
 mod own_request;
@@ -147,17 +147,25 @@ fn copied_command_keeps_texts_apart_from_flags_and_the_shell() {
     page.close();
 }
 
+/// With `lowest-id`, node-1 may lead before the recording lists the nodes.
+fn await_start(page: &Page) {
+    let is_start = "return /^(No leader|node-1 leads term 1).* — in the past, at /.test(byId('headline').textContent)";
+
+    page.until("the start of the run", is_start, &[]);
+    page.await_one("button", "node-2, term ");
+}
+
 #[test]
 fn past_is_shown_until_the_user_returns_to_the_present() {
     let (_up, page) = live();
     page.click("button", "Kill the leader");
     page.await_one("heading", "node-2 leads term 2");
     page.press("slider", "Moment", HOME);
-    page.await_one("heading", "No leader — in the past, at ");
+    await_start(&page);
     page.click("button", "Live");
     page.await_one("heading", "node-2 leads term 2");
     page.press("slider", "Moment", HOME);
-    page.await_one("heading", "No leader");
+    await_start(&page);
     // What buttons do is seen in the present.
     page.click("button", "Kill the leader");
     page.await_one("heading", "node-3 leads term 3");
@@ -256,7 +264,7 @@ fn saved_page_needs_no_server() {
     page.await_one("heading", "Saved recording");
     page.await_one("heading", "node-2 leads term 2");
     page.press("slider", "Moment", HOME);
-    page.await_one("heading", "No leader");
+    await_start(&page);
     let requests =
         page.script("return performance.getEntriesByType('resource').map(({ name }) => name)");
     assert_eq!(requests, serde_json::json!([]));

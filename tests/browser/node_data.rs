@@ -74,7 +74,7 @@ fn data_that_differs_from_the_latest_leader_is_marked() {
     accessibility::check(&page);
 
     page.press("slider", "Moment", HOME);
-    page.await_text("no leader to compare with");
+    page.await_text("no keys");
     let past = page.script("return document.getElementById('node-table').textContent");
     assert!(!past.to_string().contains("<b>"), "{past}");
     page.close();

@@ -38,6 +38,14 @@ const TRICKY_CASES = {
     return [];
   },
 
+  "a missed write, and another whose response is lost": async ({ cluster, put, get }) => {
+    await put("a");
+    await cluster.run("trigger", "reset", "--method=PUT");
+    await assert.rejects(put("b"));
+    await get("node-2");
+    return [undefined];
+  },
+
   "concurrent writes at two leaders, of which one is lost": async ({ cluster, put, get, step }) => {
     await cluster.run("isolate", "node-1");
     await step("5s");

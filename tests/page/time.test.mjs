@@ -120,6 +120,17 @@ describe("with stopped time", { concurrency: 3 }, () => {
     inOrder(checkedReplay(cluster), "node-1 is killed", "node-3 discards x = 2", "no running node has it, only node-1");
   });
 
+  it("a confirmation that commits only an earlier entry is no quorum for a later one", async (test) => {
+    const cluster = await Cluster.start(test, "--raft", "--nodes=5", "--time=stopped", "--seed=1");
+    await runAll(cluster, "time expire 1", "time step 200ms", "kill 4 5", "cut 1 3", "put x 1 --no-wait");
+    await runAll(cluster, "time step 25ms", "heal", "cut 1 2", "put x 2 --no-wait", "time step 320ms");
+    await runAll(cluster, "heal", "time step 600ms");
+    await cluster.update();
+
+    const { steps } = operationStory(cluster.recording, cluster.recording.operations.at(-1));
+    inOrder(steps, "2 of 5 nodes hold it. Entry 2 now has a quorum", "3 of 5 nodes hold it. That is a quorum");
+  });
+
   it("the replay of figure 8 goes on until the entry is overwritten", async (test) => {
     const cluster = await stageFigure8(test);
     await runAll(cluster, "kill 1", "revive 5", "time expire 5", "time expire 5", "time step 200ms");

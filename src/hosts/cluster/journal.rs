@@ -158,6 +158,10 @@ impl Journal {
         self.0.is_kept.load(Ordering::Relaxed)
     }
 
+    pub(crate) fn is_in_turn(&self) -> bool {
+        self.0.state.lock().turn.is_some()
+    }
+
     /// Unlike [`Journal::is_kept`], this stays true after a fault that a replay cannot repeat.
     pub(crate) fn is_stepped(&self) -> bool {
         self.0.is_stepped.load(Ordering::Relaxed)

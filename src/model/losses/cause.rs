@@ -3,7 +3,7 @@
 //! 1. Every node that held the write has lost its disk.
 //! 2. Raft had committed the write. Only a missing rule or lost disks can undo that.
 //! 3. The next leader had held the write, and lost its disk.
-//! 4. Obstacles kept the write from the next leader for as long as it could have been replicated.
+//! 4. A user dropped the copy for the next leader, or obstacles kept it away for as long as it could have arrived.
 //! 5. That period was too short, or the next leader was behind the other nodes.
 //!
 //! The period of steps 4 and 5 is the *window*:
@@ -152,6 +152,11 @@ impl<'a> Evidence<'a> {
         let killed = self.leader_killed().filter(|killed| *killed <= turned);
         let end = killed.unwrap_or(turned).max(acknowledged);
 
+        if self.is_dropped_for(next, end) {
+            let follower = next.clone();
+            return Cause::Dropped { node, follower };
+        }
+
         match self
             .first_obstacle(next, end)
             .map(|obstacle| obstacle.fault)
@@ -176,6 +181,14 @@ impl<'a> Evidence<'a> {
         } else {
             Cause::NotCopied { leader }
         }
+    }
+
+    /// An earlier drop explains nothing, because the leader has had time to send the entry again.
+    fn is_dropped_for(&self, next: &NodeId, end: LossTime) -> bool {
+        self.history.drops.iter().any(|dropped| {
+            let is_late = dropped.at.cluster + CATCH_UP_TIME >= end.cluster;
+            dropped.entry == *self.entry && dropped.follower == *next && is_late
+        })
     }
 
     /// Returns when the leader of the write was killed next.

@@ -14,6 +14,9 @@ use crate::model::wire::lost::Cause;
 const BLOCKING_DELAY: Duration = Duration::from_millis(50);
 const BLOCKING_LOSS: Permille = 500;
 
+/// In bytes per second. Neither does a higher limit.
+const BLOCKING_BANDWIDTH: u64 = 1 << 20;
+
 /// Disks that are wiped within this time of a loss belong to the same accident.
 const ACCIDENT: Duration = Duration::from_secs(5);
 
@@ -25,6 +28,7 @@ const MAX_HISTORY: usize = 1_000;
 pub(crate) struct ClusterHistory {
     pub(super) faults: VecDeque<PastFault>,
     pub(super) kills: VecDeque<PastKill>,
+    pub(super) drops: VecDeque<DroppedCopy>,
     terms: VecDeque<JoinedTerm>,
     wipes: VecDeque<(NodeId, LossTime)>,
     nodes: BTreeSet<NodeId>,
@@ -49,6 +53,14 @@ impl Period {
 pub(super) struct PastKill {
     pub(super) node: NodeId,
     pub(super) period: Period,
+}
+
+/// A user has dropped the message that carried `entry` to `follower`.
+#[derive(Debug)]
+pub(super) struct DroppedCopy {
+    pub(super) entry: EntryId,
+    pub(super) follower: NodeId,
+    pub(super) at: LossTime,
 }
 
 /// A node began to follow a leader, or became the leader.
@@ -118,7 +130,8 @@ impl PastFault {
         }
 
         let holds = matches!(fault.hold, Some(Hold::All | Hold::Requests));
-        if fault.cut || holds || fault.loss >= BLOCKING_LOSS || fault.bandwidth > 0 {
+        let is_narrow = (1..=BLOCKING_BANDWIDTH).contains(&fault.bandwidth);
+        if fault.cut || holds || fault.loss >= BLOCKING_LOSS || is_narrow {
             return Some(Hindrance::Blocks);
         }
         (fault.delay >= BLOCKING_DELAY).then_some(Hindrance::Delays(fault.delay + fault.jitter))
@@ -146,6 +159,15 @@ impl ClusterHistory {
                 past.period.until.get_or_insert(now);
             }
         }
+    }
+
+    pub(crate) fn record_drop(&mut self, entry: &EntryId, follower: &NodeId, now: LossTime) {
+        let dropped = DroppedCopy {
+            entry: entry.clone(),
+            follower: follower.clone(),
+            at: now,
+        };
+        push_latest(&mut self.drops, dropped, MAX_HISTORY);
     }
 
     /// Call it before the disk of the node is reported as lost.

@@ -10,12 +10,12 @@ use crate::model::recording::lines::{Extra, NewContent};
 use crate::model::recording::messages::AnyMessage;
 use crate::model::recording::node_view::micros;
 use crate::model::recording::operations::PortOperation;
-use crate::model::recording::stale_reads::{Access, MissedWrite, RecentWrites};
+use crate::model::recording::stale_reads::{Access, RecentWrites};
 use crate::model::recording::waiting::WaitingList;
 use crate::model::recording::{
     PortReport, RecordedMessage, Recorder, Recording, Timestamp, WaitingMessage, WriteCounts,
 };
-use crate::model::stale_read::Coverage;
+use crate::model::stale_read::Write;
 
 impl Recorder {
     /// Records an operation unless there are too many. Calls `end` only then, because all ports share the clock.
@@ -60,7 +60,7 @@ impl Recorder {
     pub(super) fn collect_locked(&self, list: &mut WaitingList) {
         let waiting = list.take_change(self);
         let requests = self.take_open_requests();
-        let open_writes = self.open_writes();
+        let mut open_writes = self.open_writes();
 
         // The lock comes first. Otherwise this call could return while another one still carries earlier messages.
         let mut recording = self.0.recording.lock();
@@ -68,8 +68,11 @@ impl Recorder {
         let (mut operations, left_out) = self.take_operations();
 
         if left_out > 0 {
-            recording.recent_writes.coverage = Coverage::SomeWrites;
+            recording.recent_writes.note_gap(micros(self.now()));
         }
+
+        // A read among the operations may have seen a write that has begun since the first look.
+        open_writes.extend(self.open_writes());
         self.mark_stale_reads(&mut recording.recent_writes, open_writes, &mut operations);
         recording.add_traffic(self.now(), messages, (operations, left_out));
 
@@ -106,8 +109,8 @@ impl Recorder {
             // An acknowledgement counts only once it has reached its client.
             let began = access.invoked;
             let has_arrived =
-                |write: &MissedWrite| !self.0.responses.lock().was_missing(write.invoked, began);
-            read.missed = recent.missed_by(access).filter(has_arrived).map(Box::new);
+                |write: &Write| !self.0.responses.lock().was_missing(write.invoked, began);
+            read.missed = recent.missed_by(access, has_arrived).map(Box::new);
         }
     }
 

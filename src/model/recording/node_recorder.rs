@@ -108,12 +108,13 @@ impl NodeRecorder {
         }
     }
 
-    /// Keeps the commits among `notes` for the next view. Of a busy leader, it keeps only the first ones.
+    /// Keeps the commits among `notes` for the next view. Of a busy leader, it keeps only the last ones,
+    /// because the commit of a write with facts is followed by a view at once.
     pub(crate) fn add_commits(&mut self, notes: &[Note]) {
-        let room = FEW_ENTRIES as usize - self.commits.len();
+        self.commits.extend(notes.iter().filter_map(Note::commit));
 
-        self.commits
-            .extend(notes.iter().filter_map(Note::commit).take(room));
+        let surplus = self.commits.len().saturating_sub(FEW_ENTRIES as usize);
+        self.commits.drain(..surplus);
     }
 
     /// Records a view if facts wait for one.

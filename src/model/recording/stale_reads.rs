@@ -3,13 +3,13 @@
 //!
 //! A write counts from its request on, because a read may return it before it has ended.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::HashMap;
 
 use serde::{Deserialize, Serialize};
 
 use crate::base::types::EntryId;
 use crate::model::recording::{CallKind, OperationView, RunRecord};
-use crate::model::stale_read::{Content, Coverage, Read, Write};
+use crate::model::stale_read::{Content, Read, Write};
 use crate::model::wire::outcome::Outcome;
 
 /// The bytes that one write takes here, with a key and a value of 40 letters.
@@ -38,20 +38,20 @@ pub(super) struct Access {
 #[derive(Debug)]
 pub(super) struct RecentWrites {
     capacity: usize,
+    count: usize,
     /// In the order in which they began.
     of_key: HashMap<String, Vec<Write>>,
-    /// The key of each write, the oldest first.
-    keys: VecDeque<String>,
-    pub(super) coverage: Coverage,
+    /// Each write that is unknown here was over by this time.
+    complete_from: u64,
 }
 
 impl RecentWrites {
     pub(super) fn within(bytes: usize) -> RecentWrites {
         RecentWrites {
             capacity: bytes / WRITE_SIZE,
+            count: 0,
             of_key: HashMap::new(),
-            keys: VecDeque::new(),
-            coverage: Coverage::AllWrites,
+            complete_from: 0,
         }
     }
 
@@ -65,7 +65,7 @@ impl RecentWrites {
             version: access.version,
         };
 
-        let writes = self.of_key.entry(access.key.clone()).or_default();
+        let writes = self.of_key.entry(access.key).or_default();
         let position = writes.partition_point(|known| known.invoked < write.invoked);
         let is_same = |known: &Write| {
             let is_open = known.acknowledged.is_none();
@@ -74,44 +74,63 @@ impl RecentWrites {
         if writes.get(position).is_some_and(is_same) {
             writes.remove(position);
         } else {
-            self.keys.push_back(access.key);
+            self.count += 1;
         }
 
         if access.outcome != Outcome::NotDone {
             writes.insert(position, write);
         }
-        if self.keys.len() > self.capacity {
-            self.forget_oldest();
+        if self.count > self.capacity {
+            self.forget_older_half();
         }
     }
 
-    fn forget_oldest(&mut self) {
-        let key = self.keys.pop_front().unwrap_or_default();
-        self.coverage = Coverage::SomeWrites;
-
-        match self.of_key.get_mut(&key) {
-            Some(writes) if writes.len() > 1 => {
-                writes.remove(0);
-            }
-            _ => {
-                self.of_key.remove(&key);
-            }
-        }
+    /// Says that operations up to `now` were not recorded.
+    pub(super) fn note_gap(&mut self, now: u64) {
+        self.complete_from = self.complete_from.max(now);
     }
 
-    pub(super) fn missed_by(&self, access: Access) -> Option<MissedWrite> {
+    fn forget_older_half(&mut self) {
+        let all = self.of_key.values().flatten();
+        let mut beginnings = Vec::from_iter(all.map(|write| write.invoked));
+        beginnings.sort_unstable();
+        let middle = beginnings.get(beginnings.len() / 2).copied();
+
+        for writes in self.of_key.values_mut() {
+            let older = writes.partition_point(|write| Some(write.invoked) <= middle);
+
+            for write in writes.drain(..older) {
+                // A delete without an acknowledgement may explain any later "not found".
+                let is_delete = write.content == Content::Absent;
+                let unknown_end = if is_delete { u64::MAX } else { write.invoked };
+                let end = write.acknowledged.unwrap_or(unknown_end);
+                self.complete_from = self.complete_from.max(end);
+            }
+        }
+
+        self.of_key.retain(|_, writes| !writes.is_empty());
+        self.count = self.of_key.values().map(Vec::len).sum();
+    }
+
+    /// `has_arrived` says whether the acknowledgement of a write had reached its client when the read began.
+    pub(super) fn missed_by(
+        &self,
+        access: Access,
+        has_arrived: impl Fn(&Write) -> bool,
+    ) -> Option<MissedWrite> {
         // Two long keys may have the same beginning.
         if access.outcome != Outcome::Done || access.key.ends_with('…') {
             return None;
         }
 
+        let writes = self.of_key.get(&access.key)?;
         let read = Read {
             content: access.content,
             invoked: access.invoked,
             ended: access.ended,
             version: access.version,
         };
-        let missed = read.missed(self.of_key.get(&access.key)?, self.coverage)?;
+        let missed = read.missed_among(writes, self.complete_from, has_arrived)?;
 
         let (call, value) = match &missed.content {
             Content::Absent => (CallKind::Delete, None),
@@ -148,7 +167,7 @@ pub(super) fn mark_stale_reads(records: &mut [RunRecord]) {
         recent.add(access_of_client(write));
     }
     for read in reads {
-        read.missed = recent.missed_by(access_of_client(read));
+        read.missed = recent.missed_by(access_of_client(read), |_| true);
     }
 }
 
@@ -163,5 +182,42 @@ fn access_of_client(operation: &OperationView) -> Access {
         ended: operation.ended.unwrap_or(u64::MAX),
         entry: operation.entry.clone(),
         version: operation.version.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn access(key: &str, content: Content, invoked: u64) -> Access {
+        Access {
+            key: key.to_owned(),
+            content,
+            outcome: Outcome::Done,
+            invoked,
+            ended: invoked + 1,
+            entry: None,
+            version: None,
+        }
+    }
+
+    #[test]
+    fn stale_read_is_found_after_older_writes_are_forgotten() {
+        let mut recent = RecentWrites::within(10 * WRITE_SIZE);
+        for number in 1..=100 {
+            let key = if number == 100 { "x" } else { "busy" };
+            recent.add(access(key, Content::Value(None), 10 * number));
+        }
+        assert!(recent.count <= 10);
+
+        let missed = |recent: &RecentWrites| {
+            let write = recent.missed_by(access("x", Content::Absent, 2000), |_| true);
+            write.map(|write| write.invoked)
+        };
+        assert_eq!(missed(&recent), Some(1000));
+
+        // A delete may be among the operations that were left out.
+        recent.note_gap(1500);
+        assert_eq!(missed(&recent), None);
     }
 }

@@ -187,6 +187,13 @@ pub enum Cause {
         /// The leader that was killed.
         node: NodeId,
     },
+    /// `time drop` dropped the copy for the node that led next.
+    Dropped {
+        /// The node that acknowledged the write.
+        node: NodeId,
+        /// The receiver of that copy.
+        follower: NodeId,
+    },
     /// Followers were killed while the leader tried to replicate the write, and one of them led next.
     FollowersKilled {
         /// The node that acknowledged the write.
@@ -262,7 +269,8 @@ impl Cause {
             Cause::StaleLeader { leader } => {
                 format!("{leader} became leader with a stale log, which replaced the other logs")
             }
-            Cause::FollowersKilled { .. }
+            Cause::Dropped { .. }
+            | Cause::FollowersKilled { .. }
             | Cause::DiskWiped { .. }
             | Cause::MissingRule { .. }
             | Cause::SplitBrain { .. }
@@ -291,6 +299,9 @@ impl fmt::Display for Cause {
             }
             Cause::LeaderStopped { node } => {
                 format!("{node} was killed before another node had copied its writes")
+            }
+            Cause::Dropped { node, follower } => {
+                format!("the copy from {node} to {follower} was dropped with `time drop`")
             }
             Cause::FollowersKilled { node, followers } => {
                 let (followers, were) = (names(followers), was_or_were(followers));

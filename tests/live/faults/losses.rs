@@ -77,6 +77,17 @@ fn killed_followers_are_the_cause_and_a_short_delay_is_not() {
 }
 
 #[test]
+fn dropped_copy_is_the_cause_and_a_fault_that_it_has_survived_is_not() {
+    let up = Up::stopped(&[]);
+    up.play("time step 100ms; link all --delay 60ms; put k v");
+    up.play("time drop --to node-2 --kind append; time drop --to node-3 --kind append");
+    up.play("kill node-1; time step 10s; revive all; time step 10s");
+
+    let story = up.says(&["lost", "k"]);
+    assert_has(&story, "the copy from node-1 to node-2 was dropped");
+}
+
+#[test]
 fn missing_rule_is_the_cause_of_a_lost_commit() {
     let up = Up::led_by_node_1(&["--raft", "--without=election-restriction"]);
     up.play("isolate 3; put k v --no-wait; time step 50ms; kill 1; heal");

@@ -283,7 +283,9 @@ export class Copies {
     // A synchronous write waits for the last confirmation, so no fold may hide that one.
     const topic = story.mode.replication === "sync" && holders.size === count ? undefined : "confirmation";
     const confirmed = say("{node} confirms entry {index}: {leader} knows that {held} of {count} nodes hold it.", { node, leader, index: confirmedIndex(index, entry), held: holders.size, count });
-    story.add(arrives, sentences(confirmed, commits ? say("That is a quorum, so {leader} commits it.", { leader }) : "", commits ? effectText(story, leader, index) : ""), flights, aboutEntries(writes.map((write) => write.entry), topic));
+    const quorum = committed === index ? say("That is a quorum, so {leader} commits it.", { leader }) : say("Entry {committed} now has a quorum, so {leader} commits that one.", { leader, committed });
+    const effects = commits ? [quorum, effectText(story, leader, committed)] : [];
+    story.add(arrives, sentences(confirmed, ...effects), flights, aboutEntries(writes.map((write) => write.entry), topic));
 
     // With `quorum`, the OK needs nothing more, so it comes before the other confirmations.
     if (!commits || story.mode.replication !== "quorum") return;

@@ -39,8 +39,8 @@ const answerByOperation = new WeakMap();
 export function presentOf(recording, t) {
   const known = surroundingsByRun.get(recording.header);
 
-  // In the past, the user may step from one record to the next.
-  const isLive = t > recording.last - AFTERMATH;
+  // In the past, and while time is stopped, the next moment may follow within microseconds.
+  const isLive = t > recording.last - AFTERMATH && recording.time.runsAt(t);
   const isNear = known && (t === known.t || (isLive && t > known.t && t < known.t + SAME_MOMENT));
   const surroundings = isNear && known.size === sizeOf(recording) ? known : surroundingsAt(recording, t, known);
   surroundingsByRun.set(recording.header, surroundings);

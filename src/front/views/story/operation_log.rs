@@ -7,7 +7,7 @@ use crate::base::value::Key;
 use crate::check::history::{self, Call, Completion, History, JsonText};
 use crate::front::views::story::names::{node, nodes};
 use crate::model::plan::{NodeIndex, ReadConsistency};
-use crate::model::stale_read::{self, Content, Coverage};
+use crate::model::stale_read::{self, Content};
 
 /// The client of the operations that check the cluster at the end of a recorded run.
 pub(super) const FINAL_READER: u16 = u16::MAX;
@@ -134,7 +134,7 @@ impl Operations {
             ended: record.ended.map_or(u64::MAX, position),
             version: None,
         };
-        let missed = read.missed(&writes, Coverage::AllWrites)?;
+        let missed = read.missed(&writes)?;
 
         same_key.find(|other| position(other.invoked) == missed.invoked)
     }

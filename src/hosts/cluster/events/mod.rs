@@ -35,6 +35,7 @@ use crate::model::wire::lost::{Cause, LostWrites};
 use crate::model::wire::violation::SafetyViolation;
 use crate::replica::protocol::Node;
 use crate::replica::protocol::notes::Note;
+use crate::replica::protocol::{Body, Message};
 use naming::Naming;
 use order::{Item, Order};
 use safety::SafetyMonitor;
@@ -453,6 +454,19 @@ impl EventLog {
         let mut state = self.state.lock();
         let now = state.now();
         state.lost.history.record_removal(node, now);
+    }
+
+    /// Records that a user has dropped a message to `follower`.
+    pub(crate) fn record_drop(&self, message: &Message, follower: &NodeId) {
+        let Body::Append { entries, .. } = &message.body else {
+            return;
+        };
+
+        let mut state = self.state.lock();
+        let now = state.now();
+        for entry in entries.iter() {
+            state.lost.history.record_drop(&entry.id, follower, now);
+        }
     }
 
     /// Returns the lost writes with their causes, of one key if `key` is given.

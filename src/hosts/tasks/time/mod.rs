@@ -254,6 +254,11 @@ impl Cluster {
                 continue;
             }
 
+            let envelope = &message.envelope;
+            self.core
+                .events
+                .record_drop(&envelope.message, &envelope.to);
+
             dropped.push(self.describe_message(&message));
             let drop = TimeRequest::Drop {
                 message: MessageChoice::Selection(selection),
@@ -442,7 +447,11 @@ async fn attend(cluster: Weak<Cluster>, stop: u64) {
                 .go(goal)
                 .await;
         }
-        cluster.record_time().await;
+
+        // Half of an action is no moment. A turn that begins now waits for the step lock.
+        if !cluster.core.net.journal().is_in_turn() {
+            cluster.record_time().await;
+        }
 
         drop(step_lock);
         sleep(FRAME).await;
