@@ -26,6 +26,15 @@ fn open_logs(logs: &str) -> (Up, Page) {
 }
 
 #[test]
+fn node_whose_log_is_as_long_as_the_leaders_does_not_look_up_to_date() {
+    let (up, page) = open_logs(FIGURE_7);
+    up.play("time expire 1; time step --until 1=leader");
+
+    page.await_text("log ends at #11 t3");
+    page.close();
+}
+
+#[test]
 fn logs_of_figure_7_fit_on_a_laptop() {
     let (_up, page) = open_logs(FIGURE_7);
 

@@ -70,7 +70,9 @@ impl French {
                 format!("{node} a été tué avant qu'un autre nœud ait copié ses écritures")
             }
             Cause::Dropped { node, follower } => {
-                format!("la copie de {node} pour {follower} a été supprimée par `time drop`")
+                format!(
+                    "la copie de {node} pour {follower} a été supprimée avant le changement de leader (time drop)"
+                )
             }
             Cause::FollowersKilled { node, followers } => format!(
                 "les écritures de {node} n'ont pas atteint les nœuds tués ({})",

@@ -301,7 +301,9 @@ impl fmt::Display for Cause {
                 format!("{node} was killed before another node had copied its writes")
             }
             Cause::Dropped { node, follower } => {
-                format!("the copy from {node} to {follower} was dropped with `time drop`")
+                format!(
+                    "the copy from {node} to {follower} was dropped before the failover (time drop)"
+                )
             }
             Cause::FollowersKilled { node, followers } => {
                 let (followers, were) = (names(followers), was_or_were(followers));

@@ -84,7 +84,8 @@ fn log_of_a_dead_node_decides_nothing() {
 fn write_before_the_recorded_entries_is_not_called_absent() {
     let steps = "
         { after = 'leader', put = { key = 'a', value = 1 } },
-        { section.rounds = 130, put = { key = 'b', value = 1 } },
+        { section.rounds = 65, put = { key = 'b', value = 1 } },
+        { put = { key = 'c', value = 1 } },
         { section = {}, within = '100ms', eventually.log = { key = 'a', value = 1, is = 'absent' } }";
 
     let (code, printed) = play(&format!("{RAFT}, {LONG_TIMEOUTS}"), steps, &[]);

@@ -115,7 +115,7 @@ export class Losses {
   /** Groups the lost writes by cause, as `cluster lost` does. @param {number} lost @param {Cause[]} causes */
   causes(lost, causes) {
     const rows = causes.map(({ count, because, first, last }) => {
-      const [from, to] = [first, last].map((time) => this.clock(time, 0));
+      const [from, to] = [first, last].map((time) => this.clock(time, this.recording.verdict ? 3 : 0));
       const period = from === to ? from : say("{from} to {to}", { from, to });
       const event = this.recording.losses.find((one) => one.t >= this.timeOf(last));
       const button = event ? this.showButton(event.t) : "";

@@ -18,12 +18,17 @@ const MAX_ASKED_OPERATIONS = 500;
 const SERIES_PAUSE = 2e6;
 
 /** Names a version by its entry, as the picture does. The diagram of messages has the whole version. @param {any} operation */
-export function listedText(operation) {
+function exchangeText(operation) {
   const { call, value, version, outcome, text } = operation;
   if (!store.isBuiltIn || !version || outcome !== "done") return text;
 
   const answer = call === "get" && value !== undefined ? `→ ${plainValue(value)}` : "✓";
   return `${requestText(operation)} ${answer} (${say("entry #{index}", { index: version.index })})`;
+}
+
+/** @param {any} operation */
+export function listedText(operation) {
+  return exchangeText(operation) + (operation.missed ? ` ⚠ ${say("stale read")}` : "");
 }
 
 /**

@@ -6,7 +6,7 @@ import { html, set, setText, svg } from "../base/dom.js";
 import { plural, shortened } from "../base/format.js";
 import { conditionText, say, sayReason } from "../base/words.js";
 import { timeLeft } from "../recording/cluster_time.js";
-import { lastIndex } from "../recording/recording.js";
+import { entryAt, isSameEntry, lastIndex } from "../recording/recording.js";
 import { store } from "../recording/store.js";
 import { NAME_SIZE, PLATE_HEAD } from "./frame.js";
 import { boxAround, textWidth } from "./labels.js";
@@ -90,7 +90,13 @@ function countNote(view, leader, plate) {
 
   const entries = (/** @type {number} */ count) => ({ entries: plural(count, say("entry"), say("entries")) });
   const last = lastIndex(view);
-  if (last < lastIndex(leader)) return say("{entries} behind", entries(lastIndex(leader) - last));
+  const [own, leaders] = [entryAt(view, last), entryAt(leader, lastIndex(leader))];
+
+  // The difference of two last indexes is no lag, so the box says only where the log ends.
+  if (leaders && !(last === lastIndex(leader) && (!own || isSameEntry(own, leaders)))) {
+    if (last === 0) return say("empty log");
+    return say("log ends at {entry}", { entry: own ? `#${last} t${own.term}` : `#${last}` });
+  }
 
   const waits = store.hasCommits && view.role === "leader" && last > view.commit;
   return waits ? say("not committed yet: {entries}", entries(last - view.commit)) : "";
