@@ -158,17 +158,18 @@ fn steps_of_a_terminal_stay_in_the_list_and_the_diagram_of_a_saved_page() {
 }
 
 #[test]
-fn svg_of_a_split_brain_folds_its_pings_and_marks_the_stale_read() {
+fn svg_of_a_split_brain_folds_its_reads_and_marks_the_stale_read() {
     let up = Up::seeded(&[], 7);
     up.play("time step 100ms; partition node-1; time step 3s");
 
     let page = open_diagram(&up);
-    page.await_text("ping ×");
+    page.await_text("passes over node-1");
     let (_, without_clients) = download_svg(&page);
     assert!(!without_clients.contains("client"), "{without_clients}");
 
     up.play("put owner Ann --to node-1; time step 3s; put owner Bob --to node-2; time step 3s");
-    up.play("get owner --from node-1; heal; time step 1s");
+    up.play(&["get owner --from node-1"; 3].join("; "));
+    up.play("heal; time step 1s");
     page.await_text("installs it, up to entry");
 
     let (height, texts) = download_svg(&page);
@@ -229,15 +230,16 @@ fn statements(mermaid: &str) -> Vec<String> {
 #[test]
 fn svg_and_mermaid_have_the_same_arrows_and_loops() {
     let failover = "put name Alice; time step 100ms; kill node-1; time step 3s; put name Bob; revive node-1; time step 3s";
-    let lag = "link from leader --only replicate --delay 2s; put name Alice; get name --from node-2; \
+    let lag = "put name Ann; time step 100ms; link from leader --only replicate --delay 2s; \
+        put name Alice; get name --from node-2; \
         get name --from node-2; get name --from node-2; time step 3s; get name --from node-2";
     let split_brain = "partition node-1; time step 5s; put name Ann --to node-1; put name Bob --to node-2; \
         time step 3s; heal; time step 2s";
 
     for (exercise, part) in [
         (failover, "was killed"),
-        (lag, "stale read"),
-        (split_brain, "in loop"),
+        (lag, "in loop Note: stale read"),
+        (split_brain, "leads term 2"),
     ] {
         let up = Up::seeded(&[], 7);
         up.play(&format!("time step 100ms; {exercise}"));
@@ -301,7 +303,7 @@ fn svg_has_the_beginning_of_a_run_that_is_too_long_for_the_page() {
     let notes = "const text = diagram.stops.map(({ says }) => says).join();
         return text.includes('was revived') && text;";
     let shown = page.until("the last note", notes, &[]);
-    assert!(!shown.to_string().contains("killed"), "{shown}");
+    assert!(!shown.to_string().contains("✗ was killed"), "{shown}");
 
     let (height, texts) = download_svg(&page);
     assert!(height < 2000, "{height}");

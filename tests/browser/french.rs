@@ -36,7 +36,7 @@ fn labels_numbers_and_the_cause_of_a_loss_are_french() {
     assert_eq!(page.script("return duration(2100000)"), "2,1 s");
 
     page.click("button", "Pourquoi");
-    page.await_text("isolate-1 a empêché les écritures de node-1");
+    page.await_text("alors que node-2 était déjà leader (panne isolate-1)");
 
     assert_eq!(page.script(UNTRANSLATED), json!([]));
     page.close();
@@ -55,7 +55,7 @@ fn reason_of_a_node_or_the_control_server_is_french_or_a_quotation() {
     page.await_text("il n'est pas le leader");
 
     page.script("controls.perform('', () => post('/api/nodes/node-3/pause'))");
-    page.await_text("node-3 est en panne");
+    page.await_text("node-3 ne tourne pas");
 
     page.script("controls.perform('', () => post('/api/nothing'))");
     page.await_text("message en anglais");

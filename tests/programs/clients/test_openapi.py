@@ -127,6 +127,7 @@ def test_control():
     for route in ["/", "/metrics", "/openapi.json", "/api/messages/http", "/api/recording?follow=no&last=1"]:
         api.call(f"GET {route}")
     api.call("GET /api/diagram?until=1000000")
+    assert api.call("GET /api/outline?from=0&arrows=10")["rows"]
     api.call("POST /api/heal", body={})
     follower = leader_and_follower()[1]["id"]
     for change in ["pause", "resume", "kill", "revive", "stop", "revive"]:

@@ -117,7 +117,9 @@ export function svgFile(diagram, outline) {
     return svgOfShown(diagram);
   } finally {
     diagram.selected = selected;
-    diagram.build(source);
+
+    // The first outline for the screen may not have arrived yet.
+    if (source) diagram.build(source);
     area.scrollTop = scrollTop;
     diagram.fill();
   }
