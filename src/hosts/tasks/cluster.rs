@@ -165,6 +165,9 @@ impl Cluster {
             cluster.core.net.time().reset();
         }
 
+        // A reader takes the time for running until a record says otherwise.
+        cluster.record_present().await;
+
         let nodes = layout.nodes.iter().enumerate();
         let ports = nodes.map(|(position, id)| {
             let inherited = predecessor

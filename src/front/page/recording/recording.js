@@ -179,7 +179,7 @@ export class Recording {
   /** The times of the last record in which a node has changed, and of the last one with a fact. */
   lastChange = 0;
   lastFact = 0;
-  /** The time of the first record that lists the nodes. @type {number | undefined} */
+  /** The first moment that lists the nodes. @type {number | undefined} */
   listed;
   /** The operations that have not ended, by their beginning. @type {Map<number, Operation>} */
   requests = new Map();
@@ -424,7 +424,8 @@ export class Recording {
   /** Adds a record to what the timeline draws. */
   index(record) {
     const { t } = record;
-    if (this.latest.cluster.nodes.length > 0) this.listed ??= t;
+    const isMoment = record.time || !this.latest.time;
+    if (isMoment && this.latest.cluster.nodes.length > 0) this.listed ??= t;
 
     // A full state may repeat the old time in the middle of a step.
     if (record.time && (!record.state || this.time.runsAt(t))) this.time.mark(t, record.time);
