@@ -9,11 +9,11 @@ use crate::{accessibility, still};
 
 const FIGURE_7: &str = "1114455666/111445566/1114/11144556666/111445566677/1114444/11122233333";
 
-/// Returns the terms of the cells that are in sight, as `--logs` takes them.
+/// Finds the terms of the cells that are in sight, as `--logs` takes them.
 const TERMS_IN_SIGHT: &str = "
 const isInSight = (cell) => isInside(box(cell), box(byId('logs')));
 const terms = (row) => [...row.querySelectorAll('.entry small')].filter(isInSight).map(name).join('');
-return all('#logs tbody tr').map(terms).join('/');
+const inSight = all('#logs tbody tr').map(terms).join('/');
 ";
 
 fn open_logs(logs: &str) -> (Up, Page) {
@@ -38,12 +38,9 @@ fn node_whose_log_is_as_long_as_the_leaders_does_not_look_up_to_date() {
 fn logs_of_figure_7_fit_on_a_laptop() {
     let (_up, page) = open_logs(FIGURE_7);
 
-    measure(
-        &page,
-        "the logs",
-        "return all('#logs tbody tr').length === 7",
-    );
-    assert_eq!(measure(&page, "the terms", TERMS_IN_SIGHT), FIGURE_7);
+    // The table knows its room only after its first drawing.
+    let has_all = format!("{TERMS_IN_SIGHT} return inSight === '{FIGURE_7}'");
+    measure(&page, "all terms", &has_all);
     accessibility::check(&page);
     page.close();
 }
@@ -59,9 +56,9 @@ fn longest_given_log_has_every_entry_and_shows_that_it_scrolls() {
     );
     page.await_text("◂ index ▸");
 
-    page.script("byId('logs').scrollLeft = 0");
-    let terms = measure(&page, "the terms", TERMS_IN_SIGHT);
-    assert!(terms.as_str().expect("text").ends_with("1/11/"), "{terms}");
+    let has_start =
+        format!("byId('logs').scrollLeft = 0; {TERMS_IN_SIGHT} return inSight.endsWith('1/11/')");
+    measure(&page, "the first terms", &has_start);
     page.close();
 }
 
